@@ -3,15 +3,13 @@
 //!
 //! The victim is this test binary itself, started again with a folder in its environment. `TIDEWIRE_KILLS=300` kills it more often.
 
-mod common;
-
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::{MS, NOON, payload, sample, values};
+use crate::common::{self, MS, NOON, payload, sample, values};
 use serde_json::Value as Json;
 use tidewire_query::Engine;
 use tidewire_query::rollup::{Maker, Wanted};
@@ -80,7 +78,7 @@ fn victim() {
 /// Runs the victim for a while; how many samples and rows it called acknowledged.
 fn kill(dir: &Path, from: [i64; 2], life: Duration) -> [i64; 2] {
     let mut child = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "victim", "--nocapture", "--test-threads=1"])
+        .args(["--exact", "killed::victim", "--nocapture", "--test-threads=1"])
         .env(DIR, dir)
         .env(START, format!("{} {}", from[0], from[1]))
         .stdout(Stdio::piped())

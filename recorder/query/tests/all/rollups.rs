@@ -1,6 +1,6 @@
 //! Rollups give the answers that the rows gave, also after these have gone.
 
-mod common;
+use crate::common;
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

@@ -1,10 +1,8 @@
 //! Tables of rows beside topics, in SQL and InfluxQL.
 
-mod common;
-
 use std::path::Path;
 
-use common::{MS, NOON, open, record, register};
+use crate::common::{self, MS, NOON, open, record, register};
 use serde_json::{Value as Json, json};
 use tidewire_query::{Engine, Table};
 use tidewire_store::tables::Policy;

@@ -1,8 +1,6 @@
 //! Wrong input gets an error with a place and a remedy.
 
-mod common;
-
-use common::pumps;
+use crate::common::pumps;
 use tidewire_query::{Engine, QueryError};
 
 fn refused(sql: &str) -> QueryError {

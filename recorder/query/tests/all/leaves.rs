@@ -1,10 +1,8 @@
 //! Questions are answered alike, whether blocks are read as columns or sample by sample.
 
-mod common;
-
 use std::path::Path;
 
-use common::{MS, NOON, open, sample};
+use crate::common::{MS, NOON, open, sample};
 use serde_json::{Value as Json, json};
 use tidewire_idl::cdr::KeyReader;
 use tidewire_idl::{Encoding, InstanceState, TypeHandle, TypeRegistry, Value, encode};

@@ -1,8 +1,8 @@
 //! Recordings as they come: of unknown types, damaged samples, changed types, still being written.
 
-mod common;
-
-use common::{MS, NOON, open, payload, record, register, sample, values, while_written};
+use crate::common::{
+    self, MS, NOON, open, payload, record, register, sample, values, while_written,
+};
 use serde_json::{Value, json};
 use tidewire_idl::{InstanceState, TypeRegistry};
 use tidewire_query::{Engine, Format};

@@ -1,12 +1,10 @@
 //! InfluxQL says of a recording what SQL says of it.
 
-mod common;
-
 use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use common::{MS, NOON, open, pumps, record, register, sample, while_written};
+use crate::common::{self, MS, NOON, open, pumps, record, register, sample, while_written};
 use serde_json::json;
 use tidewire_idl::cdr::KeyReader;
 use tidewire_idl::{TypeHandle, TypeRegistry, Value, encode};

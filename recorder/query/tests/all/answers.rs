@@ -1,8 +1,6 @@
 //! What SQL says of a recording is what was recorded.
 
-mod common;
-
-use common::{MS, NOON, pumps};
+use crate::common::{self, MS, NOON, pumps};
 use serde_json::{Value, json};
 use tidewire_idl::Definition;
 use tidewire_query::{Engine, Table};

@@ -1,6 +1,6 @@
 //! Questions of InfluxQL about the tables of a real store are answered as InfluxDB 1.6 does it.
 
-#[path = "../../influxql/tests/support/mod.rs"]
+#[path = "../../../influxql/tests/support/mod.rs"]
 mod support;
 
 use std::sync::Arc;

@@ -1,14 +1,12 @@
 //! Statements that several engines answer together, beside one that answers alone.
 
-mod common;
-
 use std::io;
 use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
-use common::{MS, NOON, open, record, register};
+use crate::common::{MS, NOON, open, record, register};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use tidewire_query::{Engine, Guests, Home, Others, Table};
 use tidewire_store::{Store, TableName, Value};

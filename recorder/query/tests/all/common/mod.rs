@@ -1,5 +1,4 @@
 //! Recordings for the tests, with the values that went into them.
-#![allow(dead_code)]
 
 use std::path::Path;
 use std::sync::Arc;
