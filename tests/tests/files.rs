@@ -59,6 +59,10 @@ fn what_cannot_be_taken_in_is_told() {
     std::fs::write(&file, &bytes[..bytes.len() - 20]).unwrap();
     let told = say(&["import", text(&file), "-d", text(&run), "--json"]).fine().json();
     assert_eq!(told[0]["messages"], 30, "{told}");
+    // It is the same file once it is whole.
+    std::fs::write(&file, &bytes).unwrap();
+    let told = say(&["import", text(&file), "-d", text(&run), "--json"]).fine().json();
+    assert_eq!((&told[0]["messages"], &told[0]["known"]), (&0.into(), &30.into()), "{told}");
 
     // A length that no record can have, behind the magic and the header's kind.
     let mut broken = bytes.clone();
@@ -78,7 +82,7 @@ fn what_cannot_be_taken_in_is_told() {
     // It costs only itself.
     std::fs::write(bag.join("bag_1.mcap"), &bytes).unwrap();
     let told = say(&["import", text(&bag), "-d", text(&run), "--json"]).fine().json();
-    assert_eq!(told[0]["messages"], 30, "{told}");
+    assert_eq!(told[0]["known"], 30, "{told}");
     assert!(told[0]["left_out"][0]["why"].as_str().unwrap().contains("bag_0.db3"), "{told}");
 }
 

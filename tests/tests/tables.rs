@@ -6,11 +6,16 @@ use std::path::Path;
 use serde_json::{Value, json};
 use tidewire_tests::{Peer, Said, say, text, tidewire, until};
 
-fn peer(how: &str, path: &Path) -> Vec<Value> {
-    let output = Peer::python("table_peer.py").arg(how).arg(path).output().unwrap();
+/// What a Python program of `tests/interop` prints, a JSON value in each line.
+fn printed(script: &str, how: &str, path: &Path) -> Vec<Value> {
+    let output = Peer::python(script).arg(how).arg(path).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let text = String::from_utf8(output.stdout).unwrap();
     text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+fn peer(how: &str, path: &Path) -> Vec<Value> {
+    printed("table_peer.py", how, path)
 }
 
 fn query(run: &Path, sql: &str) -> Value {
@@ -259,4 +264,87 @@ fn an_exported_file_is_as_its_name_says() {
         say(&["import", text(&file), "-d", text(&copy)]).fine();
         assert_eq!(query(&copy, "SELECT * FROM tank ORDER BY time"), stored, "{ending}");
     }
+}
+
+#[test]
+fn measurements_in_mdf_have_the_values_that_asammdf_reads() {
+    let dir = tempfile::tempdir().unwrap();
+    printed("mdf_peer.py", "write", dir.path());
+    let run = dir.path().join("run");
+    for name in ["plain", "deflated", "transposed", "logger"] {
+        let file = dir.path().join(format!("{name}.mf4"));
+        for (rows, known) in [(80, 0), (0, 80)] {
+            let told = say(&["import", text(&file), "-d", text(&run), "--json"]).fine().json();
+            assert_eq!((&told[0]["rows"], &told[0]["known"]), (&json!(rows), &json!(known)));
+        }
+        for group in printed("mdf_peer.py", "read", &file) {
+            let table = format!("{name}_{}", group[0].as_str().unwrap());
+            let sql = format!("SELECT *, CAST(time AS BIGINT) AS ns FROM {table} ORDER BY time");
+            let ours = query(&run, &sql);
+            assert_eq!(ours.as_array().unwrap().len(), 40);
+            for (ours, theirs) in ours.as_array().unwrap().iter().zip(group[1].as_array().unwrap())
+            {
+                for (channel, value) in theirs.as_object().unwrap() {
+                    let own = &ours[if channel == "time" { "ns" } else { channel }];
+                    let is_same = own == value || own.is_f64() && own.as_f64() == value.as_f64();
+                    assert!(is_same, "{table}, {channel}: {ours} beside {theirs}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn an_mdf_file_that_is_cut_or_read_wrongly_says_so() {
+    let dir = tempfile::tempdir().unwrap();
+    printed("mdf_peer.py", "write", dir.path());
+    let (file, run) = (dir.path().join("logger.mf4"), dir.path().join("run"));
+    let import = |more: &[&str]| say(&[&["import", text(&file), "-d", text(&run)], more].concat());
+    let mut bytes = std::fs::read(&file).unwrap();
+    // The logger is switched off within its last record.
+    bytes.truncate(bytes.len() - 2);
+    std::fs::write(&file, &bytes).unwrap();
+    import(&[]).fine().tells(&["79 rows", "did not finish"]);
+    import(&["--time-format", "ms"]).fails(1).tells(&["there twice"]);
+    import(&["--tag", "colour"]).fails(1).tells(&["no column `colour`", "`tilt`"]);
+    // Its first group leads to itself.
+    let group = bytes.windows(4).position(|bytes| bytes == b"##DG").unwrap();
+    bytes[group + 24..group + 32].copy_from_slice(&(group as u64).to_le_bytes());
+    std::fs::write(&file, &bytes).unwrap();
+    import(&[]).fails(1).tells(&["logger.mf4", &format!("byte {group}")]);
+}
+
+#[test]
+fn what_rerun_has_logged_comes_in_and_rerun_reads_what_goes_out() {
+    let dir = tempfile::tempdir().unwrap();
+    let [file, run, out] = ["robot.rrd", "run", "out.rrd"].map(|name| dir.path().join(name));
+    printed("rerun_peer.py", "write", &file);
+    let import = |file: &Path| say(&["import", text(file), "-d", text(&run)]);
+    import(&file).fine().tells(&["`stamp`", "static", "4 KiB: `buffer`"]);
+    import(&file).fine().tells(&["0 rows"]);
+    let sql = r#"SELECT entity, frame, scalars, "translation[0]" AS x, text FROM robot
+                 WHERE time = '2026-05-01T12:00:03Z' AND entity <> '/camera' ORDER BY entity"#;
+    let rows = query(&run, sql);
+    let cells = |name: &str| Value::from_iter((0..3).map(|row| rows[row][name].clone()));
+    assert_eq!(cells("entity"), json!(["/arm/hand", "/arm/speed", "/log"]));
+    assert_eq!(cells("frame"), json!([103, 103, 103]));
+    assert_eq!(cells("scalars"), json!([null, 0.75, null]));
+    assert_eq!(cells("x"), json!([3.0, null, null]));
+    assert_eq!(cells("text"), json!([null, null, "Öl is low"]));
+
+    let bytes = std::fs::read(&file).unwrap();
+    std::fs::write(&file, &bytes[..bytes.len() / 2]).unwrap();
+    import(&file).fails(1).tells(&["it ends within a chunk"]);
+
+    // More points in a second than a viewer gets.
+    let lines =
+        (0..1000).map(|row| format!("fan speed={row} {}\n", 1_777_636_800_000_000_000_i64 + row));
+    let fan = dir.path().join("fan.lp");
+    std::fs::write(&fan, lines.collect::<String>()).unwrap();
+    import(&fan).fine();
+    say(&["export", "-d", text(&run), "-o", text(&out), "--table", "fan"]).fine();
+    let points = printed("rerun_peer.py", "read", &out);
+    let point = |row| json!([points[0][0], 1_777_636_800_000_000_000_i64 + row, row as f64]);
+    assert_eq!(points, (0..1000).map(point).collect::<Vec<_>>());
+    assert!(points[0][0].as_str().unwrap().ends_with("fan/speed"), "{}", points[0]);
 }

@@ -22,6 +22,14 @@ pub struct Options {
 }
 
 impl Options {
+    /// The zone that is named, if one is.
+    ///
+    /// # Errors
+    /// There is no such zone.
+    pub fn time_zone(&self) -> Result<Option<jiff::tz::TimeZone>, CsvError> {
+        crate::time::zone(&self.zone)
+    }
+
     pub(crate) fn separator(&self) -> Result<Option<u8>, CsvError> {
         match self.separator.as_bytes() {
             [] => Ok(None),

@@ -7,9 +7,11 @@ mod rows;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use parking_lot::Mutex;
 use serde_json::json;
 use tidewire_files::Export;
 use tidewire_store::StoreReader;
+use tidewire_viewer::Recorded;
 
 use super::import::{left, tell};
 use super::output::{self, count};
@@ -29,7 +31,7 @@ pub struct Args {
     /// Folder of the recording, or a file that can be imported
     #[arg(short, long, value_name = "DIR")]
     pub dir: PathBuf,
-    /// The file to write. Its name says what it is: .mcap, .parquet, .arrow, .csv, .json, .jsonl or .lp
+    /// The file to write. Its name says what it is: .mcap, .rrd, .parquet, .arrow, .csv, .json, .jsonl or .lp
     #[arg(short, long, value_name = "FILE")]
     pub output: PathBuf,
     /// Only this topic or table; may be given again
@@ -53,16 +55,51 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             "{}: a name that ends in .parquet, .arrow, .csv, .json or .jsonl says how to write the answer",
             args.output.display()
         ),
+        (None, None)
+            if args.output.extension().is_some_and(|it| it.eq_ignore_ascii_case("rrd")) =>
+        {
+            curves(args, json)
+        }
         (None, None) => {
             let ending = args.output.extension().unwrap_or_default();
             anyhow::ensure!(
                 ending.is_empty() || ending.eq_ignore_ascii_case("mcap"),
-                "{}: its ending does not say what to write: take .mcap for topics, and .parquet, .arrow, .csv, .json, .jsonl or .lp for tables",
+                "{}: its ending does not say what to write: take .mcap for topics, .rrd for Rerun, and .parquet, .arrow, .csv, .json, .jsonl or .lp for tables",
                 args.output.display()
             );
             messages(&args.dir, &args.output, &args.topic, json)
         }
     }
+}
+
+/// Every number as a point of a curve in Rerun.
+fn curves(args: &Args, json: bool) -> anyhow::Result<()> {
+    let (reader, file) = (StoreReader::open(&args.dir)?, &args.output);
+    let chosen = rows::chosen(&reader, &args.topic)?;
+    let name = crate::node::rerun::name(&args.dir);
+    let progress = Mutex::new(Progress::new(json));
+    let all = Recorded {
+        sees: &|title| chosen.iter().any(|source| source.title == title),
+        max_hz: 0.0,
+        goes_on: &|points| {
+            progress.lock().show(|| format!("{} points", count(points as u64)));
+            true
+        },
+        ..Recorded::all(&name)
+    };
+    let unknown = all.save(&reader, file);
+    progress.lock().clear();
+    let unknown = unknown.with_context(|| format!("cannot export {}", args.dir.display()))?;
+    if json {
+        return output::json(&json!({"file": file, "left_out": unknown}));
+    }
+    let what = chosen.iter().map(|source| &*source.title).collect::<Vec<_>>().join(", ");
+    output::say(&format!("{}: the numbers of {}, as curves", file.display(), output::plain(&what)));
+    output::note("texts and long sequences are left out: MCAP and Parquet files have all");
+    if unknown > 0 {
+        output::note(&format!("{} of unknown type left out", output::number(unknown, "sample")));
+    }
+    Ok(())
 }
 
 fn messages(dir: &Path, file: &Path, topic: &[String], json: bool) -> anyhow::Result<()> {

@@ -26,7 +26,7 @@ use crate::node::rules::Watch;
                   What is wrong with one file costs only that."
 )]
 pub struct Args {
-    /// MCAP files, ROS 2 bags (`.db3` or their folders), and tables: CSV, Parquet, Arrow, JSON lines, line protocol
+    /// MCAP files, ROS 2 bags (`.db3` or their folders), and tables: CSV, Parquet, Arrow, JSON lines, line protocol, MDF 4, Rerun's `.rrd`
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
     /// Folder of the recording; made if it is not there

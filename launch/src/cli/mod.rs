@@ -147,9 +147,9 @@ pub enum Command {
     Sql(sql::Args),
     /// Answer SQL as time goes on: over live topics, or a recording that is being written
     Stream(stream::Args),
-    /// Take files into a recording: MCAP, ROS 2 bags, CSV, Parquet, Arrow, JSON lines, line protocol
+    /// Take files into a recording: MCAP, ROS 2 bags, CSV, Parquet, Arrow, JSON lines, line protocol, MDF 4, Rerun
     Import(import::Args),
-    /// Write topics and tables of a recording as MCAP, Parquet, Arrow, CSV, JSON lines or line protocol
+    /// Write topics and tables of a recording as MCAP, Parquet, Arrow, CSV, JSON lines, line protocol or for Rerun
     Export(export::Args),
     /// Play a recording back onto the bus
     Replay(replay::Args),

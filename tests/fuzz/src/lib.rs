@@ -14,6 +14,7 @@
 mod block;
 mod cdr;
 mod csv;
+mod files;
 mod flux;
 mod formats;
 mod history;
@@ -59,6 +60,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "qos", run: qos::run, seeds: qos::seeds, words: qos::WORDS },
     Target { name: "launch", run: launch::run, seeds: launch::seeds, words: launch::WORDS },
     Target { name: "csv", run: csv::run, seeds: csv::seeds, words: csv::WORDS },
+    Target { name: "files", run: files::run, seeds: files::seeds, words: files::WORDS },
     Target { name: "influxql", run: influxql::run, seeds: influxql::seeds, words: influxql::WORDS },
     Target { name: "sketch", run: sketch::run, seeds: sketch::seeds, words: &[] },
     Target { name: "flux", run: flux::run, seeds: flux::seeds, words: flux::WORDS },

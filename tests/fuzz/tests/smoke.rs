@@ -53,6 +53,11 @@ fn csv_files_are_read_or_refused() {
 }
 
 #[test]
+fn files_of_others_are_imported_or_refused() {
+    run("files", 600);
+}
+
+#[test]
 fn influxql_is_answered_or_refused() {
     run("influxql", 3_000);
 }

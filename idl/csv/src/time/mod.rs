@@ -7,4 +7,4 @@ mod trial;
 
 pub(crate) use format::{Format, Walk};
 pub(crate) use place::Place;
-pub(crate) use trial::{Clock, Trial};
+pub(crate) use trial::{Clock, Trial, zone};

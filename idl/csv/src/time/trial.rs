@@ -278,7 +278,7 @@ fn zone_name(zone: &TimeZone) -> String {
 }
 
 /// The zone that a user names.
-fn zone(name: &str) -> Result<Option<TimeZone>, CsvError> {
+pub fn zone(name: &str) -> Result<Option<TimeZone>, CsvError> {
     if name.trim().is_empty() {
         return Ok(None);
     }

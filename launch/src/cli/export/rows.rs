@@ -22,9 +22,9 @@ use crate::cli::progress::Progress;
 const TAG: (&str, &str) = ("iox::column::type", "iox::column_type::tag");
 
 /// What can be written.
-struct Source {
+pub struct Source {
     /// As SQL calls it.
-    title: String,
+    pub title: String,
     /// The table, if it is no topic.
     table: Option<TableName>,
 }
@@ -96,7 +96,7 @@ pub fn all(args: &Args, format: Format, json: bool) -> anyhow::Result<()> {
 }
 
 /// The tables and topics of these names; all if there are none.
-fn chosen(reader: &StoreReader, names: &[String]) -> anyhow::Result<Vec<Source>> {
+pub fn chosen(reader: &StoreReader, names: &[String]) -> anyhow::Result<Vec<Source>> {
     let topics = reader.topics();
     let topics =
         topics.iter().filter(|topic| topic.samples > 0 || names.contains(&topic.meta.name));

@@ -92,6 +92,11 @@ impl<'a> Intake<'a> {
         Ok(Self { store, load, known, types, point, told, read: 0, topics, all })
     }
 
+    /// The folder of the recording.
+    pub fn recording(&self) -> &Path {
+        self.store.dir()
+    }
+
     /// Begins a file; `own` tells it from all others.
     pub fn file(&mut self, own: [u8; 12], path: &Path) -> Messages<'_, 'a> {
         let file = path.display().to_string();

@@ -8,17 +8,14 @@ use jiff::Timestamp;
 use mcap::Channel;
 use mcap::io::MessageReader;
 use mcap::sans_io::LinearReaderOptions;
-use sha2::{Digest, Sha256};
 
 use super::ZSTD;
 use super::chunks::{self, Chunk};
 use super::export::QOS;
+use super::identity::identity;
 use super::intake::{About, Intake, Messages};
 use super::schema::Schema;
 use crate::FilesError;
-
-/// Bytes at either end of a file that tell it from others.
-const ENDS: u64 = 1 << 20;
 
 /// A record may be longer than its file once it is decompressed. One beyond this, and longer than the file, has a damaged length.
 const RECORD: u64 = 512 << 20;
@@ -27,12 +24,12 @@ const RECORD: u64 = 512 << 20;
 pub fn read(path: &Path, head: &[u8], intake: &mut Intake<'_>) -> Result<(), FilesError> {
     let mut file = File::open(path).map_err(FilesError::io("open", path))?;
     let length = file.metadata().map_err(FilesError::io("read", path))?.len();
-    let own = identity(&mut file, length).map_err(FilesError::io("read", path))?;
     let is_packed = head.starts_with(&ZSTD);
     if !is_packed && !head.starts_with(mcap::MAGIC) {
         let what = "this is no MCAP file, and no .db3 file of a ROS 2 bag".to_owned();
         return Err(FilesError::Unknown { path: path.to_owned(), what });
     }
+    let own = identity(path, &file, intake.recording())?;
     let mut messages = intake.file(own, path);
     let source: Box<dyn Read> = if is_packed {
         Box::new(zstd::Decoder::new(file).map_err(FilesError::io("read", path))?)
@@ -105,18 +102,4 @@ fn about<'a>(channel: &'a Channel<'_>) -> About<'a> {
         metadata: Some(&channel.metadata),
         qos: channel.metadata.get(QOS).map(String::as_str),
     }
-}
-
-/// What tells a file from others, wherever it lies and whatever it is called.
-fn identity(file: &mut File, length: u64) -> std::io::Result<[u8; 12]> {
-    let mut sum = Sha256::new();
-    sum.update(length.to_le_bytes());
-    for start in [0, length.saturating_sub(ENDS)] {
-        let mut bytes = Vec::new();
-        file.seek(SeekFrom::Start(start))?;
-        file.by_ref().take(ENDS).read_to_end(&mut bytes)?;
-        sum.update(&bytes);
-    }
-    file.seek(SeekFrom::Start(0))?;
-    Ok(super::known::short(sum))
 }

@@ -8,6 +8,7 @@ mod bag;
 mod chunks;
 mod export;
 mod form;
+mod identity;
 mod intake;
 mod json;
 mod known;

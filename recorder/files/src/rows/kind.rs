@@ -33,6 +33,10 @@ pub enum Kind {
     Arrow,
     /// Arrow IPC, as a stream.
     ArrowStream,
+    /// ASAM MDF, of which version 4 is read.
+    Mdf,
+    /// Rerun's `.rrd`.
+    Rerun,
 }
 
 impl Kind {
@@ -46,6 +50,8 @@ impl Kind {
             Self::Parquet => "Parquet",
             Self::Arrow => "Arrow",
             Self::ArrowStream => "Arrow stream",
+            Self::Mdf => "MDF",
+            Self::Rerun => "Rerun",
         }
     }
 
@@ -73,9 +79,8 @@ impl Kind {
             text.take(HEAD).read_to_end(&mut head).map_err(RowsError::io("read", path))?;
             // Text can be unpacked while it is read.
             return match Self::of_bytes(&head, path) {
-                Some(Self::Parquet | Self::Arrow | Self::ArrowStream) | None => {
-                    Err(RowsError::file(path, "the file is compressed: say `gunzip` first"))
-                }
+                Some(Self::Parquet | Self::Arrow | Self::ArrowStream | Self::Mdf | Self::Rerun)
+                | None => Err(RowsError::file(path, "the file is compressed: say `gunzip` first")),
                 kind => Ok(kind),
             };
         }
@@ -88,6 +93,10 @@ impl Kind {
             [b'P', b'A', b'R', b'1', ..] => return Some(Self::Parquet),
             [b'A', b'R', b'R', b'O', b'W', b'1', ..] => return Some(Self::Arrow),
             [0xff, 0xff, 0xff, 0xff, _, _, _, 0, ..] => return Some(Self::ArrowStream),
+            [b'R', b'R', b'F', b'0'..=b'2', 0..=9, ..] => return Some(Self::Rerun),
+            _ if head.starts_with(b"MDF     ") || head.starts_with(b"UnFinMF ") => {
+                return Some(Self::Mdf);
+            }
             _ => {}
         }
         let is_text_name = ["csv", "tsv", "txt"].contains(&&*name);

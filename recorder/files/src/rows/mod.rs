@@ -1,7 +1,7 @@
-//! Tables of other people's files into the tables of a recording: CSV, Parquet, Arrow, JSON and line protocol.
+//! Tables of other people's files into the tables of a recording: CSV, Parquet, Arrow, JSON, line protocol, MDF 4 and Rerun's.
 //!
-//! `kind` tells by its content what a file is. `csv`, `json`, `arrow` and `points` read one kind each, `sink` puts the rows
-//! into the store, and `times` gives each a time of its own. So a file that comes again changes nothing. `clash` and `earlier` find
+//! `kind` tells by its content what a file is. `csv`, `json`, `arrow`, `points`, `mdf` and `rerun` read one kind each, `sink` puts
+//! the rows into the store, and `times` gives each a time of its own. So a file that comes again changes nothing. `clash` and `earlier` find
 //! files that would change something: those of another device, and those that are read in another way than before.
 //!
 //! ```
@@ -28,8 +28,10 @@ mod earlier;
 mod error;
 mod json;
 mod kind;
+mod mdf;
 mod points;
 mod rejects;
+mod rerun;
 mod sink;
 mod times;
 mod written;
@@ -102,7 +104,7 @@ pub fn import(
     let kind = Kind::of(path)?.ok_or_else(|| {
         RowsError::file(
             path,
-            "this is no table in CSV, Parquet, Arrow, JSON lines or line protocol",
+            "this is no table in CSV, Parquet, Arrow, JSON lines, line protocol, MDF 4 or Rerun's format",
         )
     })?;
     if kind != Kind::Csv && !(options.reading.missing.is_empty() && options.reading.text.is_empty())
@@ -120,6 +122,8 @@ pub fn import(
         Kind::Json => json::read(path, options, sink),
         Kind::Parquet | Kind::Arrow | Kind::ArrowStream => arrow::read(path, kind, options, sink),
         Kind::Lines | Kind::Points => points::read(path, kind, options, sink),
+        Kind::Mdf => mdf::read(path, options, sink),
+        Kind::Rerun => rerun::read(path, options, sink),
     };
     let mut done = read(&mut sink);
     if let Err(Halt::Back) = done {

@@ -33,6 +33,8 @@ pub struct Sink<'a> {
     pub store: &'a Store,
     /// Where rows go that name no table.
     pub table: TableName,
+    /// The table that the file is named after.
+    first: TableName,
     batch: Batch,
     /// The places of the columns in the batch, by kind.
     places: Vec<[Option<usize>; 5]>,
@@ -92,6 +94,7 @@ impl<'a> Sink<'a> {
         Self {
             path,
             store,
+            first: table.clone(),
             table,
             batch: store.batch(),
             places: Vec::new(),
@@ -119,6 +122,19 @@ impl<'a> Sink<'a> {
         }
         self.refuse.restart();
         self.about = About::default();
+    }
+
+    /// The name that the file's tables begin with, if it has several.
+    pub fn file_table(&self) -> String {
+        self.first.name.to_string()
+    }
+
+    /// Has the next rows go to another table.
+    pub fn turn_to(&mut self, table: TableName) -> Result<(), RowsError> {
+        self.flush()?;
+        self.times.forget();
+        self.table = table;
+        Ok(())
     }
 
     /// Refuses tags that the table cannot have beside those it has.

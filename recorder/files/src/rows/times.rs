@@ -32,6 +32,12 @@ impl Times {
         Self { last: HashMap::new(), taken: (!ascend).then(HashMap::new), moved: 0 }
     }
 
+    /// Begins with another table.
+    pub fn forget(&mut self) {
+        self.last.clear();
+        self.taken.iter_mut().for_each(HashMap::clear);
+    }
+
     /// The time of a row that no other row of its series has.
     pub fn place(&mut self, series: u32, time: i64) -> Result<i64, Misplaced> {
         let own = match &mut self.taken {

@@ -1,8 +1,8 @@
-//! A day of a plant in some minutes: rows that come, are let go of and live on in rollups, while memory, disk and the time of a
-//! write have to stay as they are.
+//! A day of a plant in some minutes: rows that come, move to a tier, are let go of and live on in rollups, while memory, disk and
+//! the time of a write have to stay as they are.
 //!
-//! All times are shorter by one factor: a row is kept for an hour of that day. What the server cannot take in time is left out, so
-//! that each row stands for several.
+//! All times are shorter by one factor: a row moves after an hour of that day and goes after four. What the server cannot take in
+//! time is left out, so that each row stands for several.
 
 mod stretch;
 mod write;
@@ -54,6 +54,8 @@ struct Report {
     of: u64,
     memory: Trend,
     disk: Trend,
+    /// What has moved to the tier.
+    archive: Trend,
     write: Trend,
 }
 
@@ -87,10 +89,12 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<bool> {
     };
     let scaled = |seconds: u64| (seconds * 1000 * args.seconds / DAY).max(1000);
     let (keep, rollup) =
-        (format!("{}ms", scaled(3600)), format!("*={}ms:{}ms", scaled(60), scaled(6 * 3600)));
+        (format!("{}ms", scaled(4 * 3600)), format!("*={}ms:{}ms", scaled(60), scaled(6 * 3600)));
+    let archive = tempfile::tempdir().context("cannot make a folder")?;
+    let tier = format!("{}={}ms", text(archive.path()), scaled(3600));
     let mut command = std::process::Command::new(binary());
     command.args(["serve", "-d", text(dir), "--json", "--http", "127.0.0.1:0"]);
-    command.args(["--keep", &keep, "--rollup", &rollup]).args(&args.options);
+    command.args(["--keep", &keep, "--rollup", &rollup, "--tier", &tier]).args(&args.options);
     let web = Web::start(&mut command);
     if !json {
         println!("{}", Stretch::HEAD);
@@ -98,6 +102,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<bool> {
     let mut writer = Writer::new(&web.http);
     let (begun, length) = (Instant::now(), Duration::from_secs(args.seconds));
     let (mut looked, mut looks) = (begun, Vec::new());
+    let mut archived = Vec::new();
     let (mut stretches, mut now) = (Vec::new(), Stretch::default());
     while begun.elapsed() < length {
         now.wrote(write::ROWS, writer.write()?);
@@ -106,6 +111,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<bool> {
             let look = (memory(web.server.pid())?, disk_bytes(dir));
             now.saw(look);
             looks.push(look);
+            archived.push(disk_bytes(archive.path()) as f64);
         }
         let due = length * (stretches.len() as u32 + 1) / STRETCHES as u32;
         if begun.elapsed() >= due {
@@ -125,6 +131,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<bool> {
         of: DAY * RATE,
         memory: Trend::of(&sizes(|look| look.0), 32e6),
         disk: Trend::of(&sizes(|look| look.1), 32e6),
+        archive: Trend::of(&archived, 32e6),
         write: Trend::of(&writes, 2.0),
         stretches,
     };
@@ -133,7 +140,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<bool> {
     } else {
         report.tell();
     }
-    Ok([report.memory, report.disk, report.write].iter().all(|trend| trend.is_flat))
+    Ok([report.memory, report.disk, report.archive, report.write].iter().all(|trend| trend.is_flat))
 }
 
 impl Report {
@@ -147,6 +154,7 @@ impl Report {
         let all = [
             ("memory", self.memory, 1e6, "MB"),
             ("disk", self.disk, 1e6, "MB"),
+            ("the tier", self.archive, 1e6, "MB"),
             ("a write", self.write, 1.0, "ms"),
         ];
         for (what, Trend { from, to, is_flat }, unit, name) in all {

@@ -1,7 +1,7 @@
 //! Parquet and Arrow files: columns that know what they hold.
 
 mod lengths;
-mod plain;
+pub mod plain;
 mod time;
 
 use std::fs::File;

@@ -1,0 +1,87 @@
+//! What tells an MCAP file from others, wherever it lies, whatever it is called, and also when it has grown since.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use mcap::MAGIC;
+use mcap::records::op;
+use sha2::{Digest, Sha256};
+
+use super::known::short;
+use crate::FilesError;
+
+/// Bytes at either end of a file that tell it from others.
+const ENDS: u64 = 1 << 20;
+
+/// The list, inside a recording, of files that came before they were whole: in each line a length, and what they were known by.
+const LIST: &str = "unfinished.txt";
+
+/// What a file is known by in a recording. One that has no end yet keeps that when it comes again with more.
+pub fn identity(path: &Path, file: &File, recording: &Path) -> Result<[u8; 12], FilesError> {
+    let unread = || FilesError::io("read", path);
+    let (length, list) = (file.metadata().map_err(unread())?.len(), recording.join(LIST));
+    let earlier = match fs::read_to_string(&list) {
+        Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
+        text => text.map_err(FilesError::io("read", &list))?,
+    };
+    for line in earlier.lines() {
+        let then = line.split(' ').next().and_then(|then| then.parse().ok());
+        let Some(then) = then.filter(|then| *then <= length) else { continue };
+        let own = sum(file, then).map_err(unread())?;
+        if entry(then, own) == line {
+            return Ok(own);
+        }
+    }
+    let Some(stable) = unfinished(file, length) else { return sum(file, length).map_err(unread()) };
+    let own = sum(file, stable).map_err(unread())?;
+    let note = |mut list: File| {
+        // Behind a line that was cut off begins another one.
+        list.write_all(format!("\n{}\n", entry(stable, own)).as_bytes())?;
+        list.sync_all()
+    };
+    let noted = OpenOptions::new().create(true).append(true).open(&list).and_then(note);
+    noted.map_err(FilesError::io("write", &list))?;
+    Ok(own)
+}
+
+fn entry(length: u64, own: [u8; 12]) -> String {
+    own.iter().fold(format!("{length} "), |line, byte| format!("{line}{byte:02x}"))
+}
+
+/// Of the file's first `length` bytes.
+fn sum(file: &File, length: u64) -> io::Result<[u8; 12]> {
+    let mut sum = Sha256::new_with_prefix(length.to_le_bytes());
+    let mut bytes = vec![0; length.min(ENDS) as usize];
+    for start in [0, length.saturating_sub(ENDS)] {
+        file.read_exact_at(&mut bytes, start)?;
+        sum.update(&bytes);
+    }
+    Ok(short(sum))
+}
+
+/// How many bytes of a file without an end stay as they are: a writer may go back to the record that it is at.
+fn unfinished(file: &File, length: u64) -> Option<u64> {
+    let is_magic = |at: u64| {
+        let mut bytes = [0; MAGIC.len()];
+        file.read_exact_at(&mut bytes, at).is_ok() && bytes == MAGIC
+    };
+    if !is_magic(0) || is_magic(length - MAGIC.len() as u64) && length > MAGIC.len() as u64 {
+        return None;
+    }
+    let (mut at, mut stable, mut head) = (MAGIC.len() as u64, None, [0; 9]);
+    while file.read_exact_at(&mut head, at).is_ok() {
+        let [kind, own @ ..] = head;
+        let own = u64::from_le_bytes(own);
+        at = at.saturating_add(own).saturating_add(head.len() as u64);
+        if own == 0 || at > length {
+            // The first chunk, whose head has its times: it has its real length.
+            let is_told = kind == op::CHUNK && own < 1 << 32 && at - own + 64 <= length;
+            return stable.or(is_told.then_some(length));
+        }
+        stable = if matches!(kind, op::CHUNK | op::MESSAGE) { Some(at) } else { stable };
+    }
+    // Without a message many files begin alike.
+    stable
+}

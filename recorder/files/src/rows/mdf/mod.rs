@@ -1,0 +1,280 @@
+//! ASAM MDF 4, as loggers of vehicles and test beds write it: each group of channels becomes a table.
+//!
+//! `block` reads the file's tree and `data` its records, piece by piece, so that its size does not matter. `group` and `channel`
+//! say what stands where in a record, `conversion` what it means. Decision 16 says why no library does this.
+
+mod block;
+mod channel;
+mod conversion;
+mod data;
+mod formula;
+mod group;
+
+use std::collections::HashSet;
+use std::fs::File;
+use std::path::Path;
+
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use tidewire_store::{TableName, Value};
+
+use super::error::Halt;
+use super::sink::{Column, Sink};
+use super::{Options, RowsError, written};
+use block::{Block, Blocks, Flaw, number};
+use conversion::Cell;
+use data::CONVERT;
+use group::{Group, Undone};
+
+/// Ten years, in ns. A measurement that seems to last longer counts something else than seconds.
+const LONGEST: f64 = 10.0 * 365.0 * 86_400.0 * 1e9;
+
+/// How the time of a record is found.
+#[derive(Clone, Copy)]
+struct Clock {
+    /// The beginning of the measurement, in ns since 1970.
+    start: i64,
+    /// What times count, in ns.
+    unit: f64,
+}
+
+pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), Halt> {
+    let wrong = |flaw: Flaw| RowsError::file(path, format!("this MDF file cannot be read: {flaw}"));
+    let file = File::open(path).map_err(RowsError::io("open", path))?;
+    let blocks = Blocks::new(file).map_err(wrong)?;
+    let first = blocks.bytes(0, 64).map_err(wrong)?;
+    if number(&first[28..30]) < 400 {
+        return Err(wrong(Flaw(format!("it is older than MDF 4{CONVERT}"))).into());
+    }
+    let is_finished = first.starts_with(b"MDF");
+    let undone = if is_finished { Undone::default() } else { Undone(number(&first[60..62])) };
+    let header = blocks.block(64, b"HD").map_err(wrong)?;
+    let clock = Clock::of(path, &header, options, sink)?;
+    let mut groups = group::groups(&blocks, &header, undone).map_err(wrong)?;
+    let names = || groups.iter().flat_map(|group| &group.channels).map(|it| &*it.name);
+    if let Some(missing) = options.tags.iter().find(|tag| !names().any(|name| name == *tag)) {
+        return Err(written::no_column(path, "tag", missing, names()).into());
+    }
+    groups.iter_mut().try_for_each(|group| clock.check(path, group))?;
+    if !is_finished {
+        let note = "the logger did not finish the file: its records are read as far as they go";
+        sink.about.notes.push(note.to_owned());
+    }
+    if header.link(3) != 0 || header.link(4) != 0 {
+        sink.about.notes.push("its attachments and events are left out".to_owned());
+    }
+    let (stem, is_single, mut taken) = (sink.file_table(), groups.len() == 1, HashSet::new());
+    for (at, mut group) in groups.into_iter().enumerate() {
+        let own = if group.name.trim().is_empty() { at.to_string() } else { group.name.clone() };
+        let table =
+            if is_single { stem.clone() } else { free(&format!("{stem}_{own}"), &mut taken) };
+        sink.turn_to(TableName::new(&*table))?;
+        let rows = rows(&mut group, &table, clock, options, sink)?;
+        match group.cut {
+            // The last record of a logger that was switched off.
+            Some(_) if !is_finished && rows > 0 && rows + 1 >= group.count => {}
+            Some(flaw) => {
+                let reason = format!("`{table}` cannot be read from here on: {flaw}");
+                sink.refuse.put(rows + 1, reason, "")?;
+            }
+            None => {}
+        }
+    }
+    Ok(())
+}
+
+/// Takes the records of a group, and says how many could be read.
+fn rows(
+    group: &mut Group,
+    table: &str,
+    clock: Clock,
+    options: &Options,
+    sink: &mut Sink<'_>,
+) -> Result<u64, Halt> {
+    if group.count == 0 {
+        return Ok(0);
+    }
+    let Some(time) = time(group) else {
+        let reason =
+            format!("`{table}` has no channel of times: {} records are left out", group.count);
+        sink.refuse.put(1, reason, "")?;
+        return Ok(group.count);
+    };
+    tell(group, table, time, sink);
+    let (mut columns, mut taken) = (Vec::new(), HashSet::new());
+    let own: Vec<usize> = (0..group.channels.len()).filter(|at| *at != time).collect();
+    for at in &own {
+        let channel = &group.channels[*at];
+        let is_tag = options.tags.contains(&channel.name);
+        let name = free(&written::name(&channel.name, *at), &mut taken);
+        columns.push(Column { name: name.clone(), is_tag });
+        if channel.conversion.is_mixed() {
+            columns.push(Column { name: free(&format!("{name}_text"), &mut taken), is_tag: false });
+        }
+    }
+    sink.check_tags(&columns)?;
+    let mut cells = Vec::new();
+    for index in 0..group.count {
+        cells.clear();
+        let read = group.turn_to(index).and_then(|()| {
+            for at in &own {
+                let (stored, conversion) =
+                    (group.stored(*at, index)?, &group.channels[*at].conversion);
+                match (conversion.apply(stored), conversion.is_mixed()) {
+                    (text @ Cell::Text(_), true) => cells.extend([Cell::None, text]),
+                    (cell, true) => {
+                        cells.extend([cell.number().map_or(Cell::None, Cell::Float), Cell::None])
+                    }
+                    // A number without a name, in a column of names.
+                    (cell, false) if conversion.is_naming() => cells.push(match cell.number() {
+                        Some(number) => Cell::Text(number.to_string().into()),
+                        None => cell,
+                    }),
+                    (cell, false) => cells.push(cell),
+                }
+            }
+            clock.since(group, time, index)
+        });
+        match read.map(|since| since.and_then(|since| clock.at(since))) {
+            Ok(Some(time)) => {
+                sink.row(time, &columns, &cells.iter().map(value).collect::<Vec<_>>())?
+            }
+            Ok(None) => {
+                let reason = format!("a record of `{table}` has no time between 1677 and 2262");
+                sink.refuse.put(index + 1, reason, "")?;
+            }
+            Err(flaw) => {
+                group.cut = Some(flaw);
+                return Ok(index);
+            }
+        }
+    }
+    Ok(group.count)
+}
+
+/// Says what a table does not have of its group.
+fn tell(group: &Group, table: &str, time: usize, sink: &mut Sink<'_>) {
+    let notes = &mut sink.about.notes;
+    if !group.left_out.is_empty() {
+        notes.push(format!("`{table}`: channels that are left out: {}", group.left_out.join(", ")));
+    }
+    for channel in &group.channels {
+        if let Some(what) = channel.conversion.unknown() {
+            let name = &channel.name;
+            notes.push(format!("`{table}`: `{name}` comes as it is stored, without {what}"));
+        }
+    }
+    let units =
+        group.channels.iter().enumerate().filter(|(at, it)| *at != time && !it.unit.is_empty());
+    let units: Vec<_> = units.map(|(_, it)| format!("`{}` {}", it.name, it.unit)).collect();
+    if !units.is_empty() {
+        let more = if units.len() > 20 { ", …" } else { "" };
+        let units = units[..units.len().min(20)].join(", ");
+        notes.push(format!("`{table}`: a table keeps no units; they are {units}{more}"));
+    }
+}
+
+/// The channel that has the times of a group.
+fn time(group: &Group) -> Option<usize> {
+    group.channels.iter().position(|channel| channel.master == Some(1))
+}
+
+/// A name that nothing else has yet.
+fn free(name: &str, taken: &mut HashSet<String>) -> String {
+    let mut own = name.to_owned();
+    while !taken.insert(own.clone()) {
+        own = format!("{own}_{}", taken.len() + 1);
+    }
+    own
+}
+
+fn value(cell: &Cell) -> Option<Value<'_>> {
+    match cell {
+        Cell::None => None,
+        Cell::Unsigned(number) => Some(Value::Unsigned(*number)),
+        Cell::Integer(number) => Some(Value::Integer(*number)),
+        Cell::Float(number) => (!number.is_nan()).then_some(Value::Float(*number)),
+        Cell::Text(text) => Some(Value::Text(text)),
+    }
+}
+
+impl Clock {
+    fn of(
+        path: &Path,
+        header: &Block,
+        options: &Options,
+        sink: &mut Sink<'_>,
+    ) -> Result<Self, Halt> {
+        let wrong = |what: &dyn std::fmt::Display| RowsError::file(path, what.to_string());
+        if !options.reading.time.is_empty() {
+            return Err(
+                wrong(&"an MDF file says itself where its times are: leave out `--time`").into()
+            );
+        }
+        let (name, unit) = match &*options.reading.time_format {
+            "" | "s" => ("s", 1e9),
+            "ms" => ("ms", 1e6),
+            "us" => ("us", 1e3),
+            "ns" => ("ns", 1.0),
+            _ => return Err(wrong(&"for an MDF file `--time-format` is s, ms, us or ns").into()),
+        };
+        let read = |at, len| header.number(at, len).map_err(|flaw| wrong(&flaw));
+        let mut start = Timestamp::from_nanosecond(read(0, 8)?.into()).map_err(|it| wrong(&it))?;
+        let is_local = read(12, 1)? & 1 != 0;
+        let zone = match options.reading.time_zone()? {
+            _ if !is_local => "as the file says",
+            Some(zone) => {
+                let civil = TimeZone::UTC.to_datetime(start);
+                start = zone.to_timestamp(civil).map_err(|error| wrong(&error))?;
+                &options.reading.zone
+            }
+            None => {
+                let note = "times without a zone count as UTC; `--zone` names another";
+                sink.about.notes.push(note.to_owned());
+                "UTC"
+            }
+        };
+        sink.about
+            .facts
+            .extend([("time", format!("{name} since {start}")), ("zone", zone.to_owned())]);
+        let start = i64::try_from(start.as_nanosecond());
+        Ok(Self { start: start.map_err(|_| wrong(&"it begins after the year 2262"))?, unit })
+    }
+
+    /// Refuses times that cannot be what they say.
+    fn check(self, path: &Path, group: &mut Group) -> Result<(), RowsError> {
+        let (Some(time), Some(last)) = (time(group), group.count.checked_sub(1)) else {
+            return Ok(());
+        };
+        // Times that lie apart would have to be read in their order.
+        if matches!(group.channels[time].place, channel::Place::Apart(_)) {
+            return Ok(());
+        }
+        let mut since = |index| {
+            group.turn_to(index).and_then(|()| self.since(group, time, index)).ok().flatten()
+        };
+        let lasts =
+            since(0).zip(since(last)).map_or(0.0, |(first, last)| (last - first) * self.unit);
+        if lasts <= LONGEST || self.unit != 1e9 {
+            return Ok(());
+        }
+        let what = format!(
+            "the measurement would last {:.0} years, so its times are no seconds: say what they count with `--time-format ms`, `us` or `ns`",
+            lasts / LONGEST * 10.0
+        );
+        Err(RowsError::file(path, what))
+    }
+
+    /// What the channel of times says in the record that was turned to.
+    fn since(self, group: &mut Group, time: usize, index: u64) -> Result<Option<f64>, Flaw> {
+        let stored = group.stored(time, index)?;
+        Ok(group.channels[time].conversion.apply(stored).number())
+    }
+
+    fn at(self, since: f64) -> Option<i64> {
+        // Whole units apart: seconds since 1970 have more digits in ns than a double keeps.
+        let whole =
+            (since.trunc() as i64).checked_mul(self.unit as i64).filter(|_| since.is_finite());
+        whole?.checked_add((since.fract() * self.unit).round() as i64)?.checked_add(self.start)
+    }
+}

@@ -1,0 +1,35 @@
+//! Files of others on their way into a recording: MCAP, bags, Parquet, Arrow, MDF 4, Rerun's.
+
+use tidewire_files::rows::{self, Kind, Options};
+use tidewire_store::{Store, StoreOptions};
+
+/// A file is imported or refused with words, and the recording takes the next one.
+pub fn run(data: &[u8]) {
+    // In memory, where a sync costs nothing.
+    let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("a folder");
+    let file = dir.path().join("file");
+    std::fs::write(&file, data).expect("the folder has room");
+    let store = Store::open(dir.path().join("run"), StoreOptions::default()).expect("it is new");
+    let refusal = match Kind::of(&file) {
+        Ok(None) => {
+            tidewire_files::import(&file, &store, None, &mut |_| {}).err().map(|it| it.to_string())
+        }
+        _ => rows::import(&file, &store, &Options::default(), None, &mut |_| {})
+            .err()
+            .map(|it| it.to_string()),
+    };
+    assert_ne!(refusal.as_deref(), Some(""));
+    store.close().expect("no file harms a recording");
+}
+
+pub const WORDS: &[&str] =
+    &["##DT", "##DZ", "##DL", "##HL", "##SD", "##CC", "##CA", "##CN", "##TX", "UnFinMF "];
+
+/// What the programs in `tests/interop` write.
+pub fn seeds() -> Vec<Vec<u8>> {
+    let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/seeds"));
+    let mut files: Vec<_> =
+        folder.expect("it is there").flatten().map(|file| file.path()).collect();
+    files.sort();
+    files.iter().map(|file| std::fs::read(file).expect("it is there")).collect()
+}
