@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use tidewire_tests::{PATIENCE, Web};
+use tidewire_tests::{PATIENCE, Web, say, text};
 
 /// Asks until an answer is as expected: rollups follow within seconds.
 fn comes(web: &Web, sql: &str, expected: &str) {
@@ -49,4 +49,20 @@ fn a_server_keeps_its_rollups_right() {
     let question = [("q", format!("EXPLAIN {all}"))];
     let (_, plan) = Web::client(&web.http).get("/api/v1/sql", &question).unwrap();
     assert!(String::from_utf8_lossy(&plan).contains("rollup_1m.pump"), "the plan names it");
+}
+
+#[test]
+fn rows_that_are_too_old_when_a_server_starts_go_into_its_rollups_first() {
+    let dir = tempfile::tempdir().unwrap();
+    let (file, run) = (dir.path().join("pump.lp"), dir.path().join("run"));
+    let lines = (1..=101).map(|row| format!("pump turns={row}i {}\n", 1_767_225_600 + row * 7));
+    std::fs::write(&file, lines.collect::<String>()).unwrap();
+    say(&["import", text(&file), "-d", text(&run)]).fine();
+    say(&["compact", text(&run)]).fine();
+    let web =
+        Web::serve_with(&run, &["--http", "127.0.0.1:0", "--keep", "1d", "--rollup", "1min:30y"]);
+    comes(&web, "SELECT count(*) AS n FROM pump", "n\n0\n");
+    // Functions of whole numbers share their cast.
+    let sql = "SELECT count(turns) AS n, avg(turns) AS mean, abs(median(turns) - 51) < 1.1 AS a, abs(approx_median(turns) - 51) < 1.1 AS b FROM pump";
+    comes(&web, sql, "n,mean,a,b\n101,51,true,true\n");
 }

@@ -126,12 +126,12 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
     Cluster::prepare(&params.dir)?;
     let store = Store::open(&params.dir, options)
         .with_context(|| format!("cannot record into {}", params.dir.display()))?;
-    store.keep(retention::keep(params.keep, params.max_size, params.min_free));
     rules.guard(&store);
     let store = Arc::new(store);
     let url = doorway.as_ref().map(Doorway::url).unwrap_or_default();
     let cluster = meeting.begin(&store, url)?;
-    let rollups = params.rollup.begin(&store)?;
+    let keep = retention::keep(params.keep, params.max_size, params.min_free);
+    let rollups = params.rollup.begin(&store, keep)?;
     let moving = tier::begin(params.tier, &store)?;
     let known: Arc<OnceLock<StatsHandle>> = Arc::default();
     let figures = {

@@ -9,6 +9,7 @@ use serde_json::Value;
 use tidewire_graph::{ParamSpec, ParamType, parse_duration};
 use tidewire_query::rollup::{Making, Wanted};
 use tidewire_store::Store;
+use tidewire_store::tables::Keep;
 
 use super::retention;
 
@@ -41,12 +42,15 @@ pub fn param() -> ParamSpec {
 }
 
 impl Rollups {
-    /// Makes them until what this returns is dropped.
-    pub fn begin(&self, store: &Arc<Store>) -> anyhow::Result<Option<Making>> {
+    /// Makes them until what this returns is dropped, and says what the store keeps. No row goes for its age before they have it.
+    pub fn begin(&self, store: &Arc<Store>, keep: Keep) -> anyhow::Result<Option<Making>> {
         if self.0.is_empty() {
+            store.keep(keep);
             return Ok(None);
         }
-        Making::start(store.clone(), self.0.clone()).map(Some).context("cannot make rollups")
+        store.keep(Keep { rules: Vec::new(), ..keep.clone() });
+        let making = Making::start_and(store.clone(), self.0.clone(), |store| store.keep(keep));
+        making.map(Some).context("cannot make rollups")
     }
 }
 

@@ -122,14 +122,14 @@ fn serve(
     Cluster::prepare(&params.dir)?;
     let store = Store::open(&params.dir, meeting.store())
         .with_context(|| format!("cannot serve {}", params.dir.display()))?;
-    store.keep(retention::keep(params.keep.clone(), params.max_size, params.min_free));
     rules.guard(&store);
     let (store, dir) = (Arc::new(store), params.dir.clone());
     let cluster = meeting.begin(&store, doorway.url())?;
     if let Some(cluster) = &cluster {
         cluster.catch_up(CATCH_UP);
     }
-    let rollups = params.rollup.begin(&store)?;
+    let keep = retention::keep(params.keep.clone(), params.max_size, params.min_free);
+    let rollups = params.rollup.begin(&store, keep)?;
     let moving = tier::begin(params.tier.clone(), &store)?;
     let figures = {
         let (counts, rules) = (counts.clone(), rules.clone());

@@ -73,8 +73,8 @@ pub struct Maker {
     wanted: Vec<Wanted>,
     /// Reads topics; there is none until there is a topic.
     reader: Option<StoreReader>,
-    /// When it was last written down how far they are.
-    told: Instant,
+    /// When it was last written down how far they are; `None` if that is due.
+    told: Option<Instant>,
     /// Set when somebody waits for its end.
     ended: Arc<AtomicBool>,
 }
@@ -91,7 +91,7 @@ impl Maker {
     /// Makes them of what this store has.
     pub fn new(store: Arc<Store>, wanted: Vec<Wanted>) -> Self {
         let (influx, ended) = (Influx::new(store.clone()), Arc::default());
-        Self { influx, store, wanted, reader: None, told: Instant::now(), ended }
+        Self { influx, store, wanted, reader: None, told: None, ended }
     }
 
     /// Brings all rollups up to now. Returns how many rows they got, those included that were there with other values.
@@ -110,10 +110,14 @@ impl Maker {
             count += rows;
         }
         let ends = |all: &[Rollup]| all.iter().map(|own| own.until).collect::<Vec<_>>();
-        let is_due = count > 0 || ends(&after) != ends(&before) || self.told.elapsed() >= TELL;
-        if after != before && is_due {
-            self.told = Instant::now();
-            self.store.set_rollups(after).map_err(|error| self.failed(error))?;
+        let is_due = count > 0
+            || ends(&after) != ends(&before)
+            || self.told.is_none_or(|told| told.elapsed() >= TELL);
+        if is_due {
+            if after != before {
+                self.store.set_rollups(after).map_err(|error| self.failed(error))?;
+            }
+            self.told = Some(Instant::now());
         }
         Ok(count)
     }
@@ -135,7 +139,7 @@ impl Maker {
         let sketched = known.sketched.min(known.until);
         let next = Rollup { through, until, from, sketched, ..known.clone() };
         let (mut fixed, mut count) = (i64::MAX, 0);
-        if (next.through, next.until) == (known.through, known.until) {
+        if (next.through, next.until) == (known.through, known.until) && self.told.is_some() {
             return Ok((known, 0));
         }
         let sources = self.sources(&known)?;
@@ -312,20 +316,46 @@ impl Making {
     /// # Errors
     /// The system has no threads left.
     pub fn start(store: Arc<Store>, wanted: Vec<Wanted>) -> std::io::Result<Self> {
-        let (stop, stopped) = channel();
+        Self::start_and(store, wanted, |_| {})
+    }
+
+    /// Begins to make them, and calls `then` once they have what the recording has now: from then on rows may go. Where that takes
+    /// little time, it is done when this returns.
+    ///
+    /// # Errors
+    /// The system has no threads left.
+    pub fn start_and(
+        store: Arc<Store>,
+        wanted: Vec<Wanted>,
+        then: impl FnOnce(&Store) + Send + 'static,
+    ) -> std::io::Result<Self> {
+        let ((stop, stopped), (begin, begun)) = (channel(), channel::<()>());
         let mut maker = Maker::new(store, wanted);
         let ended = maker.ended.clone();
         let run = move || {
             let mut told = String::new();
-            while stopped.recv_timeout(PAUSE) == Err(RecvTimeoutError::Timeout) {
+            let mut turn = |maker: &mut Maker| {
                 let trouble = maker.turn().err().map(|error| error.to_string());
                 if let Some(why) = trouble.filter(|why| *why != told) {
                     tracing::warn!("rollups wait: {why}");
                     told = why;
                 }
+            };
+            turn(&mut maker);
+            if maker.ended.load(Ordering::Relaxed) {
+                return;
+            }
+            then(&maker.store);
+            // Readers have to know at once which rows may have gone.
+            maker.told = None;
+            turn(&mut maker);
+            drop(begin);
+            while stopped.recv_timeout(PAUSE) == Err(RecvTimeoutError::Timeout) {
+                turn(&mut maker);
             }
         };
         let thread = std::thread::Builder::new().name("rollups".into()).spawn(run)?;
+        let _ = begun.recv_timeout(PAUSE);
         Ok(Self { ended, stop: Some(stop), thread: Some(thread) })
     }
 }

@@ -1,10 +1,11 @@
 //! Plans that read rollups in the place of rows that have gone or are many.
 
+use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 use datafusion::catalog::TableProvider;
-use datafusion::common::tree_node::Transformed;
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Column, Result, ScalarValue, TableReference};
 use datafusion::datasource::provider_as_source;
 use datafusion::error::DataFusionError;
@@ -53,6 +54,8 @@ impl OptimizerRule for ByRollup {
         _: &dyn OptimizerConfig,
     ) -> Result<Transformed<LogicalPlan>> {
         let LogicalPlan::Aggregate(groups) = &plan else { return Ok(Transformed::no(plan)) };
+        let whole = unshared(groups)?;
+        let groups = whole.as_ref().unwrap_or(groups);
         Ok(match self.rolled(groups)? {
             Some(rolled) => Transformed::yes(rolled),
             None => {
@@ -170,6 +173,40 @@ impl ByRollup {
         }
         stretch.start.max(rollup.sketched)..stretch.end
     }
+}
+
+/// The same groups straight from their table, if what several functions share is worked out in between, as a cast is.
+fn unshared(groups: &Aggregate) -> Result<Option<Aggregate>> {
+    let LogicalPlan::Projection(between) = &*groups.input else { return Ok(None) };
+    let mut shared = HashMap::new();
+    for expr in &between.expr {
+        match expr {
+            Expr::Alias(own) if own.name.starts_with("__common_expr") => {
+                shared.insert(&own.name, &*own.expr);
+            }
+            Expr::Column(_) => {}
+            _ => return Ok(None),
+        }
+    }
+    let mut keys = groups.group_expr.iter().flat_map(Expr::column_refs);
+    if shared.is_empty() || keys.any(|column| shared.contains_key(&column.name)) {
+        return Ok(None);
+    }
+    let whole = |function: &Expr| {
+        let put_back = function.clone().transform_up(|expr| {
+            Ok(match expr {
+                Expr::Column(own) if shared.contains_key(&own.name) => {
+                    Transformed::yes(shared[&own.name].clone())
+                }
+                Expr::Alias(own) => Transformed::yes(*own.expr),
+                other => Transformed::no(other),
+            })
+        });
+        put_back.map(|it| it.data)
+    };
+    let functions = groups.aggr_expr.iter().map(whole).collect::<Result<_>>()?;
+    let (input, keys) = (between.input.clone(), groups.group_expr.clone());
+    Aggregate::try_new_with_schema(input, keys, functions, groups.schema.clone()).map(Some)
 }
 
 /// Whether all rows of a rollup's window are in the same group.

@@ -21,6 +21,7 @@ use crate::shard::path::{DATA, format_utc};
 use crate::shard::read::{check, read};
 use crate::shard::write::ShardWriter;
 use crate::verify::Problem;
+use crate::volumes::{Borrowed, Volumes};
 
 /// Folder of the index inside a recording.
 pub const INDEX: &str = "index";
@@ -202,7 +203,9 @@ impl Listing {
         if !std::fs::metadata(index.join(DATA)).is_ok_and(|meta| meta.len() > 0) {
             let named = |path: &PathBuf| path.extension().is_some_and(|kind| kind != "tmp");
             // Files come after the index: without it they are from a copy that is not whole.
-            return match files(dir)?.iter().any(named) {
+            let has_moved =
+                || Volumes::read(dir).is_ok_and(|all| all.iter().any(|own| own.away.is_some()));
+            return match files(dir)?.iter().any(named) || has_moved() {
                 true => Err(StoreError::damaged(&index.join(DATA), 0, "the index is missing")),
                 false => Ok(Self { next: 1, ..Self::default() }),
             };
@@ -297,6 +300,14 @@ impl Listing {
             listing.parts.push(Entry { kind: Kind::Tables, number, seq, min, max, rows, bytes });
             listing.through = listing.through.max(seq);
             listing.know(part.tables().iter().map(|table| Known::of(table.table())));
+        }
+        // Tables of which all rows are elsewhere. A cluster brings them back by itself.
+        let borrowed = Borrowed::of(dir);
+        for volume in Volumes::read(dir).iter().flat_map(Volumes::iter) {
+            let files = volume.away.and_then(|content| borrowed.tables(volume, &content).ok());
+            for part in files.iter().flatten().filter_map(|file| file.open(registry, &cache).ok()) {
+                listing.know(part.tables().iter().map(|table| Known::of(table.table())));
+            }
         }
         listing.parts.retain(|entry| !replaced.contains(&entry.number));
         listing.parts.sort_by_key(|entry| (entry.seq, entry.number));
