@@ -230,3 +230,37 @@ fn a_server_moves_what_is_old_and_lets_go_of_what_is_older_than_it_is_kept() {
         ["serve", "-d", text(&plant), "--cluster", "127.0.0.1:0", "--tier", &tier, "--for", "1s"];
     run(&cluster, None).fails(1).tells(&["leave out --tier"]);
 }
+
+#[test]
+fn what_was_moved_outlives_a_second_import_a_lost_index_and_a_lost_object() {
+    let dir = tempfile::tempdir().unwrap();
+    let [file, recording, archive] =
+        ["tide.lp", "run", "archive"].map(|name| dir.path().join(name));
+    let lines = (0..30).map(|row| format!("tide level={row} {}\n", 1_700_006_400 + row * 8640));
+    std::fs::write(&file, lines.collect::<String>()).unwrap();
+    let (file, at) = (text(&file), text(&recording));
+    let run = |args: &[&str]| run(args, None);
+    let count = || {
+        run(&["query", "-d", at, "SELECT count(level) AS n FROM tide", "--json"]).fine().json()[0]["n"].clone()
+    };
+    for moved in [30, 0] {
+        run(&["import", file, "-d", at]).fine();
+        run(&["tier", "-d", at, "--to", file, "--older", "1d"]).fails(1).tells(&["it is a file"]);
+        let told = run(&["tier", "-d", at, "--to", text(&archive), "--older", "30d", "--json"]);
+        assert_eq!(told.fine().json()["rows"], moved);
+    }
+
+    std::fs::remove_dir_all(recording.join("index")).unwrap();
+    assert!(run(&["repair", at]).fine().out.contains("index"));
+    assert_eq!(count(), 30);
+
+    std::fs::remove_dir_all(archive.join("table=tide/date=2023-11-16")).unwrap();
+    assert!(run(&["repair", at]).fails(1).out.contains("--give-up"));
+    let away = dir.path().join("away");
+    std::fs::rename(&archive, &away).unwrap();
+    run(&["tier", "-d", at, "--give-up"]).fails(1).tells(&["does not answer"]);
+    std::fs::rename(&away, &archive).unwrap();
+    assert!(run(&["tier", "-d", at, "--give-up"]).fine().out.contains("10 rows"));
+    run(&["tier", "-d", at, "--back"]).fine();
+    assert_eq!(count(), 20);
+}

@@ -46,7 +46,8 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         line.show(|| format!("{} of {} read", output::bytes(p.done), output::bytes(p.total)));
     });
     line.clear();
-    let repaired = repaired.with_context(|| format!("cannot repair {dir}"))?;
+    let mut repaired = repaired.with_context(|| format!("cannot repair {dir}"))?;
+    repaired.left.extend(super::verify::moved(&args.dir, &mut line)?);
     let is_whole = repaired.damage.iter().all(Damage::is_mended) && repaired.left.is_empty();
     if json {
         output::json(&json!({
@@ -66,7 +67,8 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             output::say(&paint("31", &output::plain(&format!("still there: {problem}"))));
         }
         output::say(&match (&repaired.aside, repaired.damage.len()) {
-            (_, 0) => paint("32", "no damage"),
+            (_, 0) if is_whole => paint("32", "no damage"),
+            (_, 0) => "nothing else is damaged".to_owned(),
             (None, _) => format!("nothing was written: `tidewire repair {dir}` repairs it"),
             (Some(aside), _) => {
                 format!("the damaged files are in {}, as they were", aside.display())

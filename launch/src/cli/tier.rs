@@ -6,6 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use anyhow::Context;
 use serde::Serialize;
 use serde_json::json;
+use tidewire_store::volumes::VolumeState;
 use tidewire_store::{Store, StoreOptions};
 use tidewire_tiers::{Manifest, Moved, Place, bring_back, send};
 
@@ -37,6 +38,9 @@ pub struct Args {
     /// Bring everything back, and remove it there
     #[arg(long, conflicts_with = "to")]
     pub back: bool,
+    /// Go on without the objects that are missing or damaged there
+    #[arg(long, conflicts_with_all = ["to", "back"])]
+    pub give_up: bool,
 }
 
 /// What a recording has in one place.
@@ -55,7 +59,10 @@ pub struct Held {
 
 /// Moves, brings back, or tells what is where.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let Args { dir, to, older, back } = args;
+    let Args { dir, to, older, back, give_up } = args;
+    if *give_up {
+        return without_lost(dir, json);
+    }
     let wrong = |what: String| Usage(format!("--older: {what}"));
     let older = older.as_deref().map(retention::age).transpose().map_err(wrong)?;
     let mut line = Progress::new(json);
@@ -72,7 +79,16 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             let moved = store.seal().and_then(|()| store.flush()).map_err(Into::into);
             let moved = moved.and_then(|()| send(&store, &place, until, &|| false, told));
             let moved = moved.with_context(failed)?;
+            let is_stuck =
+                |own: &VolumeState| own.volume.away.is_none() && own.volume.until > until;
+            let stuck = store.volumes().into_iter().find(is_stuck);
             store.close().with_context(failed)?;
+            if let Some(own) = stuck {
+                output::note(&format!(
+                    "what is here from before {} was put together for an earlier move, and goes only as a whole: say a shorter --older",
+                    output::time(own.volume.until)
+                ));
+            }
             (moved, Some(place.address().to_owned()))
         }
         _ if *back => {
@@ -99,6 +115,30 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         (Some(place), _) => format!("{what} moved to {place}: {objects}, {size}"),
         (None, _) => format!("{what} brought back to {}", dir.display()),
     });
+    Ok(())
+}
+
+fn without_lost(dir: &Path, json: bool) -> anyhow::Result<()> {
+    let (store, mut line) = (open(dir)?, Progress::new(json));
+    let lost = tidewire_tiers::give_up(&store, &mut |read| {
+        line.show(|| format!("{} read", number(read, "object")))
+    });
+    line.clear();
+    let lost = lost.context("nothing is given up while its place does not answer")?;
+    store.close()?;
+    if json {
+        let each = lost
+            .iter()
+            .map(|it| json!({"object": it.name, "table": it.title(), "rows": it.item.rows}));
+        return output::json(&json!({"dir": dir, "given_up": each.collect::<Vec<_>>()}));
+    }
+    for object in &lost {
+        let what = number(object.item.rows, if object.item.samples { "sample" } else { "row" });
+        output::say(&format!("given up: {what} in {}", output::plain(&object.name)));
+    }
+    if lost.is_empty() {
+        output::say("every object is as it was written");
+    }
     Ok(())
 }
 

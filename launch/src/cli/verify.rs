@@ -29,18 +29,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     });
     let failed = || format!("cannot verify {}", args.dir.display());
     let mut report = outcome.with_context(failed)?;
-    let moved = tidewire_tiers::verify(&args.dir, &mut |done, total| {
-        line.show(|| {
-            format!("{} of {} read that was moved", output::bytes(done), output::bytes(total))
-        });
-    });
-    line.clear();
-    report.problems.extend(moved.with_context(failed)?.into_iter().map(|wrong| Problem {
-        file: wrong.object.into(),
-        offset: 0,
-        what: wrong.error.to_string(),
-        remedy: "its rows or samples are missing from answers".into(),
-    }));
+    report.problems.extend(moved(&args.dir, &mut line).with_context(failed)?);
     let rows = rows(&args.dir);
     if json {
         let problems: Vec<_> = report.problems.iter().map(object).collect();
@@ -74,6 +63,25 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         ));
     }
     if report.problems.is_empty() { Ok(()) } else { Err(Told.into()) }
+}
+
+/// What is wrong with the objects that a recording has moved to a tier.
+pub fn moved(dir: &Path, line: &mut Progress) -> anyhow::Result<Vec<Problem>> {
+    let wrong = tidewire_tiers::verify(dir, &mut |done, total| {
+        line.show(|| {
+            format!("{} of {} read that was moved", output::bytes(done), output::bytes(total))
+        });
+    });
+    line.clear();
+    let remedy =
+        format!("put it back, or go on without it: `tidewire tier -d {} --give-up`", dir.display());
+    let problem = |wrong: tidewire_tiers::Wrong| Problem {
+        file: wrong.object.into(),
+        offset: 0,
+        what: wrong.error.to_string(),
+        remedy: remedy.clone(),
+    };
+    Ok(wrong?.into_iter().map(problem).collect())
 }
 
 /// A problem as JSON.

@@ -55,4 +55,4 @@ pub use lend::install;
 pub use manifest::{Manifest, Object};
 pub use place::Place;
 pub use send::{Moved, send};
-pub use verify::{Wrong, verify};
+pub use verify::{Wrong, give_up, verify};

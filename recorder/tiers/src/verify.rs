@@ -1,10 +1,12 @@
-//! Reading all objects back.
+//! Reading all objects back, and giving up those that cannot be.
 
 use std::path::Path;
 
+use tidewire_store::Store;
+
 use crate::lend::Tiers;
 use crate::manifest::Manifest;
-use crate::{Object, TierError};
+use crate::{Object, TierError, remove};
 
 /// An object that is not as it was written.
 #[derive(Debug)]
@@ -35,4 +37,32 @@ pub fn verify(dir: &Path, told: &mut dyn FnMut(u64, u64)) -> Result<Vec<Wrong>, 
         }
     }
     Ok(wrong)
+}
+
+/// Goes on without the objects that are missing or damaged, and returns them. `told` hears how many objects are read.
+///
+/// # Errors
+/// The disk refuses, or the place has not even the list of a volume's objects: then it may only be out of reach.
+pub fn give_up(store: &Store, told: &mut dyn FnMut(u64)) -> Result<Vec<Object>, TierError> {
+    let (tiers, mut all, mut read) = (Tiers::of(store.dir()), Vec::new(), 0);
+    for volume in store.volumes().into_iter().filter(|own| own.volume.away.is_some()) {
+        let id = volume.volume.id;
+        let Some(manifest) = Manifest::read(store.dir(), id)? else { continue };
+        let (place, mut lost) = (tiers.place(&manifest.place)?, Vec::new());
+        for object in &manifest.objects {
+            // Once more after the place has answered: the first time it may have been away.
+            if object.fetch(&place).is_err()
+                && place.get(&manifest.name).map(|_| object.fetch(&place).is_err())?
+            {
+                lost.push(object.clone());
+            }
+            read += 1;
+            told(read);
+        }
+        if !lost.is_empty() {
+            store.thin_out(id, || remove::objects(&tiers, id, |object| lost.contains(object)))?;
+        }
+        all.extend(lost);
+    }
+    Ok(all)
 }

@@ -118,6 +118,9 @@ fn wait<T: Send + 'static>(
 /// The innermost reason: the others repeat the address.
 fn text(error: &Error) -> String {
     match error {
+        _ if error.to_string().contains("NoSuchBucket") => {
+            return "there is no such bucket".to_owned();
+        }
         Error::NotFound { .. } => return "it is not there".to_owned(),
         Error::Unauthenticated { .. } => {
             return "the store does not know these credentials".to_owned();

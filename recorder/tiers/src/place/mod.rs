@@ -53,6 +53,9 @@ impl Place {
             }
             let path =
                 std::path::absolute(address).map_err(|error| wrong(address, &error.to_string()))?;
+            if path.ancestors().any(|part| part.is_file()) {
+                return Err(wrong(address, "it is a file"));
+            }
             return Ok(Self::folder(path));
         };
         let url = Url::parse(address).map_err(|error| wrong(scheme, &error.to_string()))?;

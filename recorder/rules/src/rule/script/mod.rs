@@ -91,7 +91,8 @@ impl Rest {
             return None;
         }
         self.rows = self.rows.wrapping_add(1).max(PATIENCE);
-        (!self.rows.is_multiple_of(REST)).then(|| self.why.clone())
+        (!self.rows.is_multiple_of(REST))
+            .then(|| format!("not tried, since for the rows before it {}", self.why))
     }
 
     /// Notes how a row went.
