@@ -24,6 +24,8 @@ def write(file):
         stream.log("arm/hand", rr.Transform3D(translation=[row, 2, 3]))
         if row == 3:
             stream.log("log", rr.TextLog("Öl is low", level="WARN"))
+            stream.log("both", rr.TextLog("short"), rr.TextDocument("long"))
+            stream.log("spectrum", rr.Scalars(np.arange(100)))
             stream.log("camera", rr.Image(np.zeros((80, 80), np.uint8)))
     stream.disconnect()
 

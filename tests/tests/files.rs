@@ -64,6 +64,21 @@ fn what_cannot_be_taken_in_is_told() {
     let told = say(&["import", text(&file), "-d", text(&run), "--json"]).fine().json();
     assert_eq!((&told[0]["messages"], &told[0]["known"]), (&0.into(), &30.into()), "{told}");
 
+    // So is one that a copy had made room for.
+    let (large, copy) = (dir.path().join("large.mcap"), dir.path().join("copy"));
+    self::run("bag_peer.py", &["many", text(&large)]);
+    let whole = std::fs::read(&large).unwrap();
+    let mut part = whole.clone();
+    part[whole.len() / 2..].fill(0);
+    let import = |bytes: &[u8]| {
+        std::fs::write(&large, bytes).unwrap();
+        say(&["import", text(&large), "-d", text(&copy), "--json"]).fine().json()[0]["messages"]
+            .as_u64()
+            .unwrap()
+    };
+    let first = import(&part);
+    assert_eq!((first > 0, first + import(&whole)), (true, 40_000));
+
     // A length that no record can have, behind the magic and the header's kind.
     let mut broken = bytes.clone();
     broken[9..17].fill(0xff);

@@ -304,7 +304,7 @@ fn an_mdf_file_that_is_cut_or_read_wrongly_says_so() {
     // The logger is switched off within its last record.
     bytes.truncate(bytes.len() - 2);
     std::fs::write(&file, &bytes).unwrap();
-    import(&[]).fine().tells(&["79 rows", "did not finish"]);
+    assert!(import(&[]).fine().tells(&["did not finish"]).out.contains("79 rows"));
     import(&["--time-format", "ms"]).fails(1).tells(&["there twice"]);
     import(&["--tag", "colour"]).fails(1).tells(&["no column `colour`", "`tilt`"]);
     // Its first group leads to itself.
@@ -320,10 +320,10 @@ fn what_rerun_has_logged_comes_in_and_rerun_reads_what_goes_out() {
     let [file, run, out] = ["robot.rrd", "run", "out.rrd"].map(|name| dir.path().join(name));
     printed("rerun_peer.py", "write", &file);
     let import = |file: &Path| say(&["import", text(file), "-d", text(&run)]);
-    import(&file).fine().tells(&["`stamp`", "static", "4 KiB: `buffer`"]);
-    import(&file).fine().tells(&["0 rows"]);
+    import(&file).fine().tells(&["`stamp`", "static", "4 KiB", "`buffer` of /camera"]);
+    assert!(import(&file).fine().out.contains(": 0 rows"));
     let sql = r#"SELECT entity, frame, scalars, "translation[0]" AS x, text FROM robot
-                 WHERE time = '2026-05-01T12:00:03Z' AND entity <> '/camera' ORDER BY entity"#;
+                 WHERE time = '2026-05-01T12:00:03Z' AND entity IN ('/arm/hand', '/arm/speed', '/log') ORDER BY entity"#;
     let rows = query(&run, sql);
     let cells = |name: &str| Value::from_iter((0..3).map(|row| rows[row][name].clone()));
     assert_eq!(cells("entity"), json!(["/arm/hand", "/arm/speed", "/log"]));
@@ -331,6 +331,12 @@ fn what_rerun_has_logged_comes_in_and_rerun_reads_what_goes_out() {
     assert_eq!(cells("scalars"), json!([null, 0.75, null]));
     assert_eq!(cells("x"), json!([3.0, null, null]));
     assert_eq!(cells("text"), json!([null, null, "Öl is low"]));
+    let sql = r#"SELECT max("TextLog.text") AS a, max("TextDocument.text") AS b, count(scalars_list) AS c FROM robot"#;
+    assert_eq!(query(&run, sql), json!([{"a": "short", "b": "long", "c": 1}]));
+    say(&["import", text(&file), "-d", text(&run), "--table", "steps", "--time", "frame"]).fine();
+    let sql =
+        "SELECT scalars FROM steps WHERE time = '1970-01-01T00:01:43Z' AND entity = '/arm/speed'";
+    assert_eq!(query(&run, sql), json!([{"scalars": 0.75}]));
 
     let bytes = std::fs::read(&file).unwrap();
     std::fs::write(&file, &bytes[..bytes.len() / 2]).unwrap();

@@ -70,6 +70,8 @@ fn unfinished(file: &File, length: u64) -> Option<u64> {
     if !is_magic(0) || is_magic(length - MAGIC.len() as u64) && length > MAGIC.len() as u64 {
         return None;
     }
+    // A program that copies may have made room for all of it first.
+    let length = before_zeros(file, length).ok()?;
     let (mut at, mut stable, mut head) = (MAGIC.len() as u64, None, [0; 9]);
     while file.read_exact_at(&mut head, at).is_ok() {
         let [kind, own @ ..] = head;
@@ -84,4 +86,19 @@ fn unfinished(file: &File, length: u64) -> Option<u64> {
     }
     // Without a message many files begin alike.
     stable
+}
+
+/// Where the zeros begin that a file ends with.
+fn before_zeros(file: &File, mut end: u64) -> io::Result<u64> {
+    let mut bytes = vec![0; 64 << 10];
+    while end > 0 {
+        let start = end.saturating_sub(bytes.len() as u64);
+        let some = &mut bytes[..(end - start) as usize];
+        file.read_exact_at(some, start)?;
+        match some.iter().rposition(|byte| *byte != 0) {
+            Some(last) => return Ok(start + last as u64 + 1),
+            None => end = start,
+        }
+    }
+    Ok(0)
 }

@@ -15,15 +15,20 @@ pub struct Clash {
 }
 
 impl Clash {
-    /// Looks for some rows in what a recording had of their table, and says how many were there.
-    pub fn look(&mut self, rows: &Rows, before: &TableView, times: &RangeInclusive<i64>) -> u64 {
+    /// Looks for some rows in what a recording had of their table, and says how many were there, and how many of these with all their values.
+    pub fn look(
+        &mut self,
+        rows: &Rows,
+        before: &TableView,
+        times: &RangeInclusive<i64>,
+    ) -> (u64, u64) {
         let mut series = before.series_in(times);
         if !series.is_empty() {
             let own: HashSet<u32> = rows.places().map(|(series, _)| series).collect();
             series.retain(|series| own.contains(series));
         }
         if series.is_empty() {
-            return 0;
+            return (0, 0);
         }
         // Of rows that share both the last one counts.
         let places: HashMap<(u32, i64), usize> =
@@ -38,16 +43,19 @@ impl Clash {
         }
         let wanted: Vec<usize> = columns.iter().map(|(_, field)| *field).collect();
         let want = Want { times: times.clone(), ..Want::new(&series, &wanted) };
-        let mut known = 0;
+        let (mut known, mut whole, width) = (0, 0, rows.columns().len());
         let mut take = |series: u32, piece: &Piece<'_>| {
             for (time, at) in piece.times.iter().zip(piece.rows.clone()) {
                 let Some(row) = places.get(&(series, *time)) else { continue };
                 known += 1;
-                let mut pairs =
+                let pairs =
                     columns.iter().zip(piece.cells).filter_map(|((column, field), cells)| {
                         Some((field, cells.as_ref()?.get(at)?, rows.get(*column, *row)?))
                     });
-                if let Some((field, was, is)) = pairs.find(|(_, was, is)| !is_same(was, is)) {
+                let values = (0..width).filter(|column| rows.get(*column, *row).is_some()).count();
+                let differs = pairs.clone().find(|(_, was, is)| !is_same(was, is));
+                whole += u64::from(differs.is_none() && pairs.count() == values);
+                if let Some((field, was, is)) = differs {
                     self.rows += 1;
                     self.first.get_or_insert_with(|| {
                         let own = jiff::Timestamp::from_nanosecond(i128::from(*time));
@@ -64,7 +72,7 @@ impl Clash {
             ControlFlow::Continue(())
         };
         before.read_past_damage(&want, &mut take, &mut |_| {});
-        known
+        (known, whole)
     }
 }
 

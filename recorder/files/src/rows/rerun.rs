@@ -1,18 +1,24 @@
 //! Rerun's `.rrd` files: one table, with a series for each entity and a column for each component.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::BufReader;
+use std::io::Cursor;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use arrow::array::{Array, ArrayRef, AsArray, ListArray, RecordBatch};
-use arrow::compute::cast;
+use arrow::array::{Array, ArrayRef, AsArray, ListArray, RecordBatch, UInt64Array};
+use arrow::compute::{cast, take};
 use arrow::datatypes::{DataType, Field, Int64Type};
 use arrow::error::ArrowError;
-use re_log_encoding::DecoderApp;
-use re_log_types::LogMsg;
+use re_log_encoding::external::lz4_flex;
+use re_log_encoding::{
+    Decodable, MessageHeader, MessageKind, StreamFooter, StreamHeader, ToApplication,
+};
+use re_protos::common::v1alpha1::{Compression, StoreKind};
+use re_protos::log_msg::v1alpha1::ArrowMsg;
 use tidewire_store::Value;
 
+use super::arrow::lengths;
 use super::arrow::plain::{Plain, shown};
 use super::error::Halt;
 use super::sink::{Column, Sink};
@@ -28,6 +34,8 @@ const BYTES: usize = 4096;
 /// The timeline that Rerun adds to all that is logged.
 const LOGGED: &str = "log_time";
 
+type Flaw = Box<dyn std::error::Error>;
+
 pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), Halt> {
     let reading = &options.reading;
     if !options.tags.is_empty() || !reading.zone.is_empty() || !reading.time_format.is_empty() {
@@ -37,7 +45,7 @@ pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), H
     let timeline = timeline(path, &reading.time)?;
     sink.about.facts.extend([("time", format!("`{timeline}`")), ("tags", "`entity`".to_owned())]);
     let mut reader =
-        Reader { timeline, columns: Vec::new(), rows: 0, timeless: 0, large: BTreeSet::new() };
+        Reader { timeline, columns: Vec::new(), rows: 0, timeless: 0, large: BTreeMap::new() };
     reader.columns.push(Column { name: "entity".to_owned(), is_tag: true });
     sink.check_tags(&reader.columns)?;
     if let Some(why) = chunks(path, &mut |chunk| reader.take(path, chunk, sink))? {
@@ -49,13 +57,14 @@ pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), H
     }
     if reader.timeless > 0 {
         sink.about.notes.push(format!(
-            "left out, since they are static or have no time on `{}`: {} of its rows",
+            "left out, since they are static or have no time on `{}`: {} of its rows; `--time` takes another timeline",
             reader.timeline, reader.timeless
         ));
     }
-    if !reader.large.is_empty() {
-        let large = Vec::from_iter(reader.large).join("`, `");
-        sink.about.notes.push(format!("left out, since a value takes more than 4 KiB: `{large}`"));
+    for (what, count) in reader.large {
+        sink.about.notes.push(format!(
+            "left out, since they take more than 4 KiB: {count} of the values of {what}"
+        ));
     }
     Ok(())
 }
@@ -67,45 +76,94 @@ fn chunks(
 ) -> Result<Option<String>, Halt> {
     let file = File::open(path).map_err(RowsError::io("open", path))?;
     let len = file.metadata().map_err(RowsError::io("read", path))?.len();
-    let mut messages = DecoderApp::decode_lazy(BufReader::with_capacity(1 << 20, file));
+    let mut file = Frames { file, at: 0, len };
     loop {
-        match unharmed(|| messages.next()) {
-            Some(Some(Ok(LogMsg::ArrowMsg(store, chunk)))) if store.is_recording() => {
-                // What Rerun notes of the recording itself.
-                if !entity(&chunk.batch).starts_with("/__") {
-                    take(&chunk.batch)?;
-                }
-            }
-            Some(Some(Ok(_))) => {}
-            Some(Some(Err(error))) => return Ok(Some(error.to_string())),
-            Some(None) if messages.num_bytes_processed() < len => {
-                return Ok(Some("it ends within a chunk".to_owned()));
-            }
-            Some(None) => return Ok(None),
-            None => return Ok(Some("its bytes make no sense".to_owned())),
+        let chunk = unharmed(|| file.next()?.map(decode).transpose());
+        match chunk.unwrap_or_else(|| Err("its bytes make no sense".into())) {
+            // What Rerun notes of the recording itself.
+            Ok(Some(chunk)) if entity(&chunk).starts_with("/__") => {}
+            Ok(Some(chunk)) => take(&chunk)?,
+            Ok(None) => return Ok(None),
+            Err(error) => return Ok(Some(error.to_string())),
         }
     }
 }
 
-/// The timeline that is asked for; else the program's own with most rows, dates before durations; else Rerun's.
+/// The messages of a file. Rerun's own reader asks for as much memory as a damaged length says, and the program would end.
+struct Frames {
+    file: File,
+    at: u64,
+    len: u64,
+}
+
+impl Frames {
+    fn bytes(&mut self, len: u64) -> Result<Vec<u8>, Flaw> {
+        if len > self.len - self.at {
+            return Err("it ends within a chunk".into());
+        }
+        let mut bytes = vec![0; len as usize];
+        self.file.read_exact_at(&mut bytes, self.at)?;
+        self.at += len;
+        Ok(bytes)
+    }
+
+    /// The next chunk of a recording.
+    fn next(&mut self) -> Result<Option<ArrowMsg>, Flaw> {
+        while self.at < self.len {
+            let mut head = self.bytes(StreamHeader::ENCODED_SIZE_BYTES as u64)?;
+            // Several recordings may follow each other.
+            if head.starts_with(b"RRF") {
+                StreamHeader::from_rrd_bytes(&head)?.to_version_and_options()?;
+                continue;
+            }
+            head.extend(self.bytes((MessageHeader::ENCODED_SIZE_BYTES - head.len()) as u64)?);
+            let MessageHeader { kind, len } = MessageHeader::from_rrd_bytes(&head)?;
+            let body = self.bytes(len)?;
+            if kind == MessageKind::End && len > 0 {
+                self.bytes(StreamFooter::ENCODED_SIZE_BYTES as u64)?;
+            } else if kind == MessageKind::ArrowMsg {
+                let chunk = ArrowMsg::from_rrd_bytes(&body)?;
+                if chunk.store_id.as_ref().is_some_and(|it| it.kind() == StoreKind::Recording) {
+                    return Ok(Some(chunk));
+                }
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// A chunk as today's Rerun has it. Its lengths are looked at before anybody believes them.
+fn decode(mut chunk: ArrowMsg) -> Result<RecordBatch, Flaw> {
+    if chunk.compression() == Compression::Lz4 {
+        // No byte of LZ4 stands for more.
+        let size = usize::try_from(chunk.uncompressed_size)?.min(chunk.payload.len() * 255);
+        chunk.payload = lz4_flex::block::decompress(&chunk.payload, size)?.into();
+        chunk.set_compression(Compression::None);
+    }
+    lengths::check(&mut Cursor::new(&chunk.payload), 0)?;
+    Ok(chunk.to_application(())?.batch.clone())
+}
+
+/// The timeline that is asked for; else the program's own with most rows, dates before durations; else Rerun's; else one that counts.
 fn timeline(path: &Path, asked: &[String]) -> Result<String, Halt> {
-    let mut all: Vec<(String, bool, usize)> = Vec::new();
+    let mut all: Vec<(String, u8, usize)> = Vec::new();
     let cut = chunks(path, &mut |chunk| {
         for (field, _) in columns(chunk, "index") {
-            let is_date = match field.data_type() {
-                DataType::Timestamp(..) => true,
-                DataType::Duration(_) => false,
-                _ => continue,
+            let rank = match field.data_type() {
+                DataType::Timestamp(..) if field.name() != LOGGED => 3,
+                DataType::Duration(_) => 2,
+                DataType::Timestamp(..) => 1,
+                _ => 0,
             };
             match all.iter_mut().find(|(name, ..)| name == field.name()) {
                 Some((.., rows)) => *rows += chunk.num_rows(),
-                None => all.push((field.name().clone(), is_date, chunk.num_rows())),
+                None => all.push((field.name().clone(), rank, chunk.num_rows())),
             }
         }
         Ok(())
     })?;
     let names = || all.iter().map(|(name, ..)| &**name);
-    let best = all.iter().max_by_key(|(name, is_date, rows)| (name != LOGGED, *is_date, *rows));
+    let best = all.iter().max_by_key(|(_, rank, rows)| (*rank, *rows));
     Ok(match (asked, best) {
         (_, None) => {
             let what = cut.unwrap_or_else(|| "nothing in it has a time".to_owned());
@@ -136,8 +194,8 @@ struct Reader {
     columns: Vec<Column>,
     rows: u64,
     timeless: usize,
-    /// Components that are left out.
-    large: BTreeSet<String>,
+    /// Values that are left out, by component and entity.
+    large: BTreeMap<String, usize>,
 }
 
 /// The values of a component or a timeline in a chunk.
@@ -160,7 +218,9 @@ impl Reader {
         for (field, array) in columns(chunk, "index") {
             let counts = cast(array, &DataType::Int64).map_err(wrong)?;
             if *field.name() == self.timeline {
-                times = Some(counts);
+                // Each step of a timeline that counts is a second.
+                let unit = if field.data_type().is_integer() { 1_000_000_000 } else { 1 };
+                times = Some((counts, unit));
             } else if !matches!(&**field.name(), LOGGED | "log_tick") {
                 let (name, plain) =
                     (written::name(field.name(), 0), Plain::new(&counts).map_err(wrong)?);
@@ -173,21 +233,32 @@ impl Reader {
                 });
             }
         }
-        let Some(times) = times else {
+        let Some((times, unit)) = times else {
             self.timeless += chunk.num_rows();
             return Ok(());
         };
         let timelines = all.len();
         for (field, array) in columns(chunk, "data") {
-            let name = name(field);
+            let is_shared =
+                chunk.schema_ref().fields().iter().filter(|it| short(it) == short(field)).count()
+                    > 1;
+            let name = written::name(
+                &if is_shared { whole(field).replace(':', ".") } else { short(field).to_owned() },
+                0,
+            );
             let Some(lists) = array.as_list_opt::<i32>() else { continue };
-            if lists.values().to_data().get_slice_memory_size().map_err(wrong)?
-                > BYTES * lists.len()
-            {
-                self.large.insert(name);
-                continue;
+            let small = |row: usize| (size(&lists.value(row)) <= BYTES).then_some(row as u64);
+            let small: UInt64Array = (0..lists.len()).map(small).collect();
+            if small.null_count() > 0 {
+                *self.large.entry(format!("`{name}` of {}", entity(chunk))).or_default() +=
+                    small.null_count();
             }
-            all.push(values(name, lists).map_err(wrong)?);
+            if small.null_count() < small.len() {
+                all.push(
+                    values(name, take(lists, &small, None).map_err(wrong)?.as_list())
+                        .map_err(wrong)?,
+                );
+            }
         }
         if all.len() == timelines {
             return Ok(());
@@ -211,7 +282,7 @@ impl Reader {
                 own.zip(places).for_each(|(at, place)| cells[*place] = plain.get(at));
             }
             self.rows += 1;
-            sink.row(*time, &self.columns, &cells)?;
+            sink.row(time.saturating_mul(unit), &self.columns, &cells)?;
         }
         Ok(())
     }
@@ -225,14 +296,30 @@ impl Reader {
     }
 }
 
-/// `Transform3D:translation` is `translation`.
-fn name(field: &Field) -> String {
-    let whole = field.metadata().get("rerun:component").unwrap_or(field.name());
-    written::name(whole.rsplit(':').next().unwrap_or(whole), 0)
+/// Such as `Transform3D:translation`.
+fn whole(field: &Field) -> &str {
+    field.metadata().get("rerun:component").unwrap_or(field.name())
+}
+
+/// Such as `translation`.
+fn short(field: &Field) -> &str {
+    whole(field).rsplit(':').next().unwrap_or_default()
+}
+
+/// About how many bytes some values take.
+fn size(array: &ArrayRef) -> usize {
+    match array.data_type() {
+        DataType::List(_) => array.as_list::<i32>().iter().flatten().map(|it| size(&it)).sum(),
+        DataType::FixedSizeList(..) => size(array.as_fixed_size_list().values()),
+        DataType::Struct(_) => array.as_struct().columns().iter().map(size).sum(),
+        DataType::Binary => array.as_binary::<i32>().iter().flatten().map(<[u8]>::len).sum(),
+        // A text is for people, however long it is.
+        other => array.len() * other.primitive_width().unwrap_or(8),
+    }
 }
 
 /// Each row has a list. Few numbers, alone or in vectors, get a column each; one other value is itself; all else is text.
-fn values(name: String, lists: &ListArray) -> Result<Values, ArrowError> {
+fn values(mut name: String, lists: &ListArray) -> Result<Values, ArrowError> {
     let (inner, width) = match lists.values().as_fixed_size_list_opt() {
         Some(vectors) => (vectors.values(), vectors.value_length() as usize),
         None => (lists.values(), 1),
@@ -244,10 +331,11 @@ fn values(name: String, lists: &ListArray) -> Result<Values, ArrowError> {
         (Plain::new(inner)?, Some(bounds))
     } else if most <= 1 && width == 1 {
         let first = |pair: &[usize]| (pair[1] > pair[0]).then_some(pair[0] as u64);
-        let firsts: arrow::array::UInt64Array = bounds.windows(2).map(first).collect();
-        (Plain::new(&arrow::compute::take(inner, &firsts, None)?)?, None)
+        let firsts: UInt64Array = bounds.windows(2).map(first).collect();
+        (Plain::new(&take(inner, &firsts, None)?)?, None)
     } else {
         let lists: ArrayRef = std::sync::Arc::new(lists.clone());
+        name.push_str("_list");
         (Plain::Text(shown(&lists)?), None)
     };
     let is_vector = bounds.is_some() && width > 1;

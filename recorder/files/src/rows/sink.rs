@@ -47,6 +47,8 @@ pub struct Sink<'a> {
     pub replace: bool,
     /// Rows further on may be those of before again, with other values.
     pub may_repeat: bool,
+    /// Times count from a start: the first one is the same whatever they count.
+    pub counts_from_start: bool,
     earlier: Option<Earlier>,
     pub refuse: Refuse<'a>,
     pub about: About,
@@ -59,6 +61,8 @@ struct Part {
     before: Option<TableView>,
     /// It has had rows of this very file.
     is_known: bool,
+    /// Rows of the file were written to it.
+    is_written: bool,
     /// The time of the first row.
     first: i64,
     rows: u64,
@@ -105,6 +109,7 @@ impl<'a> Sink<'a> {
             rows: 0,
             replace: false,
             may_repeat: false,
+            counts_from_start: false,
             earlier: None,
             refuse,
             about: About::default(),
@@ -241,7 +246,7 @@ impl<'a> Sink<'a> {
     /// Writes rows of any tables.
     pub fn write(&mut self, batch: Batch) -> Result<(), RowsError> {
         // Rules may put rows into other tables.
-        let batch = self.store.let_in(batch)?;
+        let (mut batch, mut there) = (self.store.let_in(batch)?, Vec::new());
         for rows in batch.tables() {
             let times = || rows.places().map(|(_, time)| time);
             let [Some(first), Some(last)] = [times().min(), times().max()] else { continue };
@@ -255,6 +260,7 @@ impl<'a> Sink<'a> {
                 let part = Part {
                     is_known: before.is_some() && self.is_known(name, own)?,
                     before,
+                    is_written: false,
                     first: own,
                     rows: 0,
                     known: 0,
@@ -267,7 +273,13 @@ impl<'a> Sink<'a> {
             part.rows += rows.places().len() as u64;
             part.times = *part.times.start().min(&first)..=*part.times.end().max(&last);
             let Some(before) = &part.before else { continue };
-            part.known += part.clash.look(rows, before, &(first..=last));
+            let (known, whole) = part.clash.look(rows, before, &(first..=last));
+            part.known += known;
+            // Rows that are there are not written again: they may lie in a tier. But they may undo what the file said before.
+            match whole == rows.places().len() as u64 && !(self.may_repeat && part.is_written) {
+                true => there.push(name.clone()),
+                false => part.is_written = true,
+            }
             // A file that comes again may have been put right, or it has grown from the middle of its last value.
             let may_change = self.replace || part.is_known;
             if let Some(what) = part.clash.first.as_ref().filter(|_| !may_change) {
@@ -278,6 +290,7 @@ impl<'a> Sink<'a> {
                 return Err(RowsError::file(self.path, what));
             }
         }
+        batch.retain(|name| !there.contains(name));
         // Rows come no faster than the disk takes them.
         let seq = self.store.write(batch)?;
         Ok(self.store.wait(seq)?)
@@ -287,7 +300,7 @@ impl<'a> Sink<'a> {
     fn is_known(&mut self, name: &TableName, first: i64) -> Result<bool, RowsError> {
         let Some(known) = self.earlier()?.find(name) else { return Ok(false) };
         let (was, is) = (&known.how, self.about.how());
-        if known.first == first || *was == is {
+        if known.first == first && !self.counts_from_start || *was == is {
             return Ok(true);
         }
         let title = self.store.tables().catalog().title(name);

@@ -1,7 +1,6 @@
 //! Lengths in Arrow files, looked at before anybody believes them: the reader asks for as much memory as they say, and where
 //! there is not so much, the program ends.
 
-use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 
 use arrow::error::ArrowError;
@@ -12,18 +11,42 @@ const MOST: u64 = 4 << 30;
 /// What stands before each message.
 const NEXT: [u8; 4] = [0xff; 4];
 
+fn wrong() -> ArrowError {
+    ArrowError::ParseError("a length in it is damaged".to_owned())
+}
+
+/// As [`check`], of a file that lists its messages at its end.
+pub fn check_file(file: &mut (impl Read + Seek)) -> Result<(), ArrowError> {
+    let (end, mut length) = (file.seek(SeekFrom::End(-10))?, [0; 4]);
+    file.read_exact(&mut length)?;
+    let length = u32::from_le_bytes(length);
+    file.seek(SeekFrom::Start(end.checked_sub(length.into()).ok_or_else(wrong)?))?;
+    let mut footer = vec![0; length as usize];
+    file.read_exact(&mut footer)?;
+    let footer = arrow_ipc::root_as_footer(&footer).map_err(|_| wrong())?;
+    for block in footer.recordBatches().into_iter().chain(footer.dictionaries()).flatten() {
+        let lengths = [block.offset(), block.metaDataLength().into(), block.bodyLength()];
+        if lengths.into_iter().any(|length| length as u64 > end) {
+            return Err(wrong());
+        }
+    }
+    check(file, 8)
+}
+
 /// Goes through the messages from a place on, and leaves the file at its beginning.
-pub fn check(file: &mut File, mut at: u64) -> Result<(), ArrowError> {
-    let wrong = || ArrowError::ParseError("a length in it is damaged".to_owned());
-    let end = file.metadata()?.len();
+pub fn check(file: &mut (impl Read + Seek), mut at: u64) -> Result<(), ArrowError> {
+    let end = file.seek(SeekFrom::End(0))?;
     let mut word = [0; 8];
     loop {
         file.seek(SeekFrom::Start(at))?;
         let whole = file.read_exact(&mut word).is_ok();
-        let length = u64::from(u32::from_le_bytes([word[4], word[5], word[6], word[7]]));
-        if !whole || word[..4] != NEXT || length == 0 {
+        // Before Arrow 0.15 the length stood alone.
+        let head = if word[..4] == NEXT { 8 } else { 4 };
+        let length = u64::from(u32::from_le_bytes([0, 1, 2, 3].map(|byte| word[head - 4 + byte])));
+        if !whole || length == 0 {
             break;
         }
+        at = file.seek(SeekFrom::Start(at + head as u64))?;
         if length > end {
             return Err(wrong());
         }
@@ -36,7 +59,7 @@ pub fn check(file: &mut File, mut at: u64) -> Result<(), ArrowError> {
         if body > end {
             return Err(wrong());
         }
-        at += 8 + length;
+        at += length;
         let batch = message.header_as_record_batch();
         let batch = batch.or_else(|| message.header_as_dictionary_batch()?.data());
         let packed = batch.filter(|it| it.compression().is_some()).and_then(|it| it.buffers());

@@ -1,6 +1,6 @@
 //! Parquet and Arrow files: columns that know what they hold.
 
-mod lengths;
+pub mod lengths;
 pub mod plain;
 mod time;
 
@@ -126,7 +126,7 @@ fn open(path: &Path, kind: Kind) -> Result<(SchemaRef, Batches), RowsError> {
     let mut file = File::open(path).map_err(RowsError::io("open", path))?;
     let opened = sane(|| {
         match kind {
-            Kind::Arrow => lengths::check(&mut file, 8)?,
+            Kind::Arrow => lengths::check_file(&mut file)?,
             Kind::ArrowStream => lengths::check(&mut file, 0)?,
             _ => {}
         }

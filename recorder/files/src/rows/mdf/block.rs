@@ -55,7 +55,10 @@ impl Blocks {
 
     pub fn bytes(&self, at: u64, len: u64) -> Result<Vec<u8>, Flaw> {
         if at.checked_add(len).is_none_or(|end| end > self.len) {
-            return Err(Flaw(format!("it ends at byte {}, and names byte {at}", self.len)));
+            return Err(Flaw(format!(
+                "it is cut short: it has {} bytes, and a part of it begins at byte {at}",
+                self.len
+            )));
         }
         let mut bytes = vec![0; len as usize];
         self.file.read_exact_at(&mut bytes, at)?;

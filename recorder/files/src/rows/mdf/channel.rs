@@ -75,7 +75,15 @@ impl Channels<'_> {
         for block in self.blocks.list(link, b"CN")? {
             let (name, parts) = (self.blocks.text(block.link(2))?, block.link(1));
             if parts != 0 && self.blocks.head(parts)?.kind == *b"CN" {
+                let first = self.all.len();
                 self.add(parts, depth + 1)?;
+                // Loggers put its name in front themselves.
+                let prefix = format!("{name}.");
+                for member in
+                    self.all[first..].iter_mut().filter(|it| !it.name.starts_with(&prefix))
+                {
+                    member.name.insert_str(0, &prefix);
+                }
                 continue;
             }
             let channels = match self.channel(&block, &name)? {

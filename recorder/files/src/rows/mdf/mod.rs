@@ -10,7 +10,7 @@ mod data;
 mod formula;
 mod group;
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::fs::File;
 use std::path::Path;
 
@@ -50,6 +50,7 @@ pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), H
     let undone = if is_finished { Undone::default() } else { Undone(number(&first[60..62])) };
     let header = blocks.block(64, b"HD").map_err(wrong)?;
     let clock = Clock::of(path, &header, options, sink)?;
+    sink.counts_from_start = true;
     let mut groups = group::groups(&blocks, &header, undone).map_err(wrong)?;
     let names = || groups.iter().flat_map(|group| &group.channels).map(|it| &*it.name);
     if let Some(missing) = options.tags.iter().find(|tag| !names().any(|name| name == *tag)) {
@@ -63,7 +64,7 @@ pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), H
     if header.link(3) != 0 || header.link(4) != 0 {
         sink.about.notes.push("its attachments and events are left out".to_owned());
     }
-    let (stem, is_single, mut taken) = (sink.file_table(), groups.len() == 1, HashSet::new());
+    let (stem, is_single, mut taken) = (sink.file_table(), groups.len() == 1, HashMap::new());
     for (at, mut group) in groups.into_iter().enumerate() {
         let own = if group.name.trim().is_empty() { at.to_string() } else { group.name.clone() };
         let table =
@@ -101,7 +102,7 @@ fn rows(
         return Ok(group.count);
     };
     tell(group, table, time, sink);
-    let (mut columns, mut taken) = (Vec::new(), HashSet::new());
+    let (mut columns, mut taken) = (Vec::new(), HashMap::new());
     let own: Vec<usize> = (0..group.channels.len()).filter(|at| *at != time).collect();
     for at in &own {
         let channel = &group.channels[*at];
@@ -179,12 +180,17 @@ fn time(group: &Group) -> Option<usize> {
     group.channels.iter().position(|channel| channel.master == Some(1))
 }
 
-/// A name that nothing else has yet.
-fn free(name: &str, taken: &mut HashSet<String>) -> String {
-    let mut own = name.to_owned();
-    while !taken.insert(own.clone()) {
-        own = format!("{own}_{}", taken.len() + 1);
+/// A name that nothing else has yet: the second `speed` is `speed_2`.
+fn free(name: &str, taken: &mut HashMap<String, usize>) -> String {
+    let mut count = *taken.entry(name.to_owned()).and_modify(|count| *count += 1).or_insert(1);
+    if count == 1 {
+        return name.to_owned();
     }
+    while taken.contains_key(&format!("{name}_{count}")) {
+        count += 1;
+    }
+    let own = format!("{name}_{count}");
+    taken.insert(own.clone(), 1);
     own
 }
 
