@@ -29,7 +29,7 @@ pub struct Args {
     /// Interleaved runs, at least 5
     #[arg(long, default_value_t = 5)]
     pub runs: usize,
-    /// Only the figures whose name contains this, such as `64 B` (bus, dds, ingress, server, cluster, tsdb)
+    /// Only the figures whose name contains this, such as `64 B` (bus, dds, ingress, server, cluster, sites, tsdb)
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     pub only: String,
     /// Cyclone DDS's own measuring program (dds) [default: that of deploy/ddsperf.sh, else of the system]
@@ -38,7 +38,7 @@ pub struct Args {
     /// Samples per run (store)
     #[arg(long, default_value_t = 200_000)]
     pub samples: usize,
-    /// Folder for scratch files (store, files, server, cluster, tsdb); its disk is what is measured
+    /// Folder for scratch files (store, files, server, cluster, sites, tsdb); its disk is what is measured
     #[arg(long, value_name = "DIR", default_value = ".")]
     pub dir: PathBuf,
     /// Folder with the public data (detect)
@@ -65,6 +65,8 @@ pub enum Name {
     Server,
     /// One recorder beside clusters of two and three, each with the same share of the processors (takes root)
     Cluster,
+    /// Bridges between two sites beside raw zenoh, and catching up over a slow link
+    Sites,
     /// What `detect` and `forecast` find in public data (NAB, SKAB, ETT), beside something that does not look at them
     Detect,
     /// Rows written and asked over HTTP beside VictoriaMetrics and InfluxDB, which `apt-get install victoria-metrics influxdb` brings
@@ -116,6 +118,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         Name::Cluster => tsdb::beside(&this, json, |programs, listener| {
             tidewire_bench::cluster::run(args.runs, &args.only, programs, &args.dir, listener)
         })?,
+        Name::Sites => {
+            tidewire_bench::sites::run(&this, &args.dir, args.runs, &args.only, &mut progress)?
+        }
         Name::Detect => {
             tidewire_bench::detect::run(&args.data, args.runs, &args.only, &mut progress)?
         }

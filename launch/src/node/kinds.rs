@@ -96,7 +96,7 @@ pub fn check(kind: &str, params: &serde_json::Value) -> Result<(), String> {
         "forecast" => as_type::<forecast::Params>(params),
         "stream" => as_type::<stream::Params>(params).and_then(|()| stream::check(params)),
         "alert" => as_type::<alert::Params>(params),
-        "bridge" => as_type::<link::Params>(params),
+        "bridge" => link::check(params),
         "ingress" => ingress::check(params),
         "view" => as_type::<view::Params>(params),
         _ => Ok(()),

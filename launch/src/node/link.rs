@@ -5,8 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tidewire_bridge::{BridgeOptions, BridgeStats};
 
-use super::{Counts, Stop, kinds};
+use super::{Counts, Stop, kinds, sites};
 use crate::cli::bus;
+use crate::cli::failure::Usage;
 use crate::up::control::{Report, TopicReport};
 use crate::up::plan::NodeSpec;
 
@@ -14,10 +15,23 @@ use crate::up::plan::NodeSpec;
 /// and how others are found in it.
 pub type Params = BridgeOptions;
 
+/// Refuses parameters that make no sense.
+pub fn check(params: &serde_json::Value) -> Result<(), String> {
+    let (own, rest) = sites::Params::split(params)?;
+    serde_json::from_value::<Params>(rest).map_err(|error| error.to_string())?;
+    own.check()
+}
+
 /// Bridges until stopped.
 pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
-    let options = options(spec)?;
+    let (own, params) = sites::Params::split(&spec.params).map_err(Usage)?;
+    own.check().map_err(Usage)?;
+    let mut options = options(&NodeSpec { params, ..spec.clone() })?;
+    own.tls().map_or(Ok(()), |tls| tls.secure(&mut options))?;
     let types = bus::registry(&spec.types)?;
+    if own.is_durable() {
+        return sites::run(&options, own, &types, stop, counts);
+    }
     let stats = Arc::new(BridgeStats::default());
     let ready = Arc::new(AtomicBool::new(false));
     counts.provide({

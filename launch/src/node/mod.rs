@@ -21,6 +21,7 @@ pub mod rollup;
 pub mod rules;
 pub mod schema;
 pub mod serve;
+pub mod sites;
 pub mod snapshot;
 pub mod stream;
 pub mod tier;

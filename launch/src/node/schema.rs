@@ -171,7 +171,10 @@ pub static KINDS: LazyLock<Vec<KindSchema>> = LazyLock::new(|| {
                 optional("deny", STRINGS, "topics that never cross"),
                 optional("history_mib", Int, "kept for sites that join later, MiB"),
                 optional("types", List(&InputFile), "folders with IDL of the topics' types"),
-            ],
+            ]
+            .into_iter()
+            .chain(super::sites::params())
+            .collect(),
             reads: vec![TopicHint::ParamOr("allow", "*")],
             writes: vec![TopicHint::ParamOr("allow", "*")],
         },

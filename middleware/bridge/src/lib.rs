@@ -32,7 +32,10 @@
 //!
 //! No loops: a sample crosses once. A bridge never forwards what a bridge has written, so sites
 //! are joined as a full mesh (zenoh peers, or all through one router), not in a chain.
+//!
+//! [`durable`] is the bridge that keeps all on disk, for links that break and for chains. [`Tls`] encrypts the links of both.
 
+pub mod durable;
 mod error;
 pub mod filter;
 mod inbound;
@@ -49,8 +52,10 @@ mod signal;
 mod source;
 #[cfg(test)]
 mod testing;
+mod tls;
 pub mod wire;
 
 pub use error::BridgeError;
 pub use options::{BridgeOptions, Mode};
 pub use run::{BridgeStats, run};
+pub use tls::Tls;

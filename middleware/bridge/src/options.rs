@@ -3,6 +3,7 @@ use serde::{Deserialize, Serialize};
 use crate::BridgeError;
 use crate::filter::Filter;
 use crate::run::BRIDGE_NAME;
+use crate::tls::is_secured;
 
 /// How the bridge takes part in the zenoh network.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,13 +87,20 @@ impl BridgeOptions {
     }
 
     pub(crate) fn check(&self) -> Result<(), BridgeError> {
-        let plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
-        if self.site.is_empty() || !self.site.chars().all(plain) {
+        if !is_site(&self.site) {
             return Err(BridgeError::Site(self.site.clone()));
         }
         for (option, endpoints) in [("listen", &self.listen), ("connect", &self.connect)] {
             if let Some(endpoint) = endpoints.iter().find(|endpoint| !is_endpoint(endpoint)) {
                 return Err(BridgeError::Endpoint { option, endpoint: endpoint.clone() });
+            }
+            if let Some(bare) =
+                endpoints.iter().find(|it| it.starts_with("tls/") && !is_secured(it))
+            {
+                let what = format!(
+                    "{option} {bare:?} needs certificates: give tls_ca, tls_cert and tls_key"
+                );
+                return Err(BridgeError::Tls(what));
             }
         }
         Ok(())
@@ -117,9 +125,16 @@ impl BridgeOptions {
         set("mode", mode.into())?;
         if !self.listen.is_empty() {
             set("listen/endpoints", list(&self.listen))?;
+        } else if self.connect.iter().any(|endpoint| is_secured(endpoint)) {
+            // No door without certificates.
+            set("listen/endpoints", "[]".into())?;
         } else if self.mode == Mode::Peer {
             // Zenoh's default listens on every interface: only on request.
             set("listen/endpoints", "[\"tcp/127.0.0.1:0\"]".into())?;
+        }
+        if self.listen.iter().chain(&self.connect).any(|endpoint| is_secured(endpoint)) {
+            // Nor a link to whom another site names.
+            set("scouting/gossip/enabled", "false".into())?;
         }
         set("connect/endpoints", list(&self.connect))?;
         set("connect/timeout_ms", "-1".into())?;
@@ -131,10 +146,19 @@ impl BridgeOptions {
     }
 }
 
-/// `tcp/address:port`: TCP is the one transport that is built in.
+/// Whether a name can stand in zenoh's keys and in the names of files.
+pub(crate) fn is_site(name: &str) -> bool {
+    let plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+    (1..=200).contains(&name.len()) && name.chars().all(plain)
+}
+
+/// `tcp/address:port` or `tls/address:port`: no other transport is built in.
 fn is_endpoint(text: &str) -> bool {
     // Zenoh's own `?metadata` and `#configuration` may follow.
-    let address = text.split(['?', '#']).next().and_then(|text| text.strip_prefix("tcp/"));
+    let address = text
+        .split(['?', '#'])
+        .next()
+        .and_then(|text| text.strip_prefix("tcp/").or(text.strip_prefix("tls/")));
     address
         .and_then(|address| address.rsplit_once(':'))
         .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())

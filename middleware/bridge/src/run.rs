@@ -55,6 +55,27 @@ pub struct Bus {
     pub profile: Option<Profile>,
 }
 
+impl Bus {
+    pub fn join(options: &BridgeOptions, types: &TypeRegistry) -> Result<Self, BridgeError> {
+        let profile = options.qos.as_deref().map(|spec| {
+            tidewire_qos::load(spec)
+                .map_err(|source| BridgeError::Qos { spec: spec.to_owned(), source })
+        });
+        let profile = profile.transpose()?;
+        let builder = Participant::builder()
+            .domain(options.domain)
+            .name(options.participant_name())
+            .profile(profile.clone())
+            .peers(options.peers.clone());
+        let interfaces = options.interfaces.iter();
+        let participant = interfaces
+            .fold(builder, |builder, interface| builder.interface(interface.clone()))
+            .build()
+            .map_err(|source| BridgeError::Join { domain: options.domain, source })?;
+        Ok(Self { participant, types: types.clone(), profile })
+    }
+}
+
 /// Bridges until `stop` is set. Instances of `types` are told apart, also those whose samples come over
 /// DDS. `ready` is called once when both sides are open.
 ///
@@ -70,25 +91,11 @@ pub fn run(
 ) -> Result<(), BridgeError> {
     options.check()?;
     let filter = options.filter()?;
-    let profile = options.qos.as_deref().map(|spec| {
-        tidewire_qos::load(spec)
-            .map_err(|source| BridgeError::Qos { spec: spec.to_owned(), source })
-    });
-    let profile = profile.transpose()?;
-    let builder = Participant::builder()
-        .domain(options.domain)
-        .name(options.participant_name())
-        .profile(profile.clone())
-        .peers(options.peers.clone());
-    let interfaces = options.interfaces.iter();
-    let participant = interfaces
-        .fold(builder, |builder, interface| builder.interface(interface.clone()))
-        .build()
-        .map_err(|source| BridgeError::Join { domain: options.domain, source })?;
+    let bus = Arc::new(Bus::join(options, types)?);
+    let participant = &bus.participant;
     let session = zenoh::open(options.zenoh()?).wait()?;
 
     let run = session.zid().to_string();
-    let bus = Arc::new(Bus { participant: participant.clone(), types: types.clone(), profile });
     let here = Here::new((&options.site, &run), &bus, &session, stats);
     let lanes = Arc::new(Lanes::new(here, filter));
     let shelf = Shelf::new(stats);
@@ -143,6 +150,17 @@ pub fn run(
             if token.kind() == SampleKind::Put {
                 warn_of_older(token.key_expr().as_str());
                 older.fetch_add(1, Ordering::Relaxed);
+            }
+        })
+        .wait()?;
+    let _durable = session
+        .liveliness()
+        .declare_subscriber("tidewire/*/@log/*")
+        .history(true)
+        .callback(|token| {
+            if token.kind() == SampleKind::Put {
+                let site = token.key_expr().as_str().split('/').nth(1).unwrap_or_default();
+                tracing::warn!("the bridge of site {site:?} is durable, so nothing crosses: say --durable at both sites");
             }
         })
         .wait()?;

@@ -32,6 +32,7 @@ mod qos;
 mod random;
 mod rows;
 mod rtps;
+mod sites;
 mod sketch;
 
 pub use mutate::smoke;
@@ -102,6 +103,7 @@ pub const TARGETS: &[Target] = &[
         seeds: ingress::line_seeds,
         words: ingress::WORDS,
     },
+    Target { name: "sites", run: sites::run, seeds: sites::seeds, words: &[] },
     Target { name: "rtps", run: rtps::run, seeds: rtps::seeds, words: &[] },
 ];
 

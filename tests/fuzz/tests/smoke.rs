@@ -58,6 +58,11 @@ fn files_of_others_are_imported_or_refused() {
 }
 
 #[test]
+fn messages_of_other_sites_are_read_or_refused() {
+    run("sites", 20_000);
+}
+
+#[test]
 fn influxql_is_answered_or_refused() {
     run("influxql", 3_000);
 }

@@ -1,5 +1,8 @@
 //! `tidewire bridge`: chosen topics to other sites and back, over zenoh.
 
+mod durable;
+mod status;
+
 use clap::ValueEnum;
 use serde_json::json;
 
@@ -12,14 +15,21 @@ use crate::up::plan::NodeSpec;
 /// `tidewire bridge`.
 #[derive(Debug, clap::Args)]
 #[command(
+    args_conflicts_with_subcommands = true,
+    subcommand_negates_reqs = true,
     after_help = "Examples:\n  tidewire bridge --site plant --domain 42 --listen tcp/0.0.0.0:7447 --allow anomaly\n  \
-                  tidewire bridge --site exchange --domain 43 --connect tcp/10.0.0.7:7447 --allow anomaly 'pump*/health'\n\n\
-                  Join sites as a full mesh or through one router: a sample crosses once."
+                  tidewire bridge --site exchange --domain 43 --connect tcp/10.0.0.7:7447 --allow anomaly 'pump*/health'\n  \
+                  tidewire bridge --site mine --durable --connect tcp/10.0.0.7:7447 --bandwidth 2Mbit --priority 'alarm*=10'\n  \
+                  tidewire bridge status\n\n\
+                  With --durable an outage loses nothing, and sites may form chains and stars. Without it, join sites as a full mesh\n\
+                  or through one router."
 )]
 pub struct Args {
+    #[command(subcommand)]
+    pub command: Option<status::Command>,
     /// Name of this site, unique among the joined
-    #[arg(long)]
-    pub site: String,
+    #[arg(long, required = true)]
+    pub site: Option<String>,
     /// Peer, or client of a router
     #[arg(long, value_enum, default_value_t = Mode::Peer)]
     pub mode: Mode,
@@ -43,6 +53,8 @@ pub struct Args {
     pub history_mib: u64,
     #[command(flatten)]
     pub bus: Bus,
+    #[command(flatten)]
+    pub durable: durable::Durable,
 }
 
 /// Roles in the zenoh network.
@@ -56,8 +68,12 @@ pub enum Mode {
 
 /// Bridges until Ctrl-C.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    if let Some(command) = &args.command {
+        return status::run(command, json);
+    }
+    let site = args.site.as_deref().unwrap_or_default();
     let mut params = json!({
-        "site": args.site,
+        "site": site,
         "mode": if args.mode == Mode::Peer { "peer" } else { "client" },
         "listen": args.listen,
         "connect": args.connect,
@@ -69,7 +85,8 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     if !args.allow.is_empty() {
         params["allow"] = json!(args.allow);
     }
-    let spec = NodeSpec::of(&args.bus, &format!("{}/bridge", args.site), "bridge", params);
+    args.durable.params().for_each(|(name, value)| params[name] = value);
+    let spec = NodeSpec::of(&args.bus, &format!("{site}/bridge"), "bridge", params);
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
     let mut progress = Progress::new(json);

@@ -1,0 +1,146 @@
+//! Recordings beside a durable bridge: the one that it writes, and the one that it fills its gaps from.
+
+use std::collections::{BTreeSet, HashSet};
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use tidewire_bridge::durable::{Failure, Past, Recording, Topic};
+use tidewire_idl::{InstanceState, KeyReader, Sample, SampleInfo};
+use tidewire_qos::Qos;
+use tidewire_store::tables::Keep;
+use tidewire_store::{Scan, Store, StoreError, StoreOptions, StoreReader, TopicMeta};
+
+/// Samples that are handed over at once.
+const SOME: usize = 256;
+
+/// Records what crosses, with the writers, numbers, times and collection points that samples have at their own site.
+pub struct Recorder {
+    store: Store,
+    /// What it had when this round began, once that was asked.
+    before: Option<StoreReader>,
+}
+
+/// What tells a sample from all others of its topic.
+type Identity = ([u8; 16], u64, i64, [u8; 16], u8);
+
+fn identity(info: &SampleInfo) -> Identity {
+    (info.writer.0, info.sequence, info.source_time, info.key.0, info.state as u8)
+}
+
+impl Recorder {
+    pub fn open(dir: &Path, keep: Keep) -> anyhow::Result<Self> {
+        let store = Store::open(dir, StoreOptions::default());
+        let store = store.with_context(|| format!("cannot record into {}", dir.display()))?;
+        store.keep(keep);
+        Ok(Self { store, before: None })
+    }
+
+    pub fn close(self) -> anyhow::Result<()> {
+        Ok(self.store.close()?)
+    }
+
+    /// What it has of a topic at the times of these samples.
+    fn known(&mut self, topic: &str, samples: &[Sample]) -> Result<HashSet<Identity>, StoreError> {
+        let mut known = HashSet::new();
+        if !self.store.has_topic(topic) {
+            return Ok(known);
+        }
+        let reader = match &mut self.before {
+            Some(reader) => reader,
+            none => {
+                self.store.sync()?;
+                none.insert(StoreReader::open(self.store.dir())?)
+            }
+        };
+        if !reader.topics().iter().any(|it| it.meta.name == topic && it.samples > 0) {
+            return Ok(known);
+        }
+        let times: BTreeSet<i64> = samples.iter().map(|sample| sample.info.source_time).collect();
+        let (start, end) =
+            (times.first().copied(), times.last().and_then(|last| last.checked_add(1)));
+        for chunk in reader.scan(&Scan { start, end, ..Scan::topic(topic) })? {
+            let read = chunk.and_then(|chunk| {
+                let header = chunk.header();
+                let is_near = times.range(header.min_time..=header.max_time).next().is_some();
+                if is_near { chunk.samples() } else { Ok(Vec::new()) }
+            });
+            match read {
+                // What is damaged comes again.
+                Err(StoreError::Damaged { .. }) => {}
+                read => known.extend(read?.iter().map(|sample| identity(&sample.info))),
+            }
+        }
+        Ok(known)
+    }
+
+    fn append(&mut self, topic: &Topic, samples: &[Sample], may_have: bool) -> Result<(), Failure> {
+        let known = if may_have { self.known(&topic.name, samples)? } else { HashSet::new() };
+        let id = self.store.register_topic(&TopicMeta {
+            keyed: topic.keyed,
+            descriptor: topic.descriptor.clone(),
+            qos: serde_json::to_value(&topic.qos)?,
+            ..TopicMeta::raw(&*topic.name, &*topic.type_name)
+        })?;
+        let key = topic.descriptor.as_ref().and_then(KeyReader::new);
+        for sample in
+            samples.iter().filter(|it| known.is_empty() || !known.contains(&identity(&it.info)))
+        {
+            // As a recorder has it: the key's `point` goes before the name of the writer's participant.
+            let point = key.as_ref().and_then(|key| match sample.info.state {
+                InstanceState::Alive => key.point(&sample.payload).ok()?,
+                _ => key.point_of_key(&sample.payload).ok()?,
+            });
+            let mut sample = sample.clone();
+            sample.info.point = point.map_or(sample.info.point, Into::into);
+            self.store.append(id, &sample)?;
+        }
+        Ok(())
+    }
+}
+
+impl Recording for Recorder {
+    fn keep(&mut self, topic: &Topic, samples: &[Sample], may_have: bool) -> Result<(), Failure> {
+        // The round begins again after a failure.
+        self.append(topic, samples, may_have).inspect_err(|_| self.before = None)
+    }
+
+    fn sync(&mut self) -> Result<(), Failure> {
+        self.before = None;
+        Ok(self.store.sync().map(drop)?)
+    }
+}
+
+/// The folder of a recording that a recorder writes.
+pub struct Recorded(pub PathBuf);
+
+impl Past for Recorded {
+    fn since(
+        &mut self,
+        time: i64,
+        wanted: &dyn Fn(&str) -> bool,
+        take: &mut dyn FnMut(&Topic, Vec<Sample>) -> bool,
+    ) -> Result<(), Failure> {
+        let reader = StoreReader::open(&self.0)?;
+        for summary in reader.topics() {
+            let TopicMeta { name, type_name, keyed, descriptor, qos } =
+                TopicMeta::clone(&summary.meta);
+            if !wanted(&name) || summary.last.is_none_or(|last| last < time) {
+                continue;
+            }
+            let qos = serde_json::from_value(qos).unwrap_or_else(|_| Qos::reliable());
+            let topic = Topic { name, type_name, keyed, descriptor, qos };
+            let warn = |error: &StoreError| {
+                tracing::warn!("samples of topic {:?} cannot be made up for: {error}", topic.name)
+            };
+            let samples = reader.merged_at(&[&topic.name], None, Some(time), None)?;
+            let mut samples =
+                samples.filter_map(|read| Some(read.inspect_err(warn).ok()?.1)).peekable();
+            while samples.peek().is_some() {
+                if !take(&topic, samples.by_ref().take(SOME).collect()) {
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
+    }
+}

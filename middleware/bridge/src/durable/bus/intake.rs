@@ -1,0 +1,364 @@
+//! Bus → logs.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use tidewire_bus::{RawReader, RawTopic, TopicInfo, now_ns};
+use tidewire_idl::{Sample, TypeHandle};
+use tidewire_qos::{DataRepresentation, Durability, History, Qos, Reliability};
+
+use super::past::{Past, Runs};
+use super::thin::Thin;
+use crate::durable::disk::feed::{About, Feed, Writers};
+use crate::durable::disk::random;
+use crate::durable::here::Here;
+use crate::durable::{Error, Topic};
+use crate::run::{BRIDGE_NAME, Bus};
+
+/// Topics are looked at when somebody has come or gone, and so often besides.
+const DISCOVER: Duration = Duration::from_millis(200);
+
+/// Samples of a topic that are read before it is another one's turn.
+const TURN: usize = 1024;
+
+/// How long a writer's type is waited for, where the bus can ask for it.
+const DESCRIBED: Duration = Duration::from_millis(500);
+
+/// How far, in ns, a sample's time may lie before the last time that the bridge is known to have read the bus.
+const MARGIN: i64 = 60_000_000_000;
+
+const LOG: &str = "samples of this site cannot be kept, and their writers wait";
+const LOST: &str = "they were lost on the bus before the bridge got them";
+const UNKEPT: &str = "the log could not take them before the bridge ended";
+
+/// A feed of this site, and what is on its way into it.
+struct Inlet {
+    feed: Arc<Feed>,
+    /// What the feed had when this source of samples began.
+    before: Writers,
+    thin: Option<Thin>,
+    ready: Vec<Sample>,
+}
+
+/// A topic that is read.
+struct Source {
+    reader: RawReader,
+    topic: Topic,
+    /// `None` while the recording has older samples to give. What comes meanwhile is held.
+    inlet: Option<Inlet>,
+    held: Vec<Sample>,
+    lost: u64,
+    is_warned: bool,
+}
+
+pub struct Intake {
+    here: Arc<Here>,
+    runs: Runs,
+    sources: HashMap<String, Source>,
+    /// Whether samples are held back.
+    pub holds: bool,
+    /// When topics were last looked at, and what had [changed](tidewire_bus::Participant::changes) until then.
+    looked: Option<(Instant, u64)>,
+    /// When the log last had all that had come.
+    reached: i64,
+}
+
+impl Intake {
+    pub fn new(here: &Arc<Here>) -> Result<Self, Error> {
+        let runs = Runs::load(&here.depot)?;
+        Ok(Self {
+            here: here.clone(),
+            runs,
+            sources: HashMap::new(),
+            holds: false,
+            looked: None,
+            reached: 0,
+        })
+    }
+
+    /// Before the bridge writes anything onto this bus.
+    pub fn join(&mut self, bus: &Bus) -> Result<(), Error> {
+        self.runs.begin(bus.participant.guid_prefix())
+    }
+
+    /// Takes from a recording what was written since the bridge last read the bus.
+    pub fn make_up(&mut self, past: &mut dyn Past, stop: &AtomicBool) -> Result<(), Error> {
+        let Some(until) = self.runs.until else { return Ok(()) };
+        let (here, begun) = (&self.here, now_ns());
+        let (mut inlets, mut failed) = (HashMap::new(), None);
+        let mut take = |topic: &Topic, samples: Vec<Sample>| {
+            let is_local = |it: &Sample| {
+                !is_bridge(&it.info.point) && !self.runs.prefixes.contains(&it.info.writer.prefix())
+            };
+            let mut samples = samples.into_iter().filter(is_local).peekable();
+            if samples.peek().is_none() {
+                return Ok(());
+            }
+            let inlet = match inlets.entry(topic.name.clone()) {
+                std::collections::hash_map::Entry::Occupied(known) => known.into_mut(),
+                free => free.or_insert(Inlet::open(here, topic, false)?),
+            };
+            samples.for_each(|sample| inlet.offer(sample));
+            inlet.write(here)
+        };
+        let read = past.since(
+            until.saturating_sub(MARGIN),
+            &|topic| here.filter.passes(topic),
+            &mut |topic, samples| {
+                failed = take(topic, samples).err();
+                failed.is_none() && !stop.load(Ordering::Relaxed)
+            },
+        );
+        failed.map_or(Ok(()), Err)?;
+        inlets.values_mut().try_for_each(|inlet| inlet.end(here))?;
+        match read {
+            Err(error) => tracing::warn!(
+                "what was written while the bridge did not run cannot be made up for: {error}"
+            ),
+            Ok(()) if !stop.load(Ordering::Relaxed) => self.runs.until = Some(begun),
+            Ok(()) => {}
+        }
+        Ok(())
+    }
+
+    /// Opens a reader for each topic that crosses and has a writer that is no bridge.
+    pub fn discover(&mut self, bus: &Bus) {
+        // Before looking: what comes meanwhile is found the next time.
+        let changes = bus.participant.changes();
+        if self.looked.is_some_and(|(then, seen)| seen == changes && then.elapsed() < DISCOVER) {
+            return;
+        }
+        self.looked = Some((Instant::now(), changes));
+        for mut topic in bus.participant.topics() {
+            topic.writers.retain(|writer| !is_bridge(&writer.participant_name));
+            if topic.writers.is_empty() || !self.here.filter.passes(&topic.name) {
+                continue;
+            }
+            if self.sources.get_mut(&topic.name).is_some_and(|source| source.goes_on(&topic)) {
+                continue;
+            }
+            if let Some(mut before) = self.sources.remove(&topic.name) {
+                while before.drain(&self.here, bus, false).unwrap_or(false) {}
+                before.end(&self.here);
+            }
+            self.sources.extend(Source::open(bus, &topic).map(|source| (topic.name, source)));
+        }
+    }
+
+    /// Keeps what has come. True if a topic has used up its turn: there may be more.
+    pub fn drain(&mut self, bus: &Bus) -> bool {
+        let (now, mut is_more, mut outcome) = (now_ns(), false, Ok(()));
+        for source in self.sources.values_mut() {
+            match source.drain(&self.here, bus, self.holds) {
+                Ok(has_more) => is_more |= has_more,
+                Err(error) => outcome = Err(error),
+            }
+        }
+        if self.here.note(LOG, outcome).is_some() && !is_more && !self.holds {
+            self.reached = now;
+        }
+        is_more
+    }
+
+    /// Notes on disk how far the bus was read, from time to time.
+    pub fn review(&mut self) {
+        if self.runs.until.is_some_and(|until| self.reached.saturating_sub(until) > MARGIN / 4) {
+            // If the disk refuses, more of the recording is looked at.
+            let _ = self.runs.reach(self.reached);
+        }
+    }
+
+    /// Keeps what waited for its time.
+    pub fn end(self) {
+        self.sources.into_values().for_each(|source| source.end(&self.here));
+    }
+}
+
+impl Source {
+    fn open(bus: &Bus, info: &TopicInfo) -> Option<Self> {
+        let Bus { participant, types, profile } = bus;
+        let (name, type_name) = (&info.name, &info.writers.first()?.type_name);
+        let mut offers =
+            info.writers.iter().filter(|it| it.type_name == *type_name).map(|it| &it.qos);
+        let mut qos = offers.next()?.clone();
+        // What all of them can serve.
+        for other in offers {
+            qos.durability = qos.durability.min(other.durability);
+            if other.reliability == Reliability::BestEffort {
+                qos.reliability = Reliability::BestEffort;
+            }
+        }
+        // DDS does not announce it.
+        qos.history =
+            profile.as_ref().map_or(qos.history, |profile| profile.writer_qos(name).history);
+        let asked =
+            profile.as_ref().map_or_else(|| request(&qos), |profile| profile.reader_qos(name));
+        let announced =
+            || participant.reads_types().then(|| participant.discovered_type(name, DESCRIBED).ok());
+        let ty: Option<TypeHandle> = types.get(type_name).or_else(|| announced().flatten());
+        let raw = RawTopic::new(name, type_name, info.keyed);
+        let reader = match &ty {
+            Some(ty) => participant.raw_reader_of(&raw, ty, &asked),
+            None => participant.raw_reader(&raw, &asked),
+        };
+        let reader = reader
+            .inspect_err(|error| tracing::warn!(topic = name, %error, "topic not bridged"))
+            .ok()?;
+        let descriptor = ty.as_deref().cloned();
+        let topic = Topic {
+            name: name.clone(),
+            type_name: type_name.clone(),
+            keyed: info.keyed,
+            descriptor,
+            qos,
+        };
+        Some(Self { reader, topic, inlet: None, held: Vec::new(), lost: 0, is_warned: false })
+    }
+
+    /// Whether its reader is still the right one: some writer serves it. Those that do not are warned of.
+    fn goes_on(&mut self, topic: &TopicInfo) -> bool {
+        let serves = |writer: &&tidewire_bus::EndpointInfo| {
+            writer.type_name == self.topic.type_name
+                && tidewire_qos::check(&writer.qos, self.reader.qos()).is_empty()
+        };
+        let serving = topic.writers.iter().filter(serves).count();
+        // A profile asks for the same again.
+        let goes_on = serving > 0
+            || self.inlet.is_none()
+            || topic
+                .writers
+                .iter()
+                .any(|it| it.type_name == self.topic.type_name && it.qos == self.topic.qos);
+        if goes_on && serving < topic.writers.len() && !std::mem::replace(&mut self.is_warned, true)
+        {
+            let name = &topic.name;
+            tracing::warn!(
+                "some writers of topic {name:?} have another type or QoS, and their samples do not cross: `tidewire why {name}` tells more"
+            );
+        }
+        goes_on
+    }
+
+    /// True if it has used up its turn.
+    fn drain(&mut self, here: &Here, bus: &Bus, holds: bool) -> Result<bool, Error> {
+        let own = bus.participant.guid_prefix();
+        let is_local = |it: &Sample| it.info.writer.prefix() != own && !is_bridge(&it.info.point);
+        let mut samples = Vec::new();
+        if holds {
+            let count = self.reader.take_into(&mut samples, TURN);
+            // Copies: a payload may lie in memory that its writer needs back.
+            let copy =
+                |it: Sample| Sample { payload: Bytes::copy_from_slice(&it.payload), info: it.info };
+            self.held.extend(samples.into_iter().filter(is_local).map(copy));
+            return Ok(count == TURN);
+        }
+        let inlet = match &mut self.inlet {
+            Some(inlet) => inlet,
+            none => none.insert(Inlet::open(here, &self.topic, true)?),
+        };
+        std::mem::take(&mut self.held).into_iter().for_each(|sample| inlet.offer(sample));
+        // What the log has refused comes first, and until then the reader is left alone.
+        inlet.write(here)?;
+        let count = self.reader.take_into(&mut samples, TURN);
+        samples.into_iter().filter(is_local).for_each(|sample| inlet.offer(sample));
+        if let Some(thin) = &mut inlet.thin {
+            thin.pass(now_ns(), &mut inlet.ready);
+        }
+        let lost = self.reader.lost();
+        inlet.feed.lose(lost.saturating_sub(std::mem::replace(&mut self.lost, lost)), LOST);
+        inlet.write(here)?;
+        Ok(count == TURN)
+    }
+
+    fn end(self, here: &Here) {
+        if let Some(mut inlet) = self.inlet
+            && inlet.end(here).is_err()
+        {
+            inlet.feed.lose(inlet.ready.len() as u64, UNKEPT);
+        }
+    }
+}
+
+impl Inlet {
+    /// Goes on with the topic's feed, unless the topic is no longer as that says. Of QoS only the bus is sure.
+    fn open(here: &Here, topic: &Topic, is_of_bus: bool) -> Result<Self, Error> {
+        let depot = &here.depot;
+        let (last, in_order) =
+            (depot.newest(&depot.site, &topic.name), depot.options.rule(&topic.name).in_order);
+        let is_same = |last: &About| {
+            let known = &last.topic;
+            (&known.type_name, known.keyed, last.in_order)
+                == (&topic.type_name, topic.keyed, in_order)
+                && (!is_of_bus
+                    || known.qos == topic.qos
+                        && (topic.descriptor.is_none() || known.descriptor == topic.descriptor))
+        };
+        let before = last.as_ref().map(|last| last.writers()).unwrap_or_default();
+        let feed = match last {
+            Some(last) if is_same(&last.about) => last,
+            last => {
+                let born = last.as_ref().map_or(0, |last| last.about.born + 1).max(now_ns());
+                let feed = depot.feed(About {
+                    id: random(),
+                    born,
+                    way: vec![depot.site.clone()],
+                    in_order,
+                    topic: topic.clone(),
+                })?;
+                feed.inherit(before.clone());
+                feed
+            }
+        };
+        Ok(Self { before, thin: feed.rule.rate.map(Thin::new), feed, ready: Vec::new() })
+    }
+
+    fn offer(&mut self, sample: Sample) {
+        match &mut self.thin {
+            _ if self.before.has(&sample.info) => {}
+            Some(thin) => thin.offer(sample, &mut self.ready),
+            None => self.ready.push(sample),
+        }
+    }
+
+    fn write(&mut self, here: &Here) -> Result<(), Error> {
+        if let Some(thin) = &mut self.thin {
+            self.feed.thinned.fetch_add(std::mem::take(&mut thin.left_out), Ordering::Relaxed);
+        }
+        if !self.ready.is_empty() {
+            self.feed.write(&self.ready)?;
+            self.ready.clear();
+            here.depot.news.raise();
+        }
+        Ok(())
+    }
+
+    fn end(&mut self, here: &Here) -> Result<(), Error> {
+        self.thin.iter_mut().for_each(|thin| thin.end(&mut self.ready));
+        self.write(here)
+    }
+}
+
+/// The reader that gets all that writers of this QoS offer, and drops nothing.
+fn request(offered: &Qos) -> Qos {
+    let whole = Qos::reliable();
+    Qos {
+        reliability: if offered.reliability == Reliability::BestEffort {
+            Reliability::BestEffort
+        } else {
+            whole.reliability
+        },
+        durability: offered.durability.min(Durability::TransientLocal),
+        history: History::KeepAll,
+        ownership: offered.ownership,
+        partition: offered.partition.clone(),
+        data_representation: vec![DataRepresentation::Xcdr1, DataRepresentation::Xcdr2],
+        ..whole
+    }
+}
+
+fn is_bridge(participant: &str) -> bool {
+    participant.starts_with(BRIDGE_NAME)
+}

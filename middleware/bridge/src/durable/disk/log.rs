@@ -1,0 +1,291 @@
+//! Entries in the order of their arrival, in files that only grow. Each has a place, counted from 0.
+
+use std::collections::VecDeque;
+use std::fs::{self, File, OpenOptions};
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+use tidewire_bus::now_ns;
+
+use super::cursor::{Cursor, Stored};
+use crate::durable::Error;
+use crate::durable::entry::{self, Entry};
+
+/// Bytes of a batch before its entries: length, CRC-32, first place, time.
+pub const HEAD: usize = 24;
+
+/// Bytes of entries in a batch, about.
+const BATCH: usize = 64 << 10;
+
+/// One file. It has the places from its first to that of the next.
+#[derive(Debug)]
+pub struct Segment {
+    pub first: u64,
+    pub path: PathBuf,
+    /// Bytes that can be read.
+    pub len: AtomicU64,
+    /// When it was begun, in ns since 1970.
+    pub begun: i64,
+    /// It has only what [`Log::fold`] has left.
+    is_folded: bool,
+}
+
+pub struct Log {
+    dir: PathBuf,
+    /// Bytes after which another segment begins.
+    segment: u64,
+    /// The place of the next entry, and of the first that may not be on disk.
+    next: AtomicU64,
+    synced: AtomicU64,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    segments: VecDeque<Arc<Segment>>,
+    /// The last one, as long as it grows.
+    open: Option<Arc<File>>,
+    unsynced: Vec<Arc<File>>,
+    has_new_files: bool,
+    buffer: Vec<u8>,
+}
+
+impl Log {
+    /// Opens one of which all before the place `sure` was on disk. `found` gets what is behind that. A torn end is cut off.
+    pub fn open(
+        dir: &Path,
+        segment: u64,
+        sure: u64,
+        found: &mut dyn FnMut(&Entry),
+    ) -> Result<Self, Error> {
+        let mut segments = Vec::new();
+        for file in fs::read_dir(dir).map_err(Error::io("list", dir))? {
+            let path = file.map_err(Error::io("list", dir))?.path();
+            let first =
+                path.file_name().and_then(|name| name.to_str()?.strip_suffix(".log")?.parse().ok());
+            let Some(first) = first else { continue };
+            let about = path.metadata().map_err(Error::io("read", &path))?;
+            let begun = std::os::unix::fs::MetadataExt::mtime(&about).saturating_mul(1_000_000_000);
+            segments.push(Arc::new(Segment {
+                first,
+                path,
+                len: about.len().into(),
+                begun,
+                is_folded: false,
+            }));
+        }
+        segments.sort_by_key(|segment| segment.first);
+        let unsure = segments.partition_point(|segment| segment.first <= sure).saturating_sub(1);
+        let mut next = sure;
+        for segment in &segments[unsure..] {
+            let whole = Cursor::walk(segment, &mut |Stored { place, entry, .. }| {
+                next = next.max(place + 1);
+                found(&entry);
+            })?;
+            let file = OpenOptions::new().write(true).open(&segment.path);
+            let cut = file.and_then(|file| file.set_len(whole).and_then(|()| file.sync_data()));
+            cut.map_err(Error::io("write", &segment.path))?;
+            segment.len.store(whole, Ordering::Release);
+        }
+        // An empty one would stand in the way of the next of its name.
+        segments.retain(|segment| segment.size() > 0 || fs::remove_file(&segment.path).is_err());
+        let state = Mutex::new(State {
+            segments: segments.into(),
+            has_new_files: true,
+            ..State::default()
+        });
+        Ok(Self { dir: dir.to_owned(), segment, next: next.into(), synced: next.into(), state })
+    }
+
+    pub fn next(&self) -> u64 {
+        self.next.load(Ordering::Acquire)
+    }
+
+    pub fn synced(&self) -> u64 {
+        self.synced.load(Ordering::Acquire)
+    }
+
+    /// The places that it still has.
+    pub fn places(&self) -> Range<u64> {
+        let state = self.state.lock();
+        state.segments.front().map_or(self.next(), |segment| segment.first)..self.next()
+    }
+
+    pub fn size(&self) -> u64 {
+        self.state.lock().segments.iter().map(|segment| segment.size()).sum()
+    }
+
+    /// Adds all of them or none. They outlive this process at once, and the machine after [`Self::sync`].
+    pub fn append(&self, entries: &[Entry]) -> Result<(), Error> {
+        let mut state = self.state.lock();
+        let (next, now) = (self.next(), now_ns());
+        let last = state.segments.back().filter(|last| last.size() < self.segment).cloned();
+        let (segment, file) = match last.zip(state.open.clone()) {
+            Some(open) => open,
+            None => {
+                let path = self.path(next);
+                let file = Arc::new(File::create(&path).map_err(Error::io("write", &path))?);
+                let segment = Arc::new(Segment {
+                    first: next,
+                    path,
+                    len: 0.into(),
+                    begun: now,
+                    is_folded: false,
+                });
+                state.segments.push_back(segment.clone());
+                (state.open, state.has_new_files) = (Some(file.clone()), true);
+                (segment, file)
+            }
+        };
+        state.buffer.clear();
+        let mut done = 0;
+        while done < entries.len() {
+            let mut size = 0;
+            let fits = |entry: &&Entry| {
+                size += entry.size();
+                size - entry.size() < BATCH
+            };
+            let count = entries[done..].iter().take_while(fits).count();
+            batch(&mut state.buffer, next + done as u64, now, &entries[done..done + count]);
+            done += count;
+        }
+        if let Err(error) = file.write_all_at(&state.buffer, segment.size()) {
+            // Whole batches of a write that failed must not count after a restart.
+            let _ = file.set_len(segment.size());
+            return Err(Error::io("write", &segment.path)(error));
+        }
+        segment.len.fetch_add(state.buffer.len() as u64, Ordering::Release);
+        self.next.store(next + entries.len() as u64, Ordering::Release);
+        if !state.unsynced.last().is_some_and(|last| Arc::ptr_eq(last, &file)) {
+            state.unsynced.push(file);
+        }
+        state.buffer.clear();
+        state.buffer.shrink_to(4 * BATCH);
+        Ok(())
+    }
+
+    fn path(&self, first: u64) -> PathBuf {
+        self.dir.join(format!("{first:020}.log"))
+    }
+
+    /// Waits until the disk has all that was added before. Nobody who adds waits for that.
+    pub fn sync(&self) -> Result<(), Error> {
+        let mut state = self.state.lock();
+        let (next, files) = (self.next(), std::mem::take(&mut state.unsynced));
+        let has_new_files = std::mem::take(&mut state.has_new_files);
+        drop(state);
+        let sync = || {
+            files.iter().try_for_each(|file| file.sync_data())?;
+            if has_new_files { File::open(&self.dir)?.sync_all() } else { Ok(()) }
+        };
+        sync().map_err(Error::io("write", &self.dir))?;
+        self.synced.store(next, Ordering::Release);
+        Ok(())
+    }
+
+    /// The segment that has a place, else the first behind it; but none up to `after`.
+    pub fn segment_of(
+        &self,
+        place: u64,
+        after: Option<&Segment>,
+    ) -> Result<Option<(Arc<Segment>, File)>, Error> {
+        let state = self.state.lock();
+        let own = state.segments.partition_point(|it| it.first <= place).saturating_sub(1);
+        let least =
+            after.map_or(0, |after| state.segments.partition_point(|it| it.first <= after.first));
+        // Under the lock: nobody removes it meanwhile.
+        let open = |it: &Arc<Segment>| {
+            Ok((it.clone(), File::open(&it.path).map_err(Error::io("read", &it.path))?))
+        };
+        state.segments.get(own.max(least)).map(open).transpose()
+    }
+
+    /// The place of the next entry, and the segment and the byte where it will be unless another segment begins.
+    pub fn end(&self) -> (u64, Option<(Arc<Segment>, u64)>) {
+        let state = self.state.lock();
+        (self.next(), state.segments.back().map(|last| (last.clone(), last.size())))
+    }
+
+    /// When the oldest segment that can go was begun, and the place behind it.
+    pub fn oldest(&self) -> Option<(i64, u64)> {
+        let state = self.state.lock();
+        let at = state.segments.iter().position(|it| !it.is_folded && it.size() > 0)?;
+        Some((
+            state.segments[at].begun,
+            state.segments.get(at + 1).map_or(self.next(), |it| it.first),
+        ))
+    }
+
+    /// The segments that have nothing from `until` on. The one that grows is among them if it was begun before `begun`, and ends then.
+    pub fn done_with(&self, until: u64, begun: i64) -> Vec<Arc<Segment>> {
+        let mut state = self.state.lock();
+        let mut count = state.segments.partition_point(|it| it.first <= until).saturating_sub(1);
+        if until >= self.next()
+            && state.segments.back().is_some_and(|it| it.begun < begun && it.size() > 0)
+        {
+            (state.open, count) = (None, state.segments.len());
+        }
+        state.segments.iter().take(count).cloned().collect()
+    }
+
+    /// Removes these, which are its first ones.
+    pub fn remove(&self, old: &[Arc<Segment>]) -> Result<(), Error> {
+        self.state.lock().segments.drain(..old.len());
+        old.iter()
+            .try_for_each(|it| fs::remove_file(&it.path).map_err(Error::io("remove", &it.path)))
+    }
+
+    /// Whether enough has come since the last [`Self::fold`] to be worth another one.
+    pub fn is_worth_folding(old: &[Arc<Segment>]) -> bool {
+        let size = |is_folded| {
+            old.iter().filter(|it| it.is_folded == is_folded).map(|it| it.size()).sum::<u64>()
+        };
+        size(false) > 0 && size(false) >= size(true) / 2
+    }
+
+    /// Puts some of their entries in the place of its first segments.
+    pub fn fold(&self, old: &[Arc<Segment>], left: &[Stored]) -> Result<(), Error> {
+        let (Some(oldest), false) = (old.first(), left.is_empty()) else { return self.remove(old) };
+        let mut bytes = Vec::new();
+        left.iter()
+            .for_each(|it| batch(&mut bytes, it.place, it.at, std::slice::from_ref(&it.entry)));
+        let draft = oldest.path.with_extension("new");
+        super::replace(&draft, &bytes)?;
+        let (path, len) = (oldest.path.clone(), (bytes.len() as u64).into());
+        let folded =
+            Segment { first: oldest.first, path, len, begun: oldest.begun, is_folded: true };
+        let mut state = self.state.lock();
+        fs::rename(&draft, &oldest.path).map_err(Error::io("write", &oldest.path))?;
+        state.segments.drain(..old.len());
+        state.segments.push_front(Arc::new(folded));
+        drop(state);
+        // IMPORTANT: the name first. Else a power cut could leave neither the old segments nor what was kept of them.
+        File::open(&self.dir)
+            .and_then(|dir| dir.sync_all())
+            .map_err(Error::io("write", &self.dir))?;
+        old[1..]
+            .iter()
+            .try_for_each(|it| fs::remove_file(&it.path).map_err(Error::io("remove", &it.path)))
+    }
+}
+
+impl Segment {
+    pub fn size(&self) -> u64 {
+        self.len.load(Ordering::Acquire)
+    }
+}
+
+fn batch(out: &mut Vec<u8>, first: u64, at: i64, entries: &[Entry]) {
+    let start = out.len();
+    out.extend([0; 8]);
+    out.extend(first.to_le_bytes());
+    out.extend(at.to_le_bytes());
+    entry::put(out, entries);
+    let (len, crc) = ((out.len() - start - HEAD) as u32, crc32fast::hash(&out[start + 8..]));
+    out[start..start + 4].copy_from_slice(&len.to_le_bytes());
+    out[start + 4..start + 8].copy_from_slice(&crc.to_le_bytes());
+}

@@ -1,0 +1,54 @@
+//! What a bridge keeps: a `depot` has a `feed` for each topic of each site, and a `book` for each neighbour. A feed's samples are in a
+//! `log`, which `cursor`s read.
+
+pub mod book;
+pub mod cursor;
+pub mod depot;
+pub mod feed;
+pub mod log;
+#[cfg(test)]
+mod tests;
+
+use std::fs::{self, File};
+use std::io::{ErrorKind, Write};
+use std::path::Path;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::Error;
+
+/// Puts a file in the place of another one, whole or not at all, and waits for the disk.
+pub fn replace(path: &Path, bytes: &[u8]) -> Result<(), Error> {
+    let draft = path.with_extension("tmp");
+    let write = || {
+        let mut file = File::create(&draft)?;
+        file.write_all(bytes)?;
+        file.sync_data()?;
+        fs::rename(&draft, path)?;
+        path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())
+    };
+    write().map_err(Error::io("write", path))
+}
+
+pub fn save(path: &Path, value: &impl Serialize) -> Result<(), Error> {
+    replace(path, &serde_json::to_vec(value).map_err(|it| Error::io("write", path)(it.into()))?)
+}
+
+/// What [`save`] wrote; `None` if there is no such file.
+pub fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, Error> {
+    let bytes = match fs::read(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        bytes => bytes.map_err(Error::io("read", path))?,
+    };
+    serde_json::from_slice(&bytes).map_err(|error| {
+        let what = format!("it is damaged ({error}): remove it to go on without it, and some samples may come twice");
+        Error::folder(path, what)
+    })
+}
+
+/// A number that nobody else has.
+pub fn random() -> u64 {
+    use std::hash::{BuildHasher, RandomState};
+    RandomState::new().hash_one(tidewire_bus::now_ns())
+}

@@ -1,0 +1,310 @@
+//! How a bridge does: who is behind by how much, since when, and why.
+
+use std::collections::{BTreeMap, HashMap};
+use std::fs;
+use std::path::Path;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+use serde::{Deserialize, Serialize};
+use tidewire_bus::now_ns;
+
+use super::Error;
+use super::disk::cursor::Cursor;
+use super::disk::depot::{FORGET, MANIFEST, is_taken};
+use super::disk::feed::Feed;
+use super::disk::load;
+use super::here::{Here, LinkState};
+
+const FILE: &str = "status.json";
+
+/// How long, in ns, a sample may be on its way before anybody is said to be behind.
+const USUAL: i64 = 3_000_000_000;
+
+/// How a bridge does. Times are ns since 1970.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Status {
+    /// Its site.
+    pub site: String,
+    /// Whether it runs. If not, this is how it did last.
+    pub running: bool,
+    /// When that was.
+    pub time: i64,
+    /// What its log takes on disk.
+    pub log_bytes: u64,
+    /// Its neighbours, and those that are expected.
+    pub sites: Vec<Site>,
+    /// What is in its log, by topic and the site where that is written.
+    pub topics: Vec<Flow>,
+    /// What keeps samples from the log or the recording.
+    pub troubles: Vec<String>,
+}
+
+/// A neighbour.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Site {
+    /// Its name.
+    pub site: String,
+    /// Whether samples can go there now.
+    pub joined: bool,
+    /// When it was heard last; `None` if never.
+    pub heard: Option<i64>,
+    /// All that is not on its disk yet.
+    pub behind: Behind,
+    /// The same by topic, of those that have some.
+    pub topics: BTreeMap<String, Behind>,
+    /// Why it is behind; `None` if it is not, beyond what is on its way.
+    pub why: Option<String>,
+    /// What goes there now, the heads of packets included.
+    pub bytes_per_second: u64,
+    /// There and back, without queues.
+    pub round_trip_ms: Option<f64>,
+    /// Old samples that it has for this site, as it said last.
+    pub to_come: u64,
+}
+
+/// Samples that somebody lacks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Behind {
+    /// How many.
+    pub samples: u64,
+    /// About what they take in the log.
+    pub bytes: u64,
+    /// When the oldest of them came to this bridge.
+    pub since: Option<i64>,
+}
+
+/// A topic of one site.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Flow {
+    /// Its name.
+    pub topic: String,
+    /// The site where it is written.
+    pub from: String,
+    /// Samples that have ever come into the log.
+    pub samples: u64,
+    /// Those that were written onto this site's bus since the bridge started.
+    pub written: u64,
+    /// Those that have yet to be.
+    pub waiting: Behind,
+    /// Why they wait.
+    pub why: Option<String>,
+    /// Samples that gave way to later ones for the topic's rate, since the bridge started.
+    pub thinned: u64,
+    /// Samples that somebody will never get, since the bridge started.
+    pub dropped: Vec<Dropped>,
+}
+
+/// Samples that are lost for one reason.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Dropped {
+    /// How many.
+    pub samples: u64,
+    /// The reason.
+    pub why: String,
+}
+
+impl Status {
+    /// How the bridge with this folder does, or did when it ended.
+    ///
+    /// # Errors
+    /// It is no folder of a bridge, or cannot be read.
+    pub fn read(dir: &Path) -> Result<Self, Error> {
+        if !dir.join(MANIFEST).exists() {
+            return Err(Error::folder(
+                dir,
+                "this is no log of a bridge: name the folder that `--durable` was given",
+            ));
+        }
+        // After a power cut it may be empty.
+        let last = load::<Self>(&dir.join(FILE)).or_else(|error| match error {
+            Error::Folder { .. } => Ok(None),
+            error => Err(error),
+        });
+        let mut status = Self { running: is_taken(dir), ..last?.unwrap_or_default() };
+        if !status.running {
+            for site in &mut status.sites {
+                (site.joined, site.bytes_per_second) = (false, 0);
+                site.why = Some("the bridge of this site is not running".to_owned());
+            }
+        }
+        Ok(status)
+    }
+
+    pub(super) fn write(&self, dir: &Path) -> std::io::Result<()> {
+        let draft = dir.join("status.tmp");
+        fs::write(&draft, serde_json::to_vec(self)?)?;
+        fs::rename(draft, dir.join(FILE))
+    }
+}
+
+/// Has the bridge with this folder keep nothing more for a site: at once if it runs, else when it starts.
+///
+/// # Errors
+/// The bridge knows no such site, or the folder cannot be written.
+pub fn forget(dir: &Path, site: &str) -> Result<(), Error> {
+    let status = Status::read(dir)?;
+    match status.sites.iter().find(|known| known.site == site) {
+        Some(known) if known.joined => {
+            Err(Error::folder(dir, format!("site `{site}` is joined: stop its bridge first")))
+        }
+        Some(_) => {
+            let marks = dir.join(FORGET);
+            fs::create_dir_all(&marks)
+                .and_then(|()| fs::write(marks.join(site), ""))
+                .map_err(Error::io("write", &marks))
+        }
+        None => {
+            let known = status
+                .sites
+                .iter()
+                .map(|it| format!("`{}`", it.site))
+                .collect::<Vec<_>>()
+                .join(", ");
+            let known = if known.is_empty() { "none" } else { &known };
+            Err(Error::folder(dir, format!("its bridge knows no site `{site}`; it knows {known}")))
+        }
+    }
+}
+
+/// Finds out how a bridge does, again and again.
+#[derive(Default)]
+pub struct Watch {
+    /// The oldest entry that each follower lacks of each feed, and when it came.
+    oldest: HashMap<(String, String), (Cursor, Option<i64>)>,
+    /// Bytes that had gone to each site when it looked last.
+    sent: HashMap<String, (Instant, u64)>,
+}
+
+impl Watch {
+    pub fn look(&mut self, here: &Here) -> Status {
+        let (feeds, now) = (here.depot.feeds(), now_ns());
+        let mut sites = Vec::new();
+        let names: Vec<String> = here.depot.books.lock().keys().cloned().collect();
+        for name in names {
+            let link =
+                here.links.lock().get(&name).map(|link| link.lock().clone()).unwrap_or_default();
+            let mut site = Site {
+                site: name.clone(),
+                joined: link.is_joined,
+                to_come: link.to_come,
+                ..Site::default()
+            };
+            for feed in feeds.iter().filter(|feed| here.passes_on(feed)) {
+                let (places, mut books) = (feed.log.places(), here.depot.books.lock());
+                let Some(book) = books.get_mut(&name) else { continue };
+                if !book.wants(&name, &feed.key, &feed.about) {
+                    continue;
+                }
+                let has = book.of(&feed.key);
+                let (first, samples) = (has.gaps(places.clone()).next(), has.lacks(places));
+                drop(books);
+                let behind = self.behind(&name, feed, first.map_or(0, |gap| gap.start), samples);
+                site.behind.add(behind);
+                if samples > 0 {
+                    site.topics.entry(feed.about.topic.name.clone()).or_default().add(behind);
+                }
+            }
+            site.heard = here.depot.books.lock().get(&name).and_then(|book| book.heard);
+            site.why = why(&site, &link, now);
+            site.round_trip_ms = (link.round_trip > 0.0).then_some(link.round_trip * 1e3);
+            if let Some((then, sent)) = self.sent.insert(name, (Instant::now(), link.sent)) {
+                site.bytes_per_second =
+                    ((link.sent - sent) as f64 / then.elapsed().as_secs_f64()) as u64;
+            }
+            sites.push(site);
+        }
+        let mut topics: Vec<Flow> = feeds.iter().map(|feed| self.flow(here, feed, now)).collect();
+        topics.sort_by(|one, other| (&one.from, &one.topic).cmp(&(&other.from, &other.topic)));
+        Status {
+            site: here.depot.site.clone(),
+            running: true,
+            time: now,
+            log_bytes: feeds.iter().map(|feed| feed.log.size()).sum(),
+            sites,
+            topics,
+            troubles: here.troubles.lock().values().cloned().collect(),
+        }
+    }
+
+    fn flow(&mut self, here: &Here, feed: &Feed, now: i64) -> Flow {
+        let mut flow = Flow {
+            topic: feed.about.topic.name.clone(),
+            from: feed.about.origin().to_owned(),
+            samples: feed.log.next(),
+            thinned: feed.thinned.load(Ordering::Relaxed),
+            dropped: feed
+                .losses
+                .lock()
+                .iter()
+                .map(|(why, samples)| Dropped { samples: *samples, why: (*why).to_owned() })
+                .collect(),
+            ..Flow::default()
+        };
+        let outlet = here.outlets.lock().get(&feed.key).cloned();
+        if let Some(outlet) = outlet {
+            let (place, places) = (outlet.place.load(Ordering::Relaxed), feed.log.places());
+            flow.written = outlet.written.load(Ordering::Relaxed);
+            flow.waiting = self.behind("", feed, place, places.end - place.max(places.start));
+            let slow = || {
+                "a RELIABLE reader here is slower than the samples come, or takes nothing"
+                    .to_owned()
+            };
+            flow.why =
+                outlet.trouble.lock().clone().or_else(|| flow.waiting.is_late(now).then(slow));
+        }
+        flow
+    }
+
+    fn behind(&mut self, who: &str, feed: &Feed, first: u64, samples: u64) -> Behind {
+        let key = (who.to_owned(), feed.key.clone());
+        if samples == 0 {
+            self.oldest.remove(&key);
+            return Behind::default();
+        }
+        let (cursor, since) = self.oldest.entry(key).or_insert_with(|| (Cursor::new(first), None));
+        if since.is_none() || cursor.place() != first {
+            cursor.seek(&feed.log, first);
+            *since = cursor.peek(&feed.log).ok().flatten().map(|it| it.at);
+        }
+        let places = feed.log.places();
+        let each = feed.log.size() as f64 / (places.end - places.start).max(1) as f64;
+        Behind { samples, bytes: (each * samples as f64) as u64, since: *since }
+    }
+}
+
+impl Behind {
+    fn add(&mut self, other: Self) {
+        let since = self.since.into_iter().chain(other.since).min();
+        *self =
+            Self { samples: self.samples + other.samples, bytes: self.bytes + other.bytes, since };
+    }
+
+    fn is_late(&self, now: i64) -> bool {
+        self.since.is_some_and(|since| now - since > USUAL)
+    }
+}
+
+fn why(site: &Site, link: &LinkState, now: i64) -> Option<String> {
+    let is_silent = site.heard.is_some_and(|heard| now - heard > 2 * USUAL);
+    let why = match link.trouble.as_deref() {
+        Some(trouble) => trouble,
+        None if site.heard.is_none() => "it has never been reached",
+        None if !link.is_joined => "the link is down, or its bridge is not running",
+        None if is_silent => "it does not answer: the link may be down",
+        None if !site.behind.is_late(now) => return None,
+        None if link.is_at_limit => "it is catching up, at the limit on bandwidth",
+        None => "it is catching up, as fast as the link allows",
+    };
+    Some(why.to_owned())
+}

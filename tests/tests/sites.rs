@@ -1,0 +1,549 @@
+//! Durable bridges as programs: outages, kills, chains, limits, TLS.
+//!
+//! `TIDEWIRE_SITES_KILLS=200` kills them more often.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use rand::Rng;
+use serde_json::{Value, json};
+use tidewire_bus::testing::free_domain;
+use tidewire_bus::{Participant, RawReader, RawTopic, RawWriter, WriteError, now_ns};
+use tidewire_idl::{InstanceState, Sample, TypeSupport};
+use tidewire_qos::{Durability, History, Qos, ResourceLimits};
+use tidewire_store::StoreReader;
+use tidewire_tests::{
+    Child, Mesh, Namespace, PATIENCE, SlowLink, Weather, binary, free_port, say, text, until,
+};
+use tidewire_types::sensor::Temperature;
+
+/// A bus, and a bridge on it that can be started again and again.
+struct Site<'a> {
+    name: &'static str,
+    host: Option<&'a Namespace>,
+    bus: Participant,
+    dir: tempfile::TempDir,
+    options: Vec<String>,
+    bridge: Option<Child>,
+}
+
+impl<'a> Site<'a> {
+    fn on(host: Option<&'a Namespace>, name: &'static str, options: &str) -> Self {
+        let builder = Participant::builder().domain(free_domain()).name(format!("{name}/driver"));
+        let bus = match host {
+            Some(host) => host.enter(|| builder.loopback_only().build()),
+            None => builder.build(),
+        };
+        let options = options.split_whitespace().map(str::to_owned).collect();
+        Self {
+            name,
+            host,
+            bus: bus.unwrap(),
+            dir: tempfile::tempdir().unwrap(),
+            options,
+            bridge: None,
+        }
+    }
+
+    fn started(name: &'static str, options: &str) -> Self {
+        let mut site = Self::on(None, name, options);
+        site.start();
+        site
+    }
+
+    fn command(&self, words: &[&str]) -> Command {
+        let mut command =
+            self.host.map_or_else(|| Command::new(binary()), |host| host.command(binary()));
+        command.args(words).args(["--json", "--domain", &self.bus.domain().to_string()]);
+        command.current_dir(&self.dir);
+        command
+    }
+
+    /// Returns when it runs.
+    fn start(&mut self) {
+        let begun = now_ns();
+        let mut command = self.command(&["bridge", "--site", self.name, "--durable", "log"]);
+        self.bridge = Some(Child::spawn(command.args(&self.options)));
+        until("the bridge runs", || self.status()["time"].as_i64() > Some(begun));
+    }
+
+    fn end(&mut self, signal: i32) {
+        let mut bridge = self.bridge.take().unwrap();
+        bridge.signal(signal);
+        assert_eq!(bridge.wait(PATIENCE).success(), signal != libc::SIGKILL);
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    fn status(&self) -> Value {
+        serde_json::from_str(&say(&["bridge", "status", text(&self.path("log")), "--json"]).out)
+            .unwrap_or_default()
+    }
+
+    /// What it says of its first neighbour.
+    fn neighbour(&self) -> Value {
+        self.status()["sites"][0].clone()
+    }
+
+    fn flow(&self, topic: &str) -> Value {
+        let all = self.status()["topics"].as_array().cloned().unwrap_or_default();
+        all.into_iter().find(|flow| flow["topic"] == topic).unwrap_or_default()
+    }
+
+    fn writer(&self, topic: &str, qos: &Qos) -> RawWriter {
+        let writer = self.bus.raw_writer(&blob(topic), qos).unwrap();
+        writer.wait_for_readers(1, PATIENCE).unwrap();
+        writer
+    }
+
+    fn reader(&self, topic: &str) -> RawReader {
+        self.bus.raw_reader(&blob(topic), &Qos::reliable()).unwrap()
+    }
+
+    /// How many samples of these topics its log has, at one time.
+    fn logged<const N: usize>(&self, topics: [&str; N]) -> [u64; N] {
+        let all = self.status()["topics"].as_array().cloned().unwrap_or_default();
+        topics.map(|topic| {
+            all.iter()
+                .find(|flow| flow["topic"] == topic)
+                .map_or(0, |flow| flow["samples"].as_u64().unwrap())
+        })
+    }
+
+    /// Until its log has so many samples of a topic.
+    fn has_logged(&self, topic: &str, samples: u32) {
+        until("the log has them", || self.flow(topic)["samples"] == samples);
+    }
+}
+
+fn blob(topic: &str) -> RawTopic {
+    RawTopic::new(topic, "Blob", false)
+}
+
+/// Samples of so many bytes that begin with these numbers, and compress well.
+fn write(writer: &RawWriter, numbers: impl IntoIterator<Item = u32>, size: usize) {
+    for number in numbers {
+        let mut payload = [[0, 1, 0, 0], number.to_le_bytes()].concat();
+        payload.resize(size, 7);
+        insist(|| writer.write(&payload, now_ns(), None));
+    }
+}
+
+fn insist(write: impl Fn() -> Result<(), WriteError>) {
+    let begun = Instant::now();
+    while let Err(error) = write() {
+        assert!(
+            matches!(error, WriteError::Timeout { .. }) && begun.elapsed() < PATIENCE,
+            "{error}"
+        );
+    }
+}
+
+fn number(sample: &Sample) -> u32 {
+    u32::from_le_bytes(sample.payload[4..8].try_into().unwrap())
+}
+
+fn take(reader: &RawReader) -> Sample {
+    reader.recv_timeout(PATIENCE).unwrap().expect("a sample crosses")
+}
+
+/// So many, and no more.
+fn numbers(reader: &RawReader, count: usize) -> Vec<u32> {
+    let all = (0..count).map(|_| number(&take(reader))).collect();
+    assert_eq!(reader.recv_timeout(Duration::from_millis(500)).unwrap(), None, "one too many");
+    all
+}
+
+/// An office, and a mine that reaches it over a link of so many bytes a second.
+fn joined(rate: u64, mine: &str, office: &str) -> (Site<'static>, Site<'static>, SlowLink) {
+    let port = free_port();
+    let office = Site::started("office", &format!("--listen tcp/127.0.0.1:{port} {office}"));
+    let link = SlowLink::to(port, rate);
+    let mine = Site::started("mine", &format!("--connect tcp/127.0.0.1:{} {mine}", link.port()));
+    until("the sites are joined", || mine.neighbour()["joined"] == true);
+    (mine, office, link)
+}
+
+fn cut(link: &SlowLink, mine: &Site<'_>) {
+    link.cut(true);
+    until("the link is down", || mine.neighbour()["joined"] == false);
+}
+
+/// All that a recording has of a topic but when it was received, by writer and number.
+fn rows(recording: &Path, topic: &str) -> Vec<Sample> {
+    let read = StoreReader::open(recording).and_then(|it| it.merged_at(&[topic], None, None, None));
+    let mut all: Vec<Sample> = read.into_iter().flatten().map(|row| row.unwrap().1).collect();
+    all.iter_mut().for_each(|sample| sample.info.reception_time = 0);
+    all.sort_by_key(|sample| (sample.info.writer.0, sample.info.sequence));
+    all
+}
+
+/// Both sites write all the time and have a recorder, while `faults` happen. Then each bridge's recording has the other site's topic
+/// as the recorder there has it.
+fn equal_after(mut sites: [Site<'_>; 2], pause: Duration, faults: impl FnOnce(&mut [Site<'_>; 2])) {
+    let _recorders =
+        sites.each_ref().map(|site| Child::spawn(&mut site.command(&["record", "-o", "own"])));
+    let writers = sites
+        .each_ref()
+        .map(|site| site.bus.writer::<Temperature>(site.name, &Qos::reliable()).unwrap());
+    for (site, writer) in sites.iter_mut().zip(&writers) {
+        writer.wait_for_readers(1, PATIENCE).unwrap();
+        site.options.extend(["--fill-from", "own", "--record", "both"].map(str::to_owned));
+        site.start();
+    }
+    let is_over = AtomicBool::new(false);
+    let written = std::thread::scope(|scope| {
+        let writing = scope.spawn(|| {
+            let begun = Instant::now();
+            let goes_on =
+                |_: &usize| !is_over.load(Ordering::Relaxed) && begun.elapsed() < 60 * PATIENCE;
+            let write = |count: &usize| {
+                let value =
+                    Temperature { point: format!("pump{}", count % 3), celsius: *count as f64 };
+                for writer in &writers {
+                    insist(|| {
+                        if count % 10 == 9 { writer.dispose(&value) } else { writer.write(&value) }
+                    });
+                }
+                sleep(pause);
+            };
+            (0..).take_while(goes_on).inspect(write).count()
+        });
+        let done = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| faults(&mut sites)));
+        is_over.store(true, Ordering::Relaxed);
+        done.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        writing.join().unwrap()
+    });
+    for (from, to) in [(&sites[0], &sites[1]), (&sites[1], &sites[0])] {
+        let begun = Instant::now();
+        let is_done =
+            || from.neighbour()["joined"] == true && from.neighbour()["behind"]["samples"] == 0;
+        while rows(&to.path("both"), from.name).len() < written || !is_done() {
+            assert!(
+                begun.elapsed() < 6 * PATIENCE,
+                "of {written}: {:#}\n{:#}",
+                from.status(),
+                to.status()
+            );
+            sleep(Duration::from_millis(500));
+        }
+        let (own, crossed) =
+            (rows(&from.path("own"), from.name), rows(&to.path("both"), from.name));
+        assert_eq!((own.len(), crossed.len()), (written, written));
+        assert_eq!(own.iter().zip(&crossed).find(|(own, crossed)| own != crossed), None);
+        assert_eq!(
+            own.iter().filter(|it| it.info.state == InstanceState::Disposed).count(),
+            written / 10
+        );
+        assert_eq!(rows(&from.path("both"), from.name).len(), written, "nothing comes back");
+    }
+}
+
+#[test]
+fn recordings_are_equal_after_an_outage_and_kills_over_a_bad_link() {
+    let Some(mesh) = Mesh::of(2, Weather { loss: 5.0, delay: 300.0, ..Weather::default() }) else {
+        return;
+    };
+    let office = format!("tcp/{}:7447", Mesh::address(1));
+    let sites = [
+        Site::on(Some(&mesh.hosts[0]), "mine", &format!("--connect {office}")),
+        Site::on(Some(&mesh.hosts[1]), "office", &format!("--listen {office}")),
+    ];
+    equal_after(sites, Duration::from_millis(40), |[mine, office]| {
+        let wait = |what: &str, is_so: &dyn Fn() -> bool| {
+            let begun = Instant::now();
+            while !is_so() {
+                assert!(begun.elapsed() < 6 * PATIENCE, "gave up waiting until {what}");
+                sleep(Duration::from_millis(200));
+            }
+        };
+        let arrived = |office: &Site<'_>| office.flow("mine")["samples"].as_u64().unwrap_or(0);
+        wait("samples cross", &|| arrived(office) > 0);
+        // Nobody is told of it.
+        let cut = |is_cut| [(0, 1), (1, 0)].map(|(from, to)| mesh.cut(from, to, is_cut));
+        cut(true);
+        wait("the link is missed", &|| mine.neighbour()["joined"] == false);
+        for (site, signal) in [(&mut *mine, libc::SIGKILL), (&mut *office, libc::SIGTERM)] {
+            site.end(signal);
+            sleep(Duration::from_secs(1));
+            site.start();
+        }
+        let before = arrived(office);
+        cut(false);
+        wait("it catches up", &|| arrived(office) > before);
+        for (site, signal) in [(office, libc::SIGKILL), (mine, libc::SIGTERM)] {
+            site.end(signal);
+            site.start();
+        }
+    });
+}
+
+#[test]
+fn recordings_are_equal_whenever_bridges_are_killed() {
+    let kills = std::env::var("TIDEWIRE_SITES_KILLS").map_or(10, |kills| kills.parse().unwrap());
+    let port = free_port();
+    let link = SlowLink::to(port, 1 << 20);
+    let sites = [
+        Site::on(None, "mine", &format!("--connect tcp/127.0.0.1:{}", link.port())),
+        Site::on(None, "office", &format!("--listen tcp/127.0.0.1:{port}")),
+    ];
+    equal_after(sites, Duration::from_millis(1), |sites| {
+        let mut rng = rand::rng();
+        for _ in 0..kills {
+            sleep(Duration::from_millis(rng.random_range(0..3000)));
+            link.cut(rng.random_bool(0.2));
+            let site = &mut sites[rng.random_range(0..2)];
+            site.end(libc::SIGKILL);
+            site.start();
+        }
+        link.cut(false);
+    });
+}
+
+#[test]
+fn after_an_outage_live_samples_go_first_and_old_ones_follow_in_their_order() {
+    let (mut mine, office, link) = joined(100_000, "--in-order orders --live-only video", "");
+    let topics = ["level", "orders", "video"];
+    let (readers, writers) =
+        (topics.map(|it| office.reader(it)), topics.map(|it| mine.writer(it, &Qos::reliable())));
+    cut(&link, &mine);
+    let begun = now_ns();
+    writers.iter().for_each(|writer| write(writer, 0..300, 1000));
+    until("all is told", || mine.neighbour()["behind"]["samples"] == 600);
+    let (told, why) = (mine.neighbour(), "the link is down, or its bridge is not running");
+    assert!(told["behind"]["since"].as_i64() > Some(begun) && told["why"] == why, "{told}");
+    assert!((600_000..700_000).contains(&told["behind"]["bytes"].as_u64().unwrap()), "{told}");
+    assert_eq!(mine.flow("video")["dropped"][0]["samples"], 300);
+    let shown = say(&["bridge", "status", text(&mine.path("log"))]).fine().out;
+    assert!(["office", "600", "orders", why].iter().all(|words| shown.contains(words)), "{shown}");
+    mine.end(libc::SIGKILL);
+    assert_eq!(mine.status()["running"], false);
+    mine.start();
+    writers.iter().for_each(|writer| writer.wait_for_readers(1, PATIENCE).unwrap());
+
+    link.cut(false);
+    assert_eq!(number(&take(&readers[0])), 0);
+    // The link holds the rest back, however slow this test is.
+    link.stall(true);
+    writers.iter().for_each(|writer| write(writer, [1000], 1000));
+    topics.iter().for_each(|topic| mine.has_logged(topic, 301));
+    link.stall(false);
+    let mut level = numbers(&readers[0], 300);
+    assert_ne!(level.last(), Some(&1000), "it has waited");
+    level.retain(|number| *number != 1000);
+    assert!(level.into_iter().eq(1..300));
+    assert!(numbers(&readers[1], 301).into_iter().eq((0..300).chain([1000])));
+    assert_eq!(numbers(&readers[2], 1), [1000]);
+    until("nothing is left", || {
+        mine.neighbour()["behind"]["samples"] == 0 && mine.neighbour()["why"].is_null()
+    });
+}
+
+#[test]
+fn under_a_limit_the_higher_priority_goes_first_and_compressed_topics_take_little() {
+    let options = "--bandwidth 800kbit --priority alarm=5 --priority bulk=-1 --compress bulk";
+    let (mine, office, link) = joined(10 << 20, options, "");
+    let topics = ["bulk", "level", "alarm"];
+    let (readers, writers) =
+        (topics.map(|it| office.reader(it)), topics.map(|it| mine.writer(it, &Qos::reliable())));
+    cut(&link, &mine);
+    write(&writers[0], 0..200, 50_000);
+    writers[1..].iter().for_each(|writer| write(writer, 0..200, 1000));
+    topics.iter().for_each(|topic| mine.has_logged(topic, 200));
+    let before = link.carried();
+    link.cut(false);
+    until("all has crossed", || {
+        let [bulk, level, alarm] = office.logged(topics);
+        // A parcel of each may be on its way when a count is read.
+        assert!(
+            (level < 50 || alarm > 150) && (bulk < 50 || level > 150),
+            "{bulk} {level} {alarm}"
+        );
+        bulk == 200
+    });
+    readers.iter().for_each(|reader| assert!(numbers(reader, 200).into_iter().eq(0..200)));
+    assert!(link.carried() - before < 500_000, "of 10 MB: {}", link.carried() - before);
+}
+
+#[test]
+fn samples_pass_a_chain_and_a_ring_once_with_their_type_and_qos() {
+    // north - mine - office - south - north: two ways lead from the mine to the south.
+    let ports = [free_port(), free_port()];
+    let connect =
+        format!("--connect tcp/127.0.0.1:{} --connect tcp/127.0.0.1:{}", ports[0], ports[1]);
+    let types = tempfile::tempdir().unwrap();
+    std::fs::write(types.path().join("blob.idl"), "struct Blob { unsigned long count; };").unwrap();
+    let mine = Site::started(
+        "mine",
+        &format!("{connect} --sites north office --types {}", text(types.path())),
+    );
+    let mut south = Site::started("south", &format!("{connect} --record both --deny secret"));
+    let between = [("north", ports[0]), ("office", ports[1])];
+    let between = between.map(|(name, port)| {
+        Site::started(name, &format!("--listen tcp/127.0.0.1:{port} --sites south"))
+    });
+    let readers = [&mine, &between[0], &between[1], &south].map(|site| site.reader("level"));
+    let state = Qos {
+        history: History::KeepLast(2),
+        deadline: tidewire_qos::Duration::from_secs(77),
+        ..Qos::event()
+    };
+    let writers = [("level", Qos::reliable()), ("state", state), ("secret", Qos::reliable())];
+    let writers = writers.map(|(topic, qos)| mine.writer(topic, &qos));
+    writers[0].wait_for_readers(2, PATIENCE).unwrap();
+    writers.iter().for_each(|writer| write(writer, 0..100, 8));
+    for reader in &readers {
+        let mut all = numbers(reader, 100);
+        all.sort_unstable();
+        assert!(all.into_iter().eq(0..100));
+    }
+    between[0].has_logged("secret", 100);
+    until("the last state has come", || {
+        rows(&south.path("both"), "state").last().map(number) == Some(99)
+    });
+    assert_eq!(south.flow("secret"), Value::Null);
+    assert_eq!(
+        mine.status()["sites"].as_array().unwrap().len(),
+        2,
+        "it talks to its neighbours alone"
+    );
+
+    south.end(libc::SIGKILL);
+    south.start();
+    let late = Qos { durability: Durability::TransientLocal, ..Qos::reliable() };
+    let reader = south.bus.raw_reader(&blob("state"), &late).unwrap();
+    assert_eq!(numbers(&reader, 1), [99]);
+    let topics = south.bus.topics();
+    let offered = &topics.iter().find(|topic| topic.name == "state").unwrap().writers;
+    assert!(
+        offered.iter().any(|writer| writer.qos.deadline == tidewire_qos::Duration::from_secs(77))
+    );
+    let sql = "SELECT count(*) AS n, max(count) AS last, min(point) AS point FROM level";
+    let answer = say(&["query", "--json", "-d", text(&south.path("both")), sql]).fine().json();
+    assert_eq!(answer, json!([{"n": 100, "last": 99, "point": "mine/driver"}]));
+}
+
+#[test]
+fn a_reader_that_takes_nothing_holds_up_neither_another_topic_nor_the_writers() {
+    let (mine, office, _link) = joined(100 << 20, "--in-order held free", "");
+    let one = ResourceLimits { max_samples: Some(1), ..ResourceLimits::default() };
+    let full = Qos { history: History::KeepAll, resource_limits: one, ..Qos::reliable() };
+    let (held, free) =
+        (office.bus.raw_reader(&blob("held"), &full).unwrap(), office.reader("free"));
+    write(&mine.writer("held", &Qos::reliable()), 0..6000, 4000);
+    office.has_logged("held", 6000);
+    let writer = mine.writer("free", &Qos::reliable());
+    write(&writer, 0..100, 8);
+    assert!(numbers(&free, 100).into_iter().eq(0..100));
+    until("the reader is named", || {
+        office.flow("held")["why"].as_str().is_some_and(|why| why.contains("reader"))
+    });
+    assert!(numbers(&held, 6000).into_iter().eq(0..6000));
+    until("the logs let go", || {
+        [&mine, &office].iter().all(|it| it.status()["log_bytes"].as_u64() < Some(9 << 20))
+    });
+}
+
+#[test]
+fn a_rate_thins_each_instance_and_keeps_its_last_value() {
+    let (mine, office, _link) = joined(1 << 20, "--rate heat=0.5", "");
+    let raw = RawTopic::new("heat", Temperature::TYPE_NAME, true);
+    let reader = office.bus.raw_reader(&raw, &Qos::reliable()).unwrap();
+    let writer = mine.bus.writer::<Temperature>("heat", &Qos::reliable()).unwrap();
+    writer.wait_for_readers(1, PATIENCE).unwrap();
+    for count in 0..1000 {
+        insist(|| {
+            writer
+                .write(&Temperature { point: format!("pump{}", count % 2), celsius: count.into() })
+        });
+    }
+    let mut values = Vec::new();
+    while !(values.contains(&998.0) && values.contains(&999.0)) {
+        values.push(Temperature::decode(&take(&reader).payload).unwrap().celsius);
+    }
+    assert!(values.len() < 100 && values[..2] == [0.0, 1.0], "{values:?}");
+    until("all are counted", || mine.flow("heat")["thinned"] == 1000 - values.len());
+}
+
+#[test]
+fn a_full_log_drops_the_oldest_of_the_lowest_priority_and_says_so() {
+    let port = free_port();
+    let options = format!(
+        "--connect tcp/127.0.0.1:{port} --max-size 2MB --priority alarm=1 --sites office ship"
+    );
+    let mine = Site::started("mine", &options);
+    for (topic, count) in [("alarm", 500), ("level", 5000)] {
+        let writer = mine.writer(topic, &Qos::reliable());
+        write(&writer, 0..count, 1000);
+        mine.has_logged(topic, count);
+    }
+    until("it is small again", || mine.status()["log_bytes"].as_u64() <= Some(2_000_000));
+    assert_eq!(mine.neighbour()["why"], "it has never been reached");
+    let dropped = mine.flow("level")["dropped"][0]["samples"].as_u64().unwrap() as u32;
+    let mut office = Site::on(None, "office", &format!("--listen tcp/127.0.0.1:{port}"));
+    let readers = ["alarm", "level"].map(|topic| office.reader(topic));
+    office.start();
+    assert!(numbers(&readers[0], 500).into_iter().eq(0..500));
+    assert!(numbers(&readers[1], 5000 - dropped as usize).into_iter().eq(dropped..5000));
+
+    let log = mine.path("log");
+    say(&["bridge", "forget", "office", text(&log)]).fails(1).tells(&["is joined"]);
+    say(&["bridge", "forget", "boat", text(&log)]).fails(1).tells(&["no site `boat`", "`ship`"]);
+    say(&["bridge", "forget", "ship", text(&log)]).fine();
+    until("nothing waits for it", || mine.status()["log_bytes"].as_u64() < Some(1_200_000));
+}
+
+#[test]
+fn only_sites_with_a_certificate_of_the_authority_are_joined() {
+    let keys = tempfile::tempdir().unwrap();
+    let openssl = |words: String| {
+        let done =
+            Command::new("openssl").args(words.split(' ')).current_dir(&keys).output().unwrap();
+        assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+    };
+    let new = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes";
+    for (name, ca) in
+        [("ca", ""), ("other", ""), ("office", "ca"), ("mine", "ca"), ("stranger", "other")]
+    {
+        let signed = format!(
+            " -CA {ca}.pem -CAkey {ca}.key -addext basicConstraints=CA:false -addext subjectAltName=IP:127.0.0.1"
+        );
+        openssl(format!(
+            "{new} -subj /CN={name} -keyout {name}.key -out {name}.pem{}",
+            if ca.is_empty() { "" } else { &signed }
+        ));
+    }
+    let (port, at) = (free_port(), text(keys.path()));
+    let start = |name, side: &str, ca: &str| {
+        let files =
+            format!("--tls-ca {at}/{ca}.pem --tls-cert {at}/{name}.pem --tls-key {at}/{name}.key");
+        Site::started(name, &format!("--{side} tls/127.0.0.1:{port} {files}"))
+    };
+    let office = start("office", "listen", "ca");
+    // It believes the office, which does not believe it.
+    let stranger = start("stranger", "connect", "ca");
+    let plain = Site::started("plain", &format!("--connect tcp/127.0.0.1:{port}"));
+    let mine = start("mine", "connect", "ca");
+    let reader = office.reader("level");
+    let writers = [&stranger, &plain, &mine].map(|site| site.writer("level", &Qos::reliable()));
+    (0..).zip(&writers).for_each(|(number, writer)| write(writer, [number], 8));
+    assert_eq!(numbers(&reader, 1), [2]);
+    assert_eq!(office.status()["sites"].as_array().unwrap().len(), 1);
+
+    let bridge = |words: String| {
+        say(&[&["bridge", "--site", "s"][..], &words.split(' ').collect::<Vec<_>>()].concat())
+    };
+    let files = format!("--tls-ca {at}/ca.pem --tls-cert {at}/mine.pem --tls-key {at}/mine");
+    bridge(format!("--connect tcp/127.0.0.1:{port} {files}.key"))
+        .fails(1)
+        .tells(&["not be encrypted"]);
+    bridge(format!("--connect tls/127.0.0.1:{port} {files}.pem"))
+        .fails(1)
+        .tells(&["mine.pem", "no private key"]);
+    bridge(format!("--connect tls/127.0.0.1:{port}")).fails(1).tells(&["needs certificates"]);
+}
