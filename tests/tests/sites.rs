@@ -16,7 +16,8 @@ use tidewire_idl::{InstanceState, Sample, TypeSupport};
 use tidewire_qos::{Durability, History, Qos, ResourceLimits};
 use tidewire_store::StoreReader;
 use tidewire_tests::{
-    Child, Mesh, Namespace, PATIENCE, SlowLink, Weather, binary, free_port, say, text, until,
+    Child, Mesh, Namespace, PATIENCE, SlowLink, SmallDisk, Weather, binary, free_port, say, text,
+    until,
 };
 use tidewire_types::sensor::Temperature;
 
@@ -496,6 +497,28 @@ fn a_full_log_drops_the_oldest_of_the_lowest_priority_and_says_so() {
     say(&["bridge", "forget", "boat", text(&log)]).fails(1).tells(&["no site `boat`", "`ship`"]);
     say(&["bridge", "forget", "ship", text(&log)]).fine();
     until("nothing waits for it", || mine.status()["log_bytes"].as_u64() < Some(1_200_000));
+}
+
+#[test]
+fn on_a_disk_that_others_have_filled_a_bridge_starts_and_makes_room() {
+    let Some(disk) = SmallDisk::mount(16) else { return };
+    let port = free_port();
+    let mut mine = Site::on(None, "mine", &format!("--connect tcp/127.0.0.1:{port}"));
+    std::os::unix::fs::symlink(disk.path(), mine.path("log")).unwrap();
+    mine.start();
+    let writer = mine.writer("level", &Qos::reliable());
+    write(&writer, 0..3000, 1000);
+    mine.has_logged("level", 3000);
+    mine.end(libc::SIGKILL);
+    disk.fill();
+    mine.start();
+    until("the loss is told", || mine.flow("level")["dropped"][0]["samples"] == 3000);
+    let mut office = Site::on(None, "office", &format!("--listen tcp/127.0.0.1:{port}"));
+    let reader = office.reader("level");
+    office.start();
+    writer.wait_for_readers(1, PATIENCE).unwrap();
+    write(&writer, [5000], 8);
+    assert_eq!(numbers(&reader, 1), [5000]);
 }
 
 #[test]

@@ -72,6 +72,9 @@ pub fn run(
     Ok(player.finish(begun))
 }
 
+/// About how long a thread takes to wake. So much before a sample is due it sleeps no more.
+const WAKING: Duration = Duration::from_micros(50);
+
 /// While it lives, this thread's sleeps end as soon as the kernel can end them, not 50 µs later.
 struct Precise(Option<u64>);
 
@@ -262,7 +265,10 @@ impl<'a> Player<'a> {
                 }
                 return Turn::Sample;
             }
-            self.desk.rest(due - now);
+            match (due - now).checked_sub(WAKING) {
+                Some(rest) => self.desk.rest(rest),
+                None => std::thread::yield_now(),
+            }
         }
     }
 

@@ -5,6 +5,7 @@ use tidewire_store::{Store, StoreOptions};
 
 /// A file is imported or refused with words, and the recording takes the next one.
 pub fn run(data: &[u8]) {
+    crate::memory::allow_lengths_of_32_bits();
     // In memory, where a sync costs nothing.
     let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("a folder");
     let file = dir.path().join("file");
@@ -25,7 +26,7 @@ pub fn run(data: &[u8]) {
 pub const WORDS: &[&str] =
     &["##DT", "##DZ", "##DL", "##HL", "##SD", "##CC", "##CA", "##CN", "##TX", "UnFinMF "];
 
-/// What the programs in `tests/interop` write.
+/// What the programs in `tests/interop` write, and what the fuzzer has made of it that found a bug.
 pub fn seeds() -> Vec<Vec<u8>> {
     let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/seeds"));
     let mut files: Vec<_> =

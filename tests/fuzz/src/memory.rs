@@ -2,13 +2,19 @@
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// What a target may hold on top of a multiple of its input.
 const BASE: usize = 64 << 20;
 /// Bytes an input byte may cost: values are wider in memory than on the wire.
 pub const FACTOR: usize = 4096;
 /// Nothing here has a reason to ask for more at once; the process then ends with its size.
-const MOST: usize = 1 << 30;
+static MOST: AtomicUsize = AtomicUsize::new(1 << 30);
+
+/// From now on this process may reserve what a length of 32 bits says. The readers of MCAP and Parquet do, and touch none of it.
+pub fn allow_lengths_of_32_bits() {
+    MOST.store(1 << 32, Ordering::Relaxed);
+}
 
 thread_local! {
     /// What this thread holds, and the most it held. What one thread takes and another gives back
@@ -31,7 +37,7 @@ fn change(bytes: isize) {
 // SAFETY: hands everything on to the system's allocator, or refuses, as an allocator may.
 unsafe impl GlobalAlloc for Meter {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        if layout.size() > MOST {
+        if layout.size() > MOST.load(Ordering::Relaxed) {
             return std::ptr::null_mut();
         }
         change(layout.size() as isize);
@@ -40,7 +46,7 @@ unsafe impl GlobalAlloc for Meter {
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        if layout.size() > MOST {
+        if layout.size() > MOST.load(Ordering::Relaxed) {
             return std::ptr::null_mut();
         }
         change(layout.size() as isize);
@@ -49,7 +55,7 @@ unsafe impl GlobalAlloc for Meter {
     }
 
     unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        if size > MOST {
+        if size > MOST.load(Ordering::Relaxed) {
             return std::ptr::null_mut();
         }
         change(size as isize - layout.size() as isize);

@@ -8,7 +8,7 @@ fn run(name: &str, rounds: usize) {
 
 #[test]
 fn every_target_has_a_test_here_and_a_fuzzer() {
-    let here = include_str!("smoke.rs");
+    let here = concat!(include_str!("smoke.rs"), include_str!("imports.rs"));
     let fuzzers = concat!(env!("CARGO_MANIFEST_DIR"), "/libfuzzer/fuzz_targets");
     for target in TARGETS {
         assert!(here.contains(&format!("run(\"{}\"", target.name)), "{}", target.name);
@@ -50,11 +50,6 @@ fn launch_files_are_read_or_refused() {
 #[test]
 fn csv_files_are_read_or_refused() {
     run("csv", 3_000);
-}
-
-#[test]
-fn files_of_others_are_imported_or_refused() {
-    run("files", 600);
 }
 
 #[test]

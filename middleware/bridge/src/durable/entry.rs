@@ -7,6 +7,9 @@ const WRITER: u8 = 4;
 const KEY: u8 = 8;
 const POINT: u8 = 16;
 
+/// Entries that are written together, at most. No batch and no parcel has half as many.
+const MOST: usize = 1 << 16;
+
 /// A sample with the number that the site where it was written gave it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
@@ -101,6 +104,7 @@ pub fn put<'e>(out: &mut Vec<u8>, entries: impl IntoIterator<Item = &'e Entry>) 
 pub fn take(mut bytes: Bytes) -> Option<Vec<Entry>> {
     let (mut all, mut info, mut counts) = (Vec::new(), nothing(), [0_u64; 4]);
     while let Ok(flags) = bytes.try_get_u8() {
+        (all.len() < MOST).then_some(())?;
         info.state = InstanceState::from_u8(flags & !(WRITER | KEY | POINT))?;
         for count in &mut counts {
             let step = take_number(&mut bytes)?;

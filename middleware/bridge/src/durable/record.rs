@@ -52,25 +52,25 @@ pub fn run(here: &Here, recording: &mut dyn Recording) {
     }
 }
 
-/// Says whether there is more.
+/// Says whether there is more. Beside each cursor stands whether it has yet to hand over its first samples.
 fn round(
     here: &Here,
     recording: &mut dyn Recording,
-    cursors: &mut HashMap<String, Cursor>,
+    cursors: &mut HashMap<String, (Cursor, bool)>,
 ) -> Result<bool, Failure> {
     let (before, mut is_more) = (here.depot.recorded.lock().clone(), false);
     let mut places = before.clone();
     for feed in here.depot.feeds() {
-        let may_have = !cursors.contains_key(&feed.key);
         let place = places.entry(feed.key.clone()).or_default();
-        let cursor = cursors.entry(feed.key.clone()).or_insert_with(|| Cursor::new(*place));
+        let (cursor, may_have) =
+            cursors.entry(feed.key.clone()).or_insert_with(|| (Cursor::new(*place), true));
         // Only what the log will have after a power cut: the rest would come from its site again.
         let until = feed.log.synced();
         let samples: Vec<_> =
             cursor.read(&feed.log, until, ROUND)?.into_iter().map(|it| it.entry.sample).collect();
         feed.lose(std::mem::take(&mut cursor.damaged), DAMAGED);
         if !samples.is_empty() {
-            recording.keep(&feed.about.topic, &samples, may_have)?;
+            recording.keep(&feed.about.topic, &samples, std::mem::take(may_have))?;
         }
         (*place, is_more) = (cursor.place(), is_more || cursor.place() < until);
     }

@@ -203,7 +203,7 @@ impl Watch {
             for feed in feeds.iter().filter(|feed| here.passes_on(feed)) {
                 let (places, mut books) = (feed.log.places(), here.depot.books.lock());
                 let Some(book) = books.get_mut(&name) else { continue };
-                if !book.wants(&name, &feed.key, &feed.about) {
+                if !book.wants(&name, feed) {
                     continue;
                 }
                 let has = book.of(&feed.key);

@@ -1,5 +1,6 @@
 //! What the logs let go of: what everybody has, and the oldest where there is no room.
 
+use std::ops::Range;
 use std::sync::atomic::Ordering;
 
 use super::Error;
@@ -11,33 +12,30 @@ const FREE: u64 = 256 << 20;
 
 const FULL: &str = "the log has reached its size, or the disk is nearly full";
 
+/// What goes wrong with one feed keeps no other from making room.
 pub fn trim(here: &Here, is_recording: bool) -> Result<(), Error> {
-    let (depot, feeds) = (&here.depot, here.depot.feeds());
+    let (depot, feeds, is_short) = (&here.depot, here.depot.feeds(), is_short_of_room(here));
+    let mut outcome = Ok(());
     for feed in &feeds {
-        let until = lacking(here, feed, feed.log.next(), is_recording).0;
-        feed.let_go(until, false, depot.is_newest(feed))?;
+        let until = lacking(here, feed, feed.log.places(), is_recording).0;
+        outcome = outcome.and(feed.let_go(until, is_short, depot.is_newest(feed)));
         // So that a start reads little.
-        feed.remember(feed.log.end().1.map_or(0, |(last, _)| last.first))?;
+        outcome = outcome.and(feed.remember(feed.log.end().1.map_or(0, |(last, _)| last.first)));
     }
     while is_short_of_room(here) {
         let oldest = feeds.iter().filter_map(|feed| Some((feed, feed.log.oldest()?)));
-        let Some((feed, (_, until))) =
-            oldest.min_by_key(|(feed, (begun, _))| (feed.rule.priority, *begun))
-        else {
-            break;
-        };
-        let (first, lost) = (feed.log.oldest(), lacking(here, feed, until, is_recording).1);
-        feed.let_go(until, true, depot.is_newest(feed))?;
-        if feed.log.oldest() == first {
+        let oldest = oldest.min_by_key(|(feed, (begun, _))| (feed.rule.priority, *begun));
+        let Some((feed, (begun, places))) = oldest else { return outcome };
+        let lost = lacking(here, feed, places.clone(), is_recording).1;
+        feed.let_go(places.end, true, depot.is_newest(feed))?;
+        if feed.log.oldest().is_some_and(|(then, now)| (then, now.start) == (begun, places.start)) {
             // It has grown meanwhile.
-            break;
+            return outcome;
         }
         feed.lose(lost, FULL);
-        // Nobody waits for what has gone.
-        let gone = feed.log.places().start;
-        depot.books.lock().values_mut().for_each(|book| book.of(&feed.key).add(0..gone));
     }
-    Ok(())
+    depot.reserve();
+    outcome
 }
 
 fn is_short_of_room(here: &Here) -> bool {
@@ -50,9 +48,9 @@ fn is_short_of_room(here: &Here) -> bool {
         })
 }
 
-/// The first place before `until` that somebody lacks, and how many the one lacks who lacks most.
-fn lacking(here: &Here, feed: &Feed, until: u64, is_recording: bool) -> (u64, u64) {
-    let (start, mut first, mut most) = (feed.log.places().start, until, 0);
+/// The first of some places that somebody lacks, and how many the one lacks who lacks most.
+fn lacking(here: &Here, feed: &Feed, places: Range<u64>, is_recording: bool) -> (u64, u64) {
+    let (start, until, mut first, mut most) = (places.start, places.end, places.end, 0);
     let mut follows = |place: u64, count: Option<u64>| {
         let place = place.clamp(start.min(until), until);
         (first, most) = (first.min(place), most.max(count.unwrap_or(until - place)));
@@ -74,7 +72,7 @@ fn lacking(here: &Here, feed: &Feed, until: u64, is_recording: bool) -> (u64, u6
             follows(0, None);
         }
         for (site, book) in books.iter_mut() {
-            if !book.wants(site, &feed.key, &feed.about) {
+            if !book.wants(site, feed) {
                 continue;
             }
             let has = book.of(&feed.key);

@@ -33,8 +33,10 @@ pub struct Translator {
 impl Translator {
     /// Reads a schema, a `FileDescriptorSet`, and says which fields the type cannot have.
     pub fn new(schema: Schema<'_>) -> Result<(Self, Vec<String>), String> {
-        let pool = DescriptorPool::decode(schema.data)
-            .map_err(|error| format!("its schema cannot be read: {error}"))?;
+        let pool =
+            crate::unharmed(|| DescriptorPool::decode(schema.data).map_err(|it| it.to_string()));
+        let pool = pool.unwrap_or_else(|| Err("it is damaged".to_owned()));
+        let pool = pool.map_err(|error| format!("its schema cannot be read: {error}"))?;
         let message = pool.get_message_by_name(schema.name);
         let message =
             message.ok_or_else(|| format!("its schema does not define `{}`", schema.name))?;

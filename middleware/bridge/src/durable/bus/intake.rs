@@ -308,7 +308,7 @@ impl Inlet {
                     in_order,
                     topic: topic.clone(),
                 })?;
-                feed.inherit(before.clone());
+                last.map_or(Ok(()), |last| feed.inherit(&last))?;
                 feed
             }
         };

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tidewire_bus::{BusError, RawTopic, RawWriter, representation_of};
+use tidewire_bus::{BusError, RawTopic, RawWriter, WriteError, representation_of};
 use tidewire_idl::{InstanceState, Sample, TypeHandle};
 use tidewire_qos::{DataRepresentation, Durability, History, Qos, Reliability, ResourceLimits};
 
@@ -101,6 +101,12 @@ impl Outlet {
             }
         }
         self.is_restored = true;
+        while self.has_to_wait() {
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        if self.here.has_ended.load(Ordering::Acquire) {
+            return Ok(());
+        }
         let (keeps_last, mut instances) = (self.feed.about.topic.depth().is_some(), HashSet::new());
         for stored in self.cursor.read(&self.feed.log, u64::MAX, 256 << 10)? {
             // A writer that keeps the last samples would put this one in the place of one that a reader elsewhere still lacks.
@@ -119,6 +125,19 @@ impl Outlet {
             self.reach(self.cursor.place())?;
         }
         Ok(())
+    }
+
+    /// What a topic had before its type or QoS changed goes first, if it is to be in order.
+    fn has_to_wait(&self) -> bool {
+        let is_busy = |former: &Arc<Feed>| {
+            let outlet = self.here.outlets.lock().get(&former.key).cloned();
+            outlet.is_some_and(|it| {
+                it.place.load(Ordering::Relaxed) < former.log.next() && it.trouble.lock().is_none()
+            })
+        };
+        self.feed.is_in_order()
+            && !self.here.has_ended.load(Ordering::Acquire)
+            && self.here.depot.former(&self.feed).iter().any(is_busy)
     }
 
     fn reach(&self, place: u64) -> std::io::Result<()> {
@@ -140,11 +159,16 @@ impl Outlet {
                 none => none.insert(writer(&self.bus, topic, representation)?),
             };
         let key = topic.keyed.then_some(info.key);
-        let written = match info.state {
+        let write = || match info.state {
             InstanceState::Alive => writer.write(payload, info.source_time, key),
             InstanceState::Disposed => writer.dispose(payload, key, info.source_time),
             InstanceState::Unregistered => writer.unregister(payload, key, info.source_time),
         };
+        let mut written = write();
+        while let Err(WriteError::Timeout { .. }) = written {
+            writer.take_back();
+            written = write();
+        }
         if let Err(error) = written {
             tracing::debug!(topic = topic.name, %error, "sample from another site not written");
             self.feed.lose(1, REFUSED);
@@ -163,7 +187,11 @@ fn writer(
     let ty =
         topic.descriptor.clone().map(TypeHandle::new).or_else(|| bus.types.get(&topic.type_name));
     let open = |qos: Qos| {
-        let qos = Qos { data_representation: vec![representation], ..qos };
+        let mut qos = Qos { data_representation: vec![representation], ..qos };
+        if let Reliability::Reliable { max_blocking_time } = &mut qos.reliability {
+            // A reader may take as long as it needs: the samples wait in the log.
+            *max_blocking_time = tidewire_qos::Duration::INFINITE;
+        }
         match &ty {
             Some(ty) => bus.participant.raw_writer_of(&raw, ty, &qos),
             None => bus.participant.raw_writer(&raw, &qos),
@@ -173,8 +201,6 @@ fn writer(
     // The ends of instances come as they were. None ends because the bridge does.
     offered.writer_data_lifecycle.autodispose_unregistered_instances = false;
     if offered.reliability != Reliability::BestEffort {
-        offered.reliability =
-            Reliability::Reliable { max_blocking_time: tidewire_qos::Duration::INFINITE };
         // What an outage has left comes in a burst, which no small depth may cut.
         (offered.history, offered.resource_limits) =
             (History::KeepAll, Qos::reliable().resource_limits);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::feed::About;
+use super::feed::Feed;
 use crate::durable::ranges::Ranges;
 use crate::filter::Filter;
 
@@ -51,13 +51,13 @@ impl Book {
     }
 
     /// Whether the site of this name gets a feed. None goes back to where it has been, so none goes round in circles.
-    pub fn wants(&mut self, site: &str, key: &str, about: &About) -> bool {
+    pub fn wants(&mut self, site: &str, feed: &Feed) -> bool {
+        let Feed { key, about, is_own, .. } = feed;
         if let Some(wanted) = self.wanted.get(key) {
             return *wanted;
         }
         let is_wished = |wishes: &Wishes| {
-            let is_nearer =
-                about.way.len() > 1 && wishes.neighbours.iter().any(|it| it == about.origin());
+            let is_nearer = !is_own && wishes.neighbours.iter().any(|it| it == about.origin());
             let filter = Filter::new(&wishes.allow, &wishes.deny);
             !is_nearer && filter.is_ok_and(|filter| filter.passes(&about.topic.name))
         };

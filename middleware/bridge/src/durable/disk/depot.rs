@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
+use tidewire_bus::now_ns;
 
 use super::book::Book;
 use super::feed::{About, Feed};
-use super::{load, random, save};
+use super::{RESERVE, load, random, save};
 use crate::durable::{Error, Options};
 use crate::signal::Signal;
 
@@ -21,6 +23,9 @@ const SEGMENT: u64 = 8 << 20;
 
 /// Feeds that a bridge has at most: whoever is on zenoh can make up more.
 const FEEDS: usize = 4096;
+
+/// How long, in ns, an empty feed is remembered after another has taken its place: its entries might come again.
+const FORMER: i64 = 30 * 86_400_000_000_000;
 
 /// What makes a folder a bridge's.
 pub const MANIFEST: &str = "bridge.json";
@@ -47,6 +52,8 @@ pub struct Depot {
     saved: Mutex<Option<BTreeMap<String, Book>>>,
     /// The place up to which the recording has each feed.
     pub recorded: Mutex<BTreeMap<String, u64>>,
+    /// How often a site was forgotten.
+    pub forgotten: AtomicU64,
     /// A feed has come or grown, or a site has answered.
     pub news: Signal,
     _lock: File,
@@ -90,14 +97,25 @@ impl Depot {
             books: Mutex::new(load(&dir.join("sites.json"))?.unwrap_or_default()),
             recorded: Mutex::new(load(&dir.join("recorded.json"))?.unwrap_or_default()),
             saved: Mutex::default(),
+            forgotten: AtomicU64::new(0),
             news: Signal::default(),
             _lock: lock,
         };
         let all = depot.path("feeds");
         fs::create_dir_all(&all).map_err(Error::io("make", &all))?;
-        for name in names(&all)? {
-            if let Some(about) = load(&all.join(name).join("feed.json"))? {
-                depot.feed(about)?;
+        let described = names(&all)?
+            .into_iter()
+            .filter_map(|name| load(&all.join(name).join("feed.json")).transpose());
+        let mut described: Vec<About> = described.collect::<Result<_, _>>()?;
+        described.sort_by_key(|about| about.born);
+        described.into_iter().try_for_each(|about| depot.feed(about).map(drop))?;
+        for feed in depot.feeds() {
+            let newest = depot.newest(feed.about.origin(), &feed.about.topic.name);
+            if feed.log.size() == 0
+                && newest.is_some_and(|it| it.key != feed.key && it.about.born < now_ns() - FORMER)
+            {
+                depot.feeds.write().retain(|other| other.key != feed.key);
+                fs::remove_dir_all(&feed.dir).map_err(Error::io("remove", &feed.dir))?;
             }
         }
         depot.forget()?;
@@ -122,6 +140,15 @@ impl Depot {
 
     pub fn path(&self, name: &str) -> PathBuf {
         self.options.dir.join(name)
+    }
+
+    /// Takes some room on the disk for when it is full, unless it has.
+    pub fn reserve(&self) {
+        let path = self.path(RESERVE);
+        if !path.exists() {
+            // What there is no room for is none.
+            let _ = fs::write(path, vec![0xff; 256 << 10]);
+        }
     }
 
     pub fn feeds(&self) -> Vec<Arc<Feed>> {
@@ -162,6 +189,11 @@ impl Depot {
         same.max_by_key(|feed| feed.about.born).cloned()
     }
 
+    /// Those of the same topic and site that a feed has taken the place of.
+    pub fn former(&self, feed: &Feed) -> Vec<Arc<Feed>> {
+        self.feeds.read().iter().filter(|other| feed.about.follows(&other.about)).cloned().collect()
+    }
+
     pub fn is_newest(&self, feed: &Feed) -> bool {
         self.newest(feed.about.origin(), &feed.about.topic.name)
             .is_some_and(|it| it.key == feed.key)
@@ -185,6 +217,7 @@ impl Depot {
         let dir = self.path(FORGET);
         for site in if dir.exists() { names(&dir)? } else { Vec::new() } {
             self.books.lock().remove(&site);
+            self.forgotten.fetch_add(1, Ordering::Relaxed);
             self.save_books()?;
             fs::remove_file(dir.join(site)).map_err(Error::io("empty", &dir))?;
         }

@@ -74,6 +74,12 @@ impl About {
         self.way.first().map_or("", String::as_str)
     }
 
+    /// Whether it is of the same topic and site as another one, and has begun later.
+    pub fn follows(&self, other: &Self) -> bool {
+        self.born > other.born
+            && (self.origin(), &self.topic.name) == (other.origin(), &other.topic.name)
+    }
+
     /// What its folder is called, here and in books.
     pub fn key(&self) -> String {
         format!("{}-{:016x}", self.origin(), self.id)
@@ -224,9 +230,16 @@ impl Feed {
         self.memory.lock().writers.clone()
     }
 
-    /// Goes on from another feed of the same topic.
-    pub fn inherit(&self, writers: Writers) {
-        self.memory.lock().writers = writers;
+    /// Goes on from another feed of the same topic: with its writers, and with its state if the type is the same.
+    pub fn inherit(&self, last: &Self) -> Result<(), Error> {
+        let (own, before) = (&self.about.topic, &last.about.topic);
+        if own.depth().is_some() && (&own.type_name, own.keyed) == (&before.type_name, before.keyed)
+        {
+            let state = last.state(u64::MAX)?.into_iter().map(|it| it.entry.sample);
+            self.write(&state.collect::<Vec<_>>())?;
+        }
+        self.memory.lock().writers = last.writers();
+        self.remember(u64::MAX)
     }
 
     /// Whether old samples are not sent. A topic's state always is.
@@ -274,7 +287,7 @@ impl Feed {
     pub fn let_go(&self, until: u64, is_urgent: bool, keeps_state: bool) -> Result<(), Error> {
         let old = self.log.done_with(until, if is_urgent { i64::MAX } else { now_ns() - LINGER });
         let depth = self.about.topic.depth().filter(|_| keeps_state);
-        if old.is_empty() || depth.is_some() && !is_urgent && !Log::is_worth_folding(&old) {
+        if old.is_empty() || depth.is_some() && !Log::is_worth_folding(&old, is_urgent) {
             return Ok(());
         }
         self.remember(until)?;

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::fs::{self, File, OpenOptions};
+use std::io::ErrorKind;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -42,6 +43,8 @@ pub struct Log {
     next: AtomicU64,
     synced: AtomicU64,
     state: Mutex<State>,
+    /// Why a sync has failed, if one ever has.
+    failure: Mutex<Option<ErrorKind>>,
 }
 
 #[derive(Default)]
@@ -98,7 +101,14 @@ impl Log {
             has_new_files: true,
             ..State::default()
         });
-        Ok(Self { dir: dir.to_owned(), segment, next: next.into(), synced: next.into(), state })
+        Ok(Self {
+            dir: dir.to_owned(),
+            segment,
+            next: next.into(),
+            synced: next.into(),
+            failure: Mutex::default(),
+            state,
+        })
     }
 
     pub fn next(&self) -> u64 {
@@ -174,6 +184,8 @@ impl Log {
 
     /// Waits until the disk has all that was added before. Nobody who adds waits for that.
     pub fn sync(&self) -> Result<(), Error> {
+        // IMPORTANT: one after the other. Who finds nothing left to do must not be done before the one who does it.
+        let mut failure = self.failure.lock();
         let mut state = self.state.lock();
         let (next, files) = (self.next(), std::mem::take(&mut state.unsynced));
         let has_new_files = std::mem::take(&mut state.has_new_files);
@@ -182,7 +194,9 @@ impl Log {
             files.iter().try_for_each(|file| file.sync_data())?;
             if has_new_files { File::open(&self.dir)?.sync_all() } else { Ok(()) }
         };
-        sync().map_err(Error::io("write", &self.dir))?;
+        // A second try may succeed without having written.
+        *failure = failure.or(sync().err().map(|error| error.kind()));
+        failure.map_or(Ok(()), |kind| Err(Error::io("write", &self.dir)(kind.into())))?;
         self.synced.store(next, Ordering::Release);
         Ok(())
     }
@@ -195,8 +209,12 @@ impl Log {
     ) -> Result<Option<(Arc<Segment>, File)>, Error> {
         let state = self.state.lock();
         let own = state.segments.partition_point(|it| it.first <= place).saturating_sub(1);
-        let least =
-            after.map_or(0, |after| state.segments.partition_point(|it| it.first <= after.first));
+        // One that has gone may have been folded into another of the same name.
+        let is_it = |at: &usize| {
+            after.zip(state.segments.get(*at)).is_some_and(|(after, it)| std::ptr::eq(after, &**it))
+        };
+        let at = after.map(|after| state.segments.partition_point(|it| it.first < after.first));
+        let least = at.filter(is_it).map_or(0, |at| at + 1);
         // Under the lock: nobody removes it meanwhile.
         let open = |it: &Arc<Segment>| {
             Ok((it.clone(), File::open(&it.path).map_err(Error::io("read", &it.path))?))
@@ -210,13 +228,13 @@ impl Log {
         (self.next(), state.segments.back().map(|last| (last.clone(), last.size())))
     }
 
-    /// When the oldest segment that can go was begun, and the place behind it.
-    pub fn oldest(&self) -> Option<(i64, u64)> {
+    /// When the oldest segment that can go was begun, and its places.
+    pub fn oldest(&self) -> Option<(i64, Range<u64>)> {
         let state = self.state.lock();
         let at = state.segments.iter().position(|it| !it.is_folded && it.size() > 0)?;
         Some((
             state.segments[at].begun,
-            state.segments.get(at + 1).map_or(self.next(), |it| it.first),
+            state.segments[at].first..state.segments.get(at + 1).map_or(self.next(), |it| it.first),
         ))
     }
 
@@ -240,11 +258,11 @@ impl Log {
     }
 
     /// Whether enough has come since the last [`Self::fold`] to be worth another one.
-    pub fn is_worth_folding(old: &[Arc<Segment>]) -> bool {
+    pub fn is_worth_folding(old: &[Arc<Segment>], is_urgent: bool) -> bool {
         let size = |is_folded| {
             old.iter().filter(|it| it.is_folded == is_folded).map(|it| it.size()).sum::<u64>()
         };
-        size(false) > 0 && size(false) >= size(true) / 2
+        size(false) > 0 && (is_urgent || size(false) >= size(true) / 2)
     }
 
     /// Puts some of their entries in the place of its first segments.

@@ -18,6 +18,9 @@ use serde::de::DeserializeOwned;
 
 use super::Error;
 
+/// A file in a bridge's folder that only takes room, until that is needed.
+pub const RESERVE: &str = "reserve";
+
 /// Puts a file in the place of another one, whole or not at all, and waits for the disk.
 pub fn replace(path: &Path, bytes: &[u8]) -> Result<(), Error> {
     let draft = path.with_extension("tmp");
@@ -28,7 +31,19 @@ pub fn replace(path: &Path, bytes: &[u8]) -> Result<(), Error> {
         fs::rename(&draft, path)?;
         path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())
     };
-    write().map_err(Error::io("write", path))
+    let written = write().or_else(|error| {
+        // On a full disk no segment can go before a file is written.
+        let is_freed = |dir: &Path| {
+            dir.join(depot::MANIFEST).exists() && fs::remove_file(dir.join(RESERVE)).is_ok()
+        };
+        match error.kind() == ErrorKind::StorageFull
+            && path.ancestors().skip(1).take(3).any(is_freed)
+        {
+            true => write(),
+            false => Err(error),
+        }
+    });
+    written.map_err(Error::io("write", path))
 }
 
 pub fn save(path: &Path, value: &impl Serialize) -> Result<(), Error> {

@@ -152,3 +152,34 @@ fn what_a_power_cut_has_taken_leaves_neither_its_places_nor_its_numbers_to_other
     assert!(!depot.books.lock().get_mut("office").unwrap().of(&feed.key).has(1));
     assert!(numbers(feed, &mut Cursor::new(1))[0] > sent[1]);
 }
+
+#[test]
+fn a_cursor_within_what_is_folded_gets_what_was_kept() {
+    let dir = tempfile::tempdir().unwrap();
+    let feed =
+        open(dir.path(), Qos { history: tidewire_qos::History::KeepLast(1), ..Qos::event() });
+    add(&feed, 0..25);
+    let mut cursor = Cursor::new(0);
+    cursor.read(&feed.log, 5, usize::MAX).unwrap();
+    feed.let_go(20, true, true).unwrap();
+    assert!(numbers(&feed, &mut cursor).into_iter().eq((5..10).chain(17..25)));
+}
+
+#[test]
+fn a_feed_that_takes_the_place_of_another_has_its_state_and_knows_its_writers() {
+    let dir = tempfile::tempdir().unwrap();
+    let (options, qos) = (
+        Options::new(dir.path()),
+        Qos { history: tidewire_qos::History::KeepLast(1), ..Qos::event() },
+    );
+    let depot = Depot::open("mine", &options).unwrap();
+    let (first, mut gone) = (depot.feed(about(qos.clone())).unwrap(), sample(2, 4));
+    (gone.info.writer.0, gone.info.state) = ([5; 16], InstanceState::Unregistered);
+    first.write(&[sample(1, 4), sample(1, 8), gone.clone()]).unwrap();
+    depot.feed(About { id: 2, born: 2, ..about(qos) }).unwrap().inherit(&first).unwrap();
+    drop((first, depot));
+    let second = Depot::open("mine", &options).unwrap().newest("mine", "t").unwrap();
+    let state = second.state(u64::MAX).unwrap();
+    assert_eq!(state.iter().map(|it| it.entry.sample.payload.len()).collect::<Vec<_>>(), [8]);
+    assert!(second.writers().has(&gone.info));
+}

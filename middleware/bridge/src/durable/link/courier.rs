@@ -187,17 +187,17 @@ impl Open {
             self.known += 1;
             let mut books = here.depot.books.lock();
             let Some(book) = books.get_mut(site) else { continue };
-            if here.passes_on(&feed) && book.wants(site, &feed.key, &feed.about) {
+            if here.passes_on(&feed) && book.wants(site, &feed) {
                 let mut about = feed.about.clone();
                 about.way.extend((!feed.is_own).then(|| here.depot.site.clone()));
                 let (number, is_new) = (self.tracks.len() as u64, self.known > self.before);
-                self.tracks.push(Track::new(
-                    feed.clone(),
-                    about,
-                    number,
-                    book.of(&feed.key),
-                    is_new,
-                ));
+                let former = self.tracks.iter().enumerate();
+                let former =
+                    former.filter(|(_, it)| feed.is_in_order() && about.follows(&it.feed.about));
+                let former = former.map(|(at, _)| at).collect();
+                let mut track = Track::new(feed.clone(), about, number, book.of(&feed.key), is_new);
+                track.former = former;
+                self.tracks.push(track);
             }
         }
         for track in &mut self.tracks {
@@ -218,6 +218,9 @@ impl Open {
         }
         let lanes = (0..self.tracks.len()).flat_map(|at| [(at, Class::Live), (at, Class::Old)]);
         let mut lanes: Vec<_> = lanes.filter(|(at, class)| self.tracks[*at].has(*class)).collect();
+        // What a topic had before its type or QoS changed goes first, if it is to be in order.
+        let busy: Vec<usize> = lanes.iter().map(|(at, _)| *at).collect();
+        lanes.retain(|(at, _)| !self.tracks[*at].former.iter().any(|former| busy.contains(former)));
         lanes.sort_by_key(|(at, class)| {
             (Reverse(self.tracks[*at].feed.rule.priority), *class, self.tracks[*at].served)
         });

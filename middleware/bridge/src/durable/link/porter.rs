@@ -34,6 +34,8 @@ pub struct Porter {
 #[derive(Default)]
 struct Session {
     id: u32,
+    /// How many sites were forgotten when it began. After another one the site has to hear anew who the neighbours are.
+    forgotten: u64,
     /// The last message that has come, and when.
     number: u64,
     micros: u64,
@@ -77,9 +79,10 @@ impl Porter {
 
     /// An empty refusal only asks for another session.
     fn take(&mut self, id: u32, ask: Ask, came: Instant) -> Result<(), String> {
+        let forgotten = self.here.depot.forgotten.load(Ordering::Relaxed);
         match ask {
             Ask::Hello { version: VERSION } => {
-                self.session = Some(Session { id, ..Session::default() });
+                self.session = Some(Session { id, forgotten, ..Session::default() });
                 self.line.send(&Message::Answer(id, Answer::Welcome(self.here.wishes())));
             }
             Ask::Hello { .. } => {
@@ -88,8 +91,10 @@ impl Porter {
                 );
             }
             Ask::Data { number, behind, pieces } => {
-                let session =
-                    self.session.as_mut().filter(|it| it.id == id && it.number + 1 == number);
+                let session = self
+                    .session
+                    .as_mut()
+                    .filter(|it| (it.id, it.number + 1, it.forgotten) == (id, number, forgotten));
                 let session = session.ok_or_else(String::new)?;
                 for piece in pieces {
                     session.take(piece, &self.here, &self.line.site)?;

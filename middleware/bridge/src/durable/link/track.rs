@@ -47,6 +47,8 @@ pub struct Track {
     waiting: Option<(f64, u64)>,
     /// The number of the last message that it was in.
     pub served: u64,
+    /// The tracks that it waits for.
+    pub former: Vec<usize>,
 }
 
 impl Track {
@@ -64,6 +66,7 @@ impl Track {
             lanes: Default::default(),
             waiting: None,
             served: 0,
+            former: Vec::new(),
         }
     }
 
@@ -85,6 +88,10 @@ impl Track {
                     None => self.behind.push_back(place..self.live.place()),
                 }
             }
+        }
+        if self.behind.is_empty() {
+            // It would keep a segment open, and so on the disk.
+            self.old = Cursor::new(0);
         }
         if self.feed.is_live_only() { self.behind.drain(..).collect() } else { Vec::new() }
     }

@@ -4,6 +4,7 @@
 use std::io::{Read, Seek, SeekFrom};
 
 use arrow::error::ArrowError;
+use arrow_ipc::Message;
 
 /// Bytes that a part of a file may have once it is decompressed.
 const MOST: u64 = 4 << 30;
@@ -29,8 +30,19 @@ pub fn check_file(file: &mut (impl Read + Seek)) -> Result<(), ArrowError> {
         if lengths.into_iter().any(|length| length as u64 > end) {
             return Err(wrong());
         }
+        // As the reader does it, which does not mind a message that runs on into its body.
+        let (at, about, mut bytes) = (lengths[0] as u64, lengths[1] as u64, Vec::new());
+        file.seek(SeekFrom::Start(at))?;
+        for more in [about, lengths[2] as u64] {
+            file.by_ref().take(more).read_to_end(&mut bytes)?;
+            let head = if bytes.starts_with(&NEXT) { 8 } else { 4 };
+            if let Ok(message) = arrow_ipc::root_as_message(bytes.get(head..).unwrap_or_default()) {
+                check_parts(file, &message, at + about)?;
+                break;
+            }
+        }
     }
-    check(file, 8)
+    Ok(file.rewind()?)
 }
 
 /// Goes through the messages from a place on, and leaves the file at its beginning.
@@ -60,18 +72,29 @@ pub fn check(file: &mut (impl Read + Seek), mut at: u64) -> Result<(), ArrowErro
             return Err(wrong());
         }
         at += length;
-        let batch = message.header_as_record_batch();
-        let batch = batch.or_else(|| message.header_as_dictionary_batch()?.data());
-        let packed = batch.filter(|it| it.compression().is_some()).and_then(|it| it.buffers());
-        for part in packed.into_iter().flatten().filter(|part| part.length() > 0) {
-            let offset = u64::try_from(part.offset()).map_err(|_| wrong())?;
-            file.seek(SeekFrom::Start(at.saturating_add(offset)))?;
-            if file.read_exact(&mut word).is_ok() && i64::from_le_bytes(word) > MOST as i64 {
-                return Err(wrong());
-            }
-        }
+        check_parts(file, &message, at)?;
         at += body;
     }
     file.seek(SeekFrom::Start(0))?;
+    Ok(())
+}
+
+/// The compressed parts of a message whose body begins at a place. Each says how long it will be.
+fn check_parts(
+    file: &mut (impl Read + Seek),
+    message: &Message<'_>,
+    at: u64,
+) -> Result<(), ArrowError> {
+    let mut word = [0; 8];
+    let batch = message.header_as_record_batch();
+    let batch = batch.or_else(|| message.header_as_dictionary_batch()?.data());
+    let packed = batch.filter(|it| it.compression().is_some()).and_then(|it| it.buffers());
+    for part in packed.into_iter().flatten().filter(|part| part.length() > 0) {
+        let offset = u64::try_from(part.offset()).map_err(|_| wrong())?;
+        file.seek(SeekFrom::Start(at.saturating_add(offset)))?;
+        if file.read_exact(&mut word).is_ok() && i64::from_le_bytes(word) > MOST as i64 {
+            return Err(wrong());
+        }
+    }
     Ok(())
 }

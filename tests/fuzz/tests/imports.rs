@@ -1,0 +1,10 @@
+//! The target that may reserve more memory than the others, in a process of its own.
+
+fn run(name: &str, rounds: usize) {
+    tidewire_fuzz::smoke(tidewire_fuzz::target(name).expect(name), 1, rounds);
+}
+
+#[test]
+fn files_of_others_are_imported_or_refused() {
+    run("files", std::env::var("TIDEWIRE_ROUNDS").map_or(1000, |rounds| rounds.parse().unwrap()));
+}
