@@ -211,7 +211,7 @@ fn nothing_is_lost_doubled_or_invented_whatever_happens() {
             let rows = node.rows();
             // More than was written never goes away again.
             let all: usize = rows.values().map(Vec::len).sum();
-            assert!(all as u64 <= written.iter().sum(), "doubled: {rows:?}");
+            assert!(all as u64 <= written.iter().sum::<u64>(), "doubled: {rows:?}");
             rows == expected
         });
         if std::env::var_os("TIDEWIRE_CLUSTER_FROM").is_none() {

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use rand::Rng;
 use serde_json::{Value, json};
+use tidewire_bridge::Tls;
 use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Participant, RawReader, RawTopic, RawWriter, WriteError, now_ns};
 use tidewire_idl::{InstanceState, Sample, TypeSupport};
@@ -522,6 +523,22 @@ fn on_a_disk_that_others_have_filled_a_bridge_starts_and_makes_room() {
 }
 
 #[test]
+fn a_recording_outlives_its_bridges_log_and_a_bridge_does_not() {
+    let (mine, mut office, _link) = joined(1 << 20, "", "--record both");
+    let writer = mine.writer("level", &Qos::reliable());
+    write(&writer, 0..100, 8);
+    until("it is recorded", || rows(&office.path("both"), "level").len() == 100);
+    std::fs::rename(office.path("log"), office.path("gone")).unwrap();
+    assert_eq!(office.bridge.take().unwrap().wait(PATIENCE).code(), Some(1));
+    write(&writer, [100], 8);
+    office.start();
+    until("the rest is", || rows(&office.path("both"), "level").last().map(number) == Some(100));
+    until("all has come", || mine.neighbour()["behind"]["samples"] == 0);
+    office.end(libc::SIGTERM);
+    assert!(rows(&office.path("both"), "level").iter().map(number).eq(0..101));
+}
+
+#[test]
 fn only_sites_with_a_certificate_of_the_authority_are_joined() {
     let keys = tempfile::tempdir().unwrap();
     let openssl = |words: String| {
@@ -568,5 +585,17 @@ fn only_sites_with_a_certificate_of_the_authority_are_joined() {
     bridge(format!("--connect tls/127.0.0.1:{port} {files}.pem"))
         .fails(1)
         .tells(&["mine.pem", "no private key"]);
+    let other = files.replace("mine.pem", "office.pem");
+    bridge(format!("--connect tls/127.0.0.1:{port} {other}.key"))
+        .fails(1)
+        .tells(&["not the key of", "office.pem"]);
+    let why_not = |ca: &str, name: &str| {
+        let [ca, cert, key] = [format!("{ca}.pem"), format!("{name}.pem"), format!("{name}.key")]
+            .map(|it| keys.path().join(it));
+        Tls { ca, cert, key }.why_not(&format!("tls/127.0.0.1:{port}")).unwrap().unwrap_or_default()
+    };
+    assert!(why_not("ca", "stranger").contains("refuses the certificate in"));
+    assert!(why_not("other", "mine").contains("not signed by the authority"));
+    assert_eq!(why_not("ca", "mine"), "");
     bridge(format!("--connect tls/127.0.0.1:{port}")).fails(1).tells(&["needs certificates"]);
 }

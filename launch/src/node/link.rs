@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
-use tidewire_bridge::{BridgeOptions, BridgeStats};
+use tidewire_bridge::{BridgeOptions, BridgeStats, Tls};
 
 use super::{Counts, Stop, kinds, sites};
 use crate::cli::bus;
@@ -27,7 +28,10 @@ pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> 
     let (own, params) = sites::Params::split(&spec.params).map_err(Usage)?;
     own.check().map_err(Usage)?;
     let mut options = options(&NodeSpec { params, ..spec.clone() })?;
-    own.tls().map_or(Ok(()), |tls| tls.secure(&mut options))?;
+    if let Some(tls) = own.tls() {
+        tls.secure(&mut options)?;
+        options.connect.iter().for_each(|endpoint| try_tls(tls.clone(), endpoint.clone()));
+    }
     let types = bus::registry(&spec.types)?;
     if own.is_durable() {
         return sites::run(&options, own, &types, stop, counts);
@@ -41,6 +45,19 @@ pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> 
     let opened = || ready.store(true, Ordering::Release);
     tidewire_bridge::run(&options, &types, stop.flag(), &stats, opened)?;
     Ok(())
+}
+
+/// Warns if TLS fails at an endpoint, as soon as that can be reached.
+fn try_tls(tls: Tls, endpoint: String) {
+    std::thread::spawn(move || {
+        let why = loop {
+            match tls.why_not(&endpoint) {
+                Ok(why) => break why,
+                Err(_) => std::thread::sleep(Duration::from_secs(10)),
+            }
+        };
+        why.inspect(|why| tracing::warn!("{why}"));
+    });
 }
 
 fn options(spec: &NodeSpec) -> anyhow::Result<Params> {

@@ -1,6 +1,14 @@
 //! Links that are encrypted, between sites that show each other certificates.
 
+use std::io::Read;
+use std::net::{TcpStream, ToSocketAddrs};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::{CertificateError, ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use crate::{BridgeError, BridgeOptions};
 
@@ -26,6 +34,9 @@ pub struct Tls {
 /// In the settings of an endpoint: the other side has to show a certificate.
 const MUTUAL: &str = "enable_mtls=true";
 
+/// How long the other side gets for each step of a handshake.
+const PATIENCE: Duration = Duration::from_secs(5);
+
 impl Tls {
     /// Has all endpoints use these files.
     ///
@@ -37,6 +48,7 @@ impl Tls {
             file("tls_cert", &self.cert, "CERTIFICATE")?,
         );
         let key = file("tls_key", &self.key, "PRIVATE KEY")?;
+        self.client().map_err(BridgeError::Tls)?;
         if options.scouting {
             return Err(BridgeError::Tls(
                 "scouting would join sites without TLS: name them with `connect`".to_owned(),
@@ -58,6 +70,60 @@ impl Tls {
             }
         }
         Ok(())
+    }
+
+    /// Shakes hands with an endpoint to find out why TLS fails there, which zenoh does not tell. `Ok(None)` if it does not fail.
+    ///
+    /// # Errors
+    /// The endpoint cannot be reached now.
+    pub fn why_not(&self, endpoint: &str) -> std::io::Result<Option<String>> {
+        let place =
+            endpoint.trim_start_matches("tls/").split(['?', '#']).next().unwrap_or_default();
+        let host = place.rsplit_once(':').map_or(place, |(host, _)| host).trim_matches(['[', ']']);
+        let address = place.to_socket_addrs()?.next().ok_or(std::io::ErrorKind::NotFound)?;
+        let socket = TcpStream::connect_timeout(&address, PATIENCE)?;
+        socket.set_read_timeout(Some(PATIENCE))?;
+        let name = ServerName::try_from(host.to_owned()).map_err(std::io::Error::other)?;
+        let config = Arc::new(self.client().map_err(std::io::Error::other)?);
+        let link = ClientConnection::new(config, name).map_err(std::io::Error::other)?;
+        // That it refuses our certificate is heard only after the handshake.
+        let Err(error) = StreamOwned::new(link, socket).read(&mut [0]) else { return Ok(None) };
+        Ok(error.get_ref().and_then(|inner| inner.downcast_ref()).map(|error| match error {
+            rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
+                format!("the certificate of {place} is not signed by the authority in {}", self.ca.display())
+            }
+            rustls::Error::InvalidCertificate(why) => format!("the certificate of {place} is refused: {why}"),
+            rustls::Error::AlertReceived(why) => {
+                format!("{place} refuses the certificate in {} ({why:?}): is it of the authority that is trusted there?", self.cert.display())
+            }
+            error => format!("{place} does not speak TLS as expected: {error}"),
+        }))
+    }
+
+    fn client(&self) -> Result<ClientConfig, String> {
+        let wrong =
+            |path: &Path, error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
+        let all = |path: &Path| {
+            let all = CertificateDer::pem_file_iter(path)
+                .and_then(Iterator::collect::<Result<Vec<_>, _>>);
+            all.map_err(|error| wrong(path, &error))
+        };
+        let mut roots = RootCertStore::empty();
+        all(&self.ca)?
+            .into_iter()
+            .try_for_each(|root| roots.add(root))
+            .map_err(|error| wrong(&self.ca, &error))?;
+        let key =
+            PrivateKeyDer::from_pem_file(&self.key).map_err(|error| wrong(&self.key, &error))?;
+        let builder =
+            ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
+        let builder =
+            builder.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
+        builder.with_root_certificates(roots).with_client_auth_cert(all(&self.cert)?, key).map_err(
+            |error| {
+                wrong(&self.key, &format!("it is not the key of {} ({error})", self.cert.display()))
+            },
+        )
     }
 }
 

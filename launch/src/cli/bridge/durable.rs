@@ -103,7 +103,9 @@ impl Durable {
 
 fn pair<T: std::str::FromStr>(text: &str) -> Result<(String, T), String> {
     // Names may have any character, numbers have no `=`.
-    let pair = text.rsplit_once('=').filter(|(topic, _)| !topic.is_empty());
+    let pair = text.rsplit_once('=').filter(|(topic, number)| {
+        !topic.is_empty() && number.contains(|c: char| c.is_ascii_digit())
+    });
     let pair =
         pair.and_then(|(topic, number)| Some((topic.to_owned(), number.trim().parse().ok()?)));
     pair.ok_or_else(|| {

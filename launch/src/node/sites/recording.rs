@@ -18,6 +18,8 @@ pub struct Recorder {
     store: Store,
     /// What it had when this round began, once that was asked.
     before: Option<StoreReader>,
+    /// Topics of whose last samples it had some. It may have more: a bridge with a new log gets all again that others still have.
+    repeating: HashSet<String>,
 }
 
 /// What tells a sample from all others of its topic.
@@ -32,7 +34,7 @@ impl Recorder {
         let store = Store::open(dir, StoreOptions::default());
         let store = store.with_context(|| format!("cannot record into {}", dir.display()))?;
         store.keep(keep);
-        Ok(Self { store, before: None })
+        Ok(Self { store, before: None, repeating: HashSet::new() })
     }
 
     pub fn close(self) -> anyhow::Result<()> {
@@ -74,7 +76,11 @@ impl Recorder {
     }
 
     fn append(&mut self, topic: &Topic, samples: &[Sample], may_have: bool) -> Result<(), Failure> {
+        let may_have = self.repeating.remove(&topic.name) || may_have;
         let known = if may_have { self.known(&topic.name, samples)? } else { HashSet::new() };
+        if samples.iter().any(|it| !known.is_empty() && known.contains(&identity(&it.info))) {
+            self.repeating.insert(topic.name.clone());
+        }
         let id = self.store.register_topic(&TopicMeta {
             keyed: topic.keyed,
             descriptor: topic.descriptor.clone(),

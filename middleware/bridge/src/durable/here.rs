@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use parking_lot::Mutex;
 
 use super::disk::book::Wishes;
-use super::disk::depot::Depot;
+use super::disk::depot::{Depot, MANIFEST};
 use super::disk::feed::Feed;
 use super::{Error, Options};
 use crate::BridgeOptions;
@@ -84,6 +84,10 @@ impl Here {
 
     /// Puts all logs on disk. One thread at a time may.
     pub fn sync(&self) -> Result<(), Error> {
+        if !self.depot.path(MANIFEST).exists() {
+            let what = "the bridge's log has gone while it ran: start the bridge again";
+            return Err(Error::folder(&self.depot.options.dir, what));
+        }
         let own = self.syncs.begun.fetch_add(1, Ordering::SeqCst) + 1;
         self.depot.feeds().iter().try_for_each(|feed| feed.log.sync())?;
         self.syncs.done.store(own, Ordering::SeqCst);

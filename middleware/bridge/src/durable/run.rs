@@ -52,6 +52,12 @@ pub fn run(
 ) -> Result<(), Error> {
     bridge.check()?;
     options.check()?;
+    if options.sites.contains(&bridge.site) {
+        return Err(Error::Option(format!(
+            "`sites` names the others: leave out `{}`",
+            bridge.site
+        )));
+    }
     let mut config = bridge.zenoh()?;
     // Who talks to whom is what people have said: a chain stays a chain.
     config.insert_json5("scouting/gossip/enabled", "false")?;
@@ -153,7 +159,7 @@ fn review(
         trimmed.and_then(|()| depot.forget()).and_then(|()| depot.save_books()),
     );
     let status = watch.look(here);
-    // On a full disk the last one stays, and says when it was.
+    // If the disk refuses, the last one stays, and says when it was.
     let _ = status.write(&depot.options.dir);
     told.inspect(|told| told(&status));
 }

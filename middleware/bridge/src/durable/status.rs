@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs;
+use std::io::Write;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
@@ -17,6 +18,9 @@ use super::disk::load;
 use super::here::{Here, LinkState};
 
 const FILE: &str = "status.json";
+
+/// Its size is a multiple of this.
+const ROOM: usize = 8 << 10;
 
 /// How long, in ns, a sample may be on its way before anybody is said to be behind.
 const USUAL: i64 = 3_000_000_000;
@@ -143,8 +147,14 @@ impl Status {
 
     pub(super) fn write(&self, dir: &Path) -> std::io::Result<()> {
         let draft = dir.join("status.tmp");
-        fs::write(&draft, serde_json::to_vec(self)?)?;
-        fs::rename(draft, dir.join(FILE))
+        let (path, mut bytes) = (dir.join(FILE), serde_json::to_vec(self)?);
+        // With room for what a full disk makes it say, which can then take its place where it is.
+        bytes.resize(bytes.len().next_multiple_of(ROOM), b' ');
+        fs::write(&draft, &bytes).and_then(|()| fs::rename(draft, &path)).or_else(|_| {
+            let mut file = fs::File::options().write(true).open(&path)?;
+            file.write_all(&bytes)?;
+            file.set_len(bytes.len() as u64)
+        })
     }
 }
 

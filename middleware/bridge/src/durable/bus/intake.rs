@@ -41,6 +41,7 @@ struct Inlet {
     before: Writers,
     thin: Option<Thin>,
     ready: Vec<Sample>,
+    is_warned: bool,
 }
 
 /// A topic that is read.
@@ -312,14 +313,36 @@ impl Inlet {
                 feed
             }
         };
-        Ok(Self { before, thin: feed.rule.rate.map(Thin::new), feed, ready: Vec::new() })
+        Ok(Self {
+            before,
+            thin: feed.rule.rate.map(Thin::new),
+            feed,
+            ready: Vec::new(),
+            is_warned: false,
+        })
     }
 
     fn offer(&mut self, sample: Sample) {
+        let topic = &self.feed.about.topic;
+        let is_blind = topic.is_blind_to(&sample.info);
+        if is_blind
+            && (self.thin.is_some() || topic.depth().is_some())
+            && !std::mem::replace(&mut self.is_warned, true)
+        {
+            let what = if self.thin.is_some() {
+                "it is not thinned"
+            } else {
+                "late readers at other sites get its last 1,024 samples"
+            };
+            tracing::warn!(
+                "the instances of topic {:?} cannot be told apart, so {what}: name its type's file with --types",
+                topic.name
+            );
+        }
         match &mut self.thin {
             _ if self.before.has(&sample.info) => {}
-            Some(thin) => thin.offer(sample, &mut self.ready),
-            None => self.ready.push(sample),
+            Some(thin) if !is_blind => thin.offer(sample, &mut self.ready),
+            _ => self.ready.push(sample),
         }
     }
 

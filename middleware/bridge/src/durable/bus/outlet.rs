@@ -111,7 +111,10 @@ impl Outlet {
         for stored in self.cursor.read(&self.feed.log, u64::MAX, 256 << 10)? {
             // A writer that keeps the last samples would put this one in the place of one that a reader elsewhere still lacks.
             let key = stored.entry.sample.info.key.0;
-            if keeps_last && !instances.insert(key) {
+            if keeps_last
+                && !self.feed.about.topic.is_blind_to(&stored.entry.sample.info)
+                && !instances.insert(key)
+            {
                 self.settle();
                 instances = HashSet::from([key]);
             }
@@ -153,11 +156,12 @@ impl Outlet {
         }
         let representation = representation_of(payload).unwrap_or(DataRepresentation::Xcdr1);
         let topic = &self.feed.about.topic;
-        let writer =
-            match &mut self.writers[usize::from(representation == DataRepresentation::Xcdr2)] {
-                Some(writer) => writer,
-                none => none.insert(writer(&self.bus, topic, representation)?),
-            };
+        let writer = match &mut self.writers
+            [usize::from(representation == DataRepresentation::Xcdr2)]
+        {
+            Some(writer) => writer,
+            none => none.insert(writer(&self.bus, topic, topic.depth_at(info), representation)?),
+        };
         let key = topic.keyed.then_some(info.key);
         let write = || match info.state {
             InstanceState::Alive => writer.write(payload, info.source_time, key),
@@ -181,6 +185,7 @@ impl Outlet {
 fn writer(
     bus: &Bus,
     topic: &Topic,
+    depth: Option<usize>,
     representation: DataRepresentation,
 ) -> Result<RawWriter, BusError> {
     let raw = RawTopic::new(&topic.name, &topic.type_name, topic.keyed);
@@ -205,7 +210,7 @@ fn writer(
         (offered.history, offered.resource_limits) =
             (History::KeepAll, Qos::reliable().resource_limits);
     }
-    if let Some(depth) = topic.depth() {
+    if let Some(depth) = depth {
         (offered.history, offered.resource_limits) =
             (History::KeepLast(depth as _), ResourceLimits::UNLIMITED);
     }

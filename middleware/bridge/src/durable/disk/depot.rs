@@ -64,7 +64,10 @@ impl Depot {
         let (dir, path) = (&options.dir, options.dir.join(MANIFEST));
         fs::create_dir_all(dir).map_err(Error::io("make", dir))?;
         let is_ours = |name: &str| matches!(name, "lock" | "bridge.tmp" | "lost+found");
-        if !path.exists() && !names(dir)?.iter().all(|name| is_ours(name)) {
+        if !path.exists()
+            && !dir.join("feeds").is_dir()
+            && !names(dir)?.iter().all(|name| is_ours(name))
+        {
             return Err(Error::folder(
                 dir,
                 "it has other files: give the bridge's log a folder of its own",

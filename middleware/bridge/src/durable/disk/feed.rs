@@ -10,7 +10,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tidewire_bus::now_ns;
-use tidewire_idl::{InstanceState, Sample, SampleInfo, TypeDescriptor};
+use tidewire_idl::{InstanceState, KeyHash, Sample, SampleInfo, TypeDescriptor};
 use tidewire_qos::{Durability, History, Qos};
 
 use super::cursor::{Cursor, Stored};
@@ -27,6 +27,9 @@ const WRITERS: usize = 4096;
 
 /// Samples of an instance that late readers get of a writer that keeps all.
 const DEPTH: usize = 64;
+
+/// Samples that late readers get of a topic whose instances cannot be told apart.
+const BLIND: usize = 1024;
 
 /// How long, in ns, the last segment of a log stays when everybody has it.
 const LINGER: i64 = 60_000_000_000;
@@ -47,6 +50,16 @@ pub struct Topic {
 }
 
 impl Topic {
+    /// Whether nobody can tell a sample's instance: it came over DDS, and its type is not known.
+    pub(in crate::durable) fn is_blind_to(&self, info: &SampleInfo) -> bool {
+        self.keyed && self.descriptor.is_none() && info.key == KeyHash::default()
+    }
+
+    /// How many samples late readers get of a sample's instance, or of all that cannot be told apart.
+    pub(in crate::durable) fn depth_at(&self, info: &SampleInfo) -> Option<usize> {
+        self.depth().map(|depth| if self.is_blind_to(info) { depth.max(BLIND) } else { depth })
+    }
+
     /// How many samples of each instance late readers get; `None` if it is VOLATILE.
     pub(in crate::durable) fn depth(&self) -> Option<usize> {
         (self.qos.durability >= Durability::TransientLocal).then_some(match self.qos.history {
@@ -292,15 +305,17 @@ impl Feed {
         }
         self.remember(until)?;
         match depth {
-            Some(depth) => self.log.fold(&old, &folded(&old, depth)?),
+            Some(_) => self.log.fold(&old, &folded(&old, &self.about.topic)?),
             None => self.log.remove(&old),
         }
     }
 
     /// What late readers get of the entries before a place.
     pub fn state(&self, until: u64) -> Result<Vec<Stored>, Error> {
-        let Some(depth) = self.about.topic.depth() else { return Ok(Vec::new()) };
-        let (mut state, mut cursor) = (State::new(depth), Cursor::new(0));
+        if self.about.topic.depth().is_none() {
+            return Ok(Vec::new());
+        }
+        let (mut state, mut cursor) = (State::new(&self.about.topic), Cursor::new(0));
         while cursor.place() < until.min(self.log.next()) {
             cursor.read(&self.log, until, 1 << 20)?.into_iter().for_each(|it| state.add(it));
         }
@@ -308,8 +323,8 @@ impl Feed {
     }
 }
 
-fn folded(old: &[Arc<Segment>], depth: usize) -> Result<Vec<Stored>, Error> {
-    let (mut state, mut next) = (State::new(depth), 0);
+fn folded(old: &[Arc<Segment>], topic: &Topic) -> Result<Vec<Stored>, Error> {
+    let (mut state, mut next) = (State::new(topic), 0);
     for segment in old {
         // After a crash within a fold some are there twice.
         Cursor::walk(segment, &mut |it| {
@@ -323,19 +338,20 @@ fn folded(old: &[Arc<Segment>], depth: usize) -> Result<Vec<Stored>, Error> {
 }
 
 /// The last samples of each instance.
-struct State {
-    depth: usize,
+struct State<'t> {
+    topic: &'t Topic,
     instances: HashMap<[u8; 16], VecDeque<Stored>>,
 }
 
-impl State {
-    fn new(depth: usize) -> Self {
-        Self { depth, instances: HashMap::new() }
+impl<'t> State<'t> {
+    fn new(topic: &'t Topic) -> Self {
+        Self { topic, instances: HashMap::new() }
     }
 
     fn add(&mut self, mut stored: Stored) {
         let Sample { info, payload } = &mut stored.entry.sample;
-        if info.state == InstanceState::Unregistered {
+        let depth = self.topic.depth_at(info).unwrap_or(0);
+        if info.state == InstanceState::Unregistered && !self.topic.is_blind_to(info) {
             self.instances.remove(&info.key.0);
             return;
         }
@@ -343,7 +359,7 @@ impl State {
         *payload = Bytes::copy_from_slice(payload);
         let instance = self.instances.entry(info.key.0).or_default();
         instance.push_back(stored);
-        if instance.len() > self.depth {
+        if instance.len() > depth {
             instance.pop_front();
         }
     }

@@ -183,3 +183,15 @@ fn a_feed_that_takes_the_place_of_another_has_its_state_and_knows_its_writers() 
     assert_eq!(state.iter().map(|it| it.entry.sample.payload.len()).collect::<Vec<_>>(), [8]);
     assert!(second.writers().has(&gone.info));
 }
+
+#[test]
+fn of_instances_that_cannot_be_told_apart_none_takes_the_place_of_another() {
+    let dir = tempfile::tempdir().unwrap();
+    let feed =
+        open(dir.path(), Qos { history: tidewire_qos::History::KeepLast(1), ..Qos::event() });
+    let mut entries: Vec<_> = (0..5).map(|number| Entry { number, sample: sample(0, 4) }).collect();
+    entries[3].sample.info.state = InstanceState::Unregistered;
+    feed.take(entries).unwrap();
+    feed.let_go(5, true, true).unwrap();
+    assert_eq!(feed.state(5).unwrap().len(), 5);
+}

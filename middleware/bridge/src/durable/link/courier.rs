@@ -12,7 +12,7 @@ use tidewire_bus::now_ns;
 
 use super::message::{Answer, Ask, Message, VERSION};
 use super::pace::Pace;
-use super::post::{Line, on_wire};
+use super::post::{HEADS, Line, on_wire};
 use super::track::{Class, Track};
 use crate::durable::disk::random;
 use crate::durable::here::Here;
@@ -131,6 +131,8 @@ impl Courier {
             }
             (News::Answer(_, Answer::Got { number, micros, kept }), Some(open)) => {
                 open.pace.arrived(now, number, micros as f64 / 1e6);
+                // TCP acknowledges an answer in a packet of its own, unless data leave soon.
+                open.pace.charge(now, (HEADS / 2) as f64);
                 let mut books = depot.books.lock();
                 let Some(book) = books.get_mut(&self.line.site) else {
                     // Somebody has said to forget it, but it is here.

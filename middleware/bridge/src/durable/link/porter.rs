@@ -162,7 +162,9 @@ impl Session {
                 .map_err(|it| it.to_string())?;
         }
         if let Some(feed) = &lane.feed {
-            feed.take(entries).map_err(|error| error.to_string())?;
+            let taken = feed.take(entries).map_err(|error| error.to_string());
+            here.note("samples of other sites cannot be kept, and wait there", taken.as_ref());
+            taken?;
             if here.depot.options.relay {
                 here.depot.news.raise();
             }

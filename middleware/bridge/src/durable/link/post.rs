@@ -33,10 +33,13 @@ const SITES: usize = 1024;
 /// Messages of a site that wait at most. It sends no more than are answered; beyond this they are lost, and come again.
 const WAITING: usize = 16_384;
 
-/// About how many bytes a message takes on the wire: zenoh frames it, and each packet has the heads of TCP, IP and Ethernet.
+/// Bytes of the heads of TCP, IP and Ethernet.
+pub const HEADS: usize = 66;
+
+/// About how many bytes a message takes on the wire: zenoh frames it, and each packet has its heads.
 pub fn on_wire(message: usize) -> usize {
     let framed = message + 16;
-    framed + framed.div_ceil(1448) * 66
+    framed + framed.div_ceil(1448) * HEADS
 }
 
 /// The way to one site.
@@ -137,14 +140,15 @@ impl Post {
             .callback(see)
             .background()
             .wait()?;
-        let warn = |token: zenoh::sample::Sample| {
-            if let (Some((site, _)), SampleKind::Put) =
-                (here_of(token.key_expr().as_str()), token.kind())
-            {
-                tracing::warn!(
-                    "the bridge of site {site:?} is not durable, so nothing crosses: say --durable at both sites"
-                );
-            }
+        let own = here.clone();
+        let warn = move |token: zenoh::sample::Sample| {
+            let Some((site, _)) = here_of(token.key_expr().as_str()) else { return };
+            let what =
+                format!("the bridge of site {site:?} is not durable: say --durable at both sites");
+            own.note(
+                "nothing crosses",
+                if token.kind() == SampleKind::Put { Err(what) } else { Ok(()) },
+            );
         };
         tokens
             .declare_subscriber("tidewire/*/@here/*")
