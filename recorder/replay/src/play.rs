@@ -72,8 +72,8 @@ pub fn run(
     Ok(player.finish(begun))
 }
 
-/// About how long a thread takes to wake. So much before a sample is due it sleeps no more.
-const WAKING: Duration = Duration::from_micros(50);
+/// So long before a sample is due the thread sleeps no more: in a virtual machine one sleep in fifty ends a millisecond late.
+const WAKING: Duration = Duration::from_micros(150);
 
 /// While it lives, this thread's sleeps end as soon as the kernel can end them, not 50 µs later.
 struct Precise(Option<u64>);
@@ -267,7 +267,7 @@ impl<'a> Player<'a> {
             }
             match (due - now).checked_sub(WAKING) {
                 Some(rest) => self.desk.rest(rest),
-                None => std::thread::yield_now(),
+                None => std::hint::spin_loop(),
             }
         }
     }
