@@ -1,6 +1,6 @@
 //! Topics without a model: each series is compared with its own past.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -12,6 +12,9 @@ use tidewire_types::line::Row;
 
 use crate::event::{Detection, Phase};
 use crate::{DetectError, DetectOptions, DetectStats};
+
+/// Events of a series whose likeness is kept. A burst of samples may have many before the first one is told.
+const RECENT: usize = 64;
 
 /// Fewer values are remembered than of a file, since the cost of each sample grows with them.
 const OPTIONS: FieldOptions = FieldOptions { memory: 2500, threshold: 1.1, quiet: 100, start: 150 };
@@ -50,7 +53,7 @@ struct Series {
     /// What goes on. Findings that follow each other soon are one event.
     open: Option<Anomaly>,
     /// What is unusual in the last event, and since when that was.
-    near: Option<(i64, Near)>,
+    near: VecDeque<(i64, Near)>,
 }
 
 /// The values of a field that stand out, and those before that were most like them.
@@ -142,7 +145,7 @@ impl Fresh {
                     last: i64::MIN,
                     arrived: Some(now),
                     open: None,
-                    near: None,
+                    near: VecDeque::new(),
                 };
                 self.series.entry(key.clone()).or_insert(series)
             }
@@ -175,9 +178,9 @@ impl Fresh {
     /// What stands out most in an event that goes on or has just ended.
     pub(crate) fn near(&self, anomaly: &Anomaly) -> Option<&Near> {
         let own = self.series.iter().filter(|(key, _)| *key.0 == *anomaly.point);
-        let mut near = own.filter_map(|(_, series)| series.near.as_ref());
+        let mut near = own.flat_map(|(_, series)| series.near.iter().rev());
         near.find(|(start, near)| {
-            *start == anomaly.start_ns && anomaly.fields.contains(&near.field)
+            *start == anomaly.start_ns && anomaly.fields.first() == Some(&near.field)
         })
         .map(|(_, near)| near)
     }
@@ -297,7 +300,7 @@ struct Name<'a> {
 
 impl Name<'_> {
     /// Makes a finding an event, or a part of the one that goes on.
-    fn add(&self, open: &mut Option<Anomaly>, near: &mut Option<(i64, Near)>, finding: &Finding) {
+    fn add(&self, open: &mut Option<Anomaly>, near: &mut VecDeque<(i64, Near)>, finding: &Finding) {
         let (point, group) = self.key;
         let name = |at: &usize| match &**group {
             "" => self.fields[*at].clone(),
@@ -327,7 +330,11 @@ impl Name<'_> {
             open.fields.splice(..0, own);
             open.score = finding.score;
             let like = finding.like.clone().zip(open.fields.first().cloned());
-            *near = like.map(|(like, field)| (open.start_ns, Near { field, like }));
+            if let Some((like, field)) = like {
+                near.pop_back_if(|(start, last)| (*start, &last.field) == (open.start_ns, &field));
+                near.push_back((open.start_ns, Near { field, like }));
+                near.drain(..near.len().saturating_sub(RECENT));
+            }
             open.model = format!("novelty/{kind}");
         } else {
             let more = own.into_iter().filter(|field| !open.fields.contains(field));
