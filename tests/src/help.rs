@@ -50,6 +50,12 @@ impl HelpPage {
         [&["tidewire".to_owned()], &self.path[..]].concat().join(" ")
     }
 
+    /// Whether it does something by itself, as `tidewire bridge` does beside its subcommands.
+    pub fn does_work(&self) -> bool {
+        let usage = self.text.lines().find(|line| line.starts_with("Usage:"));
+        self.subcommands.is_empty() || usage.is_some_and(|line| !line.contains("COMMAND"))
+    }
+
     /// Whether it takes this option, such as `--domain` or `-n`.
     pub fn takes(&self, option: &str) -> bool {
         self.text.lines().any(|line| {

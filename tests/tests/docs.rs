@@ -65,7 +65,7 @@ fn the_json_of_every_command_is_told_and_every_heading_has_its_command() {
     let headings: BTreeSet<String> = sections().into_keys().collect();
     let unknown: Vec<&String> = headings.difference(&commands).collect();
     assert!(unknown.is_empty(), "docs/cli.md has headings of {unknown:?}");
-    let doers = help.iter().skip(1).filter(|page| page.subcommands.is_empty());
+    let doers = help.iter().skip(1).filter(|page| page.does_work());
     let doers: BTreeSet<String> = doers.map(HelpPage::command).collect();
     let told = commands_with_json();
     assert_eq!(
@@ -137,7 +137,7 @@ fn command_lines_in_documents_exist() {
             let Some(command) = help.get(&path).filter(|command| !command.path.is_empty()) else {
                 panic!("{place}: no such command");
             };
-            assert!(command.subcommands.is_empty(), "{place}: no such subcommand");
+            assert!(command.does_work(), "{place}: no such subcommand");
             for word in words.iter().filter(|word| word.starts_with('-') && word.len() > 1) {
                 let option = word.split('=').next().unwrap_or_default();
                 assert!(command.takes(option), "{place}: {} takes no {option}", command.command());

@@ -52,7 +52,7 @@ struct Series {
     arrived: Option<i64>,
     /// What goes on. Findings that follow each other soon are one event.
     open: Option<Anomaly>,
-    /// What is unusual in the last event, and since when that was.
+    /// What is unusual in the last events, and since when that was.
     near: VecDeque<(i64, Near)>,
 }
 

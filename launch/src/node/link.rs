@@ -31,6 +31,10 @@ pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> 
     if let Some(tls) = own.tls() {
         tls.secure(&mut options)?;
         options.connect.iter().for_each(|endpoint| try_tls(tls.clone(), endpoint.clone()));
+    } else if let Some(bare) =
+        options.listen.iter().chain(&options.connect).find(|it| it.starts_with("tls/"))
+    {
+        anyhow::bail!("{bare} needs certificates: give `tls_ca`, `tls_cert` and `tls_key`");
     }
     let types = bus::registry(&spec.types)?;
     if own.is_durable() {

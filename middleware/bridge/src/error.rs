@@ -13,8 +13,6 @@ pub enum BridgeError {
     Config { key: &'static str, value: String, detail: String },
     #[error("zenoh: {0}; if it listens, check that the port is free")]
     Zenoh(String),
-    #[error("{0}")]
-    Tls(String),
     #[error("cannot start a thread of the bridge: {0}")]
     Thread(#[from] std::io::Error),
     #[error("cannot use QoS `{spec}`: {source}")]

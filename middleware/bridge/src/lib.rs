@@ -35,6 +35,8 @@
 //!
 //! [`durable`] is the bridge that keeps all on disk, for links that break and for chains. [`Tls`] encrypts the links of both.
 
+#[doc(hidden)]
+pub mod bare;
 pub mod durable;
 mod error;
 pub mod filter;
@@ -58,4 +60,4 @@ pub mod wire;
 pub use error::BridgeError;
 pub use options::{BridgeOptions, Mode};
 pub use run::{BridgeStats, run};
-pub use tls::Tls;
+pub use tls::{Tls, TlsError};

@@ -94,14 +94,6 @@ impl BridgeOptions {
             if let Some(endpoint) = endpoints.iter().find(|endpoint| !is_endpoint(endpoint)) {
                 return Err(BridgeError::Endpoint { option, endpoint: endpoint.clone() });
             }
-            if let Some(bare) =
-                endpoints.iter().find(|it| it.starts_with("tls/") && !is_secured(it))
-            {
-                let what = format!(
-                    "{option} {bare:?} needs certificates: give tls_ca, tls_cert and tls_key"
-                );
-                return Err(BridgeError::Tls(what));
-            }
         }
         Ok(())
     }
@@ -152,13 +144,13 @@ pub(crate) fn is_site(name: &str) -> bool {
     (1..=200).contains(&name.len()) && name.chars().all(plain)
 }
 
-/// `tcp/address:port` or `tls/address:port`: no other transport is built in.
+/// `tcp/address:port` or `tls/address:port` with certificates: no other transport is built in.
 fn is_endpoint(text: &str) -> bool {
+    let is_secure = is_secured(text);
     // Zenoh's own `?metadata` and `#configuration` may follow.
-    let address = text
-        .split(['?', '#'])
-        .next()
-        .and_then(|text| text.strip_prefix("tcp/").or(text.strip_prefix("tls/")));
+    let address = text.split(['?', '#']).next().and_then(|text| {
+        text.strip_prefix("tcp/").or(text.strip_prefix("tls/").filter(|_| is_secure))
+    });
     address
         .and_then(|address| address.rsplit_once(':'))
         .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())

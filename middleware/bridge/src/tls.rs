@@ -10,7 +10,12 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{CertificateError, ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
-use crate::{BridgeError, BridgeOptions};
+use crate::BridgeOptions;
+
+/// Why links cannot be encrypted so, and what to do about it.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct TlsError(String);
 
 /// Files in PEM. Each side takes only certificates that the authority has signed.
 ///
@@ -19,7 +24,7 @@ use crate::{BridgeError, BridgeOptions};
 ///
 /// let mut options = BridgeOptions { connect: vec!["tls/office.example:7447".into()], ..Default::default() };
 /// Tls { ca: "ca.pem".into(), cert: "mine.pem".into(), key: "mine.key".into() }.secure(&mut options)?;
-/// # Ok::<(), tidewire_bridge::BridgeError>(())
+/// # Ok::<(), tidewire_bridge::TlsError>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tls {
@@ -42,15 +47,15 @@ impl Tls {
     ///
     /// # Errors
     /// A file cannot be read or is not what it should be, or an endpoint is without TLS.
-    pub fn secure(&self, options: &mut BridgeOptions) -> Result<(), BridgeError> {
+    pub fn secure(&self, options: &mut BridgeOptions) -> Result<(), TlsError> {
         let (ca, cert) = (
             file("tls_ca", &self.ca, "CERTIFICATE")?,
             file("tls_cert", &self.cert, "CERTIFICATE")?,
         );
         let key = file("tls_key", &self.key, "PRIVATE KEY")?;
-        self.client().map_err(BridgeError::Tls)?;
+        self.client().map_err(TlsError)?;
         if options.scouting {
-            return Err(BridgeError::Tls(
+            return Err(TlsError(
                 "scouting would join sites without TLS: name them with `connect`".to_owned(),
             ));
         }
@@ -59,7 +64,7 @@ impl Tls {
         {
             for endpoint in endpoints {
                 if let Some(place) = endpoint.strip_prefix("tcp/") {
-                    return Err(BridgeError::Tls(format!(
+                    return Err(TlsError(format!(
                         "{side} {endpoint:?} would not be encrypted; write tls/{place}"
                     )));
                 }
@@ -133,10 +138,9 @@ pub(crate) fn is_secured(endpoint: &str) -> bool {
 }
 
 /// A file's name as an endpoint can have it.
-fn file(option: &str, path: &Path, holds: &str) -> Result<String, BridgeError> {
-    let wrong = |what: &dyn std::fmt::Display| {
-        BridgeError::Tls(format!("{option} {}: {what}", path.display()))
-    };
+fn file(option: &str, path: &Path, holds: &str) -> Result<String, TlsError> {
+    let wrong =
+        |what: &dyn std::fmt::Display| TlsError(format!("{option} {}: {what}", path.display()));
     let text = std::fs::read(path).map_err(|error| wrong(&error))?;
     let text = String::from_utf8_lossy(&text);
     if !text.contains(&format!("{holds}-----")) || text.contains("ENCRYPTED") {

@@ -2,10 +2,11 @@
 
 mod link;
 mod ours;
-mod raw;
 
 use std::path::Path;
 use std::time::{Duration, Instant};
+
+use tidewire_bridge::bare::Pair;
 
 use crate::{BenchError, Figure, median};
 use link::Link;
@@ -31,6 +32,18 @@ trait Way: Sync {
     fn receive(&self) -> Result<(), BenchError>;
 }
 
+impl Way for Pair {
+    fn send(&self, payload: &[u8]) -> Result<(), BenchError> {
+        self.put(payload).map_err(|error| BenchError::of(BENCH)(&error))
+    }
+
+    fn receive(&self) -> Result<(), BenchError> {
+        let fail = BenchError::of(BENCH);
+        let has_come = self.take(PATIENCE).map_err(|error| fail(&error))?;
+        has_come.then_some(()).ok_or_else(|| fail(&"zenoh has lost a sample"))
+    }
+}
+
 /// Measures the figures whose name contains `only`, `runs` times. `program` is `tidewire`; logs lie below `scratch`.
 ///
 /// # Errors
@@ -50,8 +63,11 @@ pub fn run(
                 continue;
             }
             let options: &[&str] = if is_durable { &["--durable", "log"] } else { &[] };
-            let (ours, theirs) =
-                (Bridged::start(program, scratch, options, None)?, raw::Zenoh::start()?);
+            let (ours, theirs) = (
+                Bridged::start(program, scratch, options, None)?,
+                Pair::start(free_port()?, PATIENCE)
+                    .map_err(|error| BenchError::of(BENCH)(&error))?,
+            );
             let ways: [&dyn Way; 2] = [&ours.topic("bench")?, &theirs];
             let (payload, mut times, mut rates) =
                 (payload(bytes), [vec![], vec![]], [vec![], vec![]]);
