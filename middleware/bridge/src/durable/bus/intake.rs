@@ -351,8 +351,7 @@ impl Inlet {
             self.feed.thinned.fetch_add(std::mem::take(&mut thin.left_out), Ordering::Relaxed);
         }
         if !self.ready.is_empty() {
-            self.feed.write(&self.ready)?;
-            self.ready.clear();
+            self.feed.write(&mut self.ready)?;
             here.depot.news.raise();
         }
         Ok(())

@@ -210,33 +210,41 @@ impl Feed {
         })
     }
 
-    /// Adds samples of this site, or none of them.
-    pub fn write(&self, samples: &[Sample]) -> Result<(), Error> {
+    /// Moves samples of this site into the log. Those that it refuses stay.
+    pub fn write(&self, samples: &mut Vec<Sample>) -> Result<(), Error> {
         let memory = self.memory.lock();
         let entry = |(number, sample): (u64, &Sample)| Entry { number, sample: sample.clone() };
-        let entries: Vec<Entry> = (memory.next..).zip(samples).map(entry).collect();
-        self.append(memory, &entries)
+        let entries: Vec<Entry> = (memory.next..).zip(&*samples).map(entry).collect();
+        let (taken, outcome) = self.append(memory, &entries);
+        samples.drain(..taken);
+        outcome
     }
 
     /// Adds those entries of another site that have not come before, by whatever way.
     pub fn take(&self, mut entries: Vec<Entry>) -> Result<(), Error> {
         let memory = self.memory.lock();
         entries.retain(|entry| !memory.numbers.has(entry.number));
-        self.append(memory, &entries)
+        self.append(memory, &entries).1
     }
 
+    /// Tells how many were taken, also after an error.
     fn append(
         &self,
         mut memory: parking_lot::MutexGuard<'_, Memory>,
         entries: &[Entry],
-    ) -> Result<(), Error> {
-        if !entries.is_empty() {
-            self.log.append(entries)?;
-            entries.iter().for_each(|entry| memory.note(entry, self.is_own));
-            drop(memory);
+    ) -> (usize, Result<(), Error>) {
+        let (mut taken, mut outcome) = (0, Ok(()));
+        while taken < entries.len() && outcome.is_ok() {
+            outcome = self.log.append(&entries[taken..]).map(|count| {
+                entries[taken..][..count].iter().for_each(|entry| memory.note(entry, self.is_own));
+                taken += count;
+            });
+        }
+        drop(memory);
+        if taken > 0 {
             self.news.raise();
         }
-        Ok(())
+        (taken, outcome)
     }
 
     pub fn writers(&self) -> Writers {
@@ -249,7 +257,7 @@ impl Feed {
         if own.depth().is_some() && (&own.type_name, own.keyed) == (&before.type_name, before.keyed)
         {
             let state = last.state(u64::MAX)?.into_iter().map(|it| it.entry.sample);
-            self.write(&state.collect::<Vec<_>>())?;
+            self.write(&mut state.collect())?;
         }
         self.memory.lock().writers = last.writers();
         self.remember(u64::MAX)

@@ -129,8 +129,9 @@ impl Log {
         self.state.lock().segments.iter().map(|segment| segment.size()).sum()
     }
 
-    /// Adds all of them or none. They outlive this process at once, and the machine after [`Self::sync`].
-    pub fn append(&self, entries: &[Entry]) -> Result<(), Error> {
+    /// Adds the first of them, as many as fill a segment, or none. They outlive this process at once, and the machine after
+    /// [`Self::sync`].
+    pub fn append(&self, entries: &[Entry]) -> Result<usize, Error> {
         let mut state = self.state.lock();
         let (next, now) = (self.next(), now_ns());
         let last = state.segments.back().filter(|last| last.size() < self.segment).cloned();
@@ -151,15 +152,14 @@ impl Log {
                 (segment, file)
             }
         };
+        // Room is given back by whole segments: a burst must not make a large one.
+        let room =
+            usize::try_from(self.segment.saturating_sub(segment.size())).unwrap_or(usize::MAX);
+        let entries = &entries[..filling(entries, room.max(1))];
         state.buffer.clear();
         let mut done = 0;
         while done < entries.len() {
-            let mut size = 0;
-            let fits = |entry: &&Entry| {
-                size += entry.size();
-                size - entry.size() < BATCH
-            };
-            let count = entries[done..].iter().take_while(fits).count();
+            let count = filling(&entries[done..], BATCH);
             batch(&mut state.buffer, next + done as u64, now, &entries[done..done + count]);
             done += count;
         }
@@ -175,7 +175,7 @@ impl Log {
         }
         state.buffer.clear();
         state.buffer.shrink_to(4 * BATCH);
-        Ok(())
+        Ok(entries.len())
     }
 
     fn path(&self, first: u64) -> PathBuf {
@@ -295,6 +295,16 @@ impl Segment {
     pub fn size(&self) -> u64 {
         self.len.load(Ordering::Acquire)
     }
+}
+
+/// How many entries it takes to fill so many bytes.
+fn filling(entries: &[Entry], bytes: usize) -> usize {
+    let mut size = 0;
+    let fits = |entry: &&Entry| {
+        size += entry.size();
+        size - entry.size() < bytes
+    };
+    entries.iter().take_while(fits).count()
 }
 
 fn batch(out: &mut Vec<u8>, first: u64, at: i64, entries: &[Entry]) {

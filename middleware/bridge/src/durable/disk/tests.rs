@@ -57,6 +57,17 @@ fn a_number_is_taken_once_also_after_its_entry_has_gone_and_after_a_restart() {
 }
 
 #[test]
+fn a_burst_makes_segments_of_the_usual_size() {
+    let dir = tempfile::tempdir().unwrap();
+    let feed = open(dir.path(), Qos::reliable());
+    let mut burst = vec![sample(1, 100); 1000];
+    feed.write(&mut burst).unwrap();
+    assert!(burst.is_empty() && numbers(&feed, &mut Cursor::new(0)).len() == 1000);
+    let sizes = segments(dir.path()).into_iter().map(|path| fs::metadata(path).unwrap().len());
+    assert!(sizes.max() < Some(2 * 1500));
+}
+
+#[test]
 fn cursors_go_anywhere_and_follow_a_log_that_grows() {
     let dir = tempfile::tempdir().unwrap();
     let feed = open(dir.path(), Qos::reliable());
@@ -136,7 +147,7 @@ fn what_a_power_cut_has_taken_leaves_neither_its_places_nor_its_numbers_to_other
     let options = Options::new(dir.path());
     let depot = Depot::open("mine", &options).unwrap();
     let feed = depot.feed(about(Qos::reliable())).unwrap();
-    (0..2).for_each(|_| feed.write(&[sample(1, 100)]).unwrap());
+    (0..2).for_each(|_| feed.write(&mut vec![sample(1, 100)]).unwrap());
     let sent = numbers(&feed, &mut Cursor::new(0));
     depot.books.lock().entry("office".into()).or_default().of(&feed.key).add(0..2);
     depot.save_books().unwrap();
@@ -148,7 +159,7 @@ fn what_a_power_cut_has_taken_leaves_neither_its_places_nor_its_numbers_to_other
     assert!(Depot::open("ship", &options).err().unwrap().to_string().contains("site `mine`"));
     let depot = Depot::open("mine", &options).unwrap();
     let feed = &depot.feeds()[0];
-    feed.write(&[sample(1, 100)]).unwrap();
+    feed.write(&mut vec![sample(1, 100)]).unwrap();
     assert!(!depot.books.lock().get_mut("office").unwrap().of(&feed.key).has(1));
     assert!(numbers(feed, &mut Cursor::new(1))[0] > sent[1]);
 }
@@ -175,7 +186,7 @@ fn a_feed_that_takes_the_place_of_another_has_its_state_and_knows_its_writers() 
     let depot = Depot::open("mine", &options).unwrap();
     let (first, mut gone) = (depot.feed(about(qos.clone())).unwrap(), sample(2, 4));
     (gone.info.writer.0, gone.info.state) = ([5; 16], InstanceState::Unregistered);
-    first.write(&[sample(1, 4), sample(1, 8), gone.clone()]).unwrap();
+    first.write(&mut vec![sample(1, 4), sample(1, 8), gone.clone()]).unwrap();
     depot.feed(About { id: 2, born: 2, ..about(qos) }).unwrap().inherit(&first).unwrap();
     drop((first, depot));
     let second = Depot::open("mine", &options).unwrap().newest("mine", "t").unwrap();
