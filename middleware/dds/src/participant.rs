@@ -72,6 +72,7 @@ impl DdsParticipant {
             Sockets::of(options.domain, || Threads::of(|| builder.build()));
         drop(starting);
         let rust = rust.map_err(|error| fail(error.to_string()))?;
+        sockets.widen();
         let guard = Guard::new(sockets, guid(rust.guid()).prefix());
         let none = QosPolicies::qos_none();
         let publisher = rust.create_publisher(&none).map_err(|error| fail(error.to_string()))?;

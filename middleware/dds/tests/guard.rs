@@ -144,6 +144,15 @@ fn a_wish_for_a_fragment_that_cannot_be_ends_nobody() {
 
 #[test]
 fn a_sample_of_8_mb_arrives_in_its_fragments() {
+    // With one processor and nobody to interrupt the writer, all fragments come before the first is taken. Threads inherit both.
+    let mut one = rustix::thread::CpuSet::new();
+    one.set(rustix::thread::sched_getcpu());
+    if rustix::process::geteuid().is_root() {
+        rustix::thread::sched_setaffinity(None, &one).unwrap();
+        let thread = rustix::thread::gettid().as_raw_nonzero().to_string();
+        // Where that is refused, the reader has it easier.
+        let _ = std::process::Command::new("chrt").args(["-f", "-p", "1", &thread]).status();
+    }
     let (a, b) = pair(domain(1));
     let mut spec = EndpointSpec::new("large", "T", false);
     spec.qos = Qos::reliable();
@@ -151,6 +160,9 @@ fn a_sample_of_8_mb_arrives_in_its_fragments() {
     let _reader = b.reader(&spec, last.clone()).unwrap();
     let writer = a.writer(&spec).unwrap();
     wait("a match", || !writer.matched().is_empty() && knows(&b, &writer));
+    // Both sides have matched once a sample has come.
+    writer.write(Bytes::from_static(&[0, 1, 0, 0, 0, 0, 0, 0]), KeyHash::default(), 0).unwrap();
+    wait("a small sample", || last.0.lock().take().is_some());
     let body = (0..2_000_000u32).flat_map(u32::to_le_bytes);
     let payload: Bytes = [0, 1, 0, 0].into_iter().chain(body).collect();
     let start = Instant::now();

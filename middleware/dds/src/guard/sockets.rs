@@ -29,6 +29,16 @@ impl Sockets {
         (result, Self(new.filter_map(|(name, fd)| handle(&name, fd)).filter(listens).collect()))
     }
 
+    /// Gives them the receive buffer that RustDDS has asked for, beyond `net.core.rmem_max` if this process may. What a full
+    /// buffer drops of a large sample is sent again 2 KB at a time.
+    pub fn widen(&self) {
+        let bytes = rustdds::DomainParticipantBuilder::DEFAULT_SOCKET_RECEIVE_BUFFER_SIZE;
+        for socket in &self.0 {
+            // Without CAP_NET_ADMIN the limit holds, and `tidewire doctor` tells of it.
+            let _ = sockopt::set_socket_recv_buffer_size_force(socket, bytes);
+        }
+    }
+
     /// Gives all of them this filter in place of the one they have.
     pub(super) fn attach(&self, program: &[Instruction]) -> io::Result<()> {
         if self.0.is_empty() {
