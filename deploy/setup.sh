@@ -5,7 +5,7 @@
 #   deploy/setup.sh lint     Node.js, what the page is checked and built with, and linters for Python in a venv of our own
 #   deploy/setup.sh test     what `cyclone` does, Node.js, and other people's DDS: Fast DDS and Cyclone DDS of the system,
 #                            Cyclone DDS and zenoh for Python; clients of InfluxDB; Prometheus' Alertmanager; Chromium; ip, to
-#                            join network namespaces
+#                            join network namespaces; stress-ng and OpenSSH
 set -euo pipefail
 
 say() { printf 'setup: %s\n' "$*" >&2; }
@@ -181,6 +181,10 @@ test)
       say "no templates in /usr/share/$templates: the test beside the Alertmanager is skipped"
   fi
   unpack collectd collectd-core libcurl3-gnutls libyajl2
+  # Tests of the resource manager load the processors, and start nodes over SSH.
+  command -v stress-ng >/dev/null || install_packages stress-ng
+  command -v ssh >/dev/null || install_packages openssh-client
+  unpack sshd openssh-server libwrap0
   ;;
 *)
   say "usage: deploy/setup.sh build|cyclone|lint|test"

@@ -63,6 +63,7 @@ nodes:
     kind: arm
     site: plant
     needs: plant-recorder
+    resources: {deadline: 5ms}
     params: {seed: 14}
 
   plant-detector:

@@ -14,7 +14,7 @@ use clap::Parser;
 use tracing_subscriber::EnvFilter;
 
 fn main() -> ExitCode {
-    share_memory();
+    node::memory::share();
     let cli = cli::Cli::parse();
     log(cli.verbose);
     open_more_files();
@@ -25,29 +25,6 @@ fn main() -> ExitCode {
         Err(error) => cli::failure::report(&error),
     }
 }
-
-/// Threads that answer questions give their memory back to others. Unless told, the allocator keeps eight times as many
-/// pools as there are cores, and each keeps what its largest answer took.
-///
-/// Batches of rows are some MB large, and soon gone. To give their memory back to the system each time, and to get it again, takes
-/// a recorder a tenth of its time.
-#[cfg(target_env = "gnu")]
-fn share_memory() {
-    let cores = std::thread::available_parallelism().map_or(2, |cores| cores.get().max(2));
-    let cores = cores.try_into().unwrap_or(libc::c_int::MAX);
-    let numbers = [
-        (libc::M_ARENA_MAX, cores),
-        (libc::M_MMAP_THRESHOLD, 32 << 20),
-        (libc::M_TRIM_THRESHOLD, 128 << 20),
-    ];
-    for (name, number) in numbers {
-        // SAFETY: it sets a number, before there are other threads.
-        unsafe { libc::mallopt(name, number) };
-    }
-}
-
-#[cfg(not(target_env = "gnu"))]
-fn share_memory() {}
 
 /// A question about years opens more files than a shell allows at first.
 fn open_more_files() {
@@ -67,9 +44,31 @@ fn log(verbose: u8) {
     // of every attempt to reach a recorder that has stopped.
     let others = "error,openraft=off,rustdds::rtps::writer=off,rustdds::network::udp_listener=off";
     let own = [
-        "qos", "graph", "sim", "viewer", "bus", "dds", "cyclone", "shm", "bridge", "ingress",
-        "table", "store", "capture", "replay", "query", "client", "server", "detect", "alert",
-        "models", "stream", "cluster", "tiers",
+        "qos",
+        "graph",
+        "sim",
+        "viewer",
+        "bus",
+        "dds",
+        "cyclone",
+        "shm",
+        "bridge",
+        "ingress",
+        "table",
+        "store",
+        "capture",
+        "replay",
+        "query",
+        "client",
+        "server",
+        "detect",
+        "alert",
+        "models",
+        "stream",
+        "cluster",
+        "tiers",
+        "resources",
+        "agent",
     ]
     .map(|name| format!(",tidewire_{name}={level}"))
     .concat();

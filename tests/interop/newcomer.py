@@ -31,6 +31,7 @@ async def main(port, page):
     # The recorder dies, and comes back where the page waits for it.
     await other.click("Now")
     await other.until("/exchange-recorder: its page/.test(document.body.innerText)")
+    await other.until(r"/pump1\s+pump\s+works.*\s+local\s+control\s+.*nice/.test(document.body.innerText)")
     print("kill", flush=True)
     await other.until(r"/plant-recorder\s+record\s+works\s+\S+( k)?\/s\s+1/.test(document.body.innerText)")
     assert not here.errors, here.errors

@@ -18,7 +18,9 @@ impl Peer {
     /// A program of the system, or one that `deploy/setup.sh test` has unpacked; `None` if there is neither.
     pub fn program(name: &str) -> Option<PathBuf> {
         let path = std::env::var_os("PATH").unwrap_or_default();
-        let folders = std::env::split_paths(&path).chain([Self::venv().join("programs/bin")]);
+        let unpacked = Self::venv().join("programs");
+        let others = [unpacked.join("bin"), unpacked.join("sbin"), "/usr/sbin".into()];
+        let folders = std::env::split_paths(&path).chain(others);
         let found = folders.map(|folder| folder.join(name)).find(|file| file.is_file());
         if found.is_none() {
             eprintln!("skipped: {name} is not here; run deploy/setup.sh test (make test does)");

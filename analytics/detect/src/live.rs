@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
+use tidewire_bus::latency::{Stage, Stopwatch};
 use tidewire_bus::{Participant, RawReader, RawTopic, Writer, now_ns};
 use tidewire_idl::{KeyReader, Sample, TypeRegistry};
 use tidewire_qos::{History, Qos};
@@ -79,8 +80,9 @@ pub fn run_telling(
     let mut samples: Vec<Sample> = Vec::with_capacity(TURN);
     let mut out: Vec<Detection> = Vec::new();
     let (mut next_tick, mut ticks) = (Instant::now() + TICK, 0u64);
+    let stopwatch = Stopwatch::new(Stage::Work, "");
     while !stop.load(Relaxed) {
-        let epoch = participant.epoch();
+        let (epoch, begun) = (participant.epoch(), now_ns());
         let mut taken = 0;
         for (lane, reader) in readers.iter().enumerate() {
             taken += reader.take_into(&mut samples, TURN);
@@ -97,6 +99,9 @@ pub fn run_telling(
             }
         }
         engine.score(&now_ns, &mut out)?;
+        if let Some(stopwatch) = &stopwatch {
+            stopwatch.note(now_ns() - begun, taken as u64);
+        }
         if Instant::now() >= next_tick {
             next_tick = Instant::now() + TICK;
             let all = readers.iter().chain(&fresh);

@@ -6,7 +6,7 @@ use tidewire_bus::{Participant, RawReader, RawTopic};
 use tidewire_idl::{TypeHandle, TypeRegistry, TypeSupport};
 use tidewire_qos::fnmatch::fnmatch;
 use tidewire_qos::{History, Profile, Qos};
-use tidewire_types::event::{Alert, Anomaly, FaultTruth, Forecast};
+use tidewire_types::event::{Alert, Anomaly, FaultTruth, Forecast, Step};
 
 use crate::DetectError;
 
@@ -105,7 +105,12 @@ impl<'a> Search<'a> {
 
 /// Whether samples of a type are measured, not found out.
 pub(crate) fn is_data(type_name: &str) -> bool {
-    let found_out =
-        [Anomaly::TYPE_NAME, Forecast::TYPE_NAME, FaultTruth::TYPE_NAME, Alert::TYPE_NAME];
+    let found_out = [
+        Anomaly::TYPE_NAME,
+        Forecast::TYPE_NAME,
+        FaultTruth::TYPE_NAME,
+        Alert::TYPE_NAME,
+        Step::TYPE_NAME,
+    ];
     !found_out.contains(&type_name)
 }

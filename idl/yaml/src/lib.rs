@@ -25,6 +25,7 @@ mod fields;
 mod place;
 mod read;
 mod scalar;
+mod size;
 mod tree;
 mod typography;
 
@@ -33,5 +34,6 @@ pub use fields::{Fields, Problems};
 pub use place::{Problem, Source, Span, Unreadable};
 pub use read::{Content, read};
 pub use scalar::{is_null, typed};
+pub use size::parse_size;
 pub use tidewire_text::suggest;
 pub use tree::{Key, Node, Scalar, Value};

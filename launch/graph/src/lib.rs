@@ -50,6 +50,7 @@
 //! | `version` | `1` |
 //! | `args` | arguments by name: a default value, or `{default, help, choices}`; without default it must be given |
 //! | `sites` | places by name, each `{domain, namespace}` |
+//! | `hosts` | other computers by name, each `{ssh, options, program, dir}` or `{agent, key}`, with `timeout` (10s) |
 //! | `site`, `domain`, `namespace`, `qos`, `env` | for all nodes of the file that do not say otherwise (`namespace` and `env` add up) |
 //! | `nodes` | nodes by name, or a list with `name` in each |
 //! | `include` | files, each a path or `{file, args, namespace, site, domain, if, unless}`; paths start at this file's folder; `namespace` goes before node names and topics |
@@ -67,6 +68,7 @@
 //! | `needs` | nodes that must be ready first; `name?` only if it runs |
 //! | `ready` | `signal` (built-in kinds), `started` (programs), `{after: 2s}` or `{log: "regex"}`, with `timeout` (30s) |
 //! | `respawn` | `on-failure`, `always`, `never`, or `{policy, backoff: 500ms, max_backoff: 10s, max: 5}` (`max: unlimited`) |
+//! | `resources`, `host` | `{class, cpu, memory, pin, deadline}`, and the hosts it may run on: see [`Deployment`] |
 //! | `if`, `unless` | a condition: `${arg}`, words, `==`, `!=`, `and`, `or`, `not`, brackets |
 //! | `env`, `cpu`, `nice`, `stop_timeout` | environment, CPUs (`[0, 2]`, `0-3`), priority, time to end before it is killed (5s) |
 //!
@@ -74,6 +76,7 @@
 //! `${launch_dir}` the file's folder, and `$${` a plain `${`. Inside `{…}` and `[…]` YAML wants quotes
 //! around `${…}`; a number stays a number all the same. JSON is YAML, too.
 
+pub mod deployment;
 mod document;
 pub mod draw;
 pub mod error;
@@ -81,10 +84,11 @@ pub mod graph;
 mod read;
 pub mod schema;
 
+pub use deployment::{Class, Deployment, Host, LOCAL, Reach, Resources, Wishes};
 pub use document::Document;
 pub use draw::{to_dot, to_mermaid};
 pub use error::GraphError;
 pub use graph::{Arg, Command, Graph, Node, Readiness, ReadyWhen, Respawn, RespawnPolicy, Site};
 pub use read::{Options, QosCheck, load, parse};
 pub use schema::{KindSchema, ParamSpec, ParamType, TopicHint};
-pub use tidewire_yaml::{Problem, Span, parse_duration};
+pub use tidewire_yaml::{Problem, Span, parse_duration, parse_size};

@@ -16,6 +16,8 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use tidewire_bus::latency::{Stage, Stopwatch};
+
 /// Longest time slept in one go, so that a stop is seen soon at low rates.
 const NAP: Duration = Duration::from_millis(50);
 
@@ -29,12 +31,14 @@ pub struct Pacer {
     period: f64,
     done: u64,
     skipped: u64,
+    late: Option<Stopwatch>,
 }
 
 impl Pacer {
     /// Ticks `rate` times a second from now on; the first one falls due at once.
     pub fn new(rate: f64) -> Self {
-        Self { start: Instant::now(), period: 1.0 / rate, done: 0, skipped: 0 }
+        let late = Stopwatch::new(Stage::Wake, "");
+        Self { start: Instant::now(), period: 1.0 / rate, done: 0, skipped: 0, late }
     }
 
     /// Sleeps until at least one tick is due and returns how many are; 0 once `stop` is set.
@@ -52,6 +56,14 @@ impl Pacer {
                 if ticks > most {
                     self.skipped += ticks - most;
                     ticks = most;
+                }
+                if let Some(late) = &self.late {
+                    for tick in due - ticks..due {
+                        late.note(
+                            ((now.as_secs_f64() - tick as f64 * self.period) * 1e9) as i64,
+                            1,
+                        );
+                    }
                 }
                 self.done = due;
                 return ticks;

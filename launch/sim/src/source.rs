@@ -113,10 +113,8 @@ impl Wiring {
                 topics.iter().find(|t| t.name == name).map_or(&[][..], |t| &t.readers[..]);
             let fitting: Vec<_> =
                 readers.iter().filter(|r| check(offered, &r.qos).is_empty()).collect();
-            let missing = self
-                .wait_for
-                .iter()
-                .find(|who| !fitting.iter().any(|r| &*r.participant_name == who.as_str()));
+            let missing =
+                self.wait_for.iter().find(|who| !fitting.iter().any(|reader| is_of(reader, who)));
             if let Some(missing) = missing {
                 seen = None;
                 if begun.elapsed() >= patience {
@@ -132,6 +130,12 @@ impl Wiring {
         }
         Ok(())
     }
+}
+
+/// Whether a reader is of the participant `NAME` or `NAME@PREFIX`. RustDDS tells no names between hosts, but the GUID prefix.
+fn is_of(reader: &tidewire_bus::EndpointInfo, who: &str) -> bool {
+    let prefix = || reader.guid.prefix().map(|byte| format!("{byte:02x}")).concat();
+    &*reader.participant_name == who || who.rsplit_once('@').is_some_and(|(_, hex)| hex == prefix())
 }
 
 /// Blocks until whoever follows a topic reads it, which [`RawWriter::is_followed`] says, or `stop` is set.

@@ -29,7 +29,7 @@ pub struct Args {
     /// Interleaved runs, at least 5
     #[arg(long, default_value_t = 5)]
     pub runs: usize,
-    /// Only the figures whose name contains this, such as `64 B` (bus, dds, ingress, server, cluster, sites, tsdb)
+    /// Only the figures whose name contains this, such as `64 B` (bus, dds, ingress, server, cluster, sites, path, tsdb)
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     pub only: String,
     /// Cyclone DDS's own measuring program (dds) [default: that of deploy/ddsperf.sh, else of the system]
@@ -38,7 +38,7 @@ pub struct Args {
     /// Samples per run (store)
     #[arg(long, default_value_t = 200_000)]
     pub samples: usize,
-    /// Folder for scratch files (store, files, server, cluster, sites, tsdb); its disk is what is measured
+    /// Folder for scratch files (store, files, server, cluster, sites, path, tsdb); its disk is what is measured
     #[arg(long, value_name = "DIR", default_value = ".")]
     pub dir: PathBuf,
     /// Folder with the public data (detect)
@@ -67,6 +67,8 @@ pub enum Name {
     Cluster,
     /// Bridges between two sites beside raw zenoh, and catching up over a slow link
     Sites,
+    /// The latency of the demo with and without the resource manager, alone and beside `stress-ng`
+    Path,
     /// What `detect` and `forecast` find in public data (NAB, SKAB, ETT), beside something that does not look at them
     Detect,
     /// Rows written and asked over HTTP beside VictoriaMetrics and InfluxDB, which `apt-get install victoria-metrics influxdb` brings
@@ -120,6 +122,17 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         })?,
         Name::Sites => {
             tidewire_bench::sites::run(&this, &args.dir, args.runs, &args.only, &mut progress)?
+        }
+        Name::Path => {
+            let mut note = |what: &str| output::note(&format!("note: {what}"));
+            tidewire_bench::path::run(
+                &this,
+                &args.dir,
+                args.runs,
+                &args.only,
+                &mut progress,
+                &mut note,
+            )?
         }
         Name::Detect => {
             tidewire_bench::detect::run(&args.data, args.runs, &args.only, &mut progress)?

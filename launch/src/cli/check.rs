@@ -4,12 +4,15 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value, json};
 use tidewire_alert::{Rules, RulesError};
-use tidewire_graph::{Command, Graph, GraphError, Node, Options, Problem};
+use tidewire_graph::{
+    Command, Deployment, Graph, GraphError, LOCAL, Node, Options, Problem, Reach,
+};
+use tidewire_resources::host::{Abilities, Finding};
 
 use super::failure::Told;
 use super::output;
-use crate::node::{kinds, schema};
-use crate::up::plan;
+use crate::node::{demand, kinds, schema};
+use crate::up::{keeper, plan};
 
 /// `tidewire check`.
 #[derive(Debug, clap::Args)]
@@ -26,12 +29,15 @@ pub struct Args {
 
 /// Says what is wrong, or that nothing is.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    let mut warnings = Vec::new();
     let outcome = match Rules::are_in(&args.file) {
         true => rules(&args.file),
         false if tidewire_rules::Rules::are_in(&args.file) => rules_of_rows(&args.file)
             .map(|rules| output::number(rules.count() as u64, "rule") + " for rows"),
-        false => read(&args.file, &args.args)
-            .map(|graph| format!("{} nodes at {} site(s)", graph.nodes.len(), graph.sites.len())),
+        false => read(&args.file, &args.args).map(|all| {
+            warnings = lacks(&all);
+            format!("{} nodes at {} site(s)", all.graph.nodes.len(), all.graph.sites.len())
+        }),
     };
     if json {
         let problems = match &outcome {
@@ -42,12 +48,31 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             Err(other) => vec![other.to_string()],
         };
         output::json(
-            &json!({ "file": args.file, "ok": problems.is_empty(), "problems": problems }),
+            &json!({ "file": args.file, "ok": problems.is_empty(), "problems": problems, "warnings": warnings }),
         )?;
         return if problems.is_empty() { Ok(()) } else { Err(Told.into()) };
     }
+    warnings.iter().for_each(|warning| output::note(&format!("warning: {warning}\n")));
     output::say(&format!("{}: fine, {}", args.file.display(), outcome?));
     Ok(())
+}
+
+/// What nodes ask for, and this host cannot give. Other hosts are asked when the file is run.
+fn lacks(all: &Deployment) -> Vec<String> {
+    let (abilities, mut lacks) = (Abilities::probe(), Vec::new());
+    for node in
+        all.graph.nodes.iter().filter(|node| plan::hosts(all, node).iter().any(|it| it == LOCAL))
+    {
+        let span = all.wishes.get(&node.name).map_or(&node.origin, |it| &it.origin);
+        for Finding { found, remedy } in abilities.lacks(&demand::asked(all, node)) {
+            let what = format!("`{}` does not get all that it asks for here: {found}", node.name);
+            lacks.push(
+                Problem { span: span.clone(), what, remedy: remedy.unwrap_or_default().to_owned() }
+                    .to_string(),
+            );
+        }
+    }
+    lacks
 }
 
 /// Checks a file of alert rules.
@@ -69,23 +94,33 @@ fn rules_of_rows(file: &Path) -> Result<tidewire_rules::Rules, GraphError> {
 }
 
 /// Reads a launch file against the kinds there are.
-pub fn load(file: &Path, args: &[String]) -> anyhow::Result<Graph> {
+pub fn load(file: &Path, args: &[String]) -> anyhow::Result<Deployment> {
     Ok(read(file, args)?)
 }
 
-fn read(file: &Path, args: &[String]) -> Result<Graph, GraphError> {
+fn read(file: &Path, args: &[String]) -> Result<Deployment, GraphError> {
     let check_qos = |spec: &str| tidewire_qos::load(spec).map(drop).map_err(|e| e.to_string());
     let options = Options { kinds: &schema::KINDS, args, check_qos: Some(&check_qos) };
-    let graph = tidewire_graph::load(file, &options)?;
+    let all = Deployment::load(file, &options)?;
+    let (graph, mut problems) = (&all.graph, Vec::new());
+    for host in &all.hosts {
+        if let Reach::Agent { key, .. } = &host.reach
+            && let Err(error) = tidewire_agent::Key::read(key)
+        {
+            let remedy =
+                "copy the agent's key with `scp -p`; paths start at the folder of the launch file"
+                    .to_owned();
+            problems.push(Problem { span: host.origin.clone(), what: error.to_string(), remedy });
+        }
+    }
     // What a schema cannot say, such as the inside of `faults:`.
-    let mut problems = Vec::new();
     for node in &graph.nodes {
         match &node.command {
             Command::Builtin { kind, params } => {
                 let mut params = params.clone();
                 schema::types(&mut params);
                 if kind == "alert" {
-                    problems.extend(of_rules(&graph, node, &params));
+                    problems.extend(of_rules(graph, node, &params));
                 } else if let Some(file) = params.get("rules").and_then(Value::as_str)
                     && let Err(GraphError::Invalid { problems: wrong }) =
                         rules_of_rows(file.as_ref())
@@ -98,7 +133,9 @@ fn read(file: &Path, args: &[String]) -> Result<Graph, GraphError> {
             }
             Command::Executable { argv, cwd } => {
                 let program = argv.first().map_or("", String::as_str);
-                if !is_there(program, cwd.as_deref(), node) {
+                if plan::hosts(&all, node) == [LOCAL]
+                    && !keeper::is_there(program, cwd.as_deref(), &node.env)
+                {
                     problems.push(Problem {
                         span: node.origin.clone(),
                         what: format!("the program `{program}` of `{}` does not exist", node.name),
@@ -111,7 +148,7 @@ fn read(file: &Path, args: &[String]) -> Result<Graph, GraphError> {
             }
         }
     }
-    if problems.is_empty() { Ok(graph) } else { Err(GraphError::Invalid { problems }) }
+    if problems.is_empty() { Ok(all) } else { Err(GraphError::Invalid { problems }) }
 }
 
 /// What is wrong with the rules that a node is given: places are in their own file.
@@ -138,16 +175,6 @@ fn of_rules(graph: &Graph, node: &Node, params: &Map<String, Value>) -> Vec<Prob
             at_node(error.to_string(), "paths start at the folder of the launch file")
         }
     }
-}
-
-/// Whether a program can be found the way `execvp` looks for it.
-fn is_there(program: &str, cwd: Option<&Path>, node: &Node) -> bool {
-    if program.contains('/') {
-        return cwd.unwrap_or(Path::new(".")).join(program).is_file();
-    }
-    let own = node.env.iter().find(|(name, _)| name == "PATH").map(|(_, path)| path.into());
-    let path = own.or_else(|| std::env::var_os("PATH")).unwrap_or_default();
-    std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
 }
 
 fn problem(node: &Node, what: String) -> Problem {

@@ -62,6 +62,6 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         write(folder.path()).unwrap();
         let graph = crate::cli::check::load(&folder.path().join("demo.yaml"), &[]).unwrap();
-        assert_eq!(graph.sites.len(), 2);
+        assert_eq!(graph.graph.sites.len(), 2);
     }
 }

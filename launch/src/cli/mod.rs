@@ -1,6 +1,7 @@
 //! The command line: one file per command, all with the same manners.
 
 pub mod access;
+pub mod agent;
 pub mod alert;
 pub mod bench;
 pub mod bridge;
@@ -24,6 +25,7 @@ pub mod import;
 pub mod info;
 pub mod ingress;
 pub mod interrupt;
+pub mod latency;
 pub mod live;
 pub mod man;
 pub mod model;
@@ -42,7 +44,6 @@ pub mod rules;
 pub mod series;
 pub mod serve;
 pub mod sim;
-pub mod size;
 pub mod snapshot;
 pub mod sql;
 pub mod stream;
@@ -102,6 +103,10 @@ pub enum Command {
     Demo(demo::Args),
     /// Run a launch file: start its nodes, watch them, balance the books
     Up(up::Args),
+    /// Run the nodes of launch files that are started on other hosts
+    Agent(agent::Args),
+    /// Say how long the samples of a run took, stage by stage
+    Latency(latency::Args),
     /// Check a launch file without running it
     Check(check::Args),
     /// Draw a launch file's nodes and topics
@@ -223,6 +228,8 @@ impl Cli {
         match self.command {
             Command::Demo(args) => demo::run(&args, json),
             Command::Up(args) => up::run(&args, json),
+            Command::Agent(args) => agent::run(&args, json),
+            Command::Latency(args) => latency::run(&args, json),
             Command::Check(args) => check::run(&args, json),
             Command::Graph(args) => graph::run(&args, json),
             Command::Topic(command) => topic::run(&command, json),

@@ -33,15 +33,15 @@ pub enum Command {
     /// Any program as a node of `tidewire up`
     #[command(hide = true)]
     Exec {
-        /// CPUs to run on, as JSON; empty: all
-        #[arg(long, default_value = "[]")]
-        cpus: String,
-        /// Niceness
-        #[arg(long, default_value_t = 0, allow_hyphen_values = true)]
-        nice: i8,
         /// Program and arguments
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         program: Vec<String>,
+    },
+    /// The controller of `tidewire up` on a host
+    #[command(hide = true)]
+    Control {
+        /// Name of the host
+        host: String,
     },
 }
 
@@ -77,9 +77,8 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
         Command::List(args) => list(args, json),
         Command::Info(args) => info(args, json),
         Command::Run { spec } => crate::node::child::run(spec),
-        Command::Exec { cpus, nice, program } => {
-            crate::node::child::exec(program, &serde_json::from_str::<Vec<usize>>(cpus)?, *nice)
-        }
+        Command::Exec { program } => crate::node::child::exec(program),
+        Command::Control { host } => crate::node::controller::run(host),
     }
 }
 

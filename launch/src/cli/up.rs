@@ -3,15 +3,18 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::Context;
+use serde_json::json;
 use tidewire_graph::Graph;
 use tidewire_store::{StoreReader, TopicSummary};
 
 use super::failure::Told;
 use super::output::{self, count, paint, plain};
-use super::time;
+use super::{latency, time};
+use crate::up::luggage::Folders;
+use crate::up::orders::Management;
 use crate::up::plan::Plan;
 use crate::up::run::{self, Outcome};
+use crate::up::supervisor::STEPS;
 
 const DAY_S: i64 = 86_400;
 
@@ -47,6 +50,15 @@ pub struct Run {
     /// Samples lost while a recorder was restarting are told but do not fail the run
     #[arg(long)]
     pub allow_gaps: bool,
+    /// Give nodes the resources that they declare, and do not adapt them to the load
+    #[arg(long)]
+    pub frozen: bool,
+    /// Manage no resources at all, for comparison
+    #[arg(long, conflicts_with = "frozen")]
+    pub unmanaged: bool,
+    /// Print at the end how long samples took, stage by stage
+    #[arg(long)]
+    pub latency: bool,
 }
 
 /// Runs the graph and tells how it went.
@@ -57,8 +69,20 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 
 /// Runs a launch file; recordings and logs go to `output`.
 pub fn launch(file: &Path, output: &Path, args: &Run, json: bool) -> anyhow::Result<()> {
-    let graph = super::check::load(file, &args.args)?;
-    let plan = Plan::new(&graph, output, &args.types);
+    let all = super::check::load(file, &args.args)?;
+    let management = match (args.unmanaged, args.frozen) {
+        (true, _) => Management::Off,
+        (_, true) => Management::Frozen,
+        _ => Management::Adaptive,
+    };
+    let launch = std::path::absolute(file)?.parent().map(Path::to_owned).unwrap_or_default();
+    let plan = Plan::new(
+        &all,
+        Folders { launch, output: output.to_owned(), abroad: fresh(file) },
+        &args.types,
+        management,
+    );
+    let graph = &all.graph;
     if !json {
         let files = if args.for_.is_zero() {
             "until Ctrl-C".to_owned()
@@ -72,14 +96,25 @@ pub fn launch(file: &Path, output: &Path, args: &Run, json: bool) -> anyhow::Res
             output.display()
         ));
     }
-    let outcome = run::run(plan, output.join("logs"), args.for_, json)?;
+    let outcome = run::run(plan, management, args.for_, json)?;
+    latency::save(&outcome.latencies, output)
+        .unwrap_or_else(|error| output::note(&format!("warning: {error:#}")));
     if json {
-        output::say(&serde_json::to_string(&outcome.summary).context("cannot write the summary")?);
+        let mut summary = json!(outcome.summary);
+        summary["nodes"] = json!(outcome.nodes);
+        summary["steps"] = json!(outcome.changes);
+        if args.latency {
+            summary["latency"] = json!(outcome.latencies.lines());
+        }
+        output::say(&summary.to_string());
         for line in notes(&outcome) {
             output::note(&line);
         }
     } else {
-        tell(&outcome, &graph);
+        if args.latency {
+            output::print(&format!("\n{}", latency::table(&outcome.latencies)));
+        }
+        tell(&outcome, graph, output);
     }
     let unbalanced = outcome.unbalanced().any(|book| {
         // A gap explains a shortfall at its site, nothing else.
@@ -114,12 +149,27 @@ fn notes(outcome: &Outcome) -> Vec<String> {
             count(gap.missing)
         ));
     }
+    lines.extend(outcome.forced.iter().cloned());
+    for line in outcome.latencies.lines() {
+        let Some(missed) = line.missed.filter(|missed| *missed > 0) else { continue };
+        let what = if line.topic.is_empty() {
+            "turns".to_owned()
+        } else {
+            format!("samples of {}", line.topic)
+        };
+        lines.push(format!(
+            "{} missed its deadline for {} of {} {what}",
+            line.node,
+            count(missed),
+            count(line.samples)
+        ));
+    }
     lines.extend(outcome.failures.iter().cloned());
     lines.extend(outcome.problems.iter().map(|p| format!("could not be asked: {p}")));
     lines
 }
 
-fn tell(outcome: &Outcome, graph: &Graph) {
+fn tell(outcome: &Outcome, graph: &Graph, folder: &Path) {
     let summary = &outcome.summary;
     let rows = summary.topics.iter().map(|b| {
         let verdict = if b.balances() { paint("32", "balanced") } else { paint("31", "OFF") };
@@ -155,6 +205,16 @@ fn tell(outcome: &Outcome, graph: &Graph) {
     }
     for line in &outcome.served {
         output::say(&plain(line));
+    }
+    if outcome.changes > 0 {
+        let steps = output::number(outcome.changes, "step");
+        output::say(&format!(
+            "the resource manager made {steps} after the start: {}",
+            folder.join(STEPS).display()
+        ));
+    }
+    if !outcome.latencies.lines().is_empty() {
+        output::say(&format!("how long samples took: {}", folder.join(latency::PAGE).display()));
     }
     let off = outcome.unbalanced().count();
     if summary.topics.is_empty() {
@@ -217,7 +277,7 @@ fn stretch(topics: &[TopicSummary]) -> String {
 }
 
 /// A word as a shell takes it, in quotes where it needs them.
-pub(super) fn shell_word(text: &str) -> String {
+pub fn shell_word(text: &str) -> String {
     let plain = |c: char| c.is_alphanumeric() || "_-./:=@%+,".contains(c);
     if !text.is_empty() && text.chars().all(plain) {
         text.to_owned()

@@ -2,27 +2,31 @@
 
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
-use std::process::Command;
-use std::time::Duration;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use rustix::process::{Signal, set_parent_process_death_signal};
+use tidewire_bus::latency;
 
-use super::{Counts, Stop, kinds};
+use super::{Counts, Stop, kinds, memory};
 use crate::up::control::{self, FromNode, NODE_ENV, SOCKET_ENV, ToNode};
 use crate::up::plan::NodeSpec;
 
 /// How often counts go to the launcher.
 const REPORT_EVERY: Duration = Duration::from_millis(200);
 
+/// How often what was timed does.
+const TIMES_EVERY: Duration = Duration::from_millis(500);
+
 /// Runs the node of a JSON spec.
 pub fn run(spec: &str) -> anyhow::Result<()> {
-    // Should the launcher be killed, this process drains and ends like on Ctrl-C.
-    set_parent_process_death_signal(Some(Signal::TERM))
-        .context("cannot tie this process to the launcher")?;
+    await_share()?;
     let spec: NodeSpec =
         serde_json::from_str(spec).context("the node's specification is not understood")?;
-    place(&spec.cpus, spec.nice);
+    if spec.resources.deadline.is_some() {
+        memory::lock();
+    }
     let stop = Stop::on_signals()?;
     let counts = Counts::default();
     let launcher = match std::env::var_os(SOCKET_ENV) {
@@ -37,6 +41,7 @@ pub fn run(spec: &str) -> anyhow::Result<()> {
     };
     let name = std::env::var(NODE_ENV).unwrap_or_else(|_| spec.name.clone());
     control::send(&launcher, &FromNode::Hello { node: name, pid: std::process::id() })?;
+    latency::watch();
     listen(launcher.try_clone()?, stop.clone(), counts.clone())?;
     let done = Stop::default();
     let reporter = {
@@ -50,18 +55,28 @@ pub fn run(spec: &str) -> anyhow::Result<()> {
     // The reporter ends on `done`; its panic would not change what the node did.
     let _ = reporter.join();
     // A launcher that is gone needs no report.
+    let _ = send_times(&launcher);
     let _ = control::send(&launcher, &FromNode::Final(counts.get()));
     outcome
 }
 
 /// Becomes another program that ends with the launcher.
-pub fn exec(program: &[String], cpus: &[usize], nice: i8) -> anyhow::Result<()> {
+pub fn exec(program: &[String]) -> anyhow::Result<()> {
+    await_share()?;
+    let (program, args) = program.split_first().context("no program given")?;
+    let error = Command::new(program).args(args).stdin(Stdio::null()).exec();
+    Err(error).with_context(|| format!("cannot run {program}"))
+}
+
+/// Waits until the launcher has given this process its priority, which all threads and children inherit.
+fn await_share() -> anyhow::Result<()> {
+    // Should the launcher be killed, this process drains and ends like on Ctrl-C.
     set_parent_process_death_signal(Some(Signal::TERM))
         .context("cannot tie this process to the launcher")?;
-    place(cpus, nice);
-    let (program, args) = program.split_first().context("no program given")?;
-    let error = Command::new(program).args(args).exec();
-    Err(error).with_context(|| format!("cannot run {program}"))
+    if std::env::var_os(SOCKET_ENV).is_some() {
+        std::io::stdin().read_line(&mut String::new())?;
+    }
+    Ok(())
 }
 
 /// Stops the node when the launcher says so, or is gone.
@@ -69,19 +84,33 @@ fn listen(launcher: UnixStream, stop: Stop, counts: Counts) -> std::io::Result<(
     std::thread::Builder::new()
         .name("control".into())
         .spawn(move || {
-            let mut messages = control::messages::<ToNode>(launcher);
-            // An unknown message ends it, too.
-            while let Some(Ok(ToNode::Nodes(nodes))) = messages.next() {
-                counts.meet(nodes);
+            for message in control::messages(launcher) {
+                match message {
+                    Ok(ToNode::Nodes(nodes)) => counts.meet(nodes),
+                    Ok(ToNode::Tune(tuning)) => counts.tune(tuning),
+                    Ok(ToNode::Tidy) => memory::tidy(),
+                    // An unknown message ends it, too.
+                    Ok(ToNode::Stop(_)) | Err(_) => break,
+                }
             }
             stop.set();
         })
         .map(drop)
 }
 
+fn send_times(launcher: &UnixStream) -> std::io::Result<()> {
+    let measured = latency::take();
+    if measured.is_empty() { Ok(()) } else { control::send(launcher, &FromNode::Latency(measured)) }
+}
+
 fn report(launcher: &UnixStream, counts: &Counts, done: &Stop) {
-    let mut ready = false;
+    let (mut ready, mut timed) = (false, Instant::now());
     loop {
+        if timed.elapsed() >= TIMES_EVERY {
+            timed = Instant::now();
+            // That the launcher is gone shows below.
+            let _ = send_times(launcher);
+        }
         let report = counts.get();
         let is_ready = report.ready;
         // Who hears that it is ready finds its address here.
@@ -92,30 +121,12 @@ fn report(launcher: &UnixStream, counts: &Counts, done: &Stop) {
         if is_new && control::send(launcher, &FromNode::Ready(true)).is_err() {
             return;
         }
-        let begun = std::time::Instant::now();
+        let begun = Instant::now();
         // Short naps until ready: others wait for it.
         let pause = if ready { REPORT_EVERY } else { REPORT_EVERY / 10 };
         done.wait_or(|| begun.elapsed() >= pause);
         if done.is_set() {
             return;
         }
-    }
-}
-
-/// CPUs and priority; what the system refuses is told and the node runs all the same.
-fn place(cpus: &[usize], nice: i8) {
-    if !cpus.is_empty() {
-        let mut set = rustix::thread::CpuSet::new();
-        for cpu in cpus {
-            set.set(*cpu);
-        }
-        if let Err(error) = rustix::thread::sched_setaffinity(None, &set) {
-            tracing::warn!(?cpus, %error, "cannot pin the node");
-        }
-    }
-    if nice != 0
-        && let Err(error) = rustix::process::setpriority_process(None, i32::from(nice))
-    {
-        tracing::warn!(nice, %error, "cannot set the priority (a negative one needs CAP_SYS_NICE)");
     }
 }

@@ -6,12 +6,15 @@
 pub mod alert;
 pub mod child;
 pub mod cluster;
+pub mod controller;
+pub mod demand;
 pub mod detect;
 pub mod door;
 pub mod forecast;
 pub mod ingress;
 pub mod kinds;
 pub mod link;
+pub mod memory;
 pub mod neighbour;
 pub mod record;
 pub mod replay;
@@ -29,11 +32,14 @@ pub mod upstream;
 pub mod view;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use tidewire_resources::Tuning;
+use tidewire_store::Store;
 
-use self::neighbour::Neighbour;
+use self::neighbour::Neighbourhood;
 use crate::up::control::Report;
 
 /// Asks a node to stop, from any thread or signal.
@@ -82,18 +88,21 @@ impl Stop {
     /// Sleeps until asked to stop or until `done` says so.
     pub fn wait_or(&self, mut done: impl FnMut() -> bool) {
         while !self.is_set() && !done() {
-            std::thread::sleep(std::time::Duration::from_millis(20));
+            std::thread::sleep(Duration::from_millis(20));
         }
     }
 }
 
 type Source = Box<dyn Fn() -> Report + Send + Sync>;
 
-/// What a node and those who run it know of each other: its counts, and the nodes beside it.
+/// What a node and those who run it know of each other: its counts, the nodes beside it, and how it is to work.
 #[derive(Clone, Default)]
 pub struct Counts {
     source: Arc<Mutex<Option<Source>>>,
-    neighbours: Arc<Mutex<Vec<Neighbour>>>,
+    neighbours: Arc<Mutex<Neighbourhood>>,
+    /// As in [`Tuning`]; 0 for `None`.
+    shows: Arc<AtomicU32>,
+    commit_ms: Arc<AtomicU32>,
 }
 
 impl Counts {
@@ -108,12 +117,32 @@ impl Counts {
     }
 
     /// The launcher says which nodes there are.
-    pub fn meet(&self, neighbours: Vec<Neighbour>) {
+    pub fn meet(&self, neighbours: Neighbourhood) {
         *self.neighbours.lock() = neighbours;
     }
 
     /// The nodes of the graph; none without a launcher.
-    pub fn neighbours(&self) -> Vec<Neighbour> {
+    pub fn neighbours(&self) -> Neighbourhood {
         self.neighbours.lock().clone()
+    }
+
+    /// The launcher says how to work.
+    pub fn tune(&self, tuning: Tuning) {
+        tuning.waiting.choose();
+        self.shows.store(tuning.shows.unwrap_or(0), Ordering::Relaxed);
+        self.commit_ms.store(tuning.commit_ms.unwrap_or(0), Ordering::Relaxed);
+    }
+
+    /// Of how many samples a viewer is to show one.
+    pub fn shows(&self) -> &AtomicU32 {
+        &self.shows
+    }
+
+    /// Has a store commit as often as the launcher has said, if it has.
+    pub fn pace(&self, store: &Store) {
+        match self.commit_ms.load(Ordering::Relaxed) {
+            0 => {}
+            ms => store.commit_every(Duration::from_millis(ms.into())),
+        }
     }
 }

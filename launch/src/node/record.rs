@@ -23,10 +23,10 @@ use super::rollup::Rollups;
 use super::rules::Watch;
 use super::snapshot::Snapshots;
 use super::tier::{self, Tier};
-use super::{Counts, Stop, kinds, neighbour};
+use super::{Counts, Stop, demand, kinds, neighbour};
 use crate::cli::access::Access;
 use crate::cli::bus;
-use crate::up::control::{Report, TopicReport};
+use crate::up::control::{Report, SOCKET_ENV, TopicReport};
 use crate::up::plan::NodeSpec;
 
 /// How long a stopping recorder waits for samples still on their way from sources that have ended.
@@ -111,7 +111,7 @@ pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> 
 fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyhow::Result<bool> {
     let Params { cluster, join, keep_log, .. } = params.clone();
     let meeting = Meeting { cluster, join, keep_log };
-    let mut options = meeting.store();
+    let mut options = demand::fit(meeting.store(), spec.resources.memory);
     if let Some(ms) = params.commit_ms {
         options.commit_interval = Duration::from_millis(ms);
     }
@@ -164,8 +164,12 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
     let _ = known.set(recorder.handle());
     drop(known);
     let view = cluster.as_ref().map(Cluster::view);
+    let prefix = participant.guid_prefix().map(|byte| format!("{byte:02x}")).concat();
+    // By this sources on other hosts know it.
+    let prefix = std::env::var_os(SOCKET_ENV).map(|_| prefix);
     let details = move || {
         let mut details = http.clone();
+        prefix.iter().for_each(|prefix| details["prefix"] = prefix.as_str().into());
         let rules = rules.details();
         if !rules.is_null() {
             details["rules"] = rules;
@@ -183,6 +187,7 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
     let is_new = || cluster.as_ref().is_some_and(is_new);
     let failure = || cluster.as_ref().and_then(Cluster::failure);
     stop.wait_or(|| {
+        counts.pace(&store);
         if wanted.swap(false, Ordering::AcqRel) {
             recorder.snapshot();
         }

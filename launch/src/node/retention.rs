@@ -6,7 +6,7 @@ use serde::Deserialize;
 use tidewire_graph::{ParamSpec, ParamType, parse_duration};
 use tidewire_store::tables::{Free, Keep, Rule};
 
-use crate::cli::size;
+use tidewire_graph::parse_size;
 
 /// How long tables are kept: `cpu*=7d` for some, `30d` for all others.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -88,7 +88,7 @@ impl TryFrom<String> for Size {
 
     fn try_from(text: String) -> Result<Self, String> {
         has_unit(&text)?;
-        let bytes = size::bytes(&text).filter(|bytes| *bytes > 0);
+        let bytes = parse_size(&text).filter(|bytes| *bytes > 0);
         bytes.map(Self).ok_or_else(|| format!("`{text}` is no size: write 100GB or 512MiB"))
     }
 }
@@ -104,7 +104,7 @@ impl TryFrom<String> for Room {
                     percent.trim().parse().ok().filter(|percent| (1..100).contains(percent));
                 percent.map(Free::Percent)
             }
-            None => size::bytes(&text).map(Free::Bytes),
+            None => parse_size(&text).map(Free::Bytes),
         };
         free.map(Self).ok_or_else(|| {
             format!("`{text}` is no room on a disk: write 1% to 99%, or a size such as 5GB")

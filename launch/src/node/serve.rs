@@ -20,7 +20,7 @@ use super::retention::{self, Ages, Room, Size};
 use super::rollup::{self, Rollups};
 use super::rules::{self, Watch};
 use super::tier::{self, Tier};
-use super::{Counts, Stop, kinds, neighbour};
+use super::{Counts, Stop, demand, kinds, neighbour};
 use crate::cli::access::Access;
 use crate::cli::output;
 use crate::up::control::Report;
@@ -99,7 +99,7 @@ pub fn schema() -> KindSchema {
 /// Serves until stopped.
 pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     let mut params: Params = kinds::params(spec)?;
-    while serve(&mut params, spec.was_at, stop, counts)? {}
+    while serve(&mut params, spec, stop, counts)? {}
     Ok(())
 }
 
@@ -109,7 +109,7 @@ const CATCH_UP: Duration = Duration::from_secs(2);
 /// Returns whether to begin again, since another recorder of the cluster has sent all it has.
 fn serve(
     params: &mut Params,
-    was_at: Option<SocketAddr>,
+    spec: &NodeSpec,
     stop: &Stop,
     counts: &Counts,
 ) -> anyhow::Result<bool> {
@@ -118,9 +118,9 @@ fn serve(
     let http = params.http.unwrap_or_else(|| usual(meeting.joins()));
     tier::check(params.tier.as_ref(), &params.dir, meeting.is_alone())?;
     let rules = Watch::load(params.rules.as_ref())?;
-    let doorway = door::bind(http, params.access.clone(), was_at)?;
+    let doorway = door::bind(http, params.access.clone(), spec.was_at)?;
     Cluster::prepare(&params.dir)?;
-    let store = Store::open(&params.dir, meeting.store())
+    let store = Store::open(&params.dir, demand::fit(meeting.store(), spec.resources.memory))
         .with_context(|| format!("cannot serve {}", params.dir.display()))?;
     rules.guard(&store);
     let (store, dir) = (Arc::new(store), params.dir.clone());
@@ -173,7 +173,10 @@ fn serve(
     });
     let is_replaced = || cluster.as_ref().is_some_and(Cluster::is_replaced);
     let failure = || cluster.as_ref().and_then(Cluster::failure);
-    stop.wait_or(|| is_replaced() || failure().is_some());
+    stop.wait_or(|| {
+        counts.pace(&store);
+        is_replaced() || failure().is_some()
+    });
     let failure = failure();
     let again = is_replaced() && !stop.is_set();
     door.server.stop();

@@ -57,7 +57,7 @@ pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> 
         let (stats, place) = (stats.clone(), place.clone());
         move || report(&stats, place.lock().as_deref())
     });
-    tidewire_viewer::run(&options, &types, stop.flag(), &stats, |line| {
+    tidewire_viewer::run_thinned(&options, &types, stop.flag(), &stats, counts.shows(), |line| {
         *place.lock() = Some(line.to_owned());
         // For the log of a launched viewer, and for a person at a terminal.
         output::note(line);

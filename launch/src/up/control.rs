@@ -9,6 +9,7 @@
 //! node → launcher   {"hello":{"node":"plant/pump1","pid":4711}}
 //! node → launcher   {"ready":true}
 //! node → launcher   {"stats":{"topics":{"vibration":{"written":1000}}}}      twice a second
+//! node → launcher   {"latency":[{"stage":"bus","topic":"vibration","times":{"counts":[[40000,990],[90000,10]],"max_ns":91000}}]}
 //! launcher → node   {"stop":"drain"}
 //! node → launcher   {"final":{"topics":{"vibration":{"written":60000}}}}
 //! ```
@@ -18,8 +19,10 @@ use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
 
 use serde::{Deserialize, Serialize};
+use tidewire_bus::latency::Measured;
+use tidewire_resources::Tuning;
 
-use crate::node::neighbour::Neighbour;
+use crate::node::neighbour::Neighbourhood;
 
 /// Environment variable with the path of the launcher's socket.
 pub const SOCKET_ENV: &str = "TIDEWIRE_CONTROL";
@@ -42,6 +45,8 @@ pub enum FromNode {
     Ready(bool),
     /// What it counted so far.
     Stats(Report),
+    /// How long samples took since it said so last.
+    Latency(Vec<Measured>),
     /// What it counted in all; nothing more follows.
     Final(Report),
 }
@@ -53,7 +58,11 @@ pub enum ToNode {
     /// Stop.
     Stop(How),
     /// The nodes of the graph, once a second. Recorders with a page hear of them, and nobody else.
-    Nodes(Vec<Neighbour>),
+    Nodes(Neighbourhood),
+    /// How to work from now on. Built-in nodes alone are told.
+    Tune(Tuning),
+    /// Give back memory that is not needed. Built-in nodes alone are told.
+    Tidy,
 }
 
 /// How to stop.
@@ -148,7 +157,8 @@ impl TopicReport {
 pub fn send<M: Serialize>(mut stream: impl Write, message: &M) -> io::Result<()> {
     let mut line = serde_json::to_vec(message)?;
     line.push(b'\n');
-    stream.write_all(&line)
+    stream.write_all(&line)?;
+    stream.flush()
 }
 
 /// Messages of a connection, until the other side closes it.

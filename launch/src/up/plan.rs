@@ -6,10 +6,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tidewire_graph::{Command, Graph, Node, Readiness, Respawn};
+use tidewire_graph::{
+    Command, Deployment, Graph, Host, LOCAL, Node, Readiness, Resources, Respawn,
+};
+use tidewire_resources::Demand;
 
+use super::luggage::Folders;
+use super::orders::Management;
 use crate::cli::bus::{Bus, Network};
-use crate::node::{alert, schema};
+use crate::node::{alert, demand, schema};
 
 /// Everything a built-in node needs to know; the launcher hands it over as JSON.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -33,10 +38,8 @@ pub struct NodeSpec {
     pub wait_for: Vec<String>,
     /// The kind's own options.
     pub params: serde_json::Value,
-    /// CPUs to run on; empty: all.
-    pub cpus: Vec<usize>,
-    /// Niceness, -20 to 19.
-    pub nice: i8,
+    /// What its launch file allows it, and asks of it.
+    pub resources: Resources,
     /// Where its server was before it came back: open pages wait for it there. It is taken if any free port will do.
     pub was_at: Option<SocketAddr>,
 }
@@ -57,8 +60,17 @@ impl NodeSpec {
     }
 }
 
+/// A domain, and how it is joined.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct BusSpec {
+    pub domain: u16,
+    pub network: Network,
+    /// `FILE[::PROFILE]`.
+    pub qos: Option<String>,
+}
+
 /// What to start.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Program {
     /// A kind of ours, in a process of its own.
     Builtin(Box<NodeSpec>),
@@ -68,10 +80,6 @@ pub enum Program {
         argv: Vec<String>,
         /// Folder it runs in.
         cwd: Option<PathBuf>,
-        /// CPUs to run on; empty: all.
-        cpus: Vec<usize>,
-        /// Niceness, -20 to 19.
-        nice: i8,
     },
 }
 
@@ -131,6 +139,16 @@ pub struct NodePlan {
     pub patience: Duration,
     /// Where the site's samples are recorded, for recorders.
     pub recording: Option<PathBuf>,
+    /// What its launch file asks of its host.
+    pub asked: Demand,
+    /// The same with what is usual for its kind.
+    pub demand: Demand,
+    /// Names of the hosts it may run on; never none.
+    pub hosts: Vec<String>,
+    /// Full name of the recorder whose folder it reads, and whose host it goes to.
+    pub beside: Option<String>,
+    /// Where steps are published for it. A program that declares nothing may have nothing to do with any bus.
+    pub bus: Option<BusSpec>,
 }
 
 /// A launch file, resolved.
@@ -138,22 +156,68 @@ pub struct NodePlan {
 pub struct Plan {
     /// Every node after those it needs.
     pub nodes: Vec<NodePlan>,
+    /// Besides our own.
+    pub hosts: Vec<Host>,
+    pub folders: Folders,
 }
 
 impl Plan {
-    /// Plans `graph`; recorders without a folder of their own record under `output`, one folder per
-    /// site. `types` are IDL search paths for all nodes.
-    pub fn new(graph: &Graph, output: &Path, types: &[PathBuf]) -> Self {
-        Self { nodes: graph.nodes.iter().map(|node| plan(graph, node, output, types)).collect() }
-    }
-
-    /// Site and folder of every recording.
-    pub fn recordings(&self) -> Vec<(String, PathBuf)> {
-        self.nodes.iter().filter_map(|n| Some((n.site.clone(), n.recording.clone()?))).collect()
+    /// Recorders without a folder of their own record under the run's, one folder per site. `types` are IDL search paths for all
+    /// nodes.
+    pub fn new(
+        all: &Deployment,
+        folders: Folders,
+        types: &[PathBuf],
+        management: Management,
+    ) -> Self {
+        let plan = |node| plan(all, node, &folders.output, types, management);
+        Self {
+            nodes: all.graph.nodes.iter().map(plan).collect(),
+            hosts: all.hosts.clone(),
+            folders,
+        }
     }
 }
 
-fn plan(graph: &Graph, node: &Node, output: &Path, types: &[PathBuf]) -> NodePlan {
+/// The hosts that a node may run on.
+pub fn hosts(all: &Deployment, node: &Node) -> Vec<String> {
+    let named = all.wishes.get(&node.name).map(|it| it.hosts.clone()).unwrap_or_default();
+    let others = all.hosts.iter().map(|host| host.name.clone());
+    match beside(all, node) {
+        Some(recorder) => hosts(all, recorder),
+        None if !named.is_empty() => named,
+        None => [LOCAL.to_owned()]
+            .into_iter()
+            .chain(others.filter(|_| demand::may_move(node)))
+            .collect(),
+    }
+}
+
+/// The recorder that a node without a host of its own has to be with.
+fn beside<'g>(all: &'g Deployment, node: &Node) -> Option<&'g Node> {
+    let Command::Builtin { kind, params } = &node.command else { return None };
+    let is_free = all.wishes.get(&node.name).is_none_or(|it| it.hosts.is_empty());
+    recorder(&all.graph, node).filter(|_| {
+        is_free && ["alert", "stream"].contains(&&**kind) && !params.contains_key("dir")
+    })
+}
+
+fn plan(
+    all: &Deployment,
+    node: &Node,
+    output: &Path,
+    types: &[PathBuf],
+    management: Management,
+) -> NodePlan {
+    let (graph, asked) = (&all.graph, demand::asked(all, node));
+    let network = Network { interfaces: node.interfaces.clone(), peers: node.peers.clone() };
+    let is_known =
+        matches!(node.command, Command::Builtin { .. }) || asked.resources != Resources::default();
+    let bus = is_known.then(|| BusSpec {
+        domain: node.domain,
+        network: network.clone(),
+        qos: node.qos.clone(),
+    });
     let name = node.participant_name();
     let site = node.site.clone().unwrap_or_default();
     let full =
@@ -161,9 +225,7 @@ fn plan(graph: &Graph, node: &Node, output: &Path, types: &[PathBuf]) -> NodePla
     let mut recording = None;
     let (program, phase) = match &node.command {
         Command::Executable { argv, cwd } => {
-            let (argv, cwd) = (argv.clone(), cwd.clone());
-            let program = Program::External { argv, cwd, cpus: node.cpu.clone(), nice: node.nice };
-            (program, Phase::Source)
+            (Program::External { argv: argv.clone(), cwd: cwd.clone() }, Phase::Source)
         }
         Command::Builtin { kind, params } => {
             let phase = Phase::of_kind(kind);
@@ -209,7 +271,7 @@ fn plan(graph: &Graph, node: &Node, output: &Path, types: &[PathBuf]) -> NodePla
                 name: name.clone(),
                 kind: kind.clone(),
                 domain: node.domain,
-                network: Network { interfaces: node.interfaces.clone(), peers: node.peers.clone() },
+                network,
                 types: types.iter().cloned().chain(schema::types(&mut params)).collect(),
                 qos: node.qos.clone(),
                 remap: written
@@ -218,8 +280,11 @@ fn plan(graph: &Graph, node: &Node, output: &Path, types: &[PathBuf]) -> NodePla
                     .collect(),
                 wait_for: wait_for(graph, node),
                 params: params.into(),
-                cpus: node.cpu.clone(),
-                nice: node.nice,
+                resources: if management == Management::Off {
+                    Resources::default()
+                } else {
+                    asked.resources
+                },
                 was_at: None,
             };
             (Program::Builtin(Box::new(spec)), phase)
@@ -236,6 +301,11 @@ fn plan(graph: &Graph, node: &Node, output: &Path, types: &[PathBuf]) -> NodePla
         env: node.env.clone(),
         patience: node.stop_timeout,
         recording,
+        demand: demand::usual(node, asked.clone()),
+        asked,
+        hosts: hosts(all, node),
+        beside: beside(all, node).map(Node::participant_name),
+        bus,
     }
 }
 
@@ -300,6 +370,21 @@ mod tests {
     }
 
     #[test]
+    fn what_keeps_or_reads_a_recording_does_not_wander() {
+        let text = "hosts: {edge: {ssh: edge}}\nsites: {a: {domain: 1}, b: {domain: 2}}\nnodes:\n  \
+                      here: {kind: record, site: a}\n  \
+                      there: {kind: record, site: b, host: edge}\n  \
+                      bell: {kind: alert, site: b, params: {rules: r.yaml}}\n  \
+                      pump: {kind: pump, site: a}\n  \
+                      eyes: {kind: view, site: a, host: any}\n";
+        let options = tidewire_graph::Options { kinds: &schema::KINDS, ..Default::default() };
+        let all = Deployment::parse("a.yaml", text, &options).unwrap();
+        let hosts: Vec<String> =
+            all.graph.nodes.iter().map(|node| hosts(&all, node).join(" ")).collect();
+        assert_eq!(hosts, ["local", "edge", "edge", "local edge", "local edge"]);
+    }
+
+    #[test]
     fn a_graph_becomes_processes() {
         let text = "sites: {plant: {domain: 42, namespace: north}, lab: {domain: 43, interfaces: [lo]}}\n\
                     nodes:\n  \
@@ -311,14 +396,21 @@ mod tests {
                       gong: {kind: alert, site: lab, needs: door, params: {rules: r.yaml, output: gong}}\n  \
                       other: {run: [sleep, '1'], site: lab}\n";
         let options = tidewire_graph::Options { kinds: &schema::KINDS, ..Default::default() };
-        let graph = tidewire_graph::parse("a.yaml", text, &options).unwrap();
-        let plan = Plan::new(&graph, "out".as_ref(), &[]);
+        let all = Deployment::parse("a.yaml", text, &options).unwrap();
+        let plan = Plan::new(
+            &all,
+            Folders { output: "out".into(), ..Folders::default() },
+            &[],
+            Management::Adaptive,
+        );
         let node = |name: &str| plan.nodes.iter().find(|n| n.name == name).unwrap();
         let spec = |name: &str| match &node(name).program {
             Program::Builtin(spec) => spec.clone(),
             Program::External { .. } => panic!("{name} is built in"),
         };
-        assert_eq!(plan.recordings(), [("plant".to_owned(), PathBuf::from("out/plant"))]);
+        assert!(
+            plan.nodes.iter().filter_map(|it| it.recording.as_ref()).eq([Path::new("out/plant")])
+        );
         assert_eq!(spec("plant/keeper").params["dir"], "out/plant");
         assert_eq!(spec("plant/door").params["dir"], "out/door");
         let pump = spec("plant/pump1");

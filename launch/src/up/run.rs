@@ -1,13 +1,17 @@
 //! One run of a graph, from the first process to the last line of the summary.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
+use tidewire_graph::{Class, LOCAL};
+use tidewire_resources::host::Means;
+use tidewire_resources::report::Report as Latencies;
 
 use super::books::Books;
-use super::plan::{Phase, Plan, Program};
+use super::orders::Management;
+use super::plan::{Phase, Plan};
 use super::summary::{self, Book, Summary};
 use super::supervisor::{Node, Supervisor};
 use super::table::Picture;
@@ -23,10 +27,25 @@ pub struct Outcome {
     pub failures: Vec<String>,
     /// What could not be asked.
     pub problems: Vec<String>,
-    /// Site and folder of every recording.
+    /// Site and folder of every recording on this host.
     pub recordings: Vec<(String, PathBuf)>,
-    /// What the nodes hold that were written over HTTP.
+    /// What the nodes hold that were written over HTTP, and where other hosts have their recordings.
     pub served: Vec<String>,
+    /// Nodes that were stopped for their memory, or lost with their host.
+    pub forced: Vec<String>,
+    pub nodes: Vec<Whereabouts>,
+    /// Steps of the resource manager after each node's first one.
+    pub changes: u64,
+    pub latencies: Latencies,
+}
+
+/// Where a node ran last, and as what.
+#[derive(serde::Serialize)]
+pub struct Whereabouts {
+    node: String,
+    host: Option<String>,
+    class: Option<Class>,
+    restarts: u32,
 }
 
 /// A time in which a recorder was away.
@@ -48,36 +67,88 @@ impl Outcome {
     }
 }
 
-/// Runs `plan` for `lasts` (zero: until a signal), logs to `logs`.
-pub fn run(plan: Plan, logs: PathBuf, lasts: Duration, quiet: bool) -> anyhow::Result<Outcome> {
-    let recordings = plan.recordings();
-    for (_, dir) in &recordings {
+/// Runs `plan` for `lasts` (zero: until a signal).
+pub fn run(
+    plan: Plan,
+    management: Management,
+    lasts: Duration,
+    quiet: bool,
+) -> anyhow::Result<Outcome> {
+    for dir in
+        plan.nodes.iter().filter(|it| it.hosts == [LOCAL]).filter_map(|it| it.recording.as_ref())
+    {
         std::fs::create_dir_all(dir).with_context(|| format!("cannot make {}", dir.display()))?;
     }
-    let mut supervisor = Supervisor::new(plan, logs)?;
+    if !quiet && !plan.hosts.is_empty() {
+        output::say(&format!(
+            "calling {}",
+            plan.hosts.iter().map(|it| &*it.name).collect::<Vec<_>>().join(", ")
+        ));
+    }
+    let mut supervisor = Supervisor::new(plan, management)?;
     let mut picture = Picture::new(quiet);
-    let mut interrupted = false;
     let started = Instant::now();
+    let mut interrupted = supervisor.meet_hosts()?;
     while !interrupted && !supervisor.all_up() {
-        interrupted = supervisor.turn(Duration::from_millis(20))?;
+        interrupted = supervisor.turn(Duration::from_millis(20));
         give_up_on_failures(&mut supervisor, &mut picture)?;
-        picture.draw(&supervisor.nodes, lasts);
+        picture.draw(&supervisor, lasts);
     }
     if !interrupted {
         picture.clear();
+        show_hosts(&supervisor, management, quiet);
         show_places(&supervisor, quiet);
     }
     picture.begin();
     // Who stops it before all are up, has seen those that were.
     let begun = if interrupted { started } else { Instant::now() };
     while !interrupted && (lasts.is_zero() || begun.elapsed() < lasts) && supervisor.has_sources() {
-        interrupted = supervisor.turn(Duration::from_millis(50))?;
-        picture.draw(&supervisor.nodes, lasts);
+        interrupted = supervisor.turn(Duration::from_millis(50));
+        picture.draw(&supervisor, lasts);
     }
     let lasted = begun.elapsed();
     picture.clear();
-    supervisor.stop()?;
-    Ok(balance(&supervisor, recordings, lasted))
+    supervisor.stop();
+    Ok(balance(&mut supervisor, lasted))
+}
+
+/// Says which host has which nodes, and what they do not get there.
+fn show_hosts(supervisor: &Supervisor, management: Management, quiet: bool) {
+    let tell = if quiet { output::note } else { output::say };
+    for (at, host) in supervisor.hosts.iter().enumerate() {
+        let nodes: Vec<&Node> =
+            supervisor.nodes.iter().filter(|node| node.host == Some(at)).collect();
+        if supervisor.hosts.len() > 1 && !nodes.is_empty() {
+            tell(&format!(
+                "on {}: {}",
+                host.name,
+                nodes.iter().map(|it| &*it.plan.name).collect::<Vec<_>>().join(", ")
+            ));
+        }
+        let missing = [Means::Realtime, Means::Nice, Means::Shares]
+            .into_iter()
+            .filter(|it| host.abilities.finding(*it).remedy.is_some());
+        let missing: Vec<&str> = missing.map(Means::name).collect();
+        let is_wanted = management != Management::Off
+            && nodes.iter().any(|it| it.plan.demand.resources.class.is_some());
+        if !quiet && is_wanted && !missing.is_empty() {
+            tell(&format!(
+                "the host `{}` does not allow {}: see `tidewire doctor` there",
+                host.name,
+                missing.join(", ")
+            ));
+        }
+        for node in nodes.iter().filter(|_| management != Management::Off) {
+            for lack in host.abilities.lacks(&node.plan.asked) {
+                output::note(&format!(
+                    "warning: {}: {}; {}",
+                    node.plan.name,
+                    lack.found,
+                    lack.remedy.unwrap_or_default()
+                ));
+            }
+        }
+    }
 }
 
 /// Says where there is something to look at.
@@ -102,6 +173,11 @@ fn show_places(supervisor: &Supervisor, quiet: bool) {
 
 /// A graph that never came up is worth nothing: its failure is told with the node's last words.
 fn give_up_on_failures(supervisor: &mut Supervisor, picture: &mut Picture) -> anyhow::Result<()> {
+    if let Err(error) = supervisor.check_hosts() {
+        picture.clear();
+        supervisor.stop();
+        return Err(error);
+    }
     let Some(failed) = supervisor.failed().next().map(|n| n.plan.name.clone()) else {
         return Ok(());
     };
@@ -111,7 +187,7 @@ fn give_up_on_failures(supervisor: &mut Supervisor, picture: &mut Picture) -> an
     // Each try says the same.
     let mut told = BTreeSet::new();
     words.retain(|line| told.insert(line.clone()));
-    supervisor.stop()?;
+    supervisor.stop();
     let mut text = format!("node `{failed}` failed to start; its log {} ends with", log.display());
     for line in &words {
         text.push_str("\n    | ");
@@ -123,39 +199,46 @@ fn give_up_on_failures(supervisor: &mut Supervisor, picture: &mut Picture) -> an
     bail!(text);
 }
 
-fn balance(
-    supervisor: &Supervisor,
-    recordings: Vec<(String, PathBuf)>,
-    lasted: Duration,
-) -> Outcome {
-    let mut topics = Vec::new();
-    let mut problems = Vec::new();
-    let mut faults = Vec::new();
-    let mut anomalies = Vec::new();
+fn balance(supervisor: &mut Supervisor, lasted: Duration) -> Outcome {
+    let (mut topics, mut problems, mut faults, mut anomalies) =
+        (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let (mut recordings, mut abroad) = (Vec::new(), Vec::new());
     // Samples on disk: several recorders of a site may have the same ones.
     let (mut disk, mut samples) = (0, 0);
-    let mut sites: Vec<(&String, Vec<Books>)> = Vec::new();
-    for (site, dir) in &recordings {
-        disk += size(dir);
-        let known = sites.iter().position(|(known, _)| *known == site);
-        let at = known.unwrap_or(sites.len());
-        if known.is_none() {
-            sites.push((site, Vec::new()));
+    let mut sites: Vec<(String, Vec<Books>)> = Vec::new();
+    for index in 0..supervisor.nodes.len() {
+        let node = &supervisor.nodes[index];
+        let (site, Some(dir)) = (node.plan.site.clone(), node.plan.recording.clone()) else {
+            continue;
+        };
+        match supervisor.whereabouts(node, &dir) {
+            (Some(host), dir) => abroad.push(format!(
+                "{} has recorded into {} on the host `{host}`",
+                node.plan.name,
+                dir.display()
+            )),
+            (None, dir) => recordings.push((site.clone(), dir)),
         }
-        match Books::open(dir) {
-            Ok(books) => sites[at].1.push(books),
-            Err(error) => problems.push(format!("{error:#}")),
+        let at = sites.iter().position(|(known, _)| *known == site).unwrap_or_else(|| {
+            sites.push((site.clone(), Vec::new()));
+            sites.len() - 1
+        });
+        let names = at_site(supervisor, &site).flat_map(Node::topics).cloned().collect();
+        match supervisor.audit(index, &dir, names) {
+            Ok(mut books) => {
+                disk += books.disk;
+                faults.append(&mut books.faults);
+                anomalies.append(&mut books.anomalies);
+                problems.extend(books.problems.iter().map(|problem| format!("{site} {problem}")));
+                sites[at].1.push(books);
+            }
+            Err(problem) => problems.push(problem),
         }
     }
     for (site, books) in &sites {
-        let mut names: BTreeSet<String> =
-            at_site(supervisor, site).flat_map(Node::topics).cloned().collect();
-        for books in books {
-            match books.topics() {
-                Ok(recorded) => names.extend(recorded),
-                Err(error) => problems.push(format!("{error:#}")),
-            }
-        }
+        let recorded = books.iter().flat_map(|books| books.recorded.keys());
+        let names: BTreeSet<String> =
+            at_site(supervisor, site).flat_map(Node::topics).chain(recorded).cloned().collect();
         for topic in names {
             let book = book(supervisor, site, &topic, books, &mut problems);
             let keep = recorders(supervisor, site).filter(|it| it.topic(&topic).recorded > 0);
@@ -172,22 +255,6 @@ fn balance(
                 topics.push(book);
             }
         }
-        for books in books {
-            let has = |topic: &String| books.recorded(topic).is_ok_and(|count| count > 0);
-            let own = topics.iter().filter(|b| b.site == **site).map(|b| b.topic.clone());
-            let known: Vec<_> = own.filter(has).collect();
-            for topic in known {
-                let last = topic.rsplit('/').next().unwrap_or_default();
-                let outcome = match last {
-                    "truth" => books.faults(&topic).map(|f| faults.extend(f)),
-                    "anomaly" => books.anomalies(&topic).map(|a| anomalies.extend(a)),
-                    _ => Ok(()),
-                };
-                if let Err(error) = outcome {
-                    problems.push(format!("{site} {topic}: {error:#}"));
-                }
-            }
-        }
     }
     let recorded: u64 = topics.iter().map(|b| b.recorded).sum();
     let summary = Summary {
@@ -199,7 +266,11 @@ fn balance(
     Outcome {
         gaps: gaps(supervisor, &summary),
         failures: failures(supervisor),
-        served: served(supervisor),
+        served: [served(supervisor), abroad].concat(),
+        forced: forced(supervisor),
+        nodes: supervisor.nodes.iter().map(|node| whereabouts(supervisor, node)).collect(),
+        changes: supervisor.changes,
+        latencies: std::mem::take(&mut supervisor.latencies),
         summary,
         problems,
         recordings,
@@ -225,11 +296,11 @@ fn book(
     let is_whole = |node: &Node| node.topic(topic).recorded == node.topic(topic).received;
     let (some, others): (Vec<&Node>, Vec<&Node>) = recorders(supervisor, site).partition(waits);
     book.snapshots = !some.is_empty() && others.into_iter().all(is_whole);
-    let has = |books: &Books| books.topics().is_ok_and(|all| all.iter().any(|it| it == topic));
+    let has = |books: &Books| books.recorded.contains_key(topic);
     book.table = !books.is_empty() && !books.iter().any(has);
     book.ruled = recorders(supervisor, site).any(|it| !it.report.details["rules"].is_null());
     let restarted = recorders(supervisor, site).any(|n| n.restarts > 0);
-    let recorded = books.iter().filter_map(|books| books.recorded(topic).ok()).min();
+    let recorded = books.iter().filter_map(|books| books.recorded.get(topic).copied()).min();
     if restarted && let Some(recorded) = recorded {
         // What a killed recorder acknowledged after its last report is known to the recording only.
         book.recorded = recorded;
@@ -237,15 +308,16 @@ fn book(
     }
     let (mut rows, mut failed) = (Vec::new(), None);
     for books in books {
-        match books.count(topic) {
-            Ok(count) => rows.push(count),
-            Err(error) if has(books) => problems.push(format!("{site} {topic}: {error:#}")),
+        match books.rows.get(topic) {
+            Some(Ok(count)) => rows.push(*count),
+            Some(Err(error)) if has(books) => problems.push(format!("{site} {topic}: {error}")),
             // Not every recorder has to keep it.
-            Err(error) => failed = Some(error),
+            Some(Err(error)) => failed = Some(error),
+            None => {}
         }
     }
     if rows.is_empty() && book.recorded > 0 {
-        problems.extend(failed.map(|error| format!("{site} {topic}: {error:#}")));
+        problems.extend(failed.map(|error| format!("{site} {topic}: {error}")));
     }
     book.queried = rows.into_iter().min().unwrap_or(0);
     book
@@ -292,24 +364,27 @@ fn failures(supervisor: &Supervisor) -> Vec<String> {
 }
 
 fn served(supervisor: &Supervisor) -> Vec<String> {
-    let is_one = |node: &&Node| match &node.plan.program {
-        Program::Builtin(spec) => spec.kind == "serve",
-        Program::External { .. } => false,
-    };
-    let nodes = supervisor.nodes.iter().filter(is_one);
+    let nodes = supervisor.nodes.iter().filter(|node| node.is_of("serve"));
     nodes.map(|node| format!("{}: {}", node.plan.name, node.report.note)).collect()
 }
 
-/// Bytes a folder's files take on disk, holes not counted.
-fn size(dir: &Path) -> u64 {
-    use std::os::unix::fs::MetadataExt;
-    let Ok(entries) = std::fs::read_dir(dir) else { return 0 };
-    entries
-        .flatten()
-        .map(|entry| match entry.metadata() {
-            Ok(meta) if meta.is_dir() => size(&entry.path()),
-            Ok(meta) => meta.blocks() * 512,
-            Err(_) => 0,
-        })
-        .sum()
+fn forced(supervisor: &Supervisor) -> Vec<String> {
+    let line = |node: &Node| {
+        let (why, times) = node.forced.as_ref()?;
+        Some(format!(
+            "{} was stopped {}: {why}",
+            node.plan.name,
+            output::number((*times).into(), "time")
+        ))
+    };
+    supervisor.nodes.iter().filter_map(line).collect()
+}
+
+fn whereabouts(supervisor: &Supervisor, node: &Node) -> Whereabouts {
+    Whereabouts {
+        node: node.plan.name.clone(),
+        host: node.host.map(|at| supervisor.hosts[at].name.clone()),
+        class: node.plan.demand.resources.class,
+        restarts: node.restarts,
+    }
 }

@@ -4,9 +4,11 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use tidewire_resources::Step;
+
 use super::control::TopicReport;
-use super::plan::{Phase, Program};
-use super::supervisor::{Node, State};
+use super::plan::Phase;
+use super::supervisor::{Host, Node, State, Supervisor};
 use crate::cli::live::Screen;
 use crate::cli::output::{bytes, count, micros, paint, plain, table};
 
@@ -18,6 +20,8 @@ pub struct Picture {
     every: Duration,
     before: BTreeMap<(String, String), u64>,
     begun: Instant,
+    /// Steps that have been told.
+    changes: u64,
 }
 
 /// One topic at one site, all nodes together.
@@ -33,7 +37,7 @@ impl Picture {
         let screen = Screen::new();
         let every = Duration::from_millis(if screen.live() { 500 } else { 5000 });
         let now = Instant::now();
-        Self { screen, quiet, drawn: now, every, before: BTreeMap::new(), begun: now }
+        Self { screen, quiet, drawn: now, every, before: BTreeMap::new(), begun: now, changes: 0 }
     }
 
     /// Time counts from here.
@@ -42,7 +46,8 @@ impl Picture {
     }
 
     /// Draws, if it is time.
-    pub fn draw(&mut self, nodes: &[Node], lasts: Duration) {
+    pub fn draw(&mut self, supervisor: &Supervisor, lasts: Duration) {
+        let nodes = &supervisor.nodes;
         let since = self.drawn.elapsed();
         if self.quiet || since < self.every {
             return;
@@ -57,10 +62,15 @@ impl Picture {
                 (key.clone(), now.saturating_sub(before) as f64 / since.as_secs_f64())
             })
             .collect();
+        let new = (supervisor.changes - std::mem::replace(&mut self.changes, supervisor.changes))
+            as usize;
+        let last = |count| supervisor.steps.iter().take(count).rev().map(step).collect::<String>();
         let text = if self.screen.live() {
-            full(nodes, &rows, &rates, self.begun, lasts)
+            let hosts: String = supervisor.hosts.iter().map(host).collect();
+            let below = paint("2", &[hosts, last(3)].concat());
+            [full(nodes, &rows, &rates, self.begun, lasts), below].concat()
         } else {
-            brief(nodes, &rows, &rates, self.begun)
+            [last(new), brief(nodes, &rows, &rates, self.begun)].concat()
         };
         self.screen.put(&text);
     }
@@ -89,7 +99,7 @@ fn rows(nodes: &[Node]) -> BTreeMap<(String, String), Row> {
         }
     }
     // Rows of windows are as old as their window: that is no time on the way.
-    for node in nodes.iter().filter(|node| is_of(node, "stream")) {
+    for node in nodes.iter().filter(|node| node.is_of("stream")) {
         for topic in node.topics() {
             if let Some(row) = rows.get_mut(&(node.plan.site.clone(), topic.clone())) {
                 row.kept.latency_us = None;
@@ -99,8 +109,21 @@ fn rows(nodes: &[Node]) -> BTreeMap<(String, String), Row> {
     rows
 }
 
-fn is_of(node: &Node, kind: &str) -> bool {
-    matches!(&node.plan.program, Program::Builtin(spec) if spec.kind == kind)
+fn host(host: &Host) -> String {
+    let Some(load) = host.reading.as_ref().map(|it| it.load) else {
+        return format!("{}: not there\n", host.name);
+    };
+    format!(
+        "{}: {:.1} of {} processors free, {} available\n",
+        host.name,
+        load.free,
+        load.processors,
+        bytes(load.available)
+    )
+}
+
+fn step(Step { node, setting, before, after, reason, .. }: &Step) -> String {
+    format!("{}\n", plain(&format!("{node}: {setting} from {before} to {after}: {reason}")))
 }
 
 fn states(nodes: &[Node]) -> String {
@@ -118,7 +141,7 @@ fn states(nodes: &[Node]) -> String {
 }
 
 fn anomalies(nodes: &[Node]) -> u64 {
-    let detectors = nodes.iter().filter(|node| is_of(node, "detect"));
+    let detectors = nodes.iter().filter(|node| node.is_of("detect"));
     detectors.map(|n| n.topics().map(|t| n.topic(t).written).max().unwrap_or(0)).sum()
 }
 

@@ -32,7 +32,7 @@ pub mod sink;
 pub use error::ViewError;
 pub use options::{SiteSource, Target, ViewOptions};
 pub use recorded::Recorded;
-pub use run::{ViewStats, run};
+pub use run::{ViewStats, run, run_thinned};
 
 /// The Rerun release this build speaks: viewers of the same minor release understand it.
 pub const RERUN_VERSION: &str = "0.36.3";

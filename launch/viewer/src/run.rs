@@ -1,9 +1,9 @@
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use rerun::RecordingStream;
-use tidewire_bus::{EndpointInfo, Participant, RawReader, RawTopic};
+use tidewire_bus::{EndpointInfo, Participant, RawReader, RawTopic, STEPS_TOPIC};
 use tidewire_idl::{InstanceState, Sample, TypeRegistry};
 use tidewire_qos::{Durability, History, Profile, Qos};
 
@@ -12,6 +12,8 @@ use crate::scene::Scene;
 use crate::{SiteSource, ViewError, ViewOptions, sink};
 
 const FLUSH: Duration = Duration::from_millis(100);
+/// So many samples of a topic between two looks are never thinned.
+const FEW: usize = 4;
 const DISCOVER: Duration = Duration::from_millis(500);
 
 /// What the node has done so far; readable while it runs.
@@ -39,6 +41,21 @@ pub fn run(
     stats: &ViewStats,
     ready: impl FnOnce(&str),
 ) -> Result<(), ViewError> {
+    run_thinned(options, types, stop, stats, &AtomicU32::new(1), ready)
+}
+
+/// The same, but of fast curves it draws one sample in `every`, which may change meanwhile. Events are all shown.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_thinned(
+    options: &ViewOptions,
+    types: &TypeRegistry,
+    stop: &AtomicBool,
+    stats: &ViewStats,
+    every: &AtomicU32,
+    ready: impl FnOnce(&str),
+) -> Result<(), ViewError> {
     if options.sites.is_empty() {
         return Err(ViewError::NoSite);
     }
@@ -54,11 +71,12 @@ pub fn run(
     let mut scene = Scene::default();
     let mut flushed = Instant::now();
     while !stop.load(Ordering::Relaxed) {
+        let every = every.load(Ordering::Relaxed).max(1);
         for site in &mut sites {
             site.discover(types);
-            site.drain(&sink.stream, stats)?;
+            site.drain(&sink.stream, stats, every)?;
         }
-        if flushed.elapsed() >= FLUSH {
+        if flushed.elapsed() >= FLUSH * every {
             flushed = Instant::now();
             flush(&mut sites, &sink.stream, &mut scene, false)?;
             stats.waits.store(sink.waits(), Ordering::Relaxed);
@@ -69,6 +87,11 @@ pub fn run(
     flush(&mut sites, &sink.stream, &mut scene, true)?;
     sink.stream.flush_with_timeout(Duration::from_secs(1)).ok();
     Ok(())
+}
+
+/// By a hash of its number: every fourth sample of a writer that has four instances would be of the same one.
+fn is_chosen(sample: &Sample, every: u32) -> bool {
+    ((sample.info.sequence.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) as u32).is_multiple_of(every)
 }
 
 /// Sends what there is; at the end `at_once`, what waits for more else.
@@ -142,7 +165,8 @@ impl Site {
         self.looked = Some(Instant::now());
         for topic in self.participant.topics() {
             let unseen = !self.topics.contains_key(&topic.name);
-            if topic.writers.is_empty() || !unseen || self.exclude.contains(&topic.name) {
+            let is_left_out = self.exclude.contains(&topic.name) || topic.name == STEPS_TOPIC;
+            if topic.writers.is_empty() || !unseen || is_left_out {
                 continue;
             }
             let is_durable =
@@ -180,7 +204,12 @@ impl Site {
         }
     }
 
-    fn drain(&mut self, out: &RecordingStream, stats: &ViewStats) -> Result<(), ViewError> {
+    fn drain(
+        &mut self,
+        out: &RecordingStream,
+        stats: &ViewStats,
+        every: u32,
+    ) -> Result<(), ViewError> {
         for feed in self.topics.values_mut().flatten() {
             loop {
                 self.batch.clear();
@@ -188,7 +217,11 @@ impl Site {
                     break;
                 }
                 let alive = |sample: &&Sample| sample.info.state == InstanceState::Alive;
+                let is_fast = matches!(feed.picture, Picture::Curves(_)) && self.batch.len() > FEW;
                 for sample in self.batch.iter().filter(alive) {
+                    if is_fast && !is_chosen(sample, every) {
+                        continue;
+                    }
                     stats.samples.fetch_add(1, Ordering::Relaxed);
                     if !feed.picture.show(sample, out)? {
                         stats.undecoded.fetch_add(1, Ordering::Relaxed);

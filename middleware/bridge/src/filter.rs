@@ -5,6 +5,8 @@
 //! assert!(filter.passes("pump1/vibration"));
 //! assert!(!filter.passes("pump2/vibration"));
 //! assert!(!filter.passes("arm/imu"));
+//! let all = tidewire_bridge::filter::Filter::new(&["*".into()], &[]).unwrap();
+//! assert!(!all.passes(tidewire_bus::STEPS_TOPIC));
 //! ```
 
 use regex::{Regex, RegexSet};
@@ -29,7 +31,9 @@ impl Filter {
 
     /// Whether samples of `topic` cross.
     pub fn passes(&self, topic: &str) -> bool {
-        self.allow.is_match(topic) && !self.deny.is_match(topic)
+        topic != tidewire_bus::STEPS_TOPIC
+            && self.allow.is_match(topic)
+            && !self.deny.is_match(topic)
     }
 }
 

@@ -40,6 +40,9 @@ mod waitset;
 pub mod why;
 mod writer;
 
+/// The topic on which `tidewire up` tells what it changes for its nodes. It is neither recorded nor bridged.
+pub const STEPS_TOPIC: &str = "_tidewire/resources";
+
 pub use backend::{BACKEND_VARIABLE, Backend};
 pub use deadline::DeadlineMissed;
 pub use durable::{AnswerError, DurabilityService, HistoryRequest};
@@ -66,4 +69,4 @@ pub use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};
 pub use tidewire_qos as qos;
 pub use tidewire_shm::{Segment, other_users};
 pub use tidewire_transport::dds::representation_of;
-pub use tidewire_transport::now_ns;
+pub use tidewire_transport::{Waiting, latency, now_ns};

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use rustix::thread::futex;
+use tidewire_transport::Waiting;
 
 use crate::patience::Patience;
 
@@ -44,6 +45,9 @@ impl WakeWords {
     /// Waits until the epoch is no longer `seen`; false when `timeout` passed first.
     pub(crate) fn wait(&self, seen: u32, timeout: Duration) -> bool {
         let start = Instant::now();
+        if matches!(Waiting::chosen(), Waiting::Sleep | Waiting::Gather { .. }) {
+            return self.sleep(seen, start.checked_add(timeout));
+        }
         let patience = Patience::unpack(self.patience.load(Ordering::Relaxed));
         let seen_awake = self.look(seen, start, patience.look().min(timeout));
         let woken = seen_awake || self.sleep(seen, start.checked_add(timeout));

@@ -20,7 +20,9 @@ pub mod dds;
 mod endpoint;
 pub mod history;
 mod latch;
+pub mod latency;
 mod meta;
+mod waiting;
 
 pub use clock::now_ns;
 pub use counters::{Arrival, Counter, SequenceGaps};
@@ -28,3 +30,4 @@ pub use crowd::Crowd;
 pub use endpoint::EndpointSpec;
 pub use latch::{Latch, RawLatch};
 pub use meta::{DISPOSES, HISTORY, HISTORY_START, KIND, Prefix, SampleMeta, is_over};
+pub use waiting::Waiting;

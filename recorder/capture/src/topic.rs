@@ -3,6 +3,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
+use tidewire_bus::latency::{Stage, Stopwatch};
 use tidewire_bus::{EndpointInfo, Filter, Participant, RawReader, RawTopic, TopicInfo, now_ns};
 use tidewire_idl::{Guid, InstanceState, KeyHash, KeyReader, Sample, TypeHandle, TypeSupport};
 use tidewire_qos::{Durability, Profile};
@@ -45,8 +46,9 @@ pub(crate) struct TopicRecorder {
     writers: HashMap<Guid, Class>,
     points: HashMap<KeyHash, Arc<str>>,
     latency: Histogram,
-    /// Journal number after each batch, with the count of samples up to it.
-    unacknowledged: VecDeque<(u64, u64)>,
+    /// Journal number after each batch, the count of samples up to it, and when its last one came.
+    unacknowledged: VecDeque<(u64, u64, i64)>,
+    to_disk: Option<Stopwatch>,
     batch: Vec<Sample>,
     before: Recorded,
     /// Samples that neither this recorder nor another one of its cluster could keep.
@@ -108,6 +110,7 @@ impl TopicRecorder {
             points: HashMap::new(),
             latency: Histogram::default(),
             unacknowledged: VecDeque::new(),
+            to_disk: Stopwatch::new(Stage::Disk, &info.name),
             batch: Vec::new(),
             before,
             missed: 0,
@@ -242,7 +245,7 @@ impl TopicRecorder {
 
     /// All that is recorded by now has a journal number up to `seq`; the last of it came at `reception_time`.
     pub(crate) fn settle(&mut self, seq: u64, reception_time: i64) {
-        self.unacknowledged.push_back((seq, self.stats.recorded));
+        self.unacknowledged.push_back((seq, self.stats.recorded, reception_time));
         self.stats.lag_ns = now_ns() - reception_time;
     }
 
@@ -307,15 +310,28 @@ impl TopicRecorder {
         }
     }
 
-    /// Brings the books up to date; `acknowledged` is the store's.
-    pub(crate) fn balance(&mut self, acknowledged: u64) {
-        while let Some((seq, count)) = self.unacknowledged.front().copied() {
+    /// The store has all up to this journal number on disk at `now`, ns since the Unix epoch.
+    pub(crate) fn acknowledge(&mut self, acknowledged: u64, now: i64) {
+        while let Some((seq, count, came)) = self.unacknowledged.front().copied() {
             if seq > acknowledged {
                 break;
+            }
+            if let Some(stopwatch) = &self.to_disk {
+                stopwatch.note(now - came, count - self.stats.acknowledged);
             }
             self.stats.acknowledged = count;
             self.unacknowledged.pop_front();
         }
+    }
+
+    /// Whether the store is yet to say that something is on disk, and somebody wants to know how long that takes.
+    pub(crate) fn is_timed(&self) -> bool {
+        self.to_disk.is_some() && !self.unacknowledged.is_empty()
+    }
+
+    /// Brings the books up to date; `acknowledged` is the store's.
+    pub(crate) fn balance(&mut self, acknowledged: u64) {
+        self.acknowledge(acknowledged, now_ns());
         self.stats.filtered = self.slots.iter().map(|slot| slot.reader.filtered()).sum();
         let lost: u64 = self.slots.iter().map(|slot| slot.reader.lost()).sum();
         self.stats.lost = lost + self.missed;

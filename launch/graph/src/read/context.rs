@@ -6,12 +6,16 @@ use std::path::PathBuf;
 use tidewire_yaml::{Problems, Span};
 
 use super::Options;
+use crate::deployment::{Host, Wishes};
 use crate::graph::{Arg, Node, Site};
 
 pub(super) struct Context<'a> {
     pub options: Options<'a>,
     pub problems: Problems,
     pub sites: Vec<(Site, Span)>,
+    pub hosts: Vec<Host>,
+    /// Names of hosts whose mistakes are told already.
+    pub wrong_hosts: Vec<String>,
     pub nodes: Vec<PendingNode>,
     /// Names of nodes that a condition leaves out.
     pub disabled: Vec<String>,
@@ -32,6 +36,8 @@ pub(super) struct PendingNode {
     /// The name prefix of its include, where `needs` look first.
     pub prefix: String,
     pub topics: Option<TopicHints>,
+    pub wishes: Wishes,
+    pub hosts: Vec<(String, Span)>,
 }
 
 pub(super) struct Need {
@@ -74,6 +80,8 @@ impl<'a> Context<'a> {
             options,
             problems: Problems::default(),
             sites: Vec::new(),
+            hosts: Vec::new(),
+            wrong_hosts: Vec::new(),
             nodes: Vec::new(),
             disabled: Vec::new(),
             args: Vec::new(),

@@ -12,11 +12,12 @@ use super::context::{ArgText, Context, Scope, join};
 use super::folder;
 use crate::graph::Site;
 
-const KEYS: [&str; 11] = [
+const KEYS: [&str; 12] = [
     "version",
     "help",
     "args",
     "sites",
+    "hosts",
     "site",
     "domain",
     "namespace",
@@ -62,6 +63,9 @@ impl Context<'_> {
         self.defaults(&fields, &mut scope);
         if let Some(node) = fields.get("sites") {
             self.sites(node, &scope);
+        }
+        if let Some(node) = fields.get("hosts") {
+            self.hosts(node, &scope);
         }
         match (fields.get("nodes"), fields.get("include")) {
             (None, None) => {

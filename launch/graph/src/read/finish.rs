@@ -4,14 +4,15 @@ use tidewire_yaml::{Problem, Span, suggest};
 
 use super::context::{Context, Need, PendingNode, join};
 use crate::graph::Node;
-use crate::{Graph, GraphError};
+use crate::{Deployment, Graph, GraphError};
 
 impl Context<'_> {
     /// The graph, if there is no problem at all.
-    pub(super) fn finish(mut self) -> Result<Graph, GraphError> {
+    pub(super) fn finish(mut self) -> Result<Deployment, GraphError> {
         let mut pending = std::mem::take(&mut self.nodes);
         for node in &mut pending {
             self.place(node);
+            node.wishes.hosts = self.hosts_named(&node.hosts);
         }
         for (i, node) in pending.iter().enumerate() {
             if let Some(first) = pending[..i].iter().find(|other| other.node.name == node.node.name)
@@ -36,13 +37,15 @@ impl Context<'_> {
         if !self.problems.is_empty() {
             return Err(GraphError::Invalid { problems: self.sorted() });
         }
+        let wishes = pending.iter().map(|it| (it.node.name.clone(), it.wishes.clone())).collect();
         let mut nodes: Vec<Option<Node>> = pending.into_iter().map(|p| Some(p.node)).collect();
-        Ok(Graph {
+        let graph = Graph {
             nodes: order.into_iter().filter_map(|index| nodes[index].take()).collect(),
             sites: self.sites.into_iter().map(|(site, _)| site).collect(),
             args: self.args,
             files: self.files,
-        })
+        };
+        Ok(Deployment { graph, hosts: self.hosts, wishes })
     }
 
     /// The command line's problems first, then each file's from top to bottom.

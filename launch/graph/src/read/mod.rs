@@ -6,8 +6,10 @@ mod context;
 mod fields;
 mod file;
 mod finish;
+mod hosts;
 mod node;
 mod params;
+mod resources;
 mod substitute;
 mod words;
 
@@ -17,7 +19,7 @@ use std::sync::Arc;
 use tidewire_yaml::{Source, Unreadable};
 
 use crate::schema::KindSchema;
-use crate::{Graph, GraphError};
+use crate::{Deployment, Graph, GraphError};
 
 use context::{Context, Scope};
 
@@ -40,12 +42,7 @@ pub struct Options<'a> {
 /// # Errors
 /// [`GraphError::Read`], or [`GraphError::Invalid`] with every problem found.
 pub fn load(path: impl AsRef<Path>, options: &Options) -> Result<Graph, GraphError> {
-    let path = path.as_ref();
-    let source = Source::read(path).map_err(|error| match error {
-        Unreadable::System(source) => GraphError::Read { path: path.to_owned(), source },
-        Unreadable::Text(problem) => GraphError::Invalid { problems: vec![*problem] },
-    })?;
-    read(path, &source, options)
+    Deployment::load(path, options).map(|all| all.graph)
 }
 
 /// Reads launch file text; `name` stands for the file in errors, and relative paths start at its
@@ -54,10 +51,33 @@ pub fn load(path: impl AsRef<Path>, options: &Options) -> Result<Graph, GraphErr
 /// # Errors
 /// [`GraphError::Invalid`] with every problem found.
 pub fn parse(name: &str, text: &str, options: &Options) -> Result<Graph, GraphError> {
-    read(Path::new(name), &Source::new(name, text), options)
+    Deployment::parse(name, text, options).map(|all| all.graph)
 }
 
-fn read(path: &Path, source: &Arc<Source>, options: &Options) -> Result<Graph, GraphError> {
+impl Deployment {
+    /// As [`load`], with hosts and resources.
+    ///
+    /// # Errors
+    /// As [`load`].
+    pub fn load(path: impl AsRef<Path>, options: &Options) -> Result<Self, GraphError> {
+        let path = path.as_ref();
+        let source = Source::read(path).map_err(|error| match error {
+            Unreadable::System(source) => GraphError::Read { path: path.to_owned(), source },
+            Unreadable::Text(problem) => GraphError::Invalid { problems: vec![*problem] },
+        })?;
+        read(path, &source, options)
+    }
+
+    /// As [`parse`], with hosts and resources.
+    ///
+    /// # Errors
+    /// As [`parse`].
+    pub fn parse(name: &str, text: &str, options: &Options) -> Result<Self, GraphError> {
+        read(Path::new(name), &Source::new(name, text), options)
+    }
+}
+
+fn read(path: &Path, source: &Arc<Source>, options: &Options) -> Result<Deployment, GraphError> {
     let mut context = Context::new(*options);
     let given = context.command_line();
     context.file(path, source, given, Scope::default(), None);

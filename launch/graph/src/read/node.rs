@@ -8,9 +8,10 @@ use tidewire_yaml::{self as yaml, Fields, Span, Value, suggest};
 use super::context::{Context, Need, PendingNode, Scope, TopicHints, join};
 use super::file::set_env;
 use super::{params, words};
+use crate::deployment::Wishes;
 use crate::graph::{Command, Node, Readiness, ReadyWhen, Respawn, RespawnPolicy};
 
-const KEYS: [&str; 19] = [
+const KEYS: [&str; 21] = [
     "kind",
     "params",
     "run",
@@ -29,6 +30,8 @@ const KEYS: [&str; 19] = [
     "cpu",
     "nice",
     "stop_timeout",
+    "resources",
+    "host",
     "help",
 ];
 const POLICIES: [(&str, RespawnPolicy); 3] = [
@@ -97,7 +100,9 @@ impl Context<'_> {
         let readiness = self.readiness(fields.get("ready"), builtin, scope);
         let respawn = self.respawn(fields.get("respawn"), scope);
         let needs = self.needs(fields, scope);
-        let cpu = fields.get("cpu").map(|node| self.cpus(node, scope)).unwrap_or_default();
+        let (resources, cpu) = self.resources(fields, scope);
+        let origin = fields.entry("resources").map_or(span, |(key, _)| &key.span).clone();
+        let hosts = self.host_names(fields, scope);
         let nice =
             fields.get("nice").and_then(|node| self.integer(node, "`nice`", scope, -20i8, 19));
         let stop_timeout = fields
@@ -140,6 +145,8 @@ impl Context<'_> {
             needs,
             prefix: scope.prefix.clone(),
             topics,
+            wishes: Wishes { resources, hosts: Vec::new(), origin },
+            hosts,
         });
     }
 
@@ -357,28 +364,5 @@ impl Context<'_> {
             };
         }
         respawn
-    }
-
-    /// Numbers and ranges: `[0, 2]`, `0-3`.
-    fn cpus(&mut self, node: &Rc<yaml::Node>, scope: &Scope) -> Vec<usize> {
-        let mut cpus = Vec::new();
-        for item in node.list() {
-            let Some(text) = self.text(&item, "`cpu`", scope) else { continue };
-            let (from, to) = text.text.split_once('-').unwrap_or((&text.text, &text.text));
-            match (from.trim().parse::<usize>(), to.trim().parse::<usize>()) {
-                (Ok(from), Ok(to)) if from <= to && to < 1024 => cpus.extend(from..=to),
-                _ => {
-                    let what = format!("`{}` is no CPU", text.text);
-                    self.problem(
-                        &text.span,
-                        what,
-                        "write numbers from 0 or ranges: `[0, 2]`, `0-3`",
-                    );
-                }
-            }
-        }
-        cpus.sort_unstable();
-        cpus.dedup();
-        cpus
     }
 }

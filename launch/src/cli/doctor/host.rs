@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use tidewire_resources::host::{Abilities, Finding, Means};
+
 use super::{Check, Verdict};
 use crate::cli::output::bytes;
 
@@ -52,6 +54,20 @@ pub fn disk(dir: &Path) -> Check {
         _ => Verdict::Ok,
     };
     Check::new(name, verdict, format!("{} free in {}", bytes(free), dir.display()), remedy)
+}
+
+/// How far `tidewire up` can give nodes processor and memory by their classes.
+pub fn resources() -> [Check; Means::ALL.len()] {
+    let abilities = Abilities::probe();
+    Means::ALL.map(|means| {
+        let Finding { found, remedy } = abilities.finding(means);
+        Check::new(
+            means.name(),
+            if remedy.is_some() { Verdict::Warn } else { Verdict::Ok },
+            found,
+            remedy.unwrap_or_default(),
+        )
+    })
 }
 
 pub fn clock() -> Check {

@@ -66,6 +66,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         host::clock(),
         host::viewer(),
     ];
+    let checks: Vec<Check> = checks.into_iter().chain(host::resources()).collect();
     let failed = checks.iter().any(|c| c.verdict == Verdict::Fail);
     if json {
         output::json(&checks)?;

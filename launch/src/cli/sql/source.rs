@@ -11,7 +11,8 @@ use tidewire_query::{Engine, Format, QueryError, Table};
 use tokio::sync::oneshot;
 
 use crate::cli::failure::Usage;
-use crate::cli::{recorded, size};
+use crate::cli::recorded;
+use tidewire_graph::parse_size;
 
 /// The longest that a server takes for an answer, and a little more.
 const PATIENCE: Duration = Duration::from_secs(330);
@@ -143,7 +144,7 @@ pub fn no_influxql() -> anyhow::Error {
 
 /// Memory of `512MiB`, `2G` or plain bytes.
 fn memory(text: &str) -> Result<usize, String> {
-    let bytes = size::bytes(text).and_then(|bytes| usize::try_from(bytes).ok());
+    let bytes = parse_size(text).and_then(|bytes| usize::try_from(bytes).ok());
     // A sort that goes on in files needs some of it for reading them back.
     bytes.filter(|bytes| *bytes >= 32 << 20).ok_or_else(|| {
         format!("`{text}` is no size of 32 MiB or more; write for example 512MiB or 2GiB")

@@ -31,6 +31,7 @@ use tidewire_filter::Filter;
 use tidewire_idl::{Guid, TypeHandle, TypeSupport};
 use tidewire_qos::Qos;
 use tidewire_shm::Segment;
+use tidewire_transport::Waiting;
 use tidewire_transport::{EndpointSpec, Prefix};
 
 pub use builder::{Builder, Transports};
@@ -305,7 +306,7 @@ impl Participant {
     /// false). Made for one loop per thread: take from all readers until they are empty, wait, again.
     /// What comes between the taking and the waiting ends the wait at once.
     pub fn wait(&self, timeout: Duration) -> bool {
-        self.core.wake.wait(|seen| self.core.wait_since(seen, timeout))
+        self.core.wake.wait(|seen| self.wait_since(seen, timeout))
     }
 
     /// Counts arrivals and discoveries; wraps. For [`wait_since`](Self::wait_since).
@@ -313,9 +314,24 @@ impl Participant {
         self.core.wake.epoch()
     }
 
-    /// Blocks until [`epoch`](Self::epoch) differs from `epoch`, or `timeout` has passed (then false).
+    /// Blocks until [`epoch`](Self::epoch) differs from `epoch`, or `timeout` has passed (then false). It waits in the
+    /// way that the process has [chosen](Waiting::choose).
     pub fn wait_since(&self, epoch: u32, timeout: Duration) -> bool {
-        self.core.wait_since(epoch, timeout)
+        match Waiting::chosen() {
+            Waiting::Look | Waiting::Sleep => self.core.wait_since(epoch, timeout),
+            Waiting::Gather { ms } => {
+                let pause = timeout.min(Duration::from_millis(ms.into()));
+                std::thread::sleep(pause);
+                self.core.wait_since(epoch, timeout - pause)
+            }
+            Waiting::Spin => {
+                let begun = std::time::Instant::now();
+                while self.epoch() == epoch && begun.elapsed() < timeout {
+                    std::hint::spin_loop();
+                }
+                self.epoch() != epoch
+            }
+        }
     }
 
     /// Our name, which is the collection point of what we write unless the type says otherwise.

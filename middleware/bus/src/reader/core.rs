@@ -11,7 +11,8 @@ use tidewire_qos::Qos;
 use tidewire_qos::policy::Durability;
 use tidewire_shm::{ShmInlet, ShmReader, pulse_now};
 use tidewire_transport::dds::{DdsError, HEADER};
-use tidewire_transport::{Counter, EndpointSpec, Latch};
+use tidewire_transport::latency::{Stage, Stopwatch};
+use tidewire_transport::{Counter, EndpointSpec, Latch, now_ns};
 
 use super::cache::Cache;
 use super::content::Content;
@@ -59,6 +60,8 @@ pub(crate) struct ReaderCore {
     pub statuses: Box<Statuses>,
     /// What a cached reader keeps.
     pub(super) cache: OnceLock<Box<Cache>>,
+    /// Times samples that are written after this instant, ns since the Unix epoch: earlier ones are history.
+    pub(super) stopwatch: Option<(Stopwatch, i64)>,
 }
 
 pub(super) struct State {
@@ -130,6 +133,7 @@ impl ReaderCore {
             content,
             statuses: Statuses::new(),
             cache: OnceLock::new(),
+            stopwatch: Stopwatch::new(Stage::Bus, &spec.topic).map(|it| (it, now_ns())),
             spec,
         });
         core.register(OwnEndpoint::Reader(Arc::downgrade(&reader)));

@@ -71,6 +71,11 @@ impl ReaderCore {
                 (arrived.info(point), Payload::Dds(arrived.sample.payload))
             },
         );
+        if let (Some((stopwatch, since)), Ok(Some((info, _)))) = (&self.stopwatch, &taken)
+            && info.source_time >= *since
+        {
+            stopwatch.note(now_ns() - info.source_time, 1);
+        }
         taken.map_err(|error| *error)
     }
 

@@ -31,7 +31,7 @@ const MEASURE: Duration = Duration::from_secs(1);
 /// When stopping: silence on all topics for this long means that everything has come.
 const QUIET: Duration = Duration::from_millis(150);
 
-/// How often it is looked whether the others have taken something.
+/// How often it is looked whether the others have taken something, or the disk has.
 const SOON: Duration = Duration::from_millis(2);
 
 /// Pause between two tries of an append that the store refuses for now.
@@ -101,6 +101,8 @@ impl Worker {
                 discovery = now + DISCOVERY;
             }
             let moved = self.drain()? | self.write_snapshot()?;
+            let (acknowledged, at) = (self.store.acknowledged(), now_ns());
+            self.topics.iter_mut().for_each(|topic| topic.acknowledge(acknowledged, at));
             let now = Instant::now();
             if now >= books {
                 self.balance(self.store.acknowledged());
@@ -119,7 +121,8 @@ impl Worker {
             if !moved {
                 let timeout = discovery.min(books).saturating_duration_since(now).min(QUIET / 4);
                 let timeout = self.rows.patience().map_or(timeout, |left| left.min(timeout));
-                let timeout = if is_done { timeout } else { timeout.min(SOON) };
+                let is_calm = is_done && !self.topics.iter().any(TopicRecorder::is_timed);
+                let timeout = if is_calm { timeout } else { timeout.min(SOON) };
                 self.participant.wait_since(epoch, timeout);
             }
         }

@@ -109,7 +109,7 @@ impl Committer {
                 return self.take(&mut state);
             }
             let now = Instant::now();
-            let due = state.batch.since.map(|since| since + options.commit_interval);
+            let due = state.batch.since.map(|since| since + *shared.commit_interval.lock());
             let ready = state.hurry
                 || state.closing
                 || state.batch.bytes.len() >= options.commit_bytes

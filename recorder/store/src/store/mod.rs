@@ -149,6 +149,7 @@ impl Store {
             progress: Condvar::new(),
             gone: AtomicI64::new(i64::MIN),
             abandoned: AtomicBool::new(false),
+            commit_interval: Mutex::new(options.commit_interval),
             options,
             period_ns,
             dir,
@@ -382,6 +383,11 @@ impl Store {
         let journalled = self.shared.acknowledged.load(Ordering::Acquire);
         // IMPORTANT: read last. What is loaded gets its seqs before the journal is beyond them.
         journalled.min(self.shared.loading.load(Ordering::Acquire) - 1)
+    }
+
+    /// Changes [`StoreOptions::commit_interval`], from the next commit on.
+    pub fn commit_every(&self, interval: std::time::Duration) {
+        *self.shared.commit_interval.lock() = interval;
     }
 
     /// Returns once everything appended so far is on disk.

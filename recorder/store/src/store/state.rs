@@ -37,6 +37,8 @@ pub const STRETCH: i64 = 32 * 86_400_000_000_000;
 pub struct Shared {
     pub dir: PathBuf,
     pub options: StoreOptions,
+    /// [`StoreOptions::commit_interval`] as it is now.
+    pub commit_interval: Mutex<std::time::Duration>,
     /// Of the shards of format 1.
     pub period_ns: i64,
     pub state: Mutex<State>,

@@ -45,6 +45,7 @@ export function nodes(now: Figures, before: Figures | undefined): HTMLElement[] 
     const { labels } = node;
     const href = page(now, node);
     const name = labels["node"] ?? "";
+    const share = now.of("node_share").find((it) => title(it) === title(node))?.labels ?? {};
     return [
       labels["site"] ?? "",
       href === undefined ? name : el("a", { href }, `${name}: its page`),
@@ -52,10 +53,29 @@ export function nodes(now: Figures, before: Figures | undefined): HTMLElement[] 
       is === "down" ? el("strong", { class: "bad" }, is) : is,
       `${short(now.rate(before, "node_samples_total", labels))}/s`,
       short(now.get("node_restarts_total", labels) ?? 0),
+      share["host"] ?? "",
+      share["class"] ?? "",
+      share["priority"] ?? "",
+      (now.get("node_processors", labels) ?? 0).toFixed(2),
+      short(now.get("node_memory_held_bytes", labels) ?? 0, "B"),
     ];
   });
+  const head = ["site", "node", "kind", "state", "samples", "came back", "host", "class", "priority", "processors", "memory"];
   return [
     el("h2", {}, "Sites and nodes"),
-    el("div", { class: "wide" }, table("Nodes of the launch file", ["site", "node", "kind", "state", "samples", "came back"], rows)),
+    el("div", { class: "wide" }, table("Nodes of the launch file", head, rows)),
+    ...steps(now),
+  ];
+}
+
+/** What the resource manager has changed, the newest first. */
+function steps(now: Figures): HTMLElement[] {
+  const head = ["node", "setting", "before", "after", "reason"];
+  const rows = now.of("node_step_seconds")
+    .sort((a, b) => b.value - a.value)
+    .map(({ labels, value }) => [new Date(value * 1000).toLocaleTimeString(), ...head.map((name) => labels[name] ?? "")]);
+  return rows.length === 0 ? [] : [
+    el("h2", {}, "Resources"),
+    el("div", { class: "wide" }, table("The last steps of the resource manager", ["time", ...head], rows)),
   ];
 }

@@ -1,0 +1,54 @@
+//! What can go wrong.
+
+use std::io;
+use std::path::PathBuf;
+
+/// Why there is no way to an agent.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The file of a key cannot be read or written.
+    #[error("cannot use the key {}: {why}", path.display())]
+    KeyFile {
+        /// The file.
+        path: PathBuf,
+        /// What the system said.
+        why: io::Error,
+    },
+    /// It holds something else.
+    #[error("{} is no key of an agent: `tidewire agent --key FILE` makes one where there is no such file", path.display())]
+    NoKey {
+        /// The file.
+        path: PathBuf,
+    },
+    /// Others may read it.
+    #[error("other users may read the key {0}, and so run any program as the agent: `chmod 600 {0}`", path.display())]
+    OpenKey {
+        /// The file.
+        path: PathBuf,
+    },
+    /// The agent cannot listen.
+    #[error("cannot listen on {address}: {why}")]
+    Listen {
+        /// As it was given.
+        address: String,
+        /// What the system said.
+        why: io::Error,
+    },
+    /// No agent answers.
+    #[error(
+        "no agent answers at {address}: {why}; start one there with `tidewire agent --listen ADDRESS --key FILE`"
+    )]
+    Unreachable {
+        /// As it was given.
+        address: String,
+        /// What happened.
+        why: io::Error,
+    },
+    /// The one that answers has another key.
+    #[error("the agent at {address} has another key: copy the file that its `--key` names")]
+    OtherKey {
+        /// As it was given.
+        address: String,
+    },
+}

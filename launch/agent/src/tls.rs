@@ -1,0 +1,161 @@
+//! TLS in which each side trusts its own key and no other.
+
+use std::sync::Arc;
+
+use rustls::client::AlwaysResolvesClientRawPublicKeys;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::{ring, verify_tls13_signature_with_raw_key};
+use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
+use rustls::server::AlwaysResolvesServerRawPublicKeys;
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::version::TLS13;
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, Error, ServerConfig,
+    SignatureScheme,
+};
+
+use crate::Key;
+
+pub(crate) fn client(key: &Key) -> Result<ClientConfig, Error> {
+    let builder = ClientConfig::builder_with_provider(ring::default_provider().into())
+        .with_protocol_versions(&[&TLS13])?;
+    let builder = builder.dangerous().with_custom_certificate_verifier(Same::of(key));
+    Ok(builder
+        .with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(key.0.clone()))))
+}
+
+pub(crate) fn server(key: &Key) -> Result<ServerConfig, Error> {
+    let builder = ServerConfig::builder_with_provider(ring::default_provider().into())
+        .with_protocol_versions(&[&TLS13])?;
+    let builder = builder.with_client_cert_verifier(Same::of(key));
+    let mut config =
+        builder.with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(key.0.clone())));
+    // Each launcher proves itself anew.
+    config.send_tls13_tickets = 0;
+    Ok(config)
+}
+
+/// Takes a peer that shows our public key, and signs with it.
+#[derive(Debug)]
+struct Same(Vec<CertificateDer<'static>>);
+
+impl Same {
+    fn of(key: &Key) -> Arc<Self> {
+        Arc::new(Self(key.0.cert.clone()))
+    }
+
+    fn knows(&self, shown: &CertificateDer<'_>) -> Result<(), Error> {
+        if self.0.contains(shown) { Ok(()) } else { Err(CertificateError::UnknownIssuer.into()) }
+    }
+}
+
+/// What the verifiers of both sides have in common.
+macro_rules! signatures {
+    () => {
+        fn verify_tls12_signature(
+            &self,
+            _: &[u8],
+            _: &CertificateDer<'_>,
+            _: &DigitallySignedStruct,
+        ) -> Result<HandshakeSignatureValid, Error> {
+            Err(Error::General("TLS 1.2 is not spoken".to_owned()))
+        }
+
+        fn verify_tls13_signature(
+            &self,
+            message: &[u8],
+            key: &CertificateDer<'_>,
+            signed: &DigitallySignedStruct,
+        ) -> Result<HandshakeSignatureValid, Error> {
+            let algorithms = ring::default_provider().signature_verification_algorithms;
+            verify_tls13_signature_with_raw_key(
+                message,
+                &SubjectPublicKeyInfoDer::from(&**key),
+                signed,
+                &algorithms,
+            )
+        }
+
+        fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+            vec![SignatureScheme::ED25519]
+        }
+
+        fn requires_raw_public_keys(&self) -> bool {
+            true
+        }
+    };
+}
+
+impl ServerCertVerifier for Same {
+    fn verify_server_cert(
+        &self,
+        shown: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        self.knows(shown).map(|()| ServerCertVerified::assertion())
+    }
+
+    signatures!();
+}
+
+impl ClientCertVerifier for Same {
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &[]
+    }
+
+    fn verify_client_cert(
+        &self,
+        shown: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        self.knows(shown).map(|()| ClientCertVerified::assertion())
+    }
+
+    signatures!();
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::sign::CertifiedKey;
+    use rustls::{ClientConnection, Connection, ServerConnection};
+
+    use super::*;
+
+    /// Whether an agent with `key` ends the handshake well with a launcher that trusts it, and shows `shown`.
+    fn is_let_in(key: &Key, shown: Arc<CertifiedKey>) -> bool {
+        let mut config = client(key).unwrap();
+        config.client_auth_cert_resolver = Arc::new(AlwaysResolvesClientRawPublicKeys::new(shown));
+        let launcher = ClientConnection::new(config.into(), "agent".try_into().unwrap()).unwrap();
+        let mut both: [Connection; 2] =
+            [launcher.into(), ServerConnection::new(server(key).unwrap().into()).unwrap().into()];
+        for turn in 0..6 {
+            let mut wire = Vec::new();
+            while both[turn % 2].wants_write() {
+                both[turn % 2].write_tls(&mut wire).unwrap();
+            }
+            if !wire.is_empty() {
+                both[1 - turn % 2].read_tls(&mut &wire[..]).unwrap();
+            }
+            if both[1 - turn % 2].process_new_packets().is_err() {
+                return false;
+            }
+        }
+        !both[1].is_handshaking()
+    }
+
+    #[test]
+    fn neither_another_key_nor_the_public_half_of_the_right_one_is_enough() {
+        let dir = tempfile::tempdir().unwrap();
+        let [key, other] = ["a", "b"].map(|name| Key::create(&dir.path().join(name)).unwrap());
+        assert!(is_let_in(&key, key.0.clone()));
+        assert!(!is_let_in(&key, other.0.clone()));
+        assert!(!is_let_in(
+            &key,
+            Arc::new(CertifiedKey::new(key.0.cert.clone(), other.0.key.clone()))
+        ));
+    }
+}

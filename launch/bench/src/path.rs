@@ -1,0 +1,135 @@
+//! The way of the demo's samples, with the resource manager and without it.
+
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process_group};
+use serde_json::Value;
+use tidewire_bus::latency::Stage;
+use tidewire_resources::report::Report;
+
+use crate::{BenchError, Figure};
+
+/// Seconds of a run.
+const SECONDS: u32 = 10;
+
+const PEER: &str = "--unmanaged";
+
+/// What the pumps and the arm write.
+const MACHINES: [&str; 5] = ["vibration", "current", "temperature", "imu", "joint_states"];
+
+/// What one run tells, in this order.
+const FIGURES: [(&str, &str); 8] = [
+    ("control, due to running, p99", "µs"),
+    ("control to recorders, p50", "µs"),
+    ("control to recorders, p99", "µs"),
+    ("control to recorders, p99.9", "µs"),
+    ("machines to recorder, p99", "µs"),
+    ("machines to detector, p99", "µs"),
+    ("recorded", "1/s"),
+    ("written and not recorded", "samples"),
+];
+
+fn fail(what: impl std::fmt::Display) -> BenchError {
+    BenchError { bench: "path", what: what.to_string() }
+}
+
+/// Runs the demo of the binary `tidewire` in folders under `dir`: on a host that is otherwise idle, and beside a `stress-ng` that
+/// takes all processors. Figures have to contain `only`.
+///
+/// # Errors
+/// The demo cannot run.
+pub fn run(
+    tidewire: &Path,
+    dir: &Path,
+    runs: usize,
+    only: &str,
+    progress: &mut dyn FnMut(&str),
+    note: &mut dyn FnMut(&str),
+) -> Result<Vec<Figure>, BenchError> {
+    let mut figures = Vec::new();
+    for (case, is_loaded) in [("idle", false), ("under load", true)] {
+        let names = FIGURES.map(|(name, _)| format!("{case}: {name}"));
+        if !names.iter().any(|name| name.contains(only)) {
+            continue;
+        }
+        let mut sides = [Vec::new(), Vec::new()];
+        for round in 0..2 * runs {
+            progress(&format!("{case}: run {} of {}", round + 1, 2 * runs));
+            let Ok(_load) = is_loaded.then(Load::start).transpose() else {
+                note(
+                    "there is no `stress-ng`, so nothing is measured under load: `apt-get install stress-ng`",
+                );
+                break;
+            };
+            sides[round % 2].push(demo(tidewire, dir, round % 2 == 0)?);
+        }
+        for (at, name) in names.into_iter().enumerate().filter(|(_, name)| name.contains(only)) {
+            let [ours, theirs] =
+                sides.each_ref().map(|runs| runs.iter().map(|run| run[at]).collect::<Vec<_>>());
+            figures.push(Figure::of_runs(name, FIGURES[at].1, &ours, PEER, &theirs));
+        }
+    }
+    Ok(figures)
+}
+
+fn demo(tidewire: &Path, dir: &Path, is_managed: bool) -> Result<[f64; FIGURES.len()], BenchError> {
+    let out =
+        tempfile::tempdir_in(dir).map_err(|error| fail(format!("{}: {error}", dir.display())))?;
+    let mut command = Command::new(tidewire);
+    command.args(["demo", "--json", "--for", &format!("{SECONDS}s"), "-o"]).arg(out.path());
+    command.arg(format!("target:=save:{}", out.path().join("view.rrd").display()));
+    let said = command.args((!is_managed).then_some(PEER)).output().map_err(fail)?;
+    let summary: Value = serde_json::from_slice(&said.stdout)
+        .map_err(|_| fail(String::from_utf8_lossy(&said.stderr)))?;
+    let report: Report =
+        serde_json::from_slice(&std::fs::read(out.path().join("latency.json")).map_err(fail)?)
+            .map_err(fail)?;
+    let micros = |stage, reader: &str, topics: &[&str], share| {
+        let wanted = |node: &str, topic: &str| node.ends_with(reader) && topics.contains(&topic);
+        report.merged(stage, wanted).quantile(share).map_or(f64::NAN, |ns| ns as f64 / 1e3)
+    };
+    let control = [&MACHINES[..], &["quotes", "trades"]].concat();
+    let total = |name: &str| {
+        summary["topics"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(|it| it[name].as_f64())
+            .sum::<f64>()
+    };
+    Ok([
+        micros(Stage::Wake, "", &[""], 0.99),
+        micros(Stage::Bus, "recorder", &control, 0.5),
+        micros(Stage::Bus, "recorder", &control, 0.99),
+        micros(Stage::Bus, "recorder", &control, 0.999),
+        micros(Stage::Bus, "recorder", &MACHINES, 0.99),
+        micros(Stage::Bus, "detector", &MACHINES, 0.99),
+        summary["samples_per_s"].as_f64().unwrap_or(f64::NAN),
+        total("written") - total("queried"),
+    ])
+}
+
+/// As many busy processes as there are processors, until it is dropped or two minutes have passed.
+struct Load(Child);
+
+impl Load {
+    fn start() -> std::io::Result<Self> {
+        let mut command = Command::new("stress-ng");
+        command.args(["--cpu", "0", "--timeout", "120s"]).current_dir(std::env::temp_dir());
+        command
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .process_group(0)
+            .spawn()
+            .map(Self)
+    }
+}
+
+impl Drop for Load {
+    fn drop(&mut self) {
+        let _ = (kill_process_group(Pid::from_child(&self.0), Signal::KILL), self.0.wait());
+    }
+}

@@ -1,0 +1,64 @@
+//! Processor and memory for the nodes of a host, by what each is for.
+//!
+//! The room knows processes by their numbers and nothing of buses or kinds of nodes. It may use `tidewire-graph` and
+//! `tidewire-transport`. Start at [`Manager`], which measures and applies. It hands each [`Reading`] to a [`Controller`], which
+//! decides and touches nothing. [`host`] is what Linux offers, [`place`] chooses among hosts, and [`report`] shows latencies.
+//!
+//! ```
+//! use tidewire_graph::{Class, Resources};
+//! use tidewire_resources::{Demand, Manager};
+//!
+//! let mut viewer = std::process::Command::new("sleep").arg("60").spawn()?;
+//! let resources = Resources { class: Some(Class::View), ..Resources::default() };
+//! let mut manager = Manager::new();
+//! manager.admit("viewer", viewer.id(), Demand { resources, ..Demand::default() });
+//! manager.ready("viewer");
+//! assert_eq!(manager.take_steps()[0].reason, "its class is view");
+//! viewer.kill()?;
+//! viewer.wait()?;
+//! # Ok::<(), std::io::Error>(())
+//! ```
+
+mod controller;
+mod demand;
+pub mod host;
+mod manager;
+pub mod place;
+mod reading;
+pub mod report;
+mod setting;
+
+pub use controller::{Controller, Decision};
+pub use demand::{Demand, Knobs, Urgent};
+pub use manager::{Act, Manager};
+pub use reading::{Load, NodeReading, Reading};
+pub use setting::{Move, Step, Tuning};
+
+/// Nanoseconds as people say them: `85 µs`, `12.3 ms`.
+pub fn time(ns: i64) -> String {
+    let steps = [(1e9, "s"), (1e6, "ms")];
+    let (size, unit) =
+        steps.into_iter().find(|(size, _)| ns as f64 >= size * 0.9995).unwrap_or((1e3, "µs"));
+    let number = ns as f64 / size;
+    let digits = usize::from(number < 99.95) + usize::from(number < 9.995 && size > 1e3);
+    let text = format!("{number:.digits$}");
+    let text = if digits > 0 { text.trim_end_matches('0').trim_end_matches('.') } else { &text };
+    format!("{text} {unit}")
+}
+
+fn mib(bytes: u64) -> String {
+    format!("{} MiB", (bytes + (1 << 19)) >> 20)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn times_have_three_digits_at_most() {
+        let said = [0, 1_250, 85_000, 999_700, 1_234_000, 10_000_000, 250_000_000, 100_000_000_000]
+            .map(super::time);
+        assert_eq!(
+            said,
+            ["0 µs", "1.2 µs", "85 µs", "1 ms", "1.23 ms", "10 ms", "250 ms", "100 s"]
+        );
+    }
+}

@@ -1,0 +1,62 @@
+//! What each kind of node is for, and what can be changed in it while it runs.
+
+use tidewire_graph::{Class, Command, Deployment, Node};
+use tidewire_resources::{Demand, Knobs, Urgent};
+use tidewire_store::StoreOptions;
+
+/// The thread of a recorder that takes samples from the bus.
+const INTAKE: &str = "tidewire-record";
+
+/// What its launch file asks for a node.
+pub fn asked(all: &Deployment, node: &Node) -> Demand {
+    let resources = all.wishes.get(&node.name).map(|it| it.resources).unwrap_or_default();
+    let knobs =
+        Knobs { tidies: matches!(node.command, Command::Builtin { .. }), ..Knobs::default() };
+    Demand { resources, pin: node.cpu.clone(), nice: node.nice, knobs, ..Demand::default() }
+}
+
+/// The same with what is usual for its kind. Of a program nothing is known.
+pub fn usual(node: &Node, mut demand: Demand) -> Demand {
+    let Command::Builtin { kind, params } = &node.command else { return demand };
+    let (class, urgent) = match kind.as_str() {
+        "pump" | "arm" | "gateway" => (Class::Control, Urgent::Main),
+        "ingress" => (Class::Control, Urgent::Unknown),
+        "record" => (Class::Record, Urgent::Named(INTAKE.to_owned())),
+        "serve" | "bridge" | "replay" | "csv" => (Class::Record, Urgent::Unknown),
+        "view" => (Class::View, Urgent::Main),
+        _ => (Class::Compute, Urgent::Main),
+    };
+    // Who has named a time between commits means it, and so does a cluster.
+    let commits = ["record", "serve"].contains(&&**kind)
+        && !["commit_ms", "cluster", "join"].iter().any(|it| params.contains_key(*it));
+    demand.resources.class.get_or_insert(class);
+    let knobs = Knobs {
+        shows: kind == "view",
+        waits: ["record", "detect", "forecast", "alert"].contains(&&**kind),
+        commit_ms: commits.then(|| StoreOptions::default().commit_interval.as_millis() as u32),
+        ..demand.knobs
+    };
+    Demand { urgent, knobs, ..demand }
+}
+
+/// Whether it works on any host: it keeps no files, and nobody looks for it at an address.
+pub fn may_move(node: &Node) -> bool {
+    match &node.command {
+        Command::Builtin { kind, .. } => {
+            ["pump", "arm", "gateway", "csv", "detect", "forecast"].contains(&&**kind)
+        }
+        Command::Executable { .. } => true,
+    }
+}
+
+/// Has a store buffer no more than fits into so many bytes of memory.
+pub fn fit(options: StoreOptions, memory: Option<u64>) -> StoreOptions {
+    let part =
+        |of: u64, most: usize| memory.map_or(most, |bytes| (bytes / of).min(most as u64) as usize);
+    StoreOptions {
+        commit_bytes: part(64, options.commit_bytes),
+        max_backlog_bytes: part(16, options.max_backlog_bytes),
+        max_unsealed_bytes: part(6, options.max_unsealed_bytes),
+        ..options
+    }
+}

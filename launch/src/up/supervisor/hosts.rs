@@ -1,0 +1,239 @@
+//! The hosts of a run: which are there, which one a node goes to, and what happens when one is lost.
+
+use std::path::{Path, PathBuf};
+use std::thread::JoinHandle;
+use std::time::Instant;
+
+use anyhow::bail;
+use crossbeam_channel::Sender;
+use tidewire_bus::Backend;
+use tidewire_graph::LOCAL;
+use tidewire_resources::host::Abilities;
+use tidewire_resources::place::{self, Room};
+use tidewire_resources::{NodeReading, Reading};
+
+use super::{Event, Node, State, Supervisor};
+use crate::up::books::Books;
+use crate::up::orders::{Charter, End, Management, Order};
+use crate::up::plan::Plan;
+use crate::up::{keeper, link};
+
+/// The place of the launcher's own host.
+pub(super) const OWN: usize = 0;
+
+/// A host at run time.
+#[derive(Default)]
+pub struct Host {
+    /// As the launch file calls it.
+    pub name: String,
+    /// What it allows.
+    pub abilities: Abilities,
+    /// How it did last; `None` while it is not there.
+    pub reading: Option<Reading>,
+    /// Why it is not there.
+    pub lost: Option<String>,
+    orders: Option<Sender<Order>>,
+    pub(super) audited: Option<Result<Books, String>>,
+}
+
+impl Host {
+    pub(super) fn open(&mut self, orders: Sender<Order>) {
+        if self.lost.take().is_some() {
+            tracing::warn!(host = self.name, "is there again");
+        }
+        self.orders = Some(orders);
+    }
+
+    pub(super) fn order(&self, order: Order) {
+        // That it is lost is heard in another way.
+        let _ = self.orders.as_ref().map(|orders| orders.send(order));
+    }
+
+    /// How one of its nodes did last.
+    pub fn reading_of(&self, node: &str) -> Option<&NodeReading> {
+        self.reading.as_ref()?.nodes.iter().find(|it| it.name == node)
+    }
+}
+
+/// Starts our own keeper, and calls those of the other hosts.
+pub(super) fn call(
+    plan: &Plan,
+    management: Management,
+    events: &Sender<Event>,
+) -> anyhow::Result<(Vec<Host>, JoinHandle<()>)> {
+    let (logs, backend) = (plan.folders.output.join("logs"), Backend::chosen()?.name().to_owned());
+    let own =
+        Charter { host: LOCAL.to_owned(), management, logs: logs.clone(), backend, timeout: None };
+    let tell = |at| {
+        let events = events.clone();
+        move |word| events.send(Event::Of(at, word)).is_ok()
+    };
+    let keeper = link::local(own.clone(), tell(OWN))?;
+    for (at, host) in plan.hosts.iter().enumerate() {
+        let (name, timeout) = (host.name.clone(), Some(host.timeout));
+        let charter =
+            Charter { host: name, logs: plan.folders.abroad(&logs), timeout, ..own.clone() };
+        link::remote(
+            host.clone(),
+            charter,
+            keeper::log(&logs, &format!("@ssh-{}", host.name)),
+            tell(at + 1),
+        )?;
+    }
+    let names = [LOCAL].into_iter().chain(plan.hosts.iter().map(|host| host.name.as_str()));
+    Ok((names.map(|name| Host { name: name.to_owned(), ..Host::default() }).collect(), keeper))
+}
+
+impl Supervisor {
+    /// Waits until each host has answered, or failed to. Returns `true` when the user asked to stop.
+    pub fn meet_hosts(&mut self) -> anyhow::Result<bool> {
+        // With one host nobody has to know how much room it has.
+        let is_alone = self.hosts.len() == 1;
+        let is_known = |host: &Host| {
+            host.reading.is_some()
+                || host.lost.is_some()
+                || is_alone && !host.abilities.cpus.is_empty()
+        };
+        while !self.hosts.iter().all(is_known) {
+            if self.take(self.events.recv()?) {
+                return Ok(true);
+            }
+        }
+        self.check_hosts()?;
+        for host in &self.hosts {
+            host.lost.as_ref().inspect(|why| {
+                tracing::warn!(
+                    host = host.name,
+                    "cannot be reached, and gets no nodes until it can: {why}"
+                )
+            });
+        }
+        Ok(false)
+    }
+
+    /// Fails if a node that is yet to start has no host to go to.
+    pub fn check_hosts(&self) -> anyhow::Result<()> {
+        let waiting = self
+            .nodes
+            .iter()
+            .filter(|node| matches!(node.state, State::Waiting | State::Resting(_)));
+        for node in waiting {
+            let lost = |at: usize| {
+                Some(format!(
+                    "the host `{}` cannot be reached: {}",
+                    self.hosts[at].name,
+                    self.hosts[at].lost.as_ref()?
+                ))
+            };
+            if let Some(reasons) = self.candidates(node).map(lost).collect::<Option<Vec<_>>>() {
+                bail!("node `{}` has nowhere to run: {}", node.plan.name, reasons.join("; "));
+            }
+        }
+        Ok(())
+    }
+
+    fn candidates<'a>(&'a self, node: &'a Node) -> impl Iterator<Item = usize> + 'a {
+        (0..self.hosts.len()).filter(|at| {
+            node.plan.hosts.contains(&self.hosts[*at].name) && !node.refused_by.contains(at)
+        })
+    }
+
+    /// The host that a node starts on now, if there is one.
+    pub(super) fn place(&self, index: usize) -> Option<usize> {
+        let node = &self.nodes[index];
+        let is_there = |at: &usize| *at == OWN || self.hosts[*at].reading.is_some();
+        let open: Vec<usize> = self.candidates(node).filter(is_there).collect();
+        if let Some(recorder) = node.plan.beside.as_ref().filter(|_| node.plan.hosts.len() > 1) {
+            return self
+                .nodes
+                .iter()
+                .find(|it| it.plan.name == *recorder)?
+                .host
+                .filter(|at| open.contains(at));
+        }
+        // What it has written is where it ran before.
+        if let Some(last) = node.host.filter(|at| open.contains(at)) {
+            return Some(last);
+        }
+        let room = |at: &usize| {
+            let host = &self.hosts[*at];
+            let mut room = host.reading.as_ref().map(Room::of).unwrap_or_default();
+            for other in self.nodes.iter().filter(|it| it.alive && it.host == Some(*at)) {
+                room.take(&other.plan.demand.resources, host.reading_of(&other.plan.name));
+            }
+            room
+        };
+        place::choose(&open.iter().map(room).collect::<Vec<_>>(), &node.plan.demand.resources)
+            .map(|at| open[at])
+    }
+
+    /// A host cannot start a node: another one may.
+    pub(super) fn refused(&mut self, index: usize, host: usize, why: &str) {
+        let (node, name) = (&mut self.nodes[index], &self.hosts[host].name);
+        let line = if node.plan.hosts == [LOCAL] {
+            format!("{why}\n")
+        } else {
+            format!("on the host `{name}`: {why}\n")
+        };
+        node.alive = false;
+        node.refused_by.push(host);
+        let (node, log) = (&self.nodes[index], self.log(&self.nodes[index].plan.name));
+        super::append(&log, line.as_bytes());
+        if node.state == State::Stopping {
+            self.nodes[index].state = State::Done;
+        } else if node.plan.beside.is_none() && self.candidates(node).next().is_some() {
+            self.nodes[index].state = State::Resting(Instant::now());
+        } else {
+            self.nodes[index]
+                .ended(&End { code: Some(1), how: why.to_owned(), is_forced: false }, &log);
+        }
+    }
+
+    /// Its nodes have ended: an agent stops them when it hears nothing.
+    pub(super) fn lose(&mut self, at: usize, why: String) {
+        let host = &mut self.hosts[at];
+        host.orders = None;
+        if host.reading.take().is_some() {
+            tracing::warn!(host = host.name, "is lost: {why}");
+        }
+        let end =
+            End { code: None, how: format!("its host `{}` was lost", host.name), is_forced: true };
+        host.lost = Some(why);
+        for index in 0..self.nodes.len() {
+            if self.nodes[index].alive && self.nodes[index].host == Some(at) {
+                let log = self.log(&self.nodes[index].plan.name);
+                self.nodes[index].ended(&end, &log);
+            }
+        }
+    }
+
+    /// Where a folder of a node is: the name of its host unless that is ours, and the path there.
+    pub fn whereabouts(&self, node: &Node, dir: &Path) -> (Option<&str>, PathBuf) {
+        match node.host.filter(|at| *at != OWN) {
+            Some(at) => (Some(&self.hosts[at].name), self.folders.abroad(dir)),
+            None => (None, dir.to_owned()),
+        }
+    }
+
+    /// Asks the host of a recorder what its recording holds.
+    pub fn audit(
+        &mut self,
+        index: usize,
+        dir: &Path,
+        tables: Vec<String>,
+    ) -> Result<Books, String> {
+        let (at, dir) =
+            (self.nodes[index].host.unwrap_or(OWN), self.whereabouts(&self.nodes[index], dir).1);
+        self.hosts[at].order(Order::Audit(dir.clone(), tables));
+        loop {
+            let host = &mut self.hosts[at];
+            if let Some(why) = &host.lost {
+                return Err(format!("{} on the host `{}`: {why}", dir.display(), host.name));
+            }
+            if let Some(books) = host.audited.take() {
+                return books;
+            }
+            self.take(self.events.recv().map_err(|error| error.to_string())?);
+        }
+    }
+}

@@ -1,0 +1,371 @@
+//! Starts the nodes of a plan in the order of their needs, each on a host, and brings back those that fail.
+//!
+//! One thread (the caller's) owns all state; it hears of signals and of what keepers say through one channel.
+
+mod hosts;
+mod node;
+mod stop;
+
+use std::collections::VecDeque;
+use std::fs::File;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+use crossbeam_channel::{Receiver, unbounded};
+use tidewire_graph::ReadyWhen;
+use tidewire_resources::Step;
+use tidewire_resources::report::Report as Latencies;
+
+pub use self::hosts::Host;
+pub use self::node::{Node, State};
+use super::control::{self, FromNode, ToNode};
+use super::keeper;
+use super::link::Word;
+use super::luggage::Folders;
+use super::orders::{Management, News, Order, Start};
+use super::plan::{Phase, Plan, Program};
+use crate::node::neighbour::Neighbourhood;
+
+/// What the owning thread hears.
+enum Event {
+    /// Of the host at this place.
+    Of(usize, Word),
+    /// SIGINT or SIGTERM.
+    Interrupted,
+}
+
+/// Between two words to recorders about the nodes of the graph.
+const TELL: Duration = Duration::from_secs(1);
+
+/// Steps that pages show.
+const SHOWN: usize = 40;
+
+/// File of all steps, in the folder of the run.
+pub const STEPS: &str = "steps.jsonl";
+
+/// The launcher at work.
+pub struct Supervisor {
+    /// By full name, in the order of the plan.
+    pub nodes: Vec<Node>,
+    /// Our own first.
+    pub hosts: Vec<Host>,
+    /// The last steps, the newest first.
+    pub steps: VecDeque<Step>,
+    /// Those that were made after their node's first one.
+    pub changes: u64,
+    /// All that nodes have timed.
+    pub latencies: Latencies,
+    folders: Folders,
+    events: Receiver<Event>,
+    told: Instant,
+    keeper: Option<JoinHandle<()>>,
+}
+
+impl Supervisor {
+    /// Listens for signals and calls on all hosts; starts nothing yet.
+    pub fn new(plan: Plan, management: Management) -> anyhow::Result<Self> {
+        let (send, events) = unbounded();
+        let interrupted = send.clone();
+        let mut signals = signal_hook::iterator::Signals::new([
+            signal_hook::consts::SIGINT,
+            signal_hook::consts::SIGTERM,
+            signal_hook::consts::SIGHUP,
+        ])?;
+        thread::Builder::new().name("signals".into()).spawn(move || {
+            signals.forever().try_for_each(|_| interrupted.send(Event::Interrupted).ok())
+        })?;
+        let (hosts, keeper) = hosts::call(&plan, management, &send)?;
+        let mut latencies = Latencies::default();
+        for node in &plan.nodes {
+            node.demand
+                .resources
+                .deadline
+                .inspect(|deadline| latencies.expect(&node.name, *deadline));
+        }
+        Ok(Self {
+            nodes: plan.nodes.into_iter().map(Node::new).collect(),
+            hosts,
+            steps: VecDeque::new(),
+            changes: 0,
+            latencies,
+            folders: plan.folders,
+            events,
+            told: Instant::now(),
+            keeper: Some(keeper),
+        })
+    }
+
+    /// Starts what may start and takes in events for at most `timeout`. Returns `true` when the
+    /// user asked to stop.
+    pub fn turn(&mut self, timeout: Duration) -> bool {
+        self.look_for_ready();
+        self.start_due();
+        self.introduce();
+        let deadline = Instant::now() + timeout;
+        while let Ok(event) = self.events.recv_deadline(deadline) {
+            if self.take(event) {
+                return true;
+            }
+            self.start_due();
+            // A backlog of events must not hold up the clock.
+            if Instant::now() >= deadline {
+                break;
+            }
+        }
+        false
+    }
+
+    /// Tells recorders that have a page of all nodes.
+    fn introduce(&mut self) {
+        if self.told.elapsed() < TELL {
+            return;
+        }
+        self.told = Instant::now();
+        let nodes = self
+            .nodes
+            .iter()
+            .map(|node| node.neighbour(node.host.map(|at| &self.hosts[at])))
+            .collect();
+        let all = Neighbourhood { nodes, steps: self.steps.iter().cloned().collect() };
+        let hears = |node: &&Node| {
+            matches!(node.plan.program, Program::Builtin(_)) && node.page().is_some()
+        };
+        for node in self.nodes.iter().filter(hears) {
+            self.order(node, |name| Order::Tell(name, ToNode::Nodes(all.clone())));
+        }
+    }
+
+    /// Tells the keeper of a node that runs.
+    fn order(&self, node: &Node, order: impl FnOnce(String) -> Order) {
+        if let Some(host) = node.host.filter(|_| node.alive) {
+            self.hosts[host].order(order(node.plan.name.clone()));
+        }
+    }
+
+    /// Readiness that no message tells: time passed, lines logged; and patience that ended.
+    fn look_for_ready(&mut self) {
+        for index in 0..self.nodes.len() {
+            let node = &self.nodes[index];
+            if node.state != State::Starting {
+                continue;
+            }
+            let ready = match &node.plan.readiness.when {
+                ReadyWhen::Started => true,
+                ReadyWhen::After(pause) => node.started.elapsed() >= *pause,
+                ReadyWhen::Log(pattern) => match regex::Regex::new(pattern) {
+                    Ok(pattern) => std::fs::read(self.log(&node.plan.name))
+                        .is_ok_and(|log| pattern.is_match(&String::from_utf8_lossy(&log))),
+                    // Checked when the file was read; a pattern we cannot judge must not hang.
+                    Err(_) => true,
+                },
+                ReadyWhen::Signal => false,
+            };
+            if ready {
+                self.works(index);
+            } else if node.started.elapsed() >= node.plan.readiness.timeout {
+                tracing::error!(node = node.plan.name, "is not ready in time; killed");
+                self.order(node, Order::Kill);
+                self.nodes[index].state = State::Failed;
+            }
+        }
+    }
+
+    fn works(&mut self, index: usize) {
+        self.nodes[index].works();
+        self.order(&self.nodes[index], Order::Ready);
+    }
+
+    /// Whether every node works or has ended.
+    pub fn all_up(&self) -> bool {
+        self.nodes.iter().all(|n| matches!(n.state, State::Ready | State::Done | State::Failed))
+    }
+
+    /// Nodes that failed for good, and those that kept failing until the end.
+    pub fn broken(&self) -> impl Iterator<Item = &Node> {
+        self.nodes.iter().filter(|n| n.broken || n.state == State::Failed)
+    }
+
+    /// Nodes that failed for good.
+    pub fn failed(&self) -> impl Iterator<Item = &Node> {
+        self.nodes.iter().filter(|n| n.state == State::Failed)
+    }
+
+    /// Whether some source still works: a graph whose sources all ended is done.
+    pub fn has_sources(&self) -> bool {
+        let mut sources = self.nodes.iter().filter(|n| n.plan.phase == Phase::Source).peekable();
+        sources.peek().is_none() || sources.any(|n| !matches!(n.state, State::Done | State::Failed))
+    }
+
+    /// Log file of a node, also of one on another host.
+    pub fn log(&self, node: &str) -> PathBuf {
+        keeper::log(&self.folders.output.join("logs"), node)
+    }
+
+    /// The last lines a node logged.
+    pub fn last_lines(&self, node: &str, lines: usize) -> Vec<String> {
+        last_lines(&self.log(node), lines)
+    }
+
+    /// Samples of a topic written at a site so far.
+    pub fn written(&self, site: &str, topic: &str) -> u64 {
+        self.nodes.iter().filter(|n| n.plan.site == site).map(|n| n.topic(topic).written).sum()
+    }
+
+    fn start_due(&mut self) {
+        let now = Instant::now();
+        for index in 0..self.nodes.len() {
+            let due = match self.nodes[index].state {
+                State::Waiting => self.nodes[index].plan.needs.iter().all(|need| {
+                    // A node that did its work and ended is as good as ready.
+                    self.nodes.iter().any(|n| {
+                        n.plan.name == *need && matches!(n.state, State::Ready | State::Done)
+                    })
+                }),
+                State::Resting(until) => now >= until,
+                _ => false,
+            };
+            if let Some(host) = due.then(|| self.place(index)).flatten() {
+                self.start(index, host);
+            }
+        }
+    }
+
+    fn start(&mut self, index: usize, host: usize) {
+        let node = &mut self.nodes[index];
+        if let Some(from) = node.host.filter(|from| *from != host && node.restarts > 0) {
+            tracing::warn!(
+                node = node.plan.name,
+                from = self.hosts[from].name,
+                to = self.hosts[host].name,
+                "moves"
+            );
+        }
+        node.starts(host);
+        let mut plan = node.plan.clone();
+        if let Program::Builtin(spec) = &mut plan.program {
+            for name in &mut spec.wait_for {
+                let far =
+                    self.nodes.iter().find(|it| it.plan.name == *name && it.host != Some(host));
+                if let Some(prefix) = far.and_then(|it| it.report.details["prefix"].as_str()) {
+                    *name = format!("{name}@{prefix}");
+                }
+            }
+        }
+        let mut start = Start {
+            node: plan.name,
+            program: plan.program,
+            env: plan.env,
+            demand: plan.demand,
+            bus: plan.bus,
+            luggage: Vec::new(),
+        };
+        match if host == hosts::OWN { Ok(()) } else { self.folders.pack(&mut start) } {
+            Ok(()) => self.hosts[host].order(Order::Start(Box::new(start))),
+            Err(error) => self.refused(index, host, &format!("{error:#}")),
+        }
+    }
+
+    /// Takes in one event; `true` for an interrupt.
+    fn take(&mut self, event: Event) -> bool {
+        match event {
+            Event::Interrupted => return true,
+            Event::Of(host, Word::Open(orders)) => self.hosts[host].open(orders),
+            Event::Of(host, Word::Lost(why)) => self.lose(host, why),
+            Event::Of(host, Word::News(news)) => self.hear(host, news),
+        }
+        false
+    }
+
+    fn hear(&mut self, host: usize, news: News) {
+        let at = |name: &str| {
+            self.nodes
+                .iter()
+                .position(|it| it.plan.name == name && it.alive && it.host == Some(host))
+        };
+        match news {
+            News::Hello(abilities) => self.hosts[host].abilities = abilities,
+            News::Read(reading) => self.hosts[host].reading = Some(reading),
+            News::Audited(books) => self.hosts[host].audited = Some(books),
+            News::Steps(steps) => self.note(host, steps),
+            News::Logged(name, text) => append(&self.log(&name), text.as_bytes()),
+            News::Refused(name, why) => {
+                at(&name).into_iter().for_each(|index| self.refused(index, host, &why))
+            }
+            News::Said(name, message) => {
+                at(&name).into_iter().for_each(|index| self.said(index, message.clone()))
+            }
+            News::Ended(name, end) => {
+                let log = self.log(&name);
+                at(&name).into_iter().for_each(|index| self.nodes[index].ended(&end, &log));
+            }
+            News::Beat => {}
+        }
+    }
+
+    fn said(&mut self, index: usize, message: FromNode) {
+        match message {
+            FromNode::Ready(true) if self.nodes[index].state == State::Starting => {
+                self.works(index)
+            }
+            FromNode::Stats(report) | FromNode::Final(report) => self.nodes[index].report = report,
+            FromNode::Latency(all) => {
+                let node = &self.nodes[index].plan;
+                // Rows of windows are as old as their window: that is no time on the way.
+                let streams = || {
+                    self.nodes.iter().filter(|it| it.is_of("stream") && it.plan.site == node.site)
+                };
+                let is_old =
+                    |topic: &String| streams().any(|it| it.topics().any(|own| own == topic));
+                all.iter()
+                    .filter(|it| !is_old(&it.topic))
+                    .for_each(|it| self.latencies.add(&node.name, it));
+            }
+            FromNode::Ready(_) | FromNode::Hello { .. } => {}
+        }
+    }
+
+    fn note(&mut self, host: usize, steps: Vec<Step>) {
+        let mut lines = Vec::new();
+        for step in steps {
+            let mut line = serde_json::json!(step);
+            line["host"] = self.hosts[host].name.clone().into();
+            let _ = control::send(&mut lines, &line);
+            if !step.before.is_empty() {
+                self.changes += 1;
+                self.steps.push_front(step);
+            }
+        }
+        self.steps.truncate(SHOWN);
+        append(&self.folders.output.join(STEPS), &lines);
+    }
+}
+
+impl Drop for Supervisor {
+    /// No node outlives its launcher, whatever ended the launcher's work: keepers without orders end them.
+    fn drop(&mut self) {
+        self.hosts.clear();
+        // Some may not have been taken up yet.
+        self.events = crossbeam_channel::never();
+        let _ = self.keeper.take().map(JoinHandle::join);
+    }
+}
+
+/// A full disk ends no run.
+fn append(file: &Path, bytes: &[u8]) {
+    let open = File::options().create(true).append(true).open(file);
+    let written = open
+        .and_then(|mut it| it.write_all(bytes))
+        .with_context(|| format!("cannot write {}", file.display()));
+    written.unwrap_or_else(|error| tracing::warn!("{error:#}"));
+}
+
+/// The last lines of a file.
+pub fn last_lines(log: &Path, lines: usize) -> Vec<String> {
+    let text = std::fs::read(log).map(|b| String::from_utf8_lossy(&b).into_owned());
+    let text = text.unwrap_or_default();
+    let all: Vec<&str> = text.lines().collect();
+    all[all.len().saturating_sub(lines)..].iter().map(|l| (*l).to_owned()).collect()
+}

@@ -1,0 +1,205 @@
+//! A node in its life: it waits, works, fails, comes back.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use tidewire_graph::RespawnPolicy;
+
+use super::{Host, last_lines};
+use crate::node::neighbour::Neighbour;
+use crate::up::control::{Report, TopicReport};
+use crate::up::orders::End;
+use crate::up::plan::{NodePlan, Program};
+
+/// Where a node is in its life.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum State {
+    /// Its needs are not ready yet.
+    Waiting,
+    /// Its process runs.
+    Starting,
+    /// It works.
+    Ready,
+    /// It failed and comes back at this time.
+    Resting(Instant),
+    /// It was told to stop.
+    Stopping,
+    /// It ended and stays so.
+    Done,
+    /// It failed and stays so.
+    Failed,
+}
+
+/// A node at run time.
+pub struct Node {
+    /// What it is.
+    pub plan: NodePlan,
+    /// Where it is in its life.
+    pub state: State,
+    /// Where it runs, or ran last: a place among the supervisor's hosts.
+    pub host: Option<usize>,
+    /// How often it came back.
+    pub restarts: u32,
+    /// Why it was ended against its will last, and how often that happened.
+    pub forced: Option<(String, u32)>,
+    /// It did not work when the graph was stopped.
+    pub broken: bool,
+    /// What it counts now.
+    pub report: Report,
+    /// What its earlier processes counted.
+    pub earlier: Report,
+    /// When it was not working though it should have been: total of past stretches.
+    pub down: Duration,
+    /// It has a process.
+    pub(super) alive: bool,
+    /// How often in a row it ended with an error of its own.
+    pub(super) errors: u32,
+    /// Hosts that could not start it since it worked last.
+    pub(super) refused_by: Vec<usize>,
+    pub(super) started: Instant,
+    /// When it was told to stop.
+    pub(super) told: Instant,
+    /// How often in a row it came back.
+    streak: u32,
+    down_since: Option<Instant>,
+}
+
+impl Node {
+    pub(super) fn new(plan: NodePlan) -> Self {
+        Self {
+            plan,
+            state: State::Waiting,
+            host: None,
+            restarts: 0,
+            forced: None,
+            broken: false,
+            report: Report::default(),
+            earlier: Report::default(),
+            down: Duration::ZERO,
+            alive: false,
+            errors: 0,
+            refused_by: Vec::new(),
+            started: Instant::now(),
+            told: Instant::now(),
+            streak: 0,
+            down_since: None,
+        }
+    }
+
+    /// Counts on a topic over all its processes.
+    pub fn topic(&self, topic: &str) -> TopicReport {
+        let mut sum = self.report.topics.get(topic).cloned().unwrap_or_default();
+        if let Some(earlier) = self.earlier.topics.get(topic) {
+            sum.add(earlier);
+        }
+        sum
+    }
+
+    /// Topics it ever counted on.
+    pub fn topics(&self) -> impl Iterator<Item = &String> {
+        self.report.topics.keys().chain(self.earlier.topics.keys())
+    }
+
+    /// Where its page is, if it has one.
+    pub fn page(&self) -> Option<&str> {
+        self.report.details["url"].as_str()
+    }
+
+    /// Whether it is of this built-in kind.
+    pub fn is_of(&self, kind: &str) -> bool {
+        matches!(&self.plan.program, Program::Builtin(spec) if spec.kind == kind)
+    }
+
+    /// How a page shows it.
+    pub(super) fn neighbour(&self, host: Option<&Host>) -> Neighbour {
+        let NodePlan { name, site, program, demand, .. } = &self.plan;
+        let kind = match program {
+            Program::Builtin(spec) => spec.kind.clone(),
+            Program::External { .. } => String::new(),
+        };
+        let reading = host.and_then(|host| host.reading_of(name));
+        Neighbour {
+            site: site.clone(),
+            name: name.strip_prefix(&format!("{site}/")).unwrap_or(name).to_owned(),
+            kind,
+            up: self.state == State::Ready,
+            ended: self.state == State::Done,
+            restarts: self.restarts,
+            samples: self.report.topics.values().map(|topic| topic.written + topic.received).sum(),
+            page: self.page().map(|url| format!("{url}/")).unwrap_or_default(),
+            host: host.map(|host| host.name.clone()).unwrap_or_default(),
+            class: demand.resources.class,
+            priority: reading.map(|it| it.priority.clone()).unwrap_or_default(),
+            cpu: reading.map_or(0.0, |it| it.cpu),
+            memory: reading.map_or(0, |it| it.memory),
+        }
+    }
+
+    pub(super) fn starts(&mut self, host: usize) {
+        (self.state, self.host, self.alive, self.started) =
+            (State::Starting, Some(host), true, Instant::now());
+    }
+
+    pub(super) fn works(&mut self) {
+        self.state = State::Ready;
+        if let Some(since) = self.down_since.take() {
+            self.down += since.elapsed();
+        }
+    }
+
+    pub(super) fn ended(&mut self, end: &End, log: &Path) {
+        self.alive = false;
+        self.refused_by.clear();
+        match self.state {
+            State::Stopping => return self.state = State::Done,
+            State::Failed => return,
+            _ => {}
+        }
+        let (failed, how) = (end.is_forced || end.code != Some(0), &end.how);
+        if end.is_forced {
+            self.forced =
+                Some((how.clone(), self.forced.as_ref().map_or(1, |(_, times)| times + 1)));
+            super::append(log, format!("stopped by the launcher: {how}\n").as_bytes());
+        }
+        // A node that worked for a while starts its back-off anew.
+        if self.started.elapsed() > self.plan.respawn.max_backoff {
+            (self.streak, self.errors) = (0, 0);
+        }
+        let is_error = !end.is_forced && end.code.is_some_and(|code| code != 0);
+        self.errors = if is_error { self.errors + 1 } else { 0 };
+        let respawn = &self.plan.respawn;
+        let wanted = match respawn.policy {
+            RespawnPolicy::Always => true,
+            RespawnPolicy::OnFailure => failed,
+            RespawnPolicy::Never => false,
+        };
+        if wanted && respawn.max.is_none_or(|max| self.streak < max) {
+            let pause = respawn.delay(self.streak);
+            // It says the same each time.
+            let words = if self.errors == 1 { last_lines(log, 3) } else { Vec::new() };
+            let words = words.iter().map(|line| format!("\n    | {line}")).collect::<String>();
+            tracing::warn!(node = self.plan.name, how, ?pause, "ended; comes back{words}");
+            self.rest(pause);
+        } else if failed {
+            tracing::error!(node = self.plan.name, how, "failed");
+            self.state = State::Failed;
+        } else {
+            self.state = State::Done;
+        }
+    }
+
+    fn rest(&mut self, pause: Duration) {
+        // Its next process is told where the server was.
+        if let Program::Builtin(spec) = &mut self.plan.program {
+            let http = self.report.details["http"].as_str().and_then(|http| http.parse().ok());
+            spec.was_at = http.or(spec.was_at);
+        }
+        for (topic, report) in std::mem::take(&mut self.report).topics {
+            self.earlier.topics.entry(topic).or_default().add(&report);
+        }
+        self.streak += 1;
+        self.restarts += 1;
+        self.down_since.get_or_insert_with(Instant::now);
+        self.state = State::Resting(Instant::now() + pause);
+    }
+}

@@ -1,0 +1,109 @@
+//! How long samples are under way in this process, stage by stage.
+//!
+//! Nothing is measured until a program calls [`watch`]. Readers that are made from then on time each sample.
+//!
+//! ```
+//! use tidewire_transport::latency::{self, Stage, Stopwatch};
+//!
+//! latency::watch();
+//! let stopwatch = Stopwatch::new(Stage::Work, "vibration").expect("it is watched");
+//! stopwatch.note(250_000, 3);
+//! let measured = latency::take();
+//! assert_eq!((&*measured[0].topic, measured[0].times.count()), ("vibration", 3));
+//! assert!(latency::take().is_empty());
+//! ```
+
+mod histogram;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+pub use self::histogram::{Histogram, Latency};
+use crate::Latch;
+
+/// A part of a sample's way. Each begins where the one before ends; `Work` and `Disk` both follow `Bus`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Stage {
+    /// From when a source was due until it ran.
+    Wake,
+    /// From when a sample was written until a reader took it.
+    Bus,
+    /// From there until a detector had scored it.
+    Work,
+    /// From there until a recorder had it on disk.
+    Disk,
+}
+
+impl Stage {
+    /// As reports call it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Wake => "wake",
+            Self::Bus => "bus",
+            Self::Work => "work",
+            Self::Disk => "disk",
+        }
+    }
+}
+
+/// How long one stage took for the samples of one topic.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Measured {
+    /// Which part of the way.
+    pub stage: Stage,
+    /// Empty where it holds for all topics of a node.
+    pub topic: String,
+    /// In ns.
+    pub times: Histogram,
+}
+
+/// Times one stage of one topic.
+#[derive(Clone, Debug, Default)]
+pub struct Stopwatch(Arc<Latch<Histogram>>);
+
+/// `None` while nobody watches.
+static ALL: Mutex<Option<BTreeMap<(Stage, String), Stopwatch>>> = Mutex::new(None);
+
+impl Stopwatch {
+    /// The one of this stage and topic; `None` unless somebody [`watch`]es.
+    pub fn new(stage: Stage, topic: &str) -> Option<Self> {
+        Some(ALL.lock().as_mut()?.entry((stage, topic.to_owned())).or_default().clone())
+    }
+
+    /// So many samples took `ns`.
+    pub fn note(&self, ns: i64, samples: u64) {
+        self.0.lock().record_times(ns, samples);
+    }
+
+    fn take(&self) -> Option<Histogram> {
+        if self.0.lock().count() == 0 {
+            return None;
+        }
+        // Made outside the lock, which is on a sample's way.
+        let empty = Histogram::default();
+        Some(std::mem::replace(&mut *self.0.lock(), empty))
+    }
+}
+
+/// Has this process measure from now on.
+pub fn watch() {
+    ALL.lock().get_or_insert_default();
+}
+
+/// What was measured since the last call.
+pub fn take() -> Vec<Measured> {
+    let mut measured = Vec::new();
+    if let Some(all) = ALL.lock().as_mut() {
+        all.retain(|(stage, topic), stopwatch| {
+            let is_used = Arc::strong_count(&stopwatch.0) > 1;
+            let of = |times| Measured { stage: *stage, topic: topic.clone(), times };
+            measured.extend(stopwatch.take().map(of));
+            is_used
+        });
+    }
+    measured
+}

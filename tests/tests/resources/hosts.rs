@@ -1,0 +1,201 @@
+//! Nodes on other hosts: agents in network namespaces, and OpenSSH.
+
+use std::io::Write;
+
+use tidewire_bus::testing::free_domain;
+use tidewire_tests::{HOSTS, Mesh, Namespace, Peer, TwoHosts, Weather, free_port, root, text};
+
+use super::*;
+
+impl Scene {
+    fn on(&self, host: &Namespace, words: &str) -> Command {
+        let mut command = host.command(self.path("tidewire"));
+        command.args(words.split(' ')).current_dir(&self.dir);
+        command
+    }
+
+    /// It works in the folder `name`.
+    fn agent(&self, host: &Namespace, name: &str, address: &str) -> Child {
+        let agent = Child::spawn(
+            &mut self
+                .on(host, &format!("agent --json --key edge.key --dir {name} --listen {address}")),
+        );
+        assert!(agent.line(PATIENCE).contains(&format!("{address}:7350")));
+        agent
+    }
+}
+
+/// Each node with its host and how often it came back.
+fn places(summary: &Value) -> Vec<String> {
+    let told = |it: &Value| {
+        format!(
+            "{} {} {}",
+            it["node"].as_str().unwrap(),
+            it["host"].as_str().unwrap(),
+            it["restarts"]
+        )
+    };
+    summary["nodes"].as_array().unwrap().iter().map(told).collect()
+}
+
+#[test]
+fn an_agent_runs_nodes_for_who_holds_its_key_and_the_books_balance_across_hosts() {
+    let Some(hosts) = TwoHosts::joined(Weather::default()) else { return };
+    let scene = Scene::new();
+    let _agent = scene.agent(&hosts.right, "edge", HOSTS[1]);
+    // The agent's folder has no model: it comes with the node. The pump shares no memory with the other host.
+    fs::copy(root().join("launch/models/vibration.twm"), scene.path("vibration.twm")).unwrap();
+    let file = format!(
+        "hosts: {{edge: {{agent: {}, key: '${{key}}'}}}}\nargs: {{key: edge.key}}\nsites: {{plant: {{domain: {}}}}}\nsite: plant\nnodes:\n  \
+           recorder: {{kind: record, host: edge}}\n  \
+           detector: {{kind: detect, host: edge, needs: recorder, params: {{models: vibration.twm}}}}\n  \
+           witness: {{run: [sh, -c, 'touch was-here; echo I am at $PWD; exec sleep 600'], host: edge, ready: {{log: I am at}}}}\n  \
+           pump: {{kind: pump, host: local, needs: [recorder, detector], env: {{TIDEWIRE_SHM_DIR: '${{launch_dir}}/shm'}}}}\n",
+        HOSTS[1],
+        free_domain()
+    );
+    scene.write("run.yaml", &file);
+
+    let other = Child::spawn(&mut scene.on(&hosts.left, "agent --key other.key"));
+    other.line_where(PATIENCE, |line| line.contains("127.0.0.1:7350, for this host only"));
+    Said::of(&mut scene.on(&hosts.left, "up run.yaml key:=other.key"))
+        .fails(1)
+        .tells(&["nowhere to run", "has another key"]);
+    let mut stranger = hosts.left.enter(|| std::net::TcpStream::connect((HOSTS[1], 7350))).unwrap();
+    stranger.write_all(b"{\"start\":{}}\n").unwrap();
+    assert!(!scene.path("edge/was-here").exists());
+
+    let said =
+        Said::of(&mut scene.on(&hosts.left, "up run.yaml --json --latency --for 3s -o run")).fine();
+    let summary = said.json();
+    assert_eq!(places(&summary)[..2], ["plant/recorder edge 0", "plant/detector edge 0"]);
+    let book =
+        summary["topics"].as_array().unwrap().iter().find(|it| it["topic"] == "vibration").unwrap();
+    assert!(book["queried"].as_u64() > Some(0) && book["queried"] == book["written"], "{book}");
+    assert!(summary["latency"].as_array().unwrap().iter().any(|it| it["node"] == "plant/detector"));
+    assert_eq!(
+        scene.read("run/logs/plant-witness.log").trim(),
+        format!("I am at {}", text(&scene.path("edge")))
+    );
+    assert!(scene.path("edge/was-here").exists() && !scene.path("run/plant").exists());
+
+    fs::set_permissions(scene.path("edge.key"), Permissions::from_mode(0o644)).unwrap();
+    scene.say("check run.yaml").fails(1).tells(&["chmod 600"]);
+}
+
+#[test]
+fn nodes_go_where_there_is_room_and_move_when_their_host_dies() {
+    let Some(mesh) = Mesh::of(3, Weather::default()) else { return };
+    let scene = Scene::new();
+    let [a, b] = [1, 2].map(Mesh::address);
+    let (_one, other) =
+        (scene.agent(&mesh.hosts[1], "a", &a), scene.agent(&mesh.hosts[2], "b", &b));
+    // Two of one name cannot run at once: the second would find the lock taken.
+    let node = |name: &str, hosts: &str| {
+        let script = format!(
+            "exec 9> ../{name}.lock; flock -n 9 || echo twice; echo on $(basename $PWD); exec sleep 600"
+        );
+        format!("  {name}: {{run: [sh, -c, '{script}'], host: {hosts}, resources: {{cpu: 500}}}}\n")
+    };
+    let hosts = format!(
+        "hosts:\n  a: {{agent: {a}, key: edge.key, timeout: 4s}}\n  b: {{agent: {b}, key: edge.key}}\n"
+    );
+    scene.write(
+        "run.yaml",
+        &[
+            hosts,
+            "nodes:\n".to_owned(),
+            node("x", "[a, b]"),
+            node("y", "[a, b]"),
+            node("z", "a").replace("500", "1"),
+        ]
+        .concat(),
+    );
+    let run =
+        scene.start("run", &mut scene.on(&mesh.hosts[0], "up run.yaml --json --for 0 -o run"));
+    let ways = || {
+        let way = |name| {
+            scene
+                .read(&format!("run/logs/{name}.log"))
+                .lines()
+                .filter(|it| !it.contains("launcher"))
+                .collect::<Vec<_>>()
+                .join(", ")
+        };
+        let mut all = ["x", "y", "z"].map(way);
+        all[..2].sort();
+        all
+    };
+    until("each host has one of the large nodes", || ways() == ["on a", "on b", "on a"]);
+    until("all are up", || read(&run.err).contains("on b: "));
+
+    // Nobody hears of it: the agent stops its nodes by itself.
+    [(0, 1), (1, 0)].into_iter().for_each(|(from, to)| mesh.cut(from, to, true));
+    until("one has moved", || ways() == ["on a, on b", "on b", "on a"]);
+    [(0, 1), (1, 0)].into_iter().for_each(|(from, to)| mesh.cut(from, to, false));
+    until("who can run nowhere else is back", || ways()[2] == "on a, on a");
+    other.signal(libc::SIGKILL);
+    until("both have moved", || ways() == ["on a, on b, on a", "on b, on a", "on a, on a"]);
+    let (summary, said, is_fine) = run.end();
+    assert!(is_fine && said.contains("its host `b` was lost"), "{said}");
+    assert!(places(&summary).iter().all(|it| it.contains(" a ")), "{summary}");
+}
+
+#[test]
+fn nodes_start_over_ssh_and_end_with_their_launcher() {
+    let Some(sshd) = Peer::program("sshd").filter(|_| Namespace::new().is_some()) else { return };
+    let (scene, port) = (Scene::new(), free_port());
+    let dir = text(scene.dir.path());
+    for key in ["host", "user", "other"] {
+        Said::of(
+            Command::new("ssh-keygen")
+                .args(["-q", "-t", "ed25519", "-N", "", "-f"])
+                .arg(scene.path(key)),
+        )
+        .fine();
+    }
+    let config = format!(
+        "ListenAddress 127.0.0.1:{port}\nHostKey {dir}/host\nAuthorizedKeysFile {dir}/user.pub\nStrictModes no\nPidFile none\n"
+    );
+    scene.write("sshd_config", &config);
+    // The server wants a user and a folder of its own: it gets them where nobody else sees that.
+    scene
+        .write("passwd", &format!("root:x:0:0::{dir}:/bin/sh\nsshd:x:65534:65534::/:/bin/false\n"));
+    scene.write("shadow", "root:*:1::::::\n");
+    let line = format!(
+        "mount --bind passwd /etc/passwd && mount --bind shadow /etc/shadow && mount -t tmpfs run /run && mkdir /run/sshd && \
+         exec {} -D -f {dir}/sshd_config -E {dir}/sshd.log",
+        sshd.display()
+    );
+    let _server =
+        Child::spawn(Command::new("unshare").args(["--mount", "sh", "-c", &line]).current_dir(dir));
+    until("it listens", || scene.read("sshd.log").contains("listening"));
+    let file = format!(
+        "args: {{key: user, program: '~/tidewire'}}\nhosts:\n  edge:\n    ssh: ssh://root@127.0.0.1:{port}\n    program: ${{program}}\n    dir: far away\n    \
+           options: [-F, none, -i, '${{key}}', -o, StrictHostKeyChecking=no, -o, UserKnownHostsFile=/dev/null]\n\
+         domain: {}\nnodes:\n  \
+           recorder: {{kind: record}}\n  \
+           pump: {{kind: pump, host: edge, needs: recorder}}\n  \
+           witness: {{run: [sh, -c, 'echo $$ > pid; exec sleep 600'], host: edge}}\n",
+        free_domain()
+    );
+    scene.write("run.yaml", &file);
+    scene
+        .say("up run.yaml key:=other")
+        .fails(1)
+        .tells(&["the host `edge` cannot be reached", "Permission denied"]);
+    scene.say("up run.yaml program:=nothing").fails(1).tells(&["nothing: not found"]);
+    let summary = scene.say("up run.yaml --json --for 2s").fine().json();
+    assert_eq!(places(&summary), ["recorder local 0", "pump edge 0", "witness edge 0"]);
+    assert!(
+        summary["topics"].as_array().unwrap().iter().any(|it| it["queried"].as_u64() > Some(0)),
+        "{summary}"
+    );
+
+    fs::remove_file(scene.path("far away/pid")).unwrap();
+    let run = scene.up("killed", &file, "");
+    until("it runs", || scene.read("far away/pid").ends_with('\n'));
+    let witness: u32 = scene.read("far away/pid").trim().parse().unwrap();
+    run.launcher.signal(libc::SIGKILL);
+    until("it has ended", || status(witness, "Name").is_empty());
+}

@@ -1,0 +1,74 @@
+//! The report of a run.
+
+use tidewire_bus::testing::free_domain;
+use tidewire_tests::root;
+
+use super::*;
+
+#[test]
+fn each_sample_is_timed_at_each_stage_and_missed_deadlines_are_counted() {
+    let scene = Scene::new();
+    let file = format!(
+        "domain: {}\nnodes:\n  \
+           recorder: {{kind: record, resources: {{deadline: 1h}}}}\n  \
+           detector: {{kind: detect, needs: recorder, params: {{models: '{}'}}}}\n  \
+           pump: {{kind: pump, needs: [recorder, detector], resources: {{deadline: 20ms}}}}\n",
+        free_domain(),
+        root().join("launch/models/vibration.twm").display()
+    );
+    let run = scene.up("run", &file, "--latency");
+    let recorded = || {
+        tidewire_store::StoreReader::open(scene.path("run/recorder"))
+            .map_or(0, |it| it.topics().iter().map(|it| it.samples).sum())
+    };
+    until("samples are recorded", || recorded() > 500u64);
+    // The pump is late for all that is due while it stands.
+    let pump = run.pid("pump").to_string();
+    for signal in ["-STOP", "-CONT"] {
+        Command::new("kill").args([signal, &pump]).status().unwrap();
+        std::thread::sleep(std::time::Duration::from_millis(200));
+    }
+    let before = recorded();
+    until("more are", || recorded() > before + 1000);
+    let (summary, said, is_fine) = run.end();
+    assert!(is_fine && said.contains("pump missed its deadline for"), "{said}");
+    let find = |all: &Value, keys: &[(&str, &str)]| {
+        all.as_array()
+            .unwrap()
+            .iter()
+            .find(|it| keys.iter().all(|(key, value)| it[key] == *value))
+            .expect("a line")
+            .clone()
+    };
+    let written = find(&summary["topics"], &[("topic", "vibration")])["written"].clone();
+    let line = |stage, node, topic| {
+        find(&summary["latency"], &[("stage", stage), ("node", node), ("topic", topic)])
+    };
+    let (wake, bus) = (line("wake", "pump", ""), line("bus", "recorder", "vibration"));
+    assert_eq!(
+        [&wake, &bus, &line("disk", "recorder", "vibration")].map(|it| &it["samples"]),
+        [&written; 3]
+    );
+    assert!(wake["missed"].as_u64() >= Some(150) && bus["missed"] == 0, "{wake} {bus}");
+    assert!(
+        line("work", "detector", "")["samples"].as_u64()
+            >= line("bus", "detector", "vibration")["samples"].as_u64()
+    );
+    assert!(
+        ["p50_ns", "p90_ns", "p99_ns", "p999_ns", "max_ns"]
+            .map(|key| bus[key].as_i64().unwrap())
+            .is_sorted()
+    );
+
+    assert_eq!(scene.say("latency run --json").fine().json(), summary["latency"]);
+    let table = scene.say("latency run").fine().out;
+    assert!(
+        ["P99.99", "TOO LATE", "until it was on disk"].iter().all(|it| table.contains(it)),
+        "{table}"
+    );
+    assert!(scene.read("run/latency.html").contains("<rect"));
+    let alone = scene.say("latency run/recorder --json --html alone.html").fine().json();
+    assert_eq!(find(&alone, &[("topic", "vibration")])["samples"], written);
+    assert!(scene.read("alone.html").contains("vibration"));
+    scene.say("latency run/logs").fails(1).tells(&["neither the folder of a run nor a recording"]);
+}

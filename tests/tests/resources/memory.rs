@@ -1,0 +1,77 @@
+//! Nodes that leak.
+
+use super::*;
+
+/// Takes 2 MiB more every 20 ms in a child of the node, and never more than 1 GiB.
+const LEAK: &str = r#"[sh, -c, 'echo begun; perl -e "for (1..512) { push @a, q(x) x (2<<20); select undef, undef, undef, 0.02 }"; sleep 600']"#;
+
+fn is_restarted(scene: &Scene, run: Run, why: &str) {
+    let beside = run.pid("beside");
+    until("it has begun again", || scene.read("run/logs/leaks.log").matches("begun").count() >= 3);
+    assert_eq!(run.pid("beside"), beside);
+    let steps = run.steps();
+    assert!(
+        steps.iter().any(|it| it.starts_with("leaks memory stopped") && it.contains(why)),
+        "{steps:?}"
+    );
+    let (_, said, is_fine) = run.end();
+    assert!(is_fine && said.contains("leaks was stopped"), "{said}");
+}
+
+fn file(resources: &str) -> String {
+    let respawn = "respawn: {backoff: 100ms, max: unlimited}";
+    format!(
+        "nodes:\n  leaks: {{run: {LEAK}, {respawn}, resources: {resources}}}\n  beside: {{run: [sleep, '600']}}\n"
+    )
+}
+
+#[test]
+fn a_node_past_its_memory_is_stopped_and_started_again() {
+    for scene in [Scene::new, Scene::without_root] {
+        let scene = scene();
+        is_restarted(&scene, scene.up("run", &file("{memory: 40MiB}"), ""), "40 MiB");
+    }
+}
+
+#[test]
+fn shared_memory_is_no_way_around_a_limit() {
+    let scene = Scene::new();
+    let shared = tempfile::tempdir_in("/dev/shm").unwrap();
+    if scene.allows(&["memory limits"]) {
+        let script = format!(
+            "for n in $(seq 60); do head -c 1M /dev/zero > {}/$n; done; sleep 600",
+            shared.path().display()
+        );
+        let run = scene.up(
+            "run",
+            &format!(
+                "nodes: {{fills: {{run: [sh, -c, '{script}'], resources: {{memory: 16MiB}}}}}}"
+            ),
+            "",
+        );
+        run.await_step("fills memory stopped");
+        run.end();
+    }
+}
+
+#[test]
+fn a_node_without_a_limit_is_stopped_before_its_host_is_full() {
+    let scene = Scene::new();
+    // The host is a control group inside our own.
+    let host =
+        group(std::process::id(), "memory").join(format!("small-host-{}", std::process::id()));
+    let limit = host.join("memory.limit_in_bytes");
+    if fs::create_dir(&host).is_err() || fs::write(&limit, "400M").is_err() {
+        let _ = fs::remove_dir(&host);
+        return eprintln!("skipped: it takes root and cgroup v1 to make a small host");
+    }
+    scene.write("run.yaml", &file("{}"));
+    let line = format!(
+        "echo $$ > {}/cgroup.procs && exec ./tidewire up run.yaml --json --for 0 -o run",
+        host.display()
+    );
+    let run = scene.start("run", Command::new("sh").args(["-c", &line]).current_dir(&scene.dir));
+    is_restarted(&scene, run, "the host has only");
+    assert!(read(host.join("memory.oom_control")).contains("oom_kill 0"));
+    until("the host is empty", || fs::remove_dir(&host).is_ok());
+}
