@@ -28,7 +28,7 @@ const FIGURES: [(&str, &str); 8] = [
     ("machines to recorder, p99", "µs"),
     ("machines to detector, p99", "µs"),
     ("recorded", "1/s"),
-    ("written and not recorded", "samples"),
+    ("written and not recorded, in all runs", "samples"),
 ];
 
 fn fail(what: impl std::fmt::Display) -> BenchError {
@@ -66,8 +66,15 @@ pub fn run(
             sides[round % 2].push(demo(tidewire, dir, round % 2 == 0)?);
         }
         for (at, name) in names.into_iter().enumerate().filter(|(_, name)| name.contains(only)) {
-            let [ours, theirs] =
-                sides.each_ref().map(|runs| runs.iter().map(|run| run[at]).collect::<Vec<_>>());
+            let [ours, theirs] = sides.each_ref().map(|runs| {
+                let each = runs.iter().map(|run| run[at]);
+                // A median would hide a loss.
+                if at == FIGURES.len() - 1 {
+                    Vec::from_iter(each.reduce(|one, other| one + other))
+                } else {
+                    each.collect()
+                }
+            });
             figures.push(Figure::of_runs(name, FIGURES[at].1, &ours, PEER, &theirs));
         }
     }

@@ -6,6 +6,7 @@ use std::net::Shutdown;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::sync::Arc;
@@ -46,8 +47,15 @@ pub fn local(
 ) -> anyhow::Result<JoinHandle<()>> {
     let (send, orders) = unbounded();
     tell(Word::Open(send));
-    let keeper = Keeper::new(charter, move |news| _ = tell(Word::News(news)))?;
-    Ok(thread::Builder::new().name("keeper".into()).spawn(move || keeper.run(&orders))?)
+    let pass = tell.clone();
+    let keeper = Keeper::new(charter, move |news| _ = pass(Word::News(news)))?;
+    let work = move || {
+        // Nobody may wait for the answer of one that has panicked.
+        if catch_unwind(AssertUnwindSafe(|| keeper.run(&orders))).is_err() {
+            tell(Word::Lost("its keeper has failed".to_owned()));
+        }
+    };
+    Ok(thread::Builder::new().name("keeper".into()).spawn(work)?)
 }
 
 /// Keeps in touch with another host as long as `tell` finds a listener. What `ssh` says goes to `log`.

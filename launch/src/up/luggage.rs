@@ -100,6 +100,7 @@ impl Bag<'_> {
     }
 
     fn add(&mut self, path: &Path, to: PathBuf, depth: usize) -> anyhow::Result<()> {
+        ensure!(to.to_str().is_some(), "the name of {} is not UTF-8", path.display());
         let file = fs::metadata(path)?;
         self.bytes += if file.is_file() { file.len() } else { 0 };
         ensure!(

@@ -92,6 +92,8 @@ pub enum News {
     /// Once a second.
     Read(Reading),
     Steps(Vec<Step>),
+    /// A node has a process.
+    Started(String),
     /// A node cannot start here, and why.
     Refused(String, String),
     Said(String, FromNode),

@@ -10,7 +10,7 @@ fn plant(domain: u16) -> String {
     format!(
         "domain: {domain}\nnodes:\n  \
            recorder: {{kind: record, params: {{http: '127.0.0.1:0'}}}}\n  \
-           detector: {{kind: detect, needs: recorder, params: {{models: '{}'}}}}\n  \
+           detector: {{kind: detect, needs: [recorder, viewer], params: {{models: '{}'}}}}\n  \
            viewer: {{kind: view, params: {{target: 'save:view.rrd'}}}}\n  \
            pump: {{kind: pump, needs: [recorder, detector, viewer]}}\n",
         model.display()

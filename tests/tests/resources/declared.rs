@@ -81,7 +81,7 @@ fn a_quota_holds_and_a_busy_control_node_loses_real_time() {
     }
     let file = "nodes:\n  \
                   busy: {run: [sh, -c, 'while :; do :; done'], resources: {cpu: 10%}}\n  \
-                  runaway: {run: [sh, -c, 'until [ -e go ]; do sleep 0.1; done; while :; do :; done'], resources: {class: control}}\n";
+                  runaway: {run: [sh, -c, 'until [ -e go ]; do sleep 0.1; done; while :; do seq 99999 > /dev/null; done'], resources: {class: control}}\n";
     let run = scene.up("run", file, "--frozen");
     until("the kernel throttles it", || {
         let stat = read(group(run.pid("busy"), "cpu").join("cpu.stat"));

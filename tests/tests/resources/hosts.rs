@@ -135,6 +135,8 @@ fn nodes_go_where_there_is_room_and_move_when_their_host_dies() {
     [(0, 1), (1, 0)].into_iter().for_each(|(from, to)| mesh.cut(from, to, false));
     until("who can run nowhere else is back", || ways()[2] == "on a, on a");
     other.signal(libc::SIGKILL);
+    // Now the old processes may still be ending.
+    let ways = || ways().map(|way| way.replace("twice, ", ""));
     until("both have moved", || ways() == ["on a, on b, on a", "on b, on a", "on a, on a"]);
     let (summary, said, is_fine) = run.end();
     assert!(is_fine && said.contains("its host `b` was lost"), "{said}");

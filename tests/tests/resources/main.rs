@@ -123,8 +123,12 @@ impl Run {
     /// The place of the first step that begins so.
     fn await_step(&self, begins: &str) -> usize {
         let place = || self.steps().iter().position(|step| step.starts_with(begins));
-        until(&format!("there is the step `{begins}`"), || place().is_some());
-        place().unwrap()
+        // A controller takes a second or more for each.
+        let deadline = std::time::Instant::now() + 4 * PATIENCE;
+        while place().is_none() && std::time::Instant::now() < deadline {
+            std::thread::sleep(PATIENCE / 600);
+        }
+        place().unwrap_or_else(|| panic!("no `{begins}` in {:#?}", self.steps()))
     }
 
     /// The process of a node on the launcher's host, or of its controller.

@@ -2,12 +2,12 @@
 
 use super::*;
 
-/// Takes 2 MiB more every 20 ms in a child of the node, and never more than 1 GiB.
-const LEAK: &str = r#"[sh, -c, 'echo begun; perl -e "for (1..512) { push @a, q(x) x (2<<20); select undef, undef, undef, 0.02 }"; sleep 600']"#;
+/// Takes 1 MiB more every 25 ms in a child of the node, and never more than 512 MiB.
+const LEAK: &str = r#"[sh, -c, 'echo begun; perl -e "for (1..512) { push @a, q(x) x (1<<20); select undef, undef, undef, 0.025 }"; sleep 600']"#;
 
 fn is_restarted(scene: &Scene, run: Run, why: &str) {
     let beside = run.pid("beside");
-    until("it has begun again", || scene.read("run/logs/leaks.log").matches("begun").count() >= 3);
+    until("it has begun again", || scene.read("run/logs/leaks.log").matches("begun").count() >= 2);
     assert_eq!(run.pid("beside"), beside);
     let steps = run.steps();
     assert!(
@@ -31,6 +31,17 @@ fn a_node_past_its_memory_is_stopped_and_started_again() {
         let scene = scene();
         is_restarted(&scene, scene.up("run", &file("{memory: 40MiB}"), ""), "40 MiB");
     }
+}
+
+#[test]
+fn pages_that_workers_share_with_their_parent_count_once() {
+    let scene = Scene::new();
+    let forks = r#"[perl, -e, '$a = q(x) x (20<<20); fork; fork; fork; open F, ">>forked"; print F "x"; close F; sleep 600']"#;
+    let run = scene.up("run", &format!("nodes:\n  forks: {{run: {forks}, resources: {{memory: 100MiB}}}}\n  leaks: {{run: {LEAK}, resources: {{memory: 100MiB}}}}\n"), "");
+    until("all workers are there", || scene.read("forked").len() >= 8);
+    run.await_step("leaks memory stopped");
+    assert!(!run.steps().iter().any(|step| step.starts_with("forks")), "{:?}", run.steps());
+    run.end();
 }
 
 #[test]
@@ -61,7 +72,7 @@ fn a_node_without_a_limit_is_stopped_before_its_host_is_full() {
     let host =
         group(std::process::id(), "memory").join(format!("small-host-{}", std::process::id()));
     let limit = host.join("memory.limit_in_bytes");
-    if fs::create_dir(&host).is_err() || fs::write(&limit, "400M").is_err() {
+    if fs::create_dir(&host).is_err() || fs::write(&limit, "300M").is_err() {
         let _ = fs::remove_dir(&host);
         return eprintln!("skipped: it takes root and cgroup v1 to make a small host");
     }

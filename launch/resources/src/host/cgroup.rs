@@ -100,6 +100,7 @@ impl Tree {
         if let Some(why) = self.hindrance() {
             return Err(io::Error::other(why));
         }
+        self.sweep();
         if self.is_v2 && !self.is_root() {
             fs::create_dir_all(self.dir.join(LEAF))?;
             write(self.dir.join(LEAF).join("cgroup.procs"), std::process::id())?;
@@ -110,7 +111,8 @@ impl Tree {
         Ok(())
     }
 
-    /// Removes empty groups: those that killed launchers have left, and ours whose last processes outlived their node.
+    /// Removes empty groups: those that killed launchers have left, and ours. So no node of ours may run: its threads may all be
+    /// [outside](Group::let_out).
     pub fn sweep(&self) {
         for entry in fs::read_dir(&self.dir).into_iter().flatten().flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use super::{numbers, read};
+use super::{figure, numbers, read};
 
 /// Knows which node each process of the host belongs to.
 #[derive(Default)]
@@ -60,4 +60,18 @@ pub(crate) fn memory(pid: u32) -> u64 {
     let (resident, shared) = (pages.next().unwrap_or(0), pages.next().unwrap_or(0));
     // SAFETY: the call takes a number alone.
     resident.saturating_sub(shared) * unsafe { libc::sysconf(libc::_SC_PAGESIZE) }.max(0) as u64
+}
+
+/// The same, with a page that it shares with a parent or a child counted in part. That takes milliseconds.
+pub(crate) fn own_memory(pid: u32) -> u64 {
+    figure(&read(format!("/proc/{pid}/smaps_rollup")), "Pss_Anon:")
+        .map_or_else(|| memory(pid), |kib| kib << 10)
+}
+
+/// Nanoseconds that the ended children of a process have run.
+pub(crate) fn children_time(pid: u32) -> u64 {
+    let stat = read(format!("/proc/{pid}/stat"));
+    let fields = stat.rsplit_once(") ").map_or("", |(_, rest)| rest).split(' ');
+    // In ticks of 10 ms.
+    fields.skip(13).take(2).filter_map(|it| it.parse::<u64>().ok()).sum::<u64>() * 10_000_000
 }

@@ -4,8 +4,8 @@ use tidewire_graph::Class;
 
 use crate::{Demand, mib};
 
-/// A node that has not grown for so long does not leak.
-const STEADY: u32 = 600;
+/// A node that has not grown for so long is not blamed for a full host. A slow leak is when it grows again.
+const STEADY: u32 = 20;
 
 /// A node that is told to stop is killed after so many looks; one that keeps samples has longer.
 const GRACE: u32 = 10;
@@ -41,8 +41,8 @@ pub(super) enum Verdict {
 #[derive(Debug, Default)]
 pub(super) struct Holding {
     bytes: u64,
-    /// Since the last look.
-    grown: u64,
+    /// At the last look.
+    before: u64,
     /// The most that it has held, to a MiB, and looks since then.
     peak: u64,
     steady: u32,
@@ -62,13 +62,16 @@ impl Holding {
         self.bytes
     }
 
+    fn grown(&self) -> u64 {
+        self.bytes.saturating_sub(self.before)
+    }
+
     pub fn stopped(&self) -> Option<&str> {
         self.stopped.as_ref().map(|(reason, _)| reason.as_str())
     }
 
     pub fn see(&mut self, bytes: u64) {
-        (self.grown, self.bytes, self.need) =
-            (bytes.saturating_sub(self.bytes), bytes, self.need.min(bytes));
+        (self.before, self.bytes, self.need) = (self.bytes, bytes, self.need.min(bytes));
         self.steady = self.steady.saturating_add(1);
         if bytes >= self.peak + (1 << 20) {
             (self.peak, self.steady) = (bytes, 0);
@@ -83,18 +86,19 @@ impl Holding {
         is_culprit: bool,
         rests: bool,
     ) -> Option<Verdict> {
-        let limit = demand.resources.memory;
+        let (limit, grown) = (demand.resources.memory, self.grown());
         if let Some((_, looks)) = &mut self.stopped {
             *looks += 1;
             let grace =
                 if demand.resources.class == Some(Class::Record) { GRACE_TO_RECORD } else { GRACE };
             let is_urgent = limit.is_some_and(|it| self.bytes > bounds(it)[0])
-                || available < reserve(total) / 2 + 2 * self.grown;
+                || available < reserve(total) / 2 + 2 * grown;
             return (*looks >= grace || is_urgent).then_some(Verdict::Kill);
         }
         self.rested = if rests { self.rested.saturating_add(1) } else { 0 };
         self.tidied = self.tidied.saturating_add(1);
-        let reason = match limit.filter(|limit| self.bytes > *limit) {
+        // Twice in a row: a child that is just being started has all the pages of its parent.
+        let reason = match limit.filter(|limit| self.bytes.min(self.before) > *limit) {
             Some(limit) => format!("it holds {}, and may hold {}", mib(self.bytes), mib(limit)),
             None if is_culprit => format!(
                 "it has grown to {}, and the host has only {} left",
@@ -135,13 +139,15 @@ pub(super) fn culprit<'a, Name>(
     (total, available): (u64, u64),
 ) -> Option<Name> {
     // What they will have taken by the time that one has ended.
-    let soon: u64 = nodes.clone().map(|(_, it, _)| 3 * it.grown).sum();
+    let soon: u64 = nodes.clone().map(|(_, it, _)| 3 * it.grown()).sum();
     if available >= reserve(total) + soon.min(total / 4)
         || nodes.clone().any(|(_, it, _)| it.stopped.is_some())
     {
         return None;
     }
     let is_large = |it: &Holding, demand: &Demand| match demand.resources.class {
+        // It keeps within what it has declared.
+        _ if demand.resources.memory.is_some_and(|limit| limit < total / 2) => false,
         Some(Class::Control | Class::Record) => it.bytes >= total / 3,
         _ => it.bytes >= reserve(total).max(total / 8),
     };
@@ -176,6 +182,8 @@ mod tests {
         let mut it = holding(100, 2);
         assert_eq!(it.judge(&demand, ROOMY, false, false), None);
         it.see(101 * MIB);
+        assert_eq!(it.judge(&demand, ROOMY, false, false), None);
+        it.see(101 * MIB);
         let stop = Verdict::Stop("it holds 101 MiB, and may hold 100 MiB".into());
         assert_eq!(it.judge(&demand, ROOMY, false, false), Some(stop));
         assert_eq!(it.judge(&demand, ROOMY, false, false), None);
@@ -197,6 +205,8 @@ mod tests {
         let full = (4096 * MIB, 200 * MIB);
         assert_eq!(culprit(nodes.into_iter(), full), Some("leaks"));
         assert_eq!(culprit(nodes.into_iter(), ROOMY), None);
+        let declared = demand(Class::Compute, Some(1000 * MIB));
+        assert_eq!(culprit([("within", &leaks, &declared)].into_iter(), full), None);
         assert_eq!(culprit(nodes[..3].iter().copied(), full), None);
     }
 

@@ -118,7 +118,6 @@ impl Manager {
 
     /// Takes charge of a process that has one thread and has not begun its work: what it starts later inherits what it gets.
     pub fn admit(&mut self, name: &str, pid: u32, demand: Demand) {
-        self.sweep();
         let share = Share::new(name, pid, &demand, self.cpu.as_ref(), &self.abilities);
         let limit = demand.resources.memory;
         let tree = self.memory.as_ref().filter(|_| limit.is_some() || load::has_swap());
@@ -230,8 +229,15 @@ impl Manager {
         if !programs.is_empty() {
             self.families.look(&programs);
         }
+        let room = self.gauge.memory();
         for node in self.nodes.values_mut() {
-            let own = self.families.of(node.pid).into_iter().map(family::memory).sum();
+            let processes = self.families.of(node.pid);
+            let mut own = processes.iter().copied().map(family::memory).sum();
+            let matters = node.demand.resources.memory.is_some_and(|limit| own > limit)
+                || room.1 < room.0 / 4;
+            if matters && processes.len() > 1 {
+                own = processes.into_iter().map(family::own_memory).sum();
+            }
             // Shared memory counts only where the kernel would slow the node down for it, for ever.
             let stalls =
                 node.demand.resources.memory.map(|limit| memory::bounds(limit)[0] - (8 << 20));
@@ -240,7 +246,6 @@ impl Manager {
             });
             node.holding.see(all.unwrap_or(0).max(own));
         }
-        let room = self.gauge.memory();
         let culprit = memory::culprit(
             self.nodes.iter().map(|(name, it)| (name, &it.holding, &it.demand)),
             room,
@@ -332,10 +337,6 @@ impl Manager {
         std::mem::take(&mut self.steps)
     }
 
-    fn sweep(&self) {
-        self.cpu.iter().chain(&self.memory).for_each(Tree::sweep);
-    }
-
     fn hold(&mut self, moves: Vec<Move>, reason: &str) {
         self.moves = moves;
         for name in self.nodes.keys().cloned().collect::<Vec<_>>() {
@@ -373,7 +374,7 @@ impl Manager {
 impl Drop for Manager {
     fn drop(&mut self) {
         self.nodes.clear();
-        self.sweep();
+        self.cpu.iter().chain(&self.memory).for_each(Tree::sweep);
         self.cpu.iter().chain(&self.memory).for_each(Tree::close);
     }
 }

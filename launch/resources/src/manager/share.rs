@@ -14,6 +14,9 @@ use crate::{Demand, Urgent};
 /// Real-time threads of a node may use so much of a processor, unless it has a `cpu`. No quota holds for them.
 const MODEST: f64 = 0.5;
 
+/// And never more than this, which one thread that runs away exceeds.
+const MOST: f64 = 0.9;
+
 /// Modest readings before a node that took more has real-time priority again; twice as many each time.
 const PROBATION: u32 = 5;
 
@@ -38,6 +41,8 @@ pub(super) struct Share {
     pid: u32,
     group: Option<Group>,
     threads: HashMap<u32, Thread>,
+    /// Nanoseconds that ended children of its processes have run.
+    children: u64,
     /// The launcher's niceness, and the lowest that it may give.
     base: i32,
     least: i32,
@@ -84,6 +89,7 @@ impl Share {
             pid,
             group,
             threads: HashMap::new(),
+            children: 0,
             base: host.nice,
             least: host.least_nice,
             nice: host.nice,
@@ -147,13 +153,22 @@ impl Share {
             usage.urgent += if thread.is_urgent { ran } else { 0.0 };
             self.threads.insert(id, Thread { times, ..thread });
         }
+        if demand.urgent == Urgent::Unknown {
+            // Commands of a script come and go between two readings.
+            let children = processes.iter().copied().map(family::children_time).sum::<u64>();
+            let ran = children.saturating_sub(std::mem::replace(&mut self.children, children))
+                as f64
+                / 1e9
+                / seconds;
+            (usage.cpu, usage.urgent) = (usage.cpu + ran, usage.urgent + ran);
+        }
         usage
     }
 
     /// Takes real-time priority from a node that would keep all others from running, and gives it back. Returns why.
     pub fn judge(&mut self, demand: &Demand, used: f64, spins: bool) -> Option<String> {
         self.realtime.filter(|_| !spins)?;
-        let most = demand.resources.cpu.unwrap_or(MODEST);
+        let most = demand.resources.cpu.unwrap_or(MODEST).min(MOST);
         if self.wait == 0 && used > most {
             (self.wait, self.probation) = (self.probation, (2 * self.probation).min(600));
             return Some(format!(

@@ -13,7 +13,7 @@ th, td { padding: 2px 10px; text-align: right; white-space: nowrap; font-variant
 th:nth-child(-n+2), td:nth-child(-n+2) { text-align: left }
 tbody tr:nth-child(even) { background: #f3f6f9 }
 tbody th { padding-top: 1.4rem; font-weight: normal; background: #fff }
-svg { display: block; overflow: visible }
+svg { display: block; margin: 0 1em; overflow: visible }
 i { display: inline-block; width: 1.6em; height: .8em; margin: 0 .4em 0 1em }
 ";
 

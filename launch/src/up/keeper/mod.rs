@@ -68,7 +68,8 @@ pub struct Keeper {
     charter: Charter,
     tell: Box<dyn Fn(News) + Send>,
     processes: BTreeMap<String, Process>,
-    orphans: Vec<Orphans>,
+    /// Each with the news of its node's end, which waits for them: the node's next process may need their ports.
+    orphans: Vec<(Orphans, News)>,
     manager: Manager,
     controller: Option<Controller>,
     socket: Socket,
@@ -131,11 +132,10 @@ impl Keeper {
 
     fn obey(&mut self, order: Order) {
         match order {
-            Order::Start(start) => {
-                if let Err(error) = self.start(&start) {
-                    (self.tell)(News::Refused(start.node, format!("{error:#}")));
-                }
-            }
+            Order::Start(start) => match self.start(&start) {
+                Ok(()) => (self.tell)(News::Started(start.node)),
+                Err(error) => (self.tell)(News::Refused(start.node, format!("{error:#}"))),
+            },
             Order::Ready(node) => self.manager.ready(&node),
             Order::Tell(node, message) => self.with(&node, |process| _ = process.tell(&message)),
             Order::Stop(node) => {
@@ -214,17 +214,27 @@ impl Keeper {
         }
         // Two threads tell of its words and of its end: its final counts come first.
         let Some(end) = process.end() else { return };
-        self.orphans.extend(process.orphans());
+        let orphans = process.orphans();
         self.pass_on_logs();
         self.processes.remove(&node);
         let forced =
             self.manager.dismiss(&node).map(|how| End { how, is_forced: true, ..end.clone() });
         self.act();
-        (self.tell)(News::Ended(node, forced.unwrap_or(end)));
+        let news = News::Ended(node, forced.unwrap_or(end));
+        match orphans {
+            Some(orphans) => self.orphans.push((orphans, news)),
+            None => (self.tell)(news),
+        }
+    }
+
+    fn look_for_orphans(&mut self) {
+        for (_, news) in self.orphans.extract_if(.., |(orphans, _)| !orphans.linger()) {
+            (self.tell)(news);
+        }
     }
 
     fn look(&mut self) {
-        self.orphans.retain(Orphans::linger);
+        self.look_for_orphans();
         if self.charter.management != Management::Off {
             self.manager.guard();
         }
@@ -274,8 +284,9 @@ impl Keeper {
         self.processes.values().for_each(|process| process.signal(Signal::KILL));
         self.await_all(Duration::from_secs(2));
         while !self.orphans.is_empty() {
+            self.orphans.iter().for_each(|(orphans, _)| orphans.kill());
             std::thread::sleep(LOOK / 5);
-            self.orphans.retain(Orphans::linger);
+            self.look_for_orphans();
         }
         // It leaves its buses in order.
         let deadline = Instant::now() + Duration::from_secs(5);

@@ -51,12 +51,13 @@ pub(super) fn command(charter: &Charter, log: &Path) -> anyhow::Result<Command> 
 
 /// Whether a program can be found the way `execvp` looks for it.
 pub fn is_there(program: &str, cwd: Option<&Path>, env: &[(String, String)]) -> bool {
+    let cwd = cwd.unwrap_or(Path::new("."));
     if program.contains('/') {
-        return cwd.unwrap_or(Path::new(".")).join(program).is_file();
+        return cwd.join(program).is_file();
     }
     let own = env.iter().find(|(name, _)| name == "PATH").map(|(_, path)| OsString::from(path));
-    let path = own.or_else(|| std::env::var_os("PATH")).unwrap_or_default();
-    std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
+    let path = own.or_else(|| std::env::var_os("PATH")).unwrap_or("/bin:/usr/bin".into());
+    std::env::split_paths(&path).any(|folder| cwd.join(folder).join(program).is_file())
 }
 
 pub(super) fn signal(pid: u32, signal: Signal) {
@@ -199,6 +200,12 @@ pub(super) struct Orphans {
 }
 
 impl Orphans {
+    /// Kills them now.
+    pub fn kill(&self) {
+        // They may have ended.
+        let _ = kill_process_group(self.group, Signal::KILL);
+    }
+
     /// Whether they are worth waiting for. After a second they are killed.
     pub fn linger(&self) -> bool {
         match self.told.elapsed() {

@@ -70,9 +70,14 @@ pub(super) fn call(
     };
     let keeper = link::local(own.clone(), tell(OWN))?;
     for (at, host) in plan.hosts.iter().enumerate() {
+        // Logs have a folder of their own: hosts may share a disk.
         let (name, timeout) = (host.name.clone(), Some(host.timeout));
-        let charter =
-            Charter { host: name, logs: plan.folders.abroad(&logs), timeout, ..own.clone() };
+        let charter = Charter {
+            host: name,
+            logs: plan.folders.abroad(&logs).join(&host.name),
+            timeout,
+            ..own.clone()
+        };
         link::remote(
             host.clone(),
             charter,
@@ -138,18 +143,29 @@ impl Supervisor {
         })
     }
 
+    /// Those of them that are there.
+    fn open_to(&self, node: &Node) -> Vec<usize> {
+        self.candidates(node).filter(|at| *at == OWN || self.hosts[*at].reading.is_some()).collect()
+    }
+
     /// The host that a node starts on now, if there is one.
     pub(super) fn place(&self, index: usize) -> Option<usize> {
         let node = &self.nodes[index];
-        let is_there = |at: &usize| *at == OWN || self.hosts[*at].reading.is_some();
-        let open: Vec<usize> = self.candidates(node).filter(is_there).collect();
-        if let Some(recorder) = node.plan.beside.as_ref().filter(|_| node.plan.hosts.len() > 1) {
-            return self
-                .nodes
+        let open = self.open_to(node);
+        // A recorder and those that read its folder go where the first of them is.
+        let together = node.plan.beside.as_ref().unwrap_or(&node.plan.name);
+        let recorder =
+            self.nodes.iter().find(|it| it.plan.name == *together).and_then(|it| it.host);
+        let reader = || {
+            self.nodes
                 .iter()
-                .find(|it| it.plan.name == *recorder)?
-                .host
-                .filter(|at| open.contains(at));
+                .filter(|it| it.plan.beside.as_ref() == Some(together))
+                .find_map(|it| it.host)
+        };
+        match (&node.plan.beside, recorder, reader()) {
+            (Some(_), Some(at), _) => return open.contains(&at).then_some(at),
+            (_, None, Some(at)) if open.contains(&at) => return Some(at),
+            _ => {}
         }
         // What it has written is where it ran before.
         if let Some(last) = node.host.filter(|at| open.contains(at)) {
@@ -181,8 +197,11 @@ impl Supervisor {
         super::append(&log, line.as_bytes());
         if node.state == State::Stopping {
             self.nodes[index].state = State::Done;
-        } else if node.plan.beside.is_none() && self.candidates(node).next().is_some() {
+        } else if node.plan.beside.is_none() && !self.open_to(node).is_empty() {
             self.nodes[index].state = State::Resting(Instant::now());
+        } else if node.restarts == 0 {
+            tracing::error!(node = node.plan.name, why, "cannot start");
+            self.nodes[index].state = State::Failed;
         } else {
             self.nodes[index]
                 .ended(&End { code: Some(1), how: why.to_owned(), is_forced: false }, &log);
@@ -233,7 +252,9 @@ impl Supervisor {
             if let Some(books) = host.audited.take() {
                 return books;
             }
-            self.take(self.events.recv().map_err(|error| error.to_string())?);
+            if self.events.recv().map_or(true, |event| self.take(event)) {
+                return Err(format!("{}: interrupted", dir.display()));
+            }
         }
     }
 }

@@ -149,12 +149,11 @@ impl Supervisor {
     fn look_for_ready(&mut self) {
         for index in 0..self.nodes.len() {
             let node = &self.nodes[index];
-            if node.state != State::Starting {
-                continue;
-            }
+            // Its files may still be on their way to its host.
+            let (State::Starting, Some(started)) = (node.state, node.started) else { continue };
             let ready = match &node.plan.readiness.when {
                 ReadyWhen::Started => true,
-                ReadyWhen::After(pause) => node.started.elapsed() >= *pause,
+                ReadyWhen::After(pause) => started.elapsed() >= *pause,
                 ReadyWhen::Log(pattern) => match regex::Regex::new(pattern) {
                     Ok(pattern) => std::fs::read(self.log(&node.plan.name))
                         .is_ok_and(|log| pattern.is_match(&String::from_utf8_lossy(&log))),
@@ -165,7 +164,7 @@ impl Supervisor {
             };
             if ready {
                 self.works(index);
-            } else if node.started.elapsed() >= node.plan.readiness.timeout {
+            } else if started.elapsed() >= node.plan.readiness.timeout {
                 tracing::error!(node = node.plan.name, "is not ready in time; killed");
                 self.order(node, Order::Kill);
                 self.nodes[index].state = State::Failed;
@@ -291,6 +290,9 @@ impl Supervisor {
             News::Audited(books) => self.hosts[host].audited = Some(books),
             News::Steps(steps) => self.note(host, steps),
             News::Logged(name, text) => append(&self.log(&name), text.as_bytes()),
+            News::Started(name) => at(&name)
+                .into_iter()
+                .for_each(|index| self.nodes[index].started = Some(Instant::now())),
             News::Refused(name, why) => {
                 at(&name).into_iter().for_each(|index| self.refused(index, host, &why))
             }

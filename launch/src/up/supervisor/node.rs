@@ -56,7 +56,8 @@ pub struct Node {
     pub(super) errors: u32,
     /// Hosts that could not start it since it worked last.
     pub(super) refused_by: Vec<usize>,
-    pub(super) started: Instant,
+    /// When its host said that it has.
+    pub(super) started: Option<Instant>,
     /// When it was told to stop.
     pub(super) told: Instant,
     /// How often in a row it came back.
@@ -79,7 +80,7 @@ impl Node {
             alive: false,
             errors: 0,
             refused_by: Vec::new(),
-            started: Instant::now(),
+            started: None,
             told: Instant::now(),
             streak: 0,
             down_since: None,
@@ -137,7 +138,7 @@ impl Node {
 
     pub(super) fn starts(&mut self, host: usize) {
         (self.state, self.host, self.alive, self.started) =
-            (State::Starting, Some(host), true, Instant::now());
+            (State::Starting, Some(host), true, None);
     }
 
     pub(super) fn works(&mut self) {
@@ -162,7 +163,7 @@ impl Node {
             super::append(log, format!("stopped by the launcher: {how}\n").as_bytes());
         }
         // A node that worked for a while starts its back-off anew.
-        if self.started.elapsed() > self.plan.respawn.max_backoff {
+        if self.started.is_some_and(|it| it.elapsed() > self.plan.respawn.max_backoff) {
             (self.streak, self.errors) = (0, 0);
         }
         let is_error = !end.is_forced && end.code.is_some_and(|code| code != 0);
