@@ -78,7 +78,7 @@ fn log(verbose: u8) {
         && std::env::var_os("NO_COLOR").is_none();
     tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(std::io::stderr)
+        .with_writer(cli::live::log)
         .with_ansi(colours)
         .init();
 }

@@ -15,7 +15,7 @@ l.yaml:4:5: the node `pump1` has no key `respwan`
 4 |     respwan: always
   |     ^^^^^^^
   = did you mean `respawn`? known: kind, params, run, cwd, site, domain, namespace, remap, qos, \
-needs, ready, respawn, if, unless, env, cpu, nice, stop_timeout, help"
+needs, ready, respawn, if, unless, env, cpu, nice, stop_timeout, resources, host, help"
     );
 }
 

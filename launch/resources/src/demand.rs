@@ -9,6 +9,8 @@ use tidewire_graph::Resources;
 pub struct Demand {
     /// A node without a class keeps the priority that it has.
     pub resources: Resources,
+    /// Bytes that its kind needs for ordinary work.
+    pub least_memory: u64,
     /// CPUs to run on; empty: all.
     pub pin: Vec<usize>,
     /// Niceness from -20 to 19 in place of that of its class; 0: as its class says.

@@ -60,7 +60,7 @@ pub struct Step {
     pub time_ns: i64,
     /// Full name of the node.
     pub node: String,
-    /// `priority`, `shows`, `waiting`, `commit`, `memory` or `processors`.
+    /// `priority`, `shows`, `waiting`, `commit`, `memory`, `processors`, or the controller's `process`.
     pub setting: String,
     /// Empty for the first step.
     pub before: String,

@@ -1,10 +1,20 @@
 //! Text that is redrawn in place on a terminal, and simply printed elsewhere.
 
 use std::io::{self, IsTerminal, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crossterm::{cursor, queue, terminal};
 
 use super::output;
+
+/// Whether something was logged below what is drawn.
+static IS_DISTURBED: AtomicBool = AtomicBool::new(false);
+
+/// Standard error for a log line. On a terminal that line stays, and the next text is drawn below it.
+pub fn log() -> io::Stderr {
+    IS_DISTURBED.store(io::stderr().is_terminal(), Ordering::Relaxed);
+    io::stderr()
+}
 
 /// The lower part of standard output.
 pub struct Screen {
@@ -43,7 +53,7 @@ impl Screen {
     fn draw(&mut self, text: &str) -> io::Result<()> {
         let mut out = io::stdout().lock();
         let (columns, height) = terminal::size().unwrap_or((100, 40));
-        if self.lines > 0 {
+        if !IS_DISTURBED.swap(false, Ordering::Relaxed) && self.lines > 0 {
             queue!(out, cursor::MoveToPreviousLine(self.lines))?;
         }
         queue!(out, terminal::Clear(terminal::ClearType::FromCursorDown))?;

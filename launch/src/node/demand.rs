@@ -12,7 +12,21 @@ pub fn asked(all: &Deployment, node: &Node) -> Demand {
     let resources = all.wishes.get(&node.name).map(|it| it.resources).unwrap_or_default();
     let knobs =
         Knobs { tidies: matches!(node.command, Command::Builtin { .. }), ..Knobs::default() };
-    Demand { resources, pin: node.cpu.clone(), nice: node.nice, knobs, ..Demand::default() }
+    let least_memory = match &node.command {
+        Command::Builtin { kind, .. } if ["record", "serve", "view"].contains(&&**kind) => {
+            128 << 20
+        }
+        Command::Builtin { .. } => 32 << 20,
+        Command::Executable { .. } => 0,
+    };
+    Demand {
+        resources,
+        least_memory,
+        pin: node.cpu.clone(),
+        nice: node.nice,
+        knobs,
+        ..Demand::default()
+    }
 }
 
 /// The same with what is usual for its kind. Of a program nothing is known.
@@ -51,12 +65,15 @@ pub fn may_move(node: &Node) -> bool {
 
 /// Has a store buffer no more than fits into so many bytes of memory.
 pub fn fit(options: StoreOptions, memory: Option<u64>) -> StoreOptions {
-    let part =
-        |of: u64, most: usize| memory.map_or(most, |bytes| (bytes / of).min(most as u64) as usize);
     StoreOptions {
-        commit_bytes: part(64, options.commit_bytes),
-        max_backlog_bytes: part(16, options.max_backlog_bytes),
-        max_unsealed_bytes: part(6, options.max_unsealed_bytes),
+        commit_bytes: part(memory, 64, options.commit_bytes),
+        max_backlog_bytes: part(memory, 16, options.max_backlog_bytes),
+        max_unsealed_bytes: part(memory, 6, options.max_unsealed_bytes),
         ..options
     }
+}
+
+/// A part of a node's memory in bytes, if it has a limit, and at `most` so many.
+pub fn part(memory: Option<u64>, of: u64, most: usize) -> usize {
+    memory.map_or(most, |bytes| (bytes / of).min(most as u64) as usize)
 }

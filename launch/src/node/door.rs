@@ -14,6 +14,7 @@ use tidewire_server::tokens::Tokens;
 use tidewire_server::{Figures, Listener, Server, ServerOptions, TlsFiles};
 use tidewire_store::{Store, StoreError};
 
+use super::demand::part;
 use super::rerun::Rerun;
 use crate::cli::access::Access;
 
@@ -85,6 +86,15 @@ pub struct Doorway {
 }
 
 impl Doorway {
+    /// Has requests and answers refused that would not fit into so many bytes of memory.
+    pub fn within(mut self, memory: Option<u64>) -> Self {
+        let options = &mut self.options;
+        options.max_request_bytes = part(memory, 16, options.max_request_bytes);
+        options.max_waiting_bytes = part(memory, 8, options.max_waiting_bytes);
+        options.max_answer_bytes = part(memory, 8, options.max_answer_bytes);
+        self
+    }
+
     /// Where programs on this machine will reach it.
     pub fn url(&self) -> String {
         let scheme = if self.options.tls.is_some() { "https" } else { "http" };

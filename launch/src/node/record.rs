@@ -143,7 +143,9 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
             all
         })
     };
-    let door = doorway.map(|doorway| doorway.open(&store, figures)).transpose()?;
+    let door = doorway
+        .map(|doorway| doorway.within(spec.resources.memory).open(&store, figures))
+        .transpose()?;
     let http = door.as_ref().map_or(Value::Null, Door::details);
     // A writer numbers its samples anew for each transport, and all recorders have to call them the same.
     let join = if cluster.is_some() { bus::join_dds } else { bus::join };

@@ -135,7 +135,7 @@ fn serve(
         let (counts, rules) = (counts.clone(), rules.clone());
         Figures::new(move || [neighbour::figures(&counts.neighbours()), rules.figures()].concat())
     };
-    let door = doorway.open(&store, figures)?;
+    let door = doorway.within(spec.resources.memory).open(&store, figures)?;
     // A port that was free is kept.
     params.http = Some(Http(door.server.address()));
     let report = {

@@ -138,7 +138,7 @@ fn show_hosts(supervisor: &Supervisor, management: Management, quiet: bool) {
                 missing.join(", ")
             ));
         }
-        for node in nodes.iter().filter(|_| management != Management::Off) {
+        for node in &nodes {
             for lack in host.abilities.lacks(&node.plan.asked) {
                 output::note(&format!(
                     "warning: {}: {}; {}",
@@ -211,6 +211,10 @@ fn balance(supervisor: &mut Supervisor, lasted: Duration) -> Outcome {
         let (site, Some(dir)) = (node.plan.site.clone(), node.plan.recording.clone()) else {
             continue;
         };
+        // Whoever stops a graph at once finds no recording.
+        if !node.has_worked {
+            continue;
+        }
         match supervisor.whereabouts(node, &dir) {
             (Some(host), dir) => abroad.push(format!(
                 "{} has recorded into {} on the host `{host}`",

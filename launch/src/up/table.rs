@@ -123,7 +123,7 @@ fn host(host: &Host) -> String {
 }
 
 fn step(Step { node, setting, before, after, reason, .. }: &Step) -> String {
-    format!("{}\n", plain(&format!("{node}: {setting} from {before} to {after}: {reason}")))
+    format!("{}\n", plain(&format!("{node} {setting}: {before} → {after} ({reason})")))
 }
 
 fn states(nodes: &[Node]) -> String {

@@ -165,6 +165,7 @@ fn mistakes_are_told_with_place_and_remedy() {
     }
     for (host, told) in [
         ("edge: {}", "either `ssh` or `agent`"),
+        ("edge: {agent: 'edge:99999', key: k}", "a port up to 65535"),
         ("edge: {agent: edge}", "only who holds its key"),
         ("edge: {agent: edge, key: none.key}", "cannot use the key none.key"),
         ("edge: {agent: edge, key: a.yaml}", "is no key of an agent"),

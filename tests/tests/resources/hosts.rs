@@ -144,6 +144,25 @@ fn nodes_go_where_there_is_room_and_move_when_their_host_dies() {
 }
 
 #[test]
+fn a_node_that_its_agent_has_stopped_in_a_short_silence_comes_back() {
+    let scene = Scene::new();
+    let agent =
+        Child::spawn(&mut scene.command("agent --json --key edge.key --listen 127.0.0.1:0"));
+    let address = serde_json::from_str::<Value>(&agent.line(PATIENCE)).unwrap()["listen"].clone();
+    let script = r#"trap "echo down >> life; exit 0" TERM; echo up >> life; sleep 600 & wait"#;
+    let file = format!(
+        "hosts: {{edge: {{agent: {address}, key: edge.key, timeout: 4s}}}}\nnodes: {{a: {{run: [sh, -c, '{script}'], host: edge}}}}"
+    );
+    let run = scene.up("run", &file, "");
+    until("it runs", || scene.read("life") == "up\n" && read(&run.err).contains("on edge"));
+    run.launcher.signal(libc::SIGSTOP);
+    until("the agent has stopped it", || scene.read("life") == "up\ndown\n");
+    run.launcher.signal(libc::SIGCONT);
+    until("it is back", || scene.read("life") == "up\ndown\nup\n");
+    assert_eq!(places(&run.end().0), ["a edge 1"]);
+}
+
+#[test]
 fn nodes_start_over_ssh_and_end_with_their_launcher() {
     let Some(sshd) = Peer::program("sshd").filter(|_| Namespace::new().is_some()) else { return };
     let (scene, port) = (Scene::new(), free_port());

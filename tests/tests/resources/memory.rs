@@ -45,6 +45,49 @@ fn pages_that_workers_share_with_their_parent_count_once() {
 }
 
 #[test]
+fn a_server_refuses_an_answer_that_would_not_fit_into_its_memory() {
+    let scene = Scene::new();
+    let run = scene.up(
+        "run",
+        "nodes: {door: {kind: serve, params: {http: '127.0.0.1:0'}, resources: {memory: 128MiB}}}",
+        "",
+    );
+    let page = || {
+        read(&run.err).lines().find_map(|line| Some(line.strip_prefix("look at it: ")?.to_owned()))
+    };
+    until("it listens", || page().is_some());
+    let curl = |path: &str, words: &[&str]| {
+        Said::of(
+            Command::new("curl")
+                .arg("-s")
+                .arg(page().unwrap() + path)
+                .args(words)
+                .current_dir(&scene.dir),
+        )
+        .out
+    };
+    curl("query", &["--data-urlencode", "q=create database x"]);
+    for part in 0..6 {
+        scene.write(
+            "lines",
+            &(0..100_000)
+                .map(|row| format!("m v={row} {}\n", part * 100_000 + row))
+                .collect::<String>(),
+        );
+        assert_eq!(curl("write?db=x", &["--data-binary", "@lines"]), "");
+    }
+    let answer = curl("query?db=x", &["--data-urlencode", "q=select v, v, v, v, v, v from m"]);
+    assert!(
+        answer.contains("error") && answer.len() < 1000,
+        "{}",
+        &answer[..answer.len().min(300)]
+    );
+    assert_eq!(run.end().0["nodes"][0]["restarts"], 0);
+    scene.write("small.yaml", "nodes: {door: {kind: serve, resources: {memory: 16MiB}}}");
+    scene.say("check small.yaml").fine().tells(&["with less than 128 MiB"]);
+}
+
+#[test]
 fn shared_memory_is_no_way_around_a_limit() {
     let scene = Scene::new();
     let shared = tempfile::tempdir_in("/dev/shm").unwrap();

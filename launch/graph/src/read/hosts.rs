@@ -103,6 +103,15 @@ impl Context<'_> {
             self.problem(&key.span, what, "remove it: `tidewire agent` has options of its own");
         }
         let address = self.string(node, "`agent`", scope)?;
+        let port =
+            address.rsplit_once(':').filter(|(host, _)| !host.contains(':') || host.ends_with(']'));
+        if address.is_empty() || port.is_some_and(|(_, port)| port.parse::<u16>().is_err()) {
+            self.problem(
+                &node.span,
+                format!("`{address}` is no address"),
+                "write HOST, or HOST:PORT with a port up to 65535",
+            );
+        }
         let Some(key) = fields.get("key") else {
             let remedy = "add `key: FILE`, a copy of the file that `tidewire agent --key` names";
             self.problem(&node.span, "an agent obeys only who holds its key", remedy);

@@ -58,7 +58,11 @@ impl Context<'_> {
         let bytes = parse_size(&text.text).filter(|bytes| (LEAST_MEMORY..1 << 50).contains(bytes));
         if bytes.is_none() {
             let what = format!("`{}` is no size of memory that a node can run in", text.text);
-            self.problem(&text.span, what, "write a number and a unit, such as 256MiB or 2GB");
+            self.problem(
+                &text.span,
+                what,
+                "write a number and a unit, from 1MiB on, such as 256MiB or 2GB",
+            );
         }
         bytes
     }

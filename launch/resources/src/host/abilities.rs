@@ -282,6 +282,13 @@ impl Abilities {
                 "ask for less",
             );
         }
+        if wish.memory.is_some_and(|memory| memory < asked.least_memory) {
+            let found = format!(
+                "with less than {} a node of its kind may be stopped again and again",
+                mib(asked.least_memory)
+            );
+            add("memory", found, "give it more");
+        }
         if wish.deadline.is_some() && !asked.knobs.tidies {
             let found = "a program is not timed, and its memory is not locked".to_owned();
             add(

@@ -99,7 +99,7 @@ impl Holding {
         self.tidied = self.tidied.saturating_add(1);
         // Twice in a row: a child that is just being started has all the pages of its parent.
         let reason = match limit.filter(|limit| self.bytes.min(self.before) > *limit) {
-            Some(limit) => format!("it holds {}, and may hold {}", mib(self.bytes), mib(limit)),
+            Some(limit) => format!("it holds more than its {}", mib(limit)),
             None if is_culprit => format!(
                 "it has grown to {}, and the host has only {} left",
                 mib(self.bytes),
@@ -120,8 +120,10 @@ impl Holding {
         }
         // What is given back has to be fetched again, which a deadline has no time for.
         let may = demand.knobs.tidies && demand.resources.deadline.is_none();
+        // What it has stopped using since the last time does not show from outside.
+        let is_worth = self.bytes >= self.need + WORTH || self.tidied >= 4 * REST;
         let reason = match demand.resources.memory {
-            _ if !may || self.tidied < REST || self.bytes < self.need + WORTH => return None,
+            _ if !may || self.tidied < REST || !is_worth => return None,
             Some(limit) if self.bytes > limit / 4 * 3 => "it is near its limit",
             _ if is_short => "the host is short of memory",
             _ if self.rested >= REST => "it rests",
@@ -184,7 +186,7 @@ mod tests {
         it.see(101 * MIB);
         assert_eq!(it.judge(&demand, ROOMY, false, false), None);
         it.see(101 * MIB);
-        let stop = Verdict::Stop("it holds 101 MiB, and may hold 100 MiB".into());
+        let stop = Verdict::Stop("it holds more than its 100 MiB".into());
         assert_eq!(it.judge(&demand, ROOMY, false, false), Some(stop));
         assert_eq!(it.judge(&demand, ROOMY, false, false), None);
         it.see(150 * MIB);
@@ -211,10 +213,10 @@ mod tests {
     }
 
     #[test]
-    fn a_node_tidies_once_when_it_rests_and_never_with_a_deadline() {
+    fn a_node_tidies_when_it_rests_and_never_with_a_deadline() {
         let run = |demand: &Demand, rests| {
             let (mut it, mut bytes, mut verdicts) = (Holding::default(), 90 * MIB, Vec::new());
-            for _ in 0..1000 {
+            for _ in 0..200 {
                 it.see(bytes);
                 verdicts.extend(it.judge(demand, ROOMY, false, rests));
                 bytes = if verdicts.is_empty() { bytes } else { 20 * MIB };

@@ -172,7 +172,10 @@ impl Manager {
         node.share.begin(&node.demand, &self.families.of(node.pid));
         let reason = match node.demand.resources.class {
             _ if node.demand.nice != 0 => "its launch file says so".to_owned(),
-            Some(class) => format!("its class is {}", class.name()),
+            Some(class) if self.moves.is_empty() => format!("its class is {}", class.name()),
+            Some(class) => {
+                format!("its class is {}, and the controller's moves hold", class.name())
+            }
             None => return,
         };
         self.settle(name, &reason);
@@ -324,6 +327,13 @@ impl Manager {
 
     /// The controller has ended. A move that it has not seen through is taken back; all others stay.
     pub fn fall_back(&mut self) {
+        let both = ["runs".to_owned(), "ended".to_owned()];
+        self.steps.push(Step::now(
+            "controller",
+            "process",
+            both,
+            "nodes keep the last good setting until another one runs",
+        ));
         self.hold(self.good.clone(), "the controller has ended: back to the last good setting");
     }
 

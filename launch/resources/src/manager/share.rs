@@ -73,7 +73,8 @@ impl Share {
             tree.group(name, pid).inspect_err(|it| warn("it has no control group", it)).ok()
         });
         if !demand.pin.is_empty() {
-            sched::pin(pid, &demand.pin).unwrap_or_else(|it| warn("it cannot be pinned", &it));
+            sched::pin(pid, &demand.pin)
+                .unwrap_or_else(|error| tracing::info!(node = name, %error, "it cannot be pinned"));
         }
         if let Some(class) = class {
             // Many disks do not ask for it.

@@ -81,11 +81,6 @@ impl Controller {
     /// Returns whether it was still needed.
     pub fn ended(&mut self) -> bool {
         (self.pid, self.input, self.owes) = (None, None, Some(0));
-        if !self.is_dismissed {
-            tracing::warn!(
-                "the controller has ended; nodes keep the last good setting until it is back"
-            );
-        }
         !self.is_dismissed
     }
 

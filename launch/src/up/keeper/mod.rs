@@ -276,6 +276,12 @@ impl Keeper {
 
     /// A launcher that is lost has not stopped the nodes: they may finish, as long as it cannot have started them elsewhere.
     fn end(mut self) {
+        // IMPORTANT: a launcher that hears of these ends would take them for the nodes' own will, and not bring them back.
+        let tell = std::mem::replace(&mut self.tell, Box::new(drop));
+        self.tell = Box::new(move |news| match news {
+            News::Ended(..) => {}
+            news => tell(news),
+        });
         self.controller.iter_mut().for_each(Controller::dismiss);
         if let Some(timeout) = self.charter.timeout {
             self.processes.values_mut().for_each(Process::stop);

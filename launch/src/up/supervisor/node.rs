@@ -42,6 +42,8 @@ pub struct Node {
     pub restarts: u32,
     /// Why it was ended against its will last, and how often that happened.
     pub forced: Option<(String, u32)>,
+    /// It has been ready at some time.
+    pub has_worked: bool,
     /// It did not work when the graph was stopped.
     pub broken: bool,
     /// What it counts now.
@@ -73,6 +75,7 @@ impl Node {
             host: None,
             restarts: 0,
             forced: None,
+            has_worked: false,
             broken: false,
             report: Report::default(),
             earlier: Report::default(),
@@ -142,7 +145,7 @@ impl Node {
     }
 
     pub(super) fn works(&mut self) {
-        self.state = State::Ready;
+        (self.state, self.has_worked) = (State::Ready, true);
         if let Some(since) = self.down_since.take() {
             self.down += since.elapsed();
         }
@@ -152,7 +155,15 @@ impl Node {
         self.alive = false;
         self.refused_by.clear();
         match self.state {
-            State::Stopping => return self.state = State::Done,
+            State::Stopping => {
+                if end.code.is_none() && !self.report.topics.is_empty() {
+                    self.forced.get_or_insert((
+                        "it had not finished, so its last counts are missing".to_owned(),
+                        1,
+                    ));
+                }
+                return self.state = State::Done;
+            }
             State::Failed => return,
             _ => {}
         }
@@ -160,7 +171,7 @@ impl Node {
         if end.is_forced {
             self.forced =
                 Some((how.clone(), self.forced.as_ref().map_or(1, |(_, times)| times + 1)));
-            super::append(log, format!("stopped by the launcher: {how}\n").as_bytes());
+            super::append(log, format!("the launcher says: {how}\n").as_bytes());
         }
         // A node that worked for a while starts its back-off anew.
         if self.started.is_some_and(|it| it.elapsed() > self.plan.respawn.max_backoff) {

@@ -1,6 +1,7 @@
 /** The nodes of the launch file, by site. */
 
 import { el, short, table } from "../dom.js";
+import { local } from "../look/times.js";
 import type { Figure, Figures } from "./figures.js";
 
 const title = ({ labels }: Figure): string => [labels["site"], labels["node"]].filter(Boolean).join("/");
@@ -73,7 +74,7 @@ function steps(now: Figures): HTMLElement[] {
   const head = ["node", "setting", "before", "after", "reason"];
   const rows = now.of("node_step_seconds")
     .sort((a, b) => b.value - a.value)
-    .map(({ labels, value }) => [new Date(value * 1000).toLocaleTimeString(), ...head.map((name) => labels[name] ?? "")]);
+    .map(({ labels, value }) => [local(value * 1000).slice(11), ...head.map((name) => labels[name] ?? "")]);
   return rows.length === 0 ? [] : [
     el("h2", {}, "Resources"),
     el("div", { class: "wide" }, table("The last steps of the resource manager", ["time", ...head], rows)),
