@@ -5,6 +5,8 @@ export TIDEWIRE_VENV ?= $(HOME)/.cache/tidewire/venv
 PROFILE ?= demo
 TIDEWIRE := $(CARGO_TARGET_DIR)/$(PROFILE)/tidewire
 FOR ?= 60
+# A test program that hangs is ended after ten minutes, and the others still run.
+TEST := cargo test --locked --profile $(PROFILE) --no-fail-fast --config 'target."cfg(unix)".runner="timeout --foreground --verbose -k 10 600"'
 
 .PHONY: help demo build package outside test fuzz soak day lint fmt page screenshot model skab-model bench release setup-build setup-cyclone setup-lint setup-test
 
@@ -20,11 +22,11 @@ build: setup-build ## build the tidewire binary (profile demo)
 
 test: setup-build setup-test ## install what tests need and run them all
 	@deploy/announce-build.sh "$(TIDEWIRE)"
-	cargo test --locked --profile $(PROFILE) --workspace --no-fail-fast
+	$(TEST) --workspace
 	PROFILE=$(PROFILE) deploy/outside.sh "$(TIDEWIRE)"
-	TIDEWIRE_DDS=cyclone cargo test --locked --profile $(PROFILE) -p tidewire-bus -p tidewire-unify --features tidewire-bus/cyclone --no-fail-fast
+	TIDEWIRE_DDS=cyclone $(TEST) -p tidewire-bus -p tidewire-unify --features tidewire-bus/cyclone
 	cargo build --locked --profile $(PROFILE) -p tidewire --features cyclone
-	TIDEWIRE_DDS=cyclone cargo test --locked --profile $(PROFILE) -p tidewire-tests -p tidewire-unify --features tidewire-tests/cyclone --test network --test types -- --skip between_us_and
+	TIDEWIRE_DDS=cyclone $(TEST) -p tidewire-tests -p tidewire-unify --features tidewire-tests/cyclone --test network --test types -- --skip between_us_and
 
 outside: build ## try what people without a checkout do: a program by git URL, `cargo install`, the packages
 	@PROFILE=$(PROFILE) deploy/outside.sh "$(TIDEWIRE)"

@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{BufRead, BufReader};
 use std::net::UdpSocket;
-use std::os::unix::net::UnixListener;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -14,7 +12,7 @@ use tidewire_bus::{Guid, Participant, Transports};
 use tidewire_qos::Qos;
 use tidewire_store::StoreReader;
 use tidewire_tests::{
-    Child, Datagrams, PATIENCE, SmallDisk, rtps_ports, say, text, tidewire, until,
+    Child, Datagrams, Launched, PATIENCE, SmallDisk, rtps_ports, say, text, tidewire, until,
 };
 use tidewire_types::sensor::Temperature;
 
@@ -230,38 +228,6 @@ fn a_disk_that_is_too_small_from_the_start_is_told_at_once() {
     say(&["verify", text(&dir)]).fine();
 }
 
-/// A recorder as the launcher starts it: it reports what it has acknowledged over a socket.
-struct Told {
-    child: Child,
-    lines: std::io::Lines<BufReader<std::os::unix::net::UnixStream>>,
-}
-
-impl Told {
-    fn start(dir: &Path, domain: u16, scratch: &Path) -> Self {
-        let socket = scratch.join("control");
-        std::fs::remove_file(&socket).ok();
-        let listener = UnixListener::bind(&socket).unwrap();
-        let spec =
-            json!({"name": "recorder", "kind": "record", "domain": domain, "params": {"dir": dir}});
-        let mut command = tidewire(&["node", "run", &spec.to_string()]);
-        let child = Child::spawn(command.env("TIDEWIRE_CONTROL", &socket));
-        let (stream, _) = listener.accept().unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        Self { child, lines: BufReader::new(stream).lines() }
-    }
-
-    /// The next report's acknowledged samples by topic.
-    fn acknowledged(&mut self) -> BTreeMap<String, u64> {
-        loop {
-            let line = self.lines.next().expect("the recorder reports").unwrap();
-            let message: Value = serde_json::from_str(&line).unwrap();
-            let Some(topics) = message["stats"]["topics"].as_object() else { continue };
-            let count = |t: &Value| t["recorded"].as_u64().unwrap_or(0);
-            return topics.iter().map(|(name, t)| (name.clone(), count(t))).collect();
-        }
-    }
-}
-
 #[test]
 fn killed_recorders_leave_everything_they_acknowledged() {
     let scratch = tempfile::tempdir().unwrap();
@@ -272,19 +238,17 @@ fn killed_recorders_leave_everything_they_acknowledged() {
     let pump = start(&["sim", "pump", "--faults", "none", "--domain", &number], &pump_errors);
     let mut promised = BTreeMap::<String, u64>::new();
     for round in 0..3u64 {
-        let mut recorder = Told::start(&dir, domain, scratch.path());
+        let mut recorder = Launched::start(
+            &json!({"name": "recorder", "kind": "record", "domain": domain, "params": {"dir": dir}}),
+        );
         // Somewhere between a few commits and a sealed block or two.
         let enough = 200 + rand::random_range(0..2500);
-        let acknowledged = loop {
-            let acknowledged = recorder.acknowledged();
-            if acknowledged.get("vibration").is_some_and(|count| *count >= enough) {
-                break acknowledged;
-            }
-        };
+        let recorded = |topic: &Value| topic["recorded"].as_u64().unwrap_or(0);
+        let told = recorder.hear("stats", |it| recorded(&it["topics"]["vibration"]) >= enough);
         recorder.child.signal(libc::SIGKILL);
         recorder.child.wait(PATIENCE);
-        for (topic, count) in acknowledged {
-            *promised.entry(topic).or_default() += count;
+        for (topic, counts) in told["topics"].as_object().unwrap() {
+            *promised.entry(topic.clone()).or_default() += recorded(counts);
         }
         say(&["verify", text(&dir)]).fine();
         for (topic, count) in &promised {

@@ -1,0 +1,64 @@
+use std::io::{BufRead, BufReader, Lines, Write};
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::time::Instant;
+
+use serde_json::Value;
+
+use crate::{Child, PATIENCE, tidewire, until};
+
+/// A built-in node whose launcher is the test: that hears what it reports, and tells it how to work.
+pub struct Launched {
+    /// Its process.
+    pub child: Child,
+    socket: UnixStream,
+    lines: Lines<BufReader<UnixStream>>,
+}
+
+impl Launched {
+    /// Starts the node of a specification.
+    ///
+    /// # Panics
+    /// It does not call its launcher.
+    pub fn start(spec: &Value) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("control");
+        let listener = UnixListener::bind(&path).unwrap();
+        listener.set_nonblocking(true).unwrap();
+        let mut command = tidewire(&["node", "run", &spec.to_string()]);
+        let child = Child::spawn(command.env("TIDEWIRE_CONTROL", &path));
+        // It waits for this line, which says that it has its priority.
+        child.say("");
+        let mut socket = None;
+        until("the node calls its launcher", || {
+            socket = listener.accept().ok();
+            socket.is_some()
+        });
+        let (socket, _) = socket.unwrap();
+        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        Self { child, lines: BufReader::new(socket.try_clone().unwrap()).lines(), socket }
+    }
+
+    /// Sends it a message.
+    ///
+    /// # Panics
+    /// It has ended.
+    pub fn tell(&self, message: &Value) {
+        writeln!(&self.socket, "{message}").unwrap();
+    }
+
+    /// What the next message of a kind says that `accept` takes.
+    ///
+    /// # Panics
+    /// None comes.
+    pub fn hear(&mut self, kind: &str, mut accept: impl FnMut(&Value) -> bool) -> Value {
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            let line = self.lines.next().expect("the node reports").unwrap();
+            let said = serde_json::from_str::<Value>(&line).unwrap()[kind].take();
+            if !said.is_null() && accept(&said) {
+                return said;
+            }
+            assert!(Instant::now() < deadline, "no such `{kind}` comes, but {line}");
+        }
+    }
+}
