@@ -25,6 +25,11 @@ impl Guid {
         self.0[..12].try_into().expect("12 of 16 bytes")
     }
 
+    /// A prefix as 24 hexadecimal digits.
+    pub fn prefix_text(prefix: &[u8; 12]) -> String {
+        prefix.map(|byte| format!("{byte:02x}")).concat()
+    }
+
     /// The last byte of the entity id tells keyed from unkeyed endpoints (RTPS 2.5, table 9.1):
     /// `0x02`/`0x07` are user-defined writer/reader with key, `0x03`/`0x04` without.
     pub fn is_keyed(&self) -> bool {

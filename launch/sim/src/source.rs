@@ -134,7 +134,7 @@ impl Wiring {
 
 /// Whether a reader is of the participant `NAME` or `NAME@PREFIX`. RustDDS tells no names between hosts, but the GUID prefix.
 fn is_of(reader: &tidewire_bus::EndpointInfo, who: &str) -> bool {
-    let prefix = || reader.guid.prefix().map(|byte| format!("{byte:02x}")).concat();
+    let prefix = || tidewire_bus::Guid::prefix_text(&reader.guid.prefix());
     &*reader.participant_name == who || who.rsplit_once('@').is_some_and(|(_, hex)| hex == prefix())
 }
 

@@ -243,7 +243,7 @@ fn head(member: &Member) -> Value {
 }
 
 fn hex(info: &ParticipantInfo) -> String {
-    info.prefix.iter().map(|byte| format!("{byte:02x}")).collect()
+    tidewire_bus::Guid::prefix_text(&info.prefix)
 }
 
 fn place(info: &ParticipantInfo) -> &'static str {

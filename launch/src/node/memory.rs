@@ -26,8 +26,9 @@ pub fn share() {
 #[cfg(not(target_env = "gnu"))]
 pub fn share() {}
 
-/// Gives the system what the allocator keeps for later.
+/// Gives the system what writers and the allocator keep for later.
 pub fn tidy() {
+    tidewire_bus::tidy_writers();
     // SAFETY: any thread may call it at any time.
     #[cfg(target_env = "gnu")]
     unsafe {

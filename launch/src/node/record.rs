@@ -166,7 +166,7 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
     let _ = known.set(recorder.handle());
     drop(known);
     let view = cluster.as_ref().map(Cluster::view);
-    let prefix = participant.guid_prefix().map(|byte| format!("{byte:02x}")).concat();
+    let prefix = tidewire_bus::Guid::prefix_text(&participant.guid_prefix());
     // By this sources on other hosts know it.
     let prefix = std::env::var_os(SOCKET_ENV).map(|_| prefix);
     let details = move || {

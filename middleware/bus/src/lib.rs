@@ -61,7 +61,7 @@ pub use status::{
     IncompatibleQos, Matched, RejectedReason, SampleLost, SampleRejected, StatusMask,
 };
 pub use waitset::{Condition, GuardCondition, ReadCondition, StatusCondition, WaitSet};
-pub use writer::{Loan, RawWriter, Writer, WriterStatus};
+pub use writer::{Loan, RawWriter, Writer, WriterStatus, tidy_writers};
 
 pub use tidewire_filter::{Filter, FilterError};
 pub use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};

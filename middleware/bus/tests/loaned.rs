@@ -105,3 +105,28 @@ fn a_payload_that_cannot_be_read_in_place_is_decoded_or_refused() {
     });
     assert!(refused.to_string().contains("blocks"), "{refused}");
 }
+
+#[test]
+fn a_writer_gives_back_what_nobody_holds_and_writes_on() {
+    const MIB: usize = 1 << 20;
+    let bus = join(testing::free_domain(), "a", BOTH);
+    let topic = RawTopic::new("frames", "test::Frame", false);
+    let reader = bus.raw_reader(&topic, &Qos::reliable()).unwrap();
+    let writer = bus.raw_writer(&topic, &Qos::reliable()).unwrap();
+    writer.wait_for_readers(1, PATIENCE).unwrap();
+    let used =
+        || bus.segments(&topic).unwrap().iter().map(|it| it.used).sum::<u64>() as usize / MIB;
+    let frame = |fill: u8| [&[0, 1, 0, 0][..], &vec![fill; MIB]].concat();
+    for round in [0, 100] {
+        (1..=16).for_each(|fill| writer.write(&frame(round + fill), now_ns(), None).unwrap());
+        let mut held: Vec<_> = (0..15).map(|_| wait_for(&bus, || reader.take().unwrap())).collect();
+        tidewire_bus::tidy_writers();
+        assert!(used() >= 16, "{} MiB", used());
+        held.push(wait_for(&bus, || reader.take().unwrap()));
+        assert!((1..).zip(&held).all(|(fill, sample)| sample.payload == frame(round + fill)));
+        held.truncate(1);
+        tidewire_bus::tidy_writers();
+        assert!(used() <= 2, "{} MiB", used());
+        assert!(held[0].payload == frame(round + 1));
+    }
+}

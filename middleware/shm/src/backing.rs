@@ -70,6 +70,18 @@ pub(crate) fn back(start: usize, end: usize) -> bool {
     })
 }
 
+/// Frees the whole pages of a shared mapping between two addresses, for all who map them. Locked ones stay.
+///
+/// # Safety
+/// Nobody may use these bytes before they are [backed](back) again.
+pub(crate) unsafe fn give_back(start: usize, end: usize) {
+    let (start, end) = (start.next_multiple_of(PAGE), end & !(PAGE - 1));
+    if start < end {
+        // SAFETY: the caller's promise. Where it fails, the memory is kept.
+        unsafe { libc::madvise(start as *mut libc::c_void, end - start, libc::MADV_REMOVE) };
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};

@@ -10,14 +10,12 @@ use iceoryx2::prelude::{AllocationStrategy, PortFactory};
 use iceoryx2::sample_mut_uninit::SampleMutUninit;
 use tidewire_transport::{EndpointSpec, SampleMeta};
 
-use crate::backing::{back, has_room};
+use crate::backing::{back, give_back, has_room};
 use crate::error::ShmError;
 use crate::presence::Lane;
 use crate::pressure::Pressure;
 use crate::sample::{COPY_MAX, MAX_SPENT};
-use crate::service::{
-    Factory, Ipc, MAX_BORROWED, MAX_BUFFER, MAX_LOANS, MAX_PUBLISHERS, Publisher,
-};
+use crate::service::{Factory, Ipc, MAX_BORROWED, MAX_BUFFER, MAX_PUBLISHERS, Publisher};
 use crate::wire::{ALIGN, Cell, HEAD, PAD, WireMeta};
 
 /// A chunk of shared memory being filled.
@@ -123,7 +121,8 @@ impl Outlet {
             .initial_max_slice_len(Cell::count(len))
             // Growing is ours (see `Writer`): iceoryx2's costs a table of 255 segments per connection.
             .allocation_strategy(AllocationStrategy::Static)
-            .max_loaned_samples(MAX_LOANS)
+            // One at a time is filled; `tidy` takes all that are free.
+            .max_loaned_samples(chunks)
             .override_sample_preallocation(move |worst| chunks.min(worst))
             .backpressure_strategy(BackpressureStrategy::DiscardData);
         if lane.is_reliable() {
@@ -344,6 +343,31 @@ impl Outlet {
                 detail: format!("{error:?}"),
             }),
         }
+    }
+
+    /// Gives the memory of free chunks back to the system, but for what a small sample takes of each.
+    pub(crate) fn tidy(&mut self) {
+        self.draft = None;
+        let mut free = Vec::new();
+        while let Ok(mut chunk) = self.publisher.loan_slice_uninit(1) {
+            let data = chunk.payload_mut().as_mut_ptr().cast::<u64>();
+            // SAFETY: as in `is_backed`.
+            let backed = unsafe { data.read() } as usize;
+            if backed > COPY_MAX {
+                // SAFETY: the chunk is ours alone, and its pad says that the rest has to be backed anew.
+                unsafe {
+                    data.write(COPY_MAX as u64);
+                    give_back(data as usize + COPY_MAX, data as usize + backed);
+                }
+            }
+            free.push(chunk);
+            // IMPORTANT: this one was never used, so the head of the next one has no memory.
+            if backed == 0 {
+                break;
+            }
+        }
+        // The last that is dropped is lent first: the order stays.
+        free.into_iter().rev().for_each(drop);
     }
 
     /// Takes the next chunk ahead, if the next sample is likely to be as long as the last two were.

@@ -35,8 +35,6 @@ pub(crate) const MAX_BORROWED: usize = 64;
 pub(crate) const MAX_OUTLIVED: usize = 64;
 /// Most samples that wait for one reader, per writer.
 pub(crate) const MAX_BUFFER: usize = 1024;
-/// Samples a writer fills at once.
-pub(crate) const MAX_LOANS: usize = 1;
 pub(crate) const MAX_PUBLISHERS: usize = 64;
 /// How long to retry while another process makes or removes the same service.
 const PATIENCE: Duration = Duration::from_secs(3);

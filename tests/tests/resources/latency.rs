@@ -72,3 +72,26 @@ fn each_sample_is_timed_at_each_stage_and_missed_deadlines_are_counted() {
     assert!(scene.read("alone.html").contains("vibration"));
     scene.say("latency run/logs").fails(1).tells(&["neither the folder of a run nor a recording"]);
 }
+
+#[test]
+fn the_bench_has_every_figure_of_both_sides() {
+    let scene = Scene::new();
+    let figures = tidewire_bench::path::run(
+        &binary(),
+        scene.dir.path(),
+        1,
+        "idle: ",
+        &mut |_| {},
+        &mut |_| {},
+    );
+    let figures = serde_json::to_value(figures.unwrap()).unwrap();
+    let [timed @ .., lost] = &figures.as_array().unwrap()[..] else { panic!("{figures}") };
+    assert_eq!(timed.len(), 7);
+    for figure in timed {
+        assert!(
+            ["ours", "theirs"].iter().all(|side| figure[side].as_f64() > Some(0.0)),
+            "{figure}"
+        );
+    }
+    assert_eq!(lost["ours"], 0.0);
+}

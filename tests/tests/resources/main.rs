@@ -5,6 +5,7 @@ mod declared;
 mod hosts;
 mod latency;
 mod memory;
+mod tuning;
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;

@@ -45,7 +45,7 @@ fn pages_that_workers_share_with_their_parent_count_once() {
 }
 
 #[test]
-fn a_server_refuses_an_answer_that_would_not_fit_into_its_memory() {
+fn a_server_refuses_an_answer_that_would_not_fit_and_gives_memory_back_when_it_rests() {
     let scene = Scene::new();
     let run = scene.up(
         "run",
@@ -82,6 +82,8 @@ fn a_server_refuses_an_answer_that_would_not_fit_into_its_memory() {
         "{}",
         &answer[..answer.len().min(300)]
     );
+    // This step is told only when the node holds less than before.
+    run.await_step("door memory");
     assert_eq!(run.end().0["nodes"][0]["restarts"], 0);
     scene.write("small.yaml", "nodes: {door: {kind: serve, resources: {memory: 16MiB}}}");
     scene.say("check small.yaml").fine().tells(&["with less than 128 MiB"]);

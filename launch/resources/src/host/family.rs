@@ -21,11 +21,8 @@ impl Families {
         self.heads.extend(nodes.iter().map(|pid| (*pid, Some(*pid))));
         for pid in all {
             if !self.heads.contains_key(&pid) {
-                let stat = read(format!("/proc/{pid}/stat"));
-                let after_name = stat.rsplit_once(") ").map_or("", |(_, rest)| rest);
-                let mut kin =
-                    after_name.split(' ').skip(1).take(2).filter_map(|it| it.parse().ok());
-                let head = kin.find_map(|kin: u32| *self.heads.get(&kin)?);
+                let kin = stat(pid, 4).into_iter().flatten();
+                let head = kin.map(|kin| kin as u32).find_map(|kin| *self.heads.get(&kin)?);
                 self.heads.insert(pid, head);
             }
         }
@@ -70,8 +67,13 @@ pub(crate) fn own_memory(pid: u32) -> u64 {
 
 /// Nanoseconds that the ended children of a process have run.
 pub(crate) fn children_time(pid: u32) -> u64 {
-    let stat = read(format!("/proc/{pid}/stat"));
-    let fields = stat.rsplit_once(") ").map_or("", |(_, rest)| rest).split(' ');
     // In ticks of 10 ms.
-    fields.skip(13).take(2).filter_map(|it| it.parse::<u64>().ok()).sum::<u64>() * 10_000_000
+    stat(pid, 16).map_or(0, |[user, system]| (user + system) * 10_000_000)
+}
+
+/// Two fields of `/proc/PID/stat`, from the one that has this number in proc_pid_stat(5).
+fn stat(pid: u32, first: usize) -> Option<[u64; 2]> {
+    let text = read(format!("/proc/{pid}/stat"));
+    let mut fields = text.rsplit_once(") ")?.1.split(' ').skip(first - 3);
+    Some([fields.next()?.parse().ok()?, fields.next()?.parse().ok()?])
 }

@@ -88,9 +88,15 @@ impl Manager {
                 .ok()
                 .map(|()| tree)
         };
+        let cpu = open("cpu", &mut abilities.cpu_groups);
+        let memory = open("memory", &mut abilities.memory_groups);
+        Self::with(abilities, cpu, memory)
+    }
+
+    fn with(abilities: Abilities, cpu: Option<Tree>, memory: Option<Tree>) -> Self {
         Self {
-            cpu: open("cpu", &mut abilities.cpu_groups),
-            memory: open("memory", &mut abilities.memory_groups),
+            cpu,
+            memory,
             abilities,
             gauge: Gauge::new(),
             families: Families::default(),
@@ -386,5 +392,24 @@ impl Drop for Manager {
         self.nodes.clear();
         self.cpu.iter().chain(&self.memory).for_each(Tree::sweep);
         self.cpu.iter().chain(&self.memory).for_each(Tree::close);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_move_of_a_dead_controller_is_taken_back_unless_it_has_held() {
+        let mut manager = Manager::with(Abilities::probe(), None, None);
+        let decide = |moves: &[Move]| Some(Decision { moves: moves.into(), reason: String::new() });
+        for (answers, left) in [(PROVEN - 1, 1), (PROVEN, 2)] {
+            let moves = [Move::Sleep, Move::Seen];
+            manager.obey(decide(&moves[..1]));
+            manager.obey(decide(&moves));
+            (0..answers).for_each(|_| manager.obey(None));
+            manager.fall_back();
+            assert_eq!(manager.read().moves, moves[..left]);
+        }
     }
 }

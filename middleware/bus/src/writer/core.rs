@@ -140,6 +140,7 @@ impl WriterCore {
             strength: writer.spec.qos.ownership_strength,
         };
         core.register(OwnEndpoint::Writer(Arc::downgrade(&writer), known));
+        super::tidy::enrol(&writer);
         // A reader may have matched before the writer was registered.
         writer.rematch();
         writer.statuses.review(core, &writer.spec, true);

@@ -258,6 +258,14 @@ impl ShmWriter {
         self.commit_all(from, meta)
     }
 
+    /// Gives the system the memory of large samples that all readers are done with. The next ones have to fetch it again.
+    /// Nothing happens between [`reserve`](Self::reserve) and [`commit`](Self::commit).
+    pub fn tidy(&mut self) {
+        if self.place == Place::Nowhere {
+            self.outlets.iter_mut().flatten().for_each(Outlet::tidy);
+        }
+    }
+
     /// Says that this writer is alive at [`pulse_now`](crate::pulse_now): MANUAL_BY_TOPIC (DDS 1.4,
     /// 2.2.3.11).
     #[inline]
