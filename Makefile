@@ -8,7 +8,7 @@ FOR ?= 60
 # A test program that hangs is ended after ten minutes, and the others still run.
 TEST := cargo test --locked --profile $(PROFILE) --no-fail-fast --config 'target."cfg(unix)".runner="timeout --foreground --verbose -k 10 600"'
 
-.PHONY: help demo build package outside test fuzz soak day lint fmt page screenshot model skab-model bench release setup-build setup-cyclone setup-lint setup-test
+.PHONY: help demo build package wheel outside test fuzz soak day lint fmt page screenshot model skab-model bench release setup-build setup-cyclone setup-lint setup-test setup-wheel
 
 help: ## show this list
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -20,13 +20,14 @@ build: setup-build ## build the tidewire binary (profile demo)
 	@deploy/announce-build.sh "$(TIDEWIRE)"
 	@cargo build --locked --profile $(PROFILE) -p tidewire
 
-test: setup-build setup-test ## install what tests need and run them all
+test: setup-build setup-test setup-wheel ## install what tests need and run them all
 	@deploy/announce-build.sh "$(TIDEWIRE)"
 	$(TEST) --workspace
 	PROFILE=$(PROFILE) deploy/outside.sh "$(TIDEWIRE)"
 	TIDEWIRE_DDS=cyclone $(TEST) -p tidewire-bus -p tidewire-unify --features tidewire-bus/cyclone
 	cargo build --locked --profile $(PROFILE) -p tidewire --features cyclone
 	TIDEWIRE_DDS=cyclone $(TEST) -p tidewire-tests -p tidewire-unify --features tidewire-tests/cyclone --test network --test types -- --skip between_us_and
+	PROFILE=$(PROFILE) deploy/wheel.sh test
 
 outside: build ## try what people without a checkout do: a program by git URL, `cargo install`, the packages
 	@PROFILE=$(PROFILE) deploy/outside.sh "$(TIDEWIRE)"
@@ -44,6 +45,7 @@ lint: setup-build setup-cyclone setup-lint ## what checks Rust, TypeScript and P
 	npm --prefix recorder/server/page run --silent check
 	$(TIDEWIRE_VENV)/bin/ruff check
 	$(TIDEWIRE_VENV)/bin/mypy --strict deploy
+	cd launch/python && $(TIDEWIRE_VENV)/bin/mypy --strict tidewire ../bench/src/python/*.py ../../examples/*/*.py
 	$(TIDEWIRE_VENV)/bin/kubernetes-validate --strict --quiet deploy/kubernetes/*.yaml
 	cargo fmt --all --check
 	cargo clippy --locked --profile $(PROFILE) --workspace --all-targets -- -D warnings
@@ -72,6 +74,9 @@ screenshot: build setup-test ## run the demo, take docs/demo.png from the Rerun 
 package: build ## pack the binary, man pages, completions, launch files and a systemd unit into packages/ (.deb, .tar.gz)
 	@deploy/package.sh "$(TIDEWIRE)" packages
 
+wheel: setup-build setup-wheel ## build the Python package, with the command in it, into packages/
+	@PROFILE=$(PROFILE) deploy/wheel.sh build packages
+
 release: setup-build ## a fully optimised binary (an hour on two cores); then `make package PROFILE=dist` packs it
 	cargo build --locked --profile dist -p tidewire
 
@@ -86,3 +91,6 @@ setup-lint:
 
 setup-test:
 	@deploy/setup.sh test
+
+setup-wheel:
+	@deploy/setup.sh wheel

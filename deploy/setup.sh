@@ -3,6 +3,7 @@
 #   deploy/setup.sh build    a C compiler, libclang (bindgen reads the system's headers through it)
 #   deploy/setup.sh cyclone  cmake, a C++ compiler and OpenSSL's headers, which building Cyclone DDS needs besides
 #   deploy/setup.sh lint     Node.js, what the page is checked and built with, and linters for Python in a venv of our own
+#   deploy/setup.sh wheel    what `cyclone` does, and maturin in that venv
 #   deploy/setup.sh test     what `cyclone` does, Node.js, and other people's DDS: Fast DDS and Cyclone DDS of the system,
 #                            Cyclone DDS and zenoh for Python; clients of InfluxDB; Prometheus' Alertmanager; Chromium; ip, to
 #                            join network namespaces; stress-ng and OpenSSH
@@ -139,7 +140,12 @@ cyclone)
   ;;
 lint)
   install_page
-  install_python ruff==0.17.8 mypy==2.5.0 websockets==17.4 kubernetes-validate==1.37.0
+  install_python ruff==0.17.8 mypy==2.5.0 websockets==17.4 kubernetes-validate==1.37.0 numpy==2.4.6 \
+    pyarrow-stubs==20.0.0.20260819
+  ;;
+wheel)
+  install_cyclone
+  install_python maturin==1.17.0 patchelf==0.19.3.0
   ;;
 test)
   install_cyclone
@@ -187,7 +193,7 @@ test)
   unpack sshd openssh-server libwrap0
   ;;
 *)
-  say "usage: deploy/setup.sh build|cyclone|lint|test"
+  say "usage: deploy/setup.sh build|cyclone|lint|wheel|test"
   exit 2
   ;;
 esac

@@ -68,6 +68,7 @@ fn heavy_dependencies_stand_behind_one_crate_each() {
         ("rerun", "tidewire-viewer"),
         ("heed", "tidewire-store"),
         ("openraft", "tidewire-cluster"),
+        ("pyo3", "tidewire-python"),
     ] {
         let users: Vec<String> = workspace()
             .into_iter()

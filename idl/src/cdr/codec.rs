@@ -1,6 +1,7 @@
 //! The dynamic codec: a descriptor compiled once, used for many samples.
 
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 
 use super::compile::{Kind, Plan};
@@ -46,6 +47,35 @@ impl Codec {
     /// A descriptor that refers to types it lacks, to itself, or nests too deeply.
     pub fn new(descriptor: &TypeDescriptor) -> Result<Self, CdrError> {
         Ok(Self { plan: Arc::new(Plan::new(descriptor)?) })
+    }
+
+    /// One for callers that have arrays of their own. It does not read sequences and arrays of integers and floats: what
+    /// stands for them tells their [`place`](Self::place). To encode them it also takes [`Value::Bytes`] of the numbers in little
+    /// endian.
+    ///
+    /// ```
+    /// use tidewire_idl::{Codec, Encoding, TypeRegistry, Value};
+    ///
+    /// let mut types = TypeRegistry::new();
+    /// types.add_str("p.idl", "struct P { sequence<short> list; };")?;
+    /// let codec = Codec::in_place(&types.get("P").expect("just defined"))?;
+    /// let value = Value::Struct(vec![("list".into(), Value::Bytes(vec![1, 0, 2, 0]))]);
+    /// let payload = codec.encode(&value, Encoding::default().big_endian())?;
+    /// let place = codec.decode(&payload)?.get("list").and_then(Codec::place).expect("it was there");
+    /// assert_eq!(payload[place], [0, 1, 0, 2]);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// As [`Self::new`].
+    pub fn in_place(descriptor: &TypeDescriptor) -> Result<Self, CdrError> {
+        Ok(Self { plan: Arc::new(Plan { in_place: true, ..Plan::new(descriptor)? }) })
+    }
+
+    /// Where in its payload a collection lies that [`in_place`](Self::in_place) has not read, in the payload's byte order. `None`
+    /// if the payload lacks it, and the value is the member's default.
+    pub fn place(value: &Value) -> Option<Range<usize>> {
+        super::decode::place(value)
     }
 
     /// Decodes a payload with its encapsulation header.

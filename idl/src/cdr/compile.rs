@@ -27,6 +27,8 @@ pub(crate) struct Plan {
     /// What it is written in.
     pub dialect: Dialect,
     pub varies: Varies,
+    /// As [`Codec::in_place`](super::Codec::in_place) says.
+    pub in_place: bool,
 }
 
 #[derive(Debug)]
@@ -114,7 +116,13 @@ impl Plan {
             Compiler { descriptor, nodes: Vec::new(), done: HashMap::new(), open: Vec::new() };
         let root = compiler.named(&descriptor.name, 0)?;
         let dialect = Dialect::of(&descriptor.name);
-        let mut plan = Self { nodes: compiler.nodes, root, dialect, varies: Varies::default() };
+        let mut plan = Self {
+            nodes: compiler.nodes,
+            root,
+            dialect,
+            varies: Varies::default(),
+            in_place: false,
+        };
         plan.varies = Varies {
             call: Dialect::is_call(&descriptor.name),
             wide: plan.nodes.iter().any(|node| matches!(node.kind, Kind::WString { .. })),
@@ -126,6 +134,16 @@ impl Plan {
             }),
         };
         Ok(plan)
+    }
+
+    /// The size of an element, if collections of it stay bytes.
+    pub fn packed(&self, element: NodeId) -> Option<usize> {
+        match self.node(element).kind {
+            _ if !self.in_place => None,
+            Kind::Primitive(Primitive::Bool | Primitive::Char | Primitive::WChar) => None,
+            Kind::Primitive(number) => Some(number.size()),
+            _ => None,
+        }
     }
 
     /// Whether a node is an enumeration or a bitmask: numbers that are no primitives.

@@ -1,5 +1,7 @@
 //! Payload to [`Value`].
 
+use std::ops::Range;
+
 use super::compile::{Kind, MemberPlan, NodeId, Plan, StructPlan, UnionPlan};
 use super::default::default_value;
 use super::dialect::{Dialect, decide};
@@ -80,6 +82,10 @@ pub(crate) fn decode_node(
         Kind::String { bound } => Ok(Value::String(r.string(*bound)?)),
         Kind::WString { bound } => Ok(Value::String(r.wstring(*bound)?)),
         Kind::Sequence { element, bound } => {
+            if let Some(size) = plan.packed(*element) {
+                let count = r.count(size, *bound)?;
+                return pass(r, size, count);
+            }
             if let Kind::Primitive(Primitive::U8) = plan.node(*element).kind {
                 return Ok(Value::Bytes(r.seq_u8(*bound)?));
             }
@@ -95,6 +101,9 @@ pub(crate) fn decode_node(
             Ok(Value::Sequence(items))
         }
         Kind::Array { element, dims, count } => {
+            if let Some(size) = plan.packed(*element) {
+                return pass(r, size, *count);
+            }
             if let Kind::Primitive(Primitive::U8) = plan.node(*element).kind {
                 return Ok(Value::Bytes(r.take(*count)?.to_vec()));
             }
@@ -113,6 +122,18 @@ pub(crate) fn decode_node(
         Kind::Struct(s) => structure(plan, s, r, content),
         Kind::Union(u) => union(plan, u, r, content),
     }
+}
+
+/// Passes over numbers, and gives what [`place`] reads. No payload has 4 GiB.
+fn pass(r: &mut Reader<'_>, size: usize, count: usize) -> Result<Value, CdrError> {
+    r.skip(size, count)?;
+    let end = r.offset();
+    Ok(Value::U64(((end - size * count) as u64) << 32 | end as u64))
+}
+
+pub(crate) fn place(value: &Value) -> Option<Range<usize>> {
+    let Value::U64(both) = *value else { return None };
+    Some((both >> 32) as usize..both as u32 as usize)
 }
 
 pub(crate) fn primitive(p: Primitive, r: &mut Reader<'_>) -> Result<Value, CdrError> {

@@ -52,6 +52,21 @@ pub(crate) fn encode_node(
             Ok(())
         }
         (Kind::String { .. } | Kind::WString { .. }, _) => Err(mismatch("a string", value)),
+        (Kind::Sequence { element, bound }, Value::Bytes(bytes))
+            if let Some(size) = plan.packed(*element).filter(|size| bytes.len() % size == 0) =>
+        {
+            within_bound(bytes.len() / size, *bound)?;
+            w.count(bytes.len() / size);
+            w.packed(size, bytes);
+            Ok(())
+        }
+        (Kind::Array { element, count, .. }, Value::Bytes(bytes))
+            if let Some(size) =
+                plan.packed(*element).filter(|size| bytes.len() == size * count) =>
+        {
+            w.packed(size, bytes);
+            Ok(())
+        }
         (Kind::Sequence { element, bound }, Value::Bytes(bytes)) => {
             let Kind::Primitive(Primitive::U8) = plan.node(*element).kind else {
                 return Err(mismatch("a sequence of other than octets", value));

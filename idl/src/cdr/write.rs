@@ -177,6 +177,18 @@ impl<'a> Writer<'a> {
         array_f64, seq_f64: f64,
     }
 
+    /// Numbers of `size` bytes each, which are given in little endian.
+    pub(crate) fn packed(&mut self, size: usize, bytes: &[u8]) {
+        if !bytes.is_empty() {
+            self.align(size);
+            let start = self.out.len();
+            self.out.extend_from_slice(bytes);
+            if self.swap {
+                self.out[start..].chunks_exact_mut(size).for_each(<[u8]>::reverse);
+            }
+        }
+    }
+
     /// `boolean`.
     #[inline]
     pub fn bool(&mut self, value: bool) {

@@ -5,7 +5,6 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::Command;
 
 use anyhow::Context;
 use serde_json::json;
@@ -75,7 +74,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 
 /// Each launcher gets a process of its own. It stops its nodes when its socket closes, as it does when this one ends.
 fn welcome(socket: UnixStream, from: SocketAddr, json: bool) -> anyhow::Result<()> {
-    let mut command = Command::new(std::env::current_exe()?);
+    let mut command = crate::process::again()?;
     command
         .args(["agent", "--stdio"])
         .stdin(OwnedFd::from(socket.try_clone()?))

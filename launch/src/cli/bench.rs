@@ -6,7 +6,7 @@ use std::process::Command;
 use clap::ValueEnum;
 use tidewire_bench::Figure;
 
-use super::failure::Usage;
+use super::failure::{Remedy, Usage};
 use super::progress::Progress;
 use super::{output, tsdb};
 
@@ -29,7 +29,7 @@ pub struct Args {
     /// Interleaved runs, at least 5
     #[arg(long, default_value_t = 5)]
     pub runs: usize,
-    /// Only the figures whose name contains this, such as `64 B` (bus, dds, ingress, server, cluster, sites, path, tsdb)
+    /// Only the figures whose name contains this, such as `64 B` (bus, dds, ingress, server, cluster, sites, path, tsdb, python)
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     pub only: String,
     /// Cyclone DDS's own measuring program (dds) [default: that of deploy/ddsperf.sh, else of the system]
@@ -38,7 +38,7 @@ pub struct Args {
     /// Samples per run (store)
     #[arg(long, default_value_t = 200_000)]
     pub samples: usize,
-    /// Folder for scratch files (store, files, server, cluster, sites, path, tsdb); its disk is what is measured
+    /// Folder for scratch files (store, files, server, cluster, sites, path, tsdb, python); its disk is what is measured
     #[arg(long, value_name = "DIR", default_value = ".")]
     pub dir: PathBuf,
     /// Folder with the public data (detect)
@@ -73,15 +73,40 @@ pub enum Name {
     Detect,
     /// Rows written and asked over HTTP beside VictoriaMetrics and InfluxDB, which `apt-get install victoria-metrics influxdb` brings
     Tsdb,
+    /// The Python package beside `cyclonedds` and `duckdb`: `pip install tidewire cyclonedds duckdb pandas`
+    Python,
 }
 
+/// All benchmarks but that of Python, which every build has.
+#[derive(Clone, Copy)]
+pub struct Benches(pub(crate) fn(&Args, bool) -> anyhow::Result<()>);
+
 /// Measures and prints one line per figure.
-pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+pub fn run(args: &Args, json: bool, benches: Option<Benches>) -> anyhow::Result<()> {
     if args.runs < 5 {
         return Err(
             Usage(format!("--runs {} is too few for a median: give 5 or more", args.runs)).into()
         );
     }
+    match (args.name, benches) {
+        (Name::Python, _) => python(args, json),
+        (_, Some(Benches(measure))) => measure(args, json),
+        (_, None) => Err(anyhow::anyhow!("the Python package has no benchmark but `python`"))
+            .remedy("build the binary, which has all: `make build` in a checkout"),
+    }
+}
+
+fn python(args: &Args, json: bool) -> anyhow::Result<()> {
+    let (python, mut line) = (crate::node::python::interpreter(), Progress::new(json));
+    let mut progress = |what: &str| line.show(|| what.to_owned());
+    let figures =
+        tidewire_bench::python::run(&python, &args.dir, args.runs, &args.only, &mut progress);
+    line.clear();
+    print(&figures?, json)
+}
+
+/// What [`Benches`] does.
+pub fn measure(args: &Args, json: bool) -> anyhow::Result<()> {
     if let Some(job) = &args.far_end {
         match args.name {
             Name::Dds => tidewire_bench::dds::far_end(job)?,
@@ -138,10 +163,15 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             tidewire_bench::detect::run(&args.data, args.runs, &args.only, &mut progress)?
         }
         Name::Tsdb => return tsdb::run(args, &this, json),
+        Name::Python => return python(args, json),
     };
     line.clear();
+    print(&figures, json)
+}
+
+fn print(figures: &[Figure], json: bool) -> anyhow::Result<()> {
     if json {
-        for figure in &figures {
+        for figure in figures {
             output::say(&serde_json::to_string(figure)?);
         }
         return Ok(());

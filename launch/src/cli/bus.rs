@@ -88,7 +88,8 @@ pub fn join_dds(
     build(builder, domain, name, network, qos)
 }
 
-fn build(
+/// The same from a builder that says more.
+pub fn build(
     builder: Builder,
     domain: u16,
     name: &str,

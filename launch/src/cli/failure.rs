@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::path::Path;
-use std::process::ExitCode;
 
 use anyhow::anyhow;
 
@@ -75,15 +74,16 @@ pub fn left_out(damaged: u64, dir: &Path) -> anyhow::Result<()> {
 }
 
 /// Prints an error the one way all commands do and returns the exit code.
-pub fn report(error: &anyhow::Error) -> ExitCode {
+pub fn report(error: &anyhow::Error) -> u8 {
     if error.is::<Told>() {
-        return ExitCode::from(1);
+        return 1;
     }
     output::note(render(error).trim_end());
-    ExitCode::from(if error.chain().any(|cause| cause.is::<Usage>()) { 2 } else { 1 })
+    if error.chain().any(|cause| cause.is::<Usage>()) { 2 } else { 1 }
 }
 
-fn render(error: &anyhow::Error) -> String {
+/// An error with its causes and its remedies, a line each.
+pub fn render(error: &anyhow::Error) -> String {
     let mut text = format!("error: {error}\n");
     let mut last = error.to_string();
     for cause in error.chain().skip(1) {

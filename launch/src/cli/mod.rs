@@ -217,7 +217,7 @@ impl Command {
 
 impl Cli {
     /// Does what was asked.
-    pub fn run(self) -> anyhow::Result<()> {
+    pub fn run(self, benches: Option<bench::Benches>) -> anyhow::Result<()> {
         let json = self.json;
         if let Some(backend) = self.dds {
             backend.choose();
@@ -264,7 +264,7 @@ impl Cli {
             Command::Sim(command) => sim::run(command, json),
             Command::Qos(command) => qos::run(&command, json),
             Command::Idl(command) => idl::run(&command, json),
-            Command::Bench(args) => bench::run(&args, json),
+            Command::Bench(args) => bench::run(&args, json, benches),
             Command::Doctor(args) => doctor::run(&args, json),
             Command::Completion(args) => completion::run(&args, json),
             Command::Man(args) => man::run(&args, json),

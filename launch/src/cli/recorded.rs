@@ -30,18 +30,37 @@ const VERSION: u32 = 3;
 /// The folder of a recording. If `path` is a file or a bag of ROS 2, that is a recording with what the file has. It is made when it is
 /// asked for first, and kept for the next time.
 pub fn folder(path: &Path, json: bool) -> anyhow::Result<PathBuf> {
+    let Kept { folder, notes, is_new } = kept(path, &mut Progress::new(json))?;
+    if let Some(own) = folder.parent().filter(|_| is_new) {
+        output::note(&format!("{} is kept in {} for the next time", path.display(), own.display()));
+    }
+    notes.iter().for_each(|note| output::note(note));
+    Ok(folder)
+}
+
+/// A recording, maybe of a file.
+pub struct Kept {
+    pub folder: PathBuf,
+    /// What is not as in the file.
+    pub notes: Vec<String>,
+    is_new: bool,
+}
+
+/// As [`folder`], but it says nothing by itself.
+pub fn kept(path: &Path, progress: &mut Progress) -> anyhow::Result<Kept> {
     let is_bag = || !path.join("tidewire.json").exists() && tidewire_files::is_bag(path);
     if !path.is_file() && !is_bag() {
-        return Ok(path.to_owned());
+        return Ok(Kept { folder: path.to_owned(), notes: Vec::new(), is_new: false });
     }
     let cache = cache()?;
     let own = cache.join(name(path).with_context(|| format!("cannot read {}", path.display()))?);
     let (recording, notes) = (own.join("recording"), own.join("notes"));
-    if !own.exists() {
+    let is_new = !own.exists();
+    if is_new {
         fs::create_dir_all(&cache).with_context(|| format!("cannot make {}", cache.display()))?;
         clean(&cache, &own);
         let part = tempfile::Builder::new().prefix(".part-").tempdir_in(&cache)?;
-        let told = make(path, &part.path().join("recording"), json)?;
+        let told = make(path, &part.path().join("recording"), progress)?;
         fs::write(part.path().join("notes"), told)?;
         // Another command may have been quicker.
         if let Err(error) = fs::rename(part.path(), &own)
@@ -49,20 +68,17 @@ pub fn folder(path: &Path, json: bool) -> anyhow::Result<PathBuf> {
         {
             return Err(error).with_context(|| format!("cannot write {}", own.display()));
         }
-        output::note(&format!("{} is kept in {} for the next time", path.display(), own.display()));
     }
-    fs::read_to_string(&notes).unwrap_or_default().lines().for_each(output::note);
+    let notes = fs::read_to_string(&notes).unwrap_or_default().lines().map(Into::into).collect();
     // What was used last goes last.
     let _ = fs::File::open(&own).and_then(|own| own.set_modified(SystemTime::now()));
-    Ok(recording)
+    Ok(Kept { folder: recording, notes, is_new })
 }
 
 /// Makes a recording of a file, and tells what is not as in the file.
-fn make(path: &Path, recording: &Path, json: bool) -> anyhow::Result<String> {
+fn make(path: &Path, recording: &Path, progress: &mut Progress) -> anyhow::Result<String> {
     let store = Store::open(recording, StoreOptions::default())?;
-    let mut progress = Progress::new(json);
-    let taken =
-        import::take(path, &store, &Options::default(), &Import::default(), None, &mut progress);
+    let taken = import::take(path, &store, &Options::default(), &Import::default(), None, progress);
     progress.clear();
     let file = path.display();
     let taken = taken.with_context(|| format!("cannot read {file}")).remedy(format!(

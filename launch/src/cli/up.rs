@@ -149,7 +149,7 @@ fn notes(outcome: &Outcome) -> Vec<String> {
             count(gap.missing)
         ));
     }
-    lines.extend(outcome.forced.iter().cloned());
+    lines.extend(outcome.troubles.iter().cloned());
     for line in outcome.latencies.lines() {
         let Some(missed) = line.missed.filter(|missed| *missed > 0) else { continue };
         let what = if line.topic.is_empty() {

@@ -9,7 +9,7 @@ use anyhow::Context;
 use rustix::process::{Signal, set_parent_process_death_signal};
 use tidewire_bus::latency;
 
-use super::{Counts, Stop, kinds, memory};
+use super::{Counts, Stop, kinds, memory, python};
 use crate::up::control::{self, FromNode, NODE_ENV, SOCKET_ENV, ToNode};
 use crate::up::plan::NodeSpec;
 
@@ -21,9 +21,12 @@ const TIMES_EVERY: Duration = Duration::from_millis(500);
 
 /// Runs the node of a JSON spec.
 pub fn run(spec: &str) -> anyhow::Result<()> {
-    await_share()?;
     let spec: NodeSpec =
         serde_json::from_str(spec).context("the node's specification is not understood")?;
+    if spec.kind == "python" {
+        python::enter(&spec)?;
+    }
+    await_share()?;
     if spec.resources.deadline.is_some() {
         memory::lock();
     }

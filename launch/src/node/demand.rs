@@ -46,7 +46,7 @@ pub fn usual(node: &Node, mut demand: Demand) -> Demand {
     demand.resources.class.get_or_insert(class);
     let knobs = Knobs {
         shows: kind == "view",
-        waits: ["record", "detect", "forecast", "alert"].contains(&&**kind),
+        waits: ["record", "detect", "forecast", "alert", "python"].contains(&&**kind),
         commit_ms: commits.then(|| StoreOptions::default().commit_interval.as_millis() as u32),
         ..demand.knobs
     };

@@ -7,7 +7,8 @@ use serde::de::DeserializeOwned;
 use tidewire_sim::{Stats, Wiring};
 
 use super::{
-    Counts, Stop, alert, detect, forecast, ingress, link, record, replay, serve, stream, view,
+    Counts, Stop, alert, detect, forecast, ingress, link, python, record, replay, serve, stream,
+    view,
 };
 use crate::cli::bus;
 use crate::cli::failure::{Remedy, Usage};
@@ -24,6 +25,7 @@ pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> 
         "detect" => detect::run(spec, stop, counts),
         "forecast" => forecast::run(spec, stop, counts, |_| {}),
         "stream" => stream::run(spec, stop, counts, |_| {}),
+        "python" => python::run(spec, stop, counts),
         "alert" => alert::run(spec, stop, counts),
         "bridge" => link::run(spec, stop, counts),
         "ingress" => ingress::run(spec, stop, counts),
@@ -96,6 +98,7 @@ pub fn check(kind: &str, params: &serde_json::Value) -> Result<(), String> {
         "forecast" => as_type::<forecast::Params>(params),
         "stream" => as_type::<stream::Params>(params).and_then(|()| stream::check(params)),
         "alert" => as_type::<alert::Params>(params),
+        "python" => python::check(params),
         "bridge" => link::check(params),
         "ingress" => ingress::check(params),
         "view" => as_type::<view::Params>(params),

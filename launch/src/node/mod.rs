@@ -16,6 +16,7 @@ pub mod kinds;
 pub mod link;
 pub mod memory;
 pub mod neighbour;
+pub mod python;
 pub mod record;
 pub mod replay;
 pub mod rerun;

@@ -107,7 +107,7 @@ impl Phase {
     /// The phase of a built-in kind; unknown kinds and executables count as sources.
     pub fn of_kind(kind: &str) -> Self {
         match kind {
-            "detect" | "forecast" | "stream" | "alert" => Self::Detector,
+            "detect" | "forecast" | "stream" | "alert" | "python" => Self::Detector,
             "bridge" => Self::Bridge,
             "record" | "serve" => Self::Recorder,
             "view" => Self::Viewer,

@@ -31,8 +31,8 @@ pub struct Outcome {
     pub recordings: Vec<(String, PathBuf)>,
     /// What the nodes hold that were written over HTTP, and where other hosts have their recordings.
     pub served: Vec<String>,
-    /// Nodes that were stopped for their memory, or lost with their host.
-    pub forced: Vec<String>,
+    /// Nodes that were stopped against their will, and samples that Python functions have missed: a line each.
+    pub troubles: Vec<String>,
     pub nodes: Vec<Whereabouts>,
     /// Steps of the resource manager after each node's first one.
     pub changes: u64,
@@ -270,8 +270,8 @@ fn balance(supervisor: &mut Supervisor, lasted: Duration) -> Outcome {
     Outcome {
         gaps: gaps(supervisor, &summary),
         failures: failures(supervisor),
-        served: [served(supervisor), abroad].concat(),
-        forced: forced(supervisor),
+        served: [notes(supervisor, "serve"), abroad].concat(),
+        troubles: [forced(supervisor), notes(supervisor, "python")].concat(),
         nodes: supervisor.nodes.iter().map(|node| whereabouts(supervisor, node)).collect(),
         changes: supervisor.changes,
         latencies: std::mem::take(&mut supervisor.latencies),
@@ -367,8 +367,9 @@ fn failures(supervisor: &Supervisor) -> Vec<String> {
         .collect()
 }
 
-fn served(supervisor: &Supervisor) -> Vec<String> {
-    let nodes = supervisor.nodes.iter().filter(|node| node.is_of("serve"));
+/// What the nodes of a kind have said last.
+fn notes(supervisor: &Supervisor, kind: &str) -> Vec<String> {
+    let nodes = supervisor.nodes.iter().filter(|it| it.is_of(kind) && !it.report.note.is_empty());
     nodes.map(|node| format!("{}: {}", node.plan.name, node.report.note)).collect()
 }
 

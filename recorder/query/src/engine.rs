@@ -392,6 +392,11 @@ pub(crate) struct Planned {
 }
 
 impl Planned {
+    /// What is known only after the last row.
+    pub(crate) fn last_notes(&self) -> Vec<String> {
+        self.topics.iter().filter_map(|topic| topic.note()).collect()
+    }
+
     pub(crate) fn error(&self, error: DataFusionError, sql: &str) -> QueryError {
         QueryError::from_datafusion(error, sql, &self.known, self.memory)
     }
@@ -451,8 +456,7 @@ impl Inner {
                 Err(error) => return Err(running.error(error, sql)),
             }
         }
-        let mut notes = running.notes;
-        notes.extend(running.topics.iter().filter_map(|topic| topic.note()));
+        let notes = [running.notes.clone(), running.last_notes()].concat();
         Ok(Table::new(schema, batches, running.names, notes).lacking(running.damage.told()))
     }
 

@@ -45,8 +45,11 @@ pub struct Running {
 
 enum Part {
     Rows(RecordBatch),
-    /// The last one: what the rows lack.
-    Damaged(Vec<String>),
+    /// The last one.
+    End {
+        notes: Vec<String>,
+        damaged: Vec<String>,
+    },
 }
 
 /// What is known before the first row.
@@ -127,7 +130,9 @@ impl Running {
                             return;
                         }
                     }
-                    let _ = sender.send(Ok(Part::Damaged(planned.damage.told()))).await;
+                    let end =
+                        Part::End { notes: planned.last_notes(), damaged: planned.damage.told() };
+                    let _ = sender.send(Ok(end)).await;
                 }
             }
         });
@@ -141,7 +146,8 @@ impl Running {
         &self.schema
     }
 
-    /// What a user may want to know beside the rows, such as a name read in another case.
+    /// What a user may want to know beside the rows, such as a name read in another case. After the last row there may be
+    /// more, of samples that did not decode.
     pub fn notes(&self) -> &[String] {
         &self.notes
     }
@@ -153,7 +159,8 @@ impl Running {
     pub async fn next(&mut self) -> Result<Option<RecordBatch>, QueryError> {
         match self.parts.recv().await.transpose()? {
             Some(Part::Rows(batch)) => Ok(Some(batch)),
-            Some(Part::Damaged(damaged)) => {
+            Some(Part::End { notes, damaged }) => {
+                self.notes.extend(notes);
                 self.damaged = damaged;
                 Ok(None)
             }

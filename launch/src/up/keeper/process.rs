@@ -37,8 +37,7 @@ pub(super) struct Process {
 
 /// `tidewire node …`, with its output in a log, and deaf to the terminal: Ctrl-C is for the launcher, which stops it in turn.
 pub(super) fn command(charter: &Charter, log: &Path) -> anyhow::Result<Command> {
-    let mut command =
-        Command::new(std::env::current_exe().context("cannot find the tidewire executable")?);
+    let mut command = crate::process::again().context("cannot find the tidewire executable")?;
     let log = File::options()
         .create(true)
         .append(true)

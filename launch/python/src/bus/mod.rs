@@ -1,0 +1,134 @@
+//! Participants, and their readers and writers.
+
+mod policies;
+mod reader;
+mod writer;
+
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use pyo3::prelude::*;
+use serde_json::json;
+use tidewire_bus::{BACKEND_VARIABLE, Backend, RawTopic, TopicFollower, why};
+use tidewire_qos::Profile;
+
+use self::policies::Wishes;
+pub use self::reader::Reader;
+pub use self::writer::Writer;
+use crate::error::{BusError, Raise, TypesError};
+use crate::own::Own;
+use crate::sample::Type;
+use crate::wait;
+
+/// Readies the process for a participant. Unless it is told, that is on Cyclone DDS, which reads the types that others announce.
+pub fn prepare() {
+    tidewire::embed::prepare();
+    let is_told = std::env::var_os(BACKEND_VARIABLE).is_some_and(|it| !it.is_empty());
+    if !is_told && Backend::Cyclone.is_built_in() {
+        Backend::Cyclone.choose();
+    }
+}
+
+#[pyclass(frozen, module = "tidewire._native")]
+pub struct Participant(Own<Member>);
+
+struct Member {
+    followers: Mutex<Vec<TopicFollower>>,
+    bus: tidewire_bus::Participant,
+    profile: Option<Profile>,
+}
+
+#[pymethods]
+impl Participant {
+    #[new]
+    fn new(
+        py: Python<'_>,
+        domain: u16,
+        name: &str,
+        dds: Option<&str>,
+        interfaces: Vec<String>,
+        peers: Vec<String>,
+        qos: Option<&str>,
+    ) -> PyResult<Self> {
+        prepare();
+        let join = || -> anyhow::Result<_> {
+            let backend = dds.map_or_else(Backend::chosen, str::parse)?;
+            let builder = tidewire_bus::Participant::builder().dds(backend);
+            let network = tidewire::embed::Network { interfaces, peers };
+            let bus = tidewire::embed::join(builder, domain, name, &network, qos)?;
+            let profile = qos.map(tidewire_qos::load).transpose()?;
+            Ok(Member { followers: Mutex::default(), bus, profile })
+        };
+        Ok(Self(Own::new("participant", py.detach(join).raise::<BusError>()?)))
+    }
+
+    /// Name, type, and how many write and read each, as JSON.
+    fn topics(&self) -> PyResult<String> {
+        let topics = self.0.get()?.bus.topics().into_iter();
+        let told =
+            topics.map(|it| json!([it.name, it.type_name, it.writers.len(), it.readers.len()]));
+        Ok(told.collect::<serde_json::Value>().to_string())
+    }
+
+    /// The descriptor that somebody has announced for a topic, as JSON.
+    fn announced(&self, py: Python<'_>, topic: &str) -> PyResult<String> {
+        let member = self.0.get()?;
+        let ty = py.detach(|| member.bus.discovered_type(topic, Duration::from_millis(250)));
+        serde_json::to_string(&*ty.raise::<TypesError>()?).raise::<TypesError>()
+    }
+
+    fn reads_types(&self) -> PyResult<bool> {
+        Ok(self.0.get()?.bus.reads_types())
+    }
+
+    /// What keeps our endpoints on a topic from those of others, each with its remedy.
+    fn mismatches(&self, topic: &str) -> PyResult<Vec<String>> {
+        let topics = self.0.get()?.bus.topics();
+        let pairs = topics.iter().filter(|it| it.name == topic).flat_map(why::pairs);
+        let reasons = pairs.filter(|it| it.reader.own || it.writer.own).flat_map(|it| it.reasons);
+        Ok(reasons.map(|reason| format!("{reason}; {}", reason.remedy())).collect())
+    }
+
+    /// Has new writers of these topics wait until we read them.
+    fn follow(&self, take: Vec<String>, leave: Vec<String>) -> PyResult<()> {
+        let member = self.0.get()?;
+        let follower = member.bus.follow_topics(&take, &leave).raise::<BusError>()?;
+        member.followers.lock().push(follower);
+        Ok(())
+    }
+
+    fn wait(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<bool> {
+        let attempt = |moment| Ok(self.0.get()?.bus.wait(moment).then_some(()));
+        Ok(wait::until(py, timeout, attempt)?.is_some())
+    }
+
+    fn reader(
+        &self,
+        py: Python<'_>,
+        topic: &str,
+        ty: Py<Type>,
+        wishes: &str,
+        only: Option<&str>,
+    ) -> PyResult<Reader> {
+        let (member, own) = (self.0.get()?, ty.get());
+        let qos = Wishes::parse(wishes)?.of_reader(member.profile.as_ref(), topic)?;
+        let raw = RawTopic::new(topic, &own.handle.name, own.keys.is_some());
+        let made = py.detach(|| match only {
+            Some(only) => member.bus.raw_reader_filtered(&raw, &own.handle, &qos, only, &[]),
+            None => member.bus.raw_reader_of(&raw, &own.handle, &qos),
+        });
+        Reader::new(py, made.raise::<BusError>()?, ty)
+    }
+
+    fn writer(&self, py: Python<'_>, topic: &str, ty: Py<Type>, wishes: &str) -> PyResult<Writer> {
+        let (member, own) = (self.0.get()?, ty.get());
+        let qos = Wishes::parse(wishes)?.of_writer(member.profile.as_ref(), topic, &own.handle)?;
+        let raw = RawTopic::new(topic, &own.handle.name, own.keys.is_some());
+        let made = py.detach(|| member.bus.raw_writer_of(&raw, &own.handle, &qos));
+        Ok(Writer::new(made.raise::<BusError>()?, ty))
+    }
+
+    fn close(&self, py: Python<'_>) {
+        py.detach(|| drop(self.0.close()));
+    }
+}

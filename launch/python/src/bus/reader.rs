@@ -1,0 +1,150 @@
+//! Taking objects: at once, after waiting, or for an event loop.
+
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::{Context, Poll, Wake, Waker};
+
+use parking_lot::Mutex;
+use pyo3::prelude::*;
+use pyo3::types::PyString;
+use rustix::event::{EventfdFlags, eventfd};
+use tidewire_bus::{InstanceState, RawReader, ReadError};
+
+use crate::error::{BusError, Raise, SampleError};
+use crate::own::Own;
+use crate::sample::{Lender, Sample, Type};
+use crate::wait;
+
+type Next = Pin<Box<dyn Future<Output = Result<tidewire_bus::Sample, ReadError>> + Send>>;
+
+#[pyclass(frozen, module = "tidewire._native")]
+pub struct Reader {
+    raw: Own<RawReader>,
+    /// What an event loop waits for, which rings the bell.
+    next: Own<Mutex<Option<Next>>>,
+    bell: Arc<Bell>,
+    ty: Py<Type>,
+    topic: Py<PyAny>,
+    lender: Lender,
+    undecodable: AtomicU64,
+}
+
+/// A file that becomes readable: no thread of ours ever needs the interpreter's lock.
+struct Bell(OwnedFd);
+
+impl Wake for Bell {
+    fn wake(self: Arc<Self>) {
+        // It fails only when it has rung very often already.
+        let _ = rustix::io::write(&self.0, &1u64.to_ne_bytes());
+    }
+}
+
+impl Reader {
+    pub fn new(py: Python<'_>, raw: RawReader, ty: Py<Type>) -> PyResult<Self> {
+        let bell = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK);
+        Ok(Self {
+            topic: PyString::new(py, raw.topic()).into_any().unbind(),
+            raw: Own::new("reader", raw),
+            next: Own::new("reader", Mutex::default()),
+            bell: Bell(bell.raise::<BusError>()?).into(),
+            ty,
+            lender: Lender::default(),
+            undecodable: AtomicU64::new(0),
+        })
+    }
+
+    /// The first sample with data that `next` gives. One that is not of the type is counted, and the first of those is told.
+    fn first(
+        &self,
+        py: Python<'_>,
+        mut next: impl FnMut() -> PyResult<Option<tidewire_bus::Sample>>,
+    ) -> PyResult<Option<Sample>> {
+        while let Some(tidewire_bus::Sample { info, payload }) = next()? {
+            if info.state != InstanceState::Alive {
+                continue;
+            }
+            match self.ty.get().object(py, payload, &self.lender) {
+                Ok(data) => {
+                    let topic = self.topic.clone_ref(py);
+                    return Ok(Some(Sample { data: data.unbind(), topic, info }));
+                }
+                Err(error) if !error.is_instance_of::<SampleError>(py) => return Err(error),
+                Err(error) if self.undecodable.fetch_add(1, Ordering::Relaxed) == 0 => {
+                    let (topic, ty, error) =
+                        (&self.topic, &self.ty.get().handle.name, error.value(py));
+                    let told = format!(
+                        "a sample of `{topic}` is no {ty} as it is known here: {error}. Use the writer's IDL; such samples are \
+                         left out, and `reader.undecodable` counts them"
+                    );
+                    py.import("tidewire._errors")?.call_method1("note", (told,))?;
+                }
+                Err(_) => py.check_signals()?,
+            }
+        }
+        Ok(None)
+    }
+}
+
+#[pymethods]
+impl Reader {
+    /// The next sample, if one comes within so many seconds.
+    fn take(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<Option<Sample>> {
+        let begun = std::time::Instant::now();
+        self.first(py, || match self.raw.get()?.take().raise::<BusError>()? {
+            None if timeout != Some(0.0) => {
+                // What is no timeout stays what it is, and is refused.
+                let spent = |all: f64| begun.elapsed().as_secs_f64().min(all.max(0.0));
+                wait::until(py, timeout.map(|all| all - spent(all)), |moment| {
+                    self.raw.get()?.recv_timeout(moment).raise::<BusError>()
+                })
+            }
+            taken => Ok(taken),
+        })
+    }
+
+    /// The next sample. If there is none, `fileno` becomes readable when there may be one.
+    fn poll(&self, py: Python<'_>) -> PyResult<Option<Sample>> {
+        self.first(py, || {
+            let (raw, next) = (self.raw.get()?, self.next.get()?);
+            if let Some(taken) = raw.take().raise::<BusError>()? {
+                return Ok(Some(taken));
+            }
+            let mut future: Next = Box::pin(async move { raw.recv().await });
+            let waker = Waker::from(self.bell.clone());
+            match future.as_mut().poll(&mut Context::from_waker(&waker)) {
+                Poll::Ready(taken) => taken.map(Some).raise::<BusError>(),
+                Poll::Pending => {
+                    *next.lock() = Some(future);
+                    Ok(None)
+                }
+            }
+        })
+    }
+
+    fn fileno(&self) -> i32 {
+        self.bell.0.as_raw_fd()
+    }
+
+    fn matched(&self) -> PyResult<usize> {
+        Ok(self.raw.get()?.matched_writers())
+    }
+
+    fn lost(&self) -> PyResult<u64> {
+        Ok(self.raw.get()?.lost())
+    }
+
+    fn undecodable(&self) -> u64 {
+        self.undecodable.load(Ordering::Relaxed)
+    }
+
+    fn loans(&self) -> usize {
+        self.lender.loans()
+    }
+
+    fn close(&self, py: Python<'_>) {
+        py.detach(|| drop((self.next.close(), self.raw.close())));
+        self.bell.wake_by_ref();
+    }
+}

@@ -1,0 +1,28 @@
+//! The exceptions of `tidewire._errors`.
+
+use pyo3::prelude::*;
+use pyo3::{PyTypeInfo, import_exception};
+
+macro_rules! exceptions {
+    ($($name:ident),*) => {
+        $(import_exception!(tidewire._errors, $name);)*
+
+        /// Looks them all up now: an interpreter that is ending imports nothing.
+        pub fn import(py: Python<'_>) {
+            $($name::type_object(py);)*
+        }
+    };
+}
+
+exceptions!(Error, BusError, Closed, QueryError, RecordingError, SampleError, Timeout, TypesError);
+
+/// Makes an exception of an error, with its causes and its remedy.
+pub trait Raise<T> {
+    fn raise<E: PyTypeInfo>(self) -> PyResult<T>;
+}
+
+impl<T, Why: Into<anyhow::Error>> Raise<T> for Result<T, Why> {
+    fn raise<E: PyTypeInfo>(self) -> PyResult<T> {
+        self.map_err(|why| PyErr::new::<E, _>(tidewire::embed::explain(&why.into())))
+    }
+}

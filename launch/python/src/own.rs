@@ -1,0 +1,61 @@
+//! What belongs to the process that made it.
+//!
+//! A child of `fork` has the memory of its parent, but none of its threads. Were it to drop a participant or a loan, it would take
+//! them from the parent.
+
+use std::mem::ManuallyDrop;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use parking_lot::Mutex;
+use pyo3::prelude::*;
+
+use crate::error::Closed;
+
+static FORKS: AtomicU32 = AtomicU32::new(0);
+
+/// Says that this process is a new child.
+#[pyfunction]
+pub fn forked() {
+    FORKS.fetch_add(1, Ordering::Relaxed);
+}
+
+/// Something that can be closed while other threads use it, and that a child neither uses nor drops.
+pub struct Own<T> {
+    what: &'static str,
+    forks: u32,
+    it: ManuallyDrop<Mutex<Option<Arc<T>>>>,
+}
+
+impl<T> Own<T> {
+    pub fn new(what: &'static str, it: T) -> Self {
+        let it = ManuallyDrop::new(Mutex::new(Some(Arc::new(it))));
+        Self { what, forks: FORKS.load(Ordering::Relaxed), it }
+    }
+
+    fn is_ours(&self) -> bool {
+        self.forks == FORKS.load(Ordering::Relaxed)
+    }
+
+    pub fn get(&self) -> PyResult<Arc<T>> {
+        let what = self.what;
+        if !self.is_ours() {
+            return Err(crate::error::Error::new_err(format!(
+                "this {what} belongs to the process that this one was forked from: make one in each process"
+            )));
+        }
+        let open = self.it.lock().clone();
+        open.ok_or_else(|| Closed::new_err(format!("this {what} is closed: make another one")))
+    }
+
+    /// It ends when what this returns is dropped, and those who use it just now are done.
+    pub fn close(&self) -> Option<Arc<T>> {
+        self.is_ours().then(|| self.it.lock().take()).flatten()
+    }
+}
+
+impl<T> Drop for Own<T> {
+    fn drop(&mut self) {
+        self.close();
+    }
+}

@@ -1,0 +1,140 @@
+//! Samples as Python objects. `tidewire._classes` makes a dataclass of each type; `shape` says where its members lie.
+
+mod decode;
+mod encode;
+mod loan;
+mod shape;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use pyo3::prelude::*;
+use pyo3::types::{PyBytes, PyDict};
+use tidewire_idl::{Codec, Encoding, KeyReader, SampleInfo, TypeHandle};
+
+pub use self::loan::Lender;
+use self::shape::Shape;
+use crate::error::{Raise, SampleError, TypesError};
+
+/// The descriptors, as JSON, of the shipped types and those of files. `texts` are file name and content.
+#[pyfunction]
+pub fn describe(
+    py: Python<'_>,
+    paths: Vec<PathBuf>,
+    texts: Vec<(String, String)>,
+) -> PyResult<Vec<String>> {
+    let load = || -> anyhow::Result<_> {
+        let mut types = tidewire::embed::types_of(&paths)?;
+        texts.iter().try_for_each(|(name, text)| types.add_str(name, text))?;
+        let all = types.names().into_iter().filter_map(|name| types.get(&name));
+        all.map(|ty| Ok(serde_json::to_string(&*ty)?)).collect()
+    };
+    py.detach(load).raise::<TypesError>()
+}
+
+/// A type, and the way between its payloads and its objects.
+#[pyclass(frozen, module = "tidewire._native")]
+pub struct Type {
+    pub handle: TypeHandle,
+    pub keys: Option<KeyReader>,
+    codec: Codec,
+    shape: Shape,
+}
+
+impl Type {
+    /// `payload` keeps what large arrays of the object lie in.
+    pub fn object<'py>(
+        &self,
+        py: Python<'py>,
+        payload: bytes::Bytes,
+        lender: &Lender,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        let value = self.codec.decode(&payload).raise::<SampleError>()?;
+        decode::object(py, &self.shape, value, &mut lender.lend(payload))
+    }
+
+    pub fn payload(&self, object: &Bound<'_, PyAny>, encoding: Encoding) -> PyResult<Vec<u8>> {
+        let name = &self.handle.name;
+        let value =
+            encode::value(&self.shape, object).map_err(|it| it.raised(object.py(), name))?;
+        let payload = self.codec.encode(&value, encoding);
+        payload.map_err(|error| SampleError::new_err(format!("{name}: {error}")))
+    }
+}
+
+#[pymethods]
+impl Type {
+    /// `classes` has one for each type that the descriptor names.
+    #[new]
+    fn new(descriptor: &str, classes: &Bound<'_, PyDict>) -> PyResult<Self> {
+        let handle: TypeHandle = Arc::new(serde_json::from_str(descriptor).raise::<TypesError>()?);
+        // IMPORTANT: first. It refuses types that contain themselves or nest without end.
+        let codec = Codec::in_place(&handle).raise::<TypesError>()?;
+        let shape = Shape::of(&handle, classes)?;
+        Ok(Self { keys: KeyReader::new(&handle), codec, shape, handle })
+    }
+
+    #[getter]
+    fn name(&self) -> &str {
+        &self.handle.name
+    }
+
+    fn encode<'py>(&self, object: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyBytes>> {
+        Ok(PyBytes::new(object.py(), &self.payload(object, Encoding::default())?))
+    }
+
+    fn decode<'py>(&self, py: Python<'py>, payload: &[u8]) -> PyResult<Bound<'py, PyAny>> {
+        self.object(py, bytes::Bytes::copy_from_slice(payload), &Lender::default())
+    }
+}
+
+/// What a reader has taken: `data`, and who wrote it when.
+#[pyclass(frozen, generic, module = "tidewire")]
+pub struct Sample {
+    /// An object of the topic's type.
+    #[pyo3(get)]
+    pub data: Py<PyAny>,
+    /// The name of the topic.
+    #[pyo3(get)]
+    pub topic: Py<PyAny>,
+    pub info: SampleInfo,
+}
+
+#[pymethods]
+impl Sample {
+    /// When it was written, ns since the Unix epoch.
+    #[getter]
+    fn time_ns(&self) -> i64 {
+        self.info.source_time
+    }
+
+    /// When it was received, ns since the Unix epoch.
+    #[getter]
+    fn received_ns(&self) -> i64 {
+        self.info.reception_time
+    }
+
+    /// The collection point: the text in the member `point`, or else the name of the writer's participant.
+    #[getter]
+    fn point(&self, py: Python<'_>) -> String {
+        let own = || self.data.bind(py).getattr("point")?.extract::<String>();
+        own().unwrap_or_else(|_| self.info.point.to_string())
+    }
+
+    /// The writer's own count, from 1.
+    #[getter]
+    fn sequence(&self) -> u64 {
+        self.info.sequence
+    }
+
+    /// The GUID of its writer.
+    #[getter]
+    fn writer(&self) -> String {
+        self.info.writer.to_string()
+    }
+
+    fn __repr__(&self, py: Python<'_>) -> PyResult<String> {
+        let (topic, data) = (self.topic.bind(py).repr()?, self.data.bind(py).repr()?);
+        Ok(format!("Sample(topic={topic}, time_ns={}, data={data})", self.info.source_time))
+    }
+}

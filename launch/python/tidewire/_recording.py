@@ -1,0 +1,193 @@
+"""Recordings, and the files of others, as Arrow tables."""
+
+from __future__ import annotations
+
+import datetime
+import os
+import re
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from . import _native
+from ._bus import words
+from ._closing import Closing
+from ._errors import QueryError, RecordingError, note
+from ._progress import Progress
+
+if TYPE_CHECKING:
+    import numpy as np
+    import pyarrow as pa
+
+    Time = datetime.datetime | np.datetime64 | datetime.timedelta | str | int
+
+
+class Recording(Closing):
+    """A recording, finished or still being written: each question sees it as it is then. `tidewire.open` makes it.
+
+    Going through it gives the names of its topics and tables, and `recording["vibration"]` is one of them, whole.
+    """
+
+    def __init__(self, path: Path, folder: str | os.PathLike[str], *, partial: bool = False) -> None:
+        #: What was opened.
+        self.path = path
+        self._engine, self._partial = _native.Engine(folder), partial
+
+    def sql(self, statement: str, *, progress: bool | None = None) -> pa.Table:
+        """The answer to a statement. Its columns are the memory that the statement has filled, not a copy.
+
+        Progress is shown if it takes a while; `progress` says always or never. Raises `QueryError` for a wrong statement.
+        """
+        return self._collect(statement, Progress(progress))
+
+    def batches(self, statement: str) -> Iterator[pa.RecordBatch]:
+        """The same piece by piece, for an answer that is larger than memory."""
+        for part in self._parts(statement):
+            yield from part.to_batches()
+
+    def table(
+        self,
+        name: str,
+        columns: str | Sequence[str] = (),
+        *,
+        start: Time | None = None,
+        end: Time | None = None,
+        points: str | Sequence[str] = (),
+        progress: bool | None = None,
+    ) -> pa.Table:
+        """A topic or table in order of time: all its columns, or `time` and these.
+
+        Rows are from `start` on and before `end`, and of these collection points. A time is a datetime, ISO 8601 text or ns since
+        the Unix epoch, in UTC unless it says otherwise. A timedelta counts from the first row, a negative one from the last.
+        """
+        about = self._about(name)
+        conditions = [f"time {sign} {_instant(it, about)}" for sign, it in ((">=", start), ("<", end)) if it is not None]
+        if points:
+            conditions.append(f"point IN ({', '.join(map(_text, words(points)))})")
+        chosen = ", ".join(map(_name, dict.fromkeys(["time", *words(columns)]))) if columns else "*"
+        where = f" WHERE {' AND '.join(conditions)}" if conditions else ""
+        total = None if conditions else about.get("samples")
+        return _in_order(self._collect(f"SELECT {chosen} FROM {_name(about['topic'])}{where}", Progress(progress, total)))
+
+    def topics(self) -> pa.Table:
+        """One row for each topic and table: its name, type, number of samples, bytes, first and last time, and points."""
+        return self.sql("SHOW TABLES")
+
+    def _about(self, name: str) -> dict[str, Any]:
+        """What `topics` says of one, with times in ns. ROS 2's `/imu` is `rt/imu`."""
+        import pyarrow as pa
+
+        listed = self.topics()
+        names = listed["topic"].to_pylist()
+        found = next((names.index(it) for it in (name, f"rt{name}") if it in names), None)
+        if found is None:
+            # The statement says what there is instead.
+            return {"topic": name, "first": 0, "last": 0}
+        first, last = (listed[column].cast(pa.int64())[found].as_py() or 0 for column in ("first", "last"))
+        return {"topic": names[found], "samples": listed["samples"][found].as_py(), "first": first, "last": last}
+
+    def _collect(self, statement: str, progress: Progress) -> pa.Table:
+        import pyarrow as pa
+
+        parts, rows = [], 0
+        with progress:
+            for part in self._parts(statement):
+                parts.append(part)
+                rows += part.num_rows
+                progress.show(f"{self.path.name}: {f'{rows:,} rows' if rows else 'at work'}", rows)
+        return pa.concat_tables(parts)
+
+    def _parts(self, statement: str) -> Iterator[pa.Table]:
+        import pyarrow as pa
+
+        answer = self._engine.start(statement)
+        try:
+            is_over = False
+            while not is_over:
+                rows, is_over = answer.next()
+                yield pa.RecordBatchReader.from_stream(rows).read_all()
+            notes, damaged = answer.remarks()
+        finally:
+            answer.close()
+        if damaged and not self._partial:
+            remedy = f"`tidewire.open(…, partial=True)` reads the rest, and `tidewire repair {self.path}` mends it"
+            raise RecordingError(f"a part of the recording is damaged: {'; '.join(damaged)}. {remedy}")
+        for text in (*notes, *damaged):
+            note(text)
+
+    def __getitem__(self, name: str) -> pa.Table:
+        return self.table(name)
+
+    def __iter__(self) -> Iterator[str]:
+        return map(str, self.topics()["topic"].to_pylist())
+
+    def _ipython_key_completions_(self) -> list[str]:
+        return list(self)
+
+    def close(self) -> None:
+        """Closes its files. Tables that it has given stay valid."""
+        self._engine.close()
+
+    def __repr__(self) -> str:
+        return f"<tidewire.Recording {str(self.path)!r}>"
+
+
+def open(path: str | os.PathLike[str], *, partial: bool = False, progress: bool | None = None) -> Recording:
+    """The recording in a folder, or what `read` makes of a file.
+
+    A question that meets a damaged part raises `RecordingError`. With `partial` it gets the rest, and a warning.
+    """
+    place = Path(path).expanduser()
+    if not place.exists():
+        raise RecordingError(f"there is no {place} (looked in {os.getcwd()}): give the folder of a recording, or a file")
+    work = _native.Import(place.absolute())
+    with Progress(progress) as bar:
+        while (done := work.result(0.1)) is None:
+            bar.show(work.progress() or f"{place.name}: at work")
+    folder, notes = done
+    for text in notes:
+        note(text)
+    return Recording(place, folder, partial=partial)
+
+
+def read(path: str | os.PathLike[str], *, progress: bool | None = None) -> Recording:
+    """A recording of what a file has: MCAP, a ROS 2 bag, CSV, Parquet, Arrow, JSON lines, line protocol, MDF 4 or `.rrd`.
+
+    The file is imported once, into a cache. Raises `RecordingError` if it cannot be read.
+    """
+    return open(path, progress=progress)
+
+
+def _in_order(table: pa.Table) -> pa.Table:
+    """Rows come as long runs that are in order, which numpy merges many times faster than SQL sorts them."""
+    import numpy as np
+
+    times = table["time"].to_numpy().view(np.int64)
+    return table if (times[1:] >= times[:-1]).all() else table.take(np.argsort(times, kind="stable"))
+
+
+def _name(name: str) -> str:
+    return '"' + name.replace('"', '""') + '"'
+
+
+def _text(text: str) -> str:
+    return "'" + text.replace("'", "''") + "'"
+
+
+def _instant(time: Time, about: dict[str, Any]) -> str:
+    """A time as SQL says it."""
+    import numpy as np
+
+    if isinstance(time, str):
+        # SQL wants the seconds.
+        return _text(re.sub(r"([T ]\d\d:\d\d)(?!:)", r"\1:00", time, count=1))
+    if isinstance(time, datetime.timedelta):
+        ns = time // datetime.timedelta(microseconds=1) * 1000
+        time = about["last" if ns < 0 else "first"] + ns
+    if isinstance(time, datetime.date):
+        return _text(time.isoformat())
+    if isinstance(time, int | np.integer) and not isinstance(time, bool):
+        time = np.datetime64(int(time), "ns")
+    if isinstance(time, np.datetime64):
+        return _text(f"{time.astype('datetime64[ns]')}Z")
+    raise QueryError(f"{time!r} is no time: give a datetime, a timedelta, ISO 8601 text, or whole ns since the Unix epoch")

@@ -1,0 +1,21 @@
+# Made by `python -m tidewire.stubs`.
+
+from . import action_msgs as action_msgs
+from . import bench as bench
+from . import builtin_interfaces as builtin_interfaces
+from . import diagnostic_msgs as diagnostic_msgs
+from . import event as event
+from . import geometry_msgs as geometry_msgs
+from . import line as line
+from . import market as market
+from . import nav_msgs as nav_msgs
+from . import rcl_interfaces as rcl_interfaces
+from . import replay as replay
+from . import rmw_dds_common as rmw_dds_common
+from . import rosgraph_msgs as rosgraph_msgs
+from . import sensor as sensor
+from . import sensor_msgs as sensor_msgs
+from . import service_msgs as service_msgs
+from . import std_msgs as std_msgs
+from . import tf2_msgs as tf2_msgs
+from . import unique_identifier_msgs as unique_identifier_msgs

@@ -1,0 +1,4 @@
+# Made by `python -m tidewire.stubs`.
+
+from . import msg as msg
+from . import srv as srv

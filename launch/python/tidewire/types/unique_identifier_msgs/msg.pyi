@@ -1,0 +1,16 @@
+# Made by `python -m tidewire.stubs`.
+# ruff: noqa
+import builtins as _b
+import dataclasses as _d
+import enum as _e
+import typing as _t
+
+import numpy as _np
+import numpy.typing as _npt
+
+import tidewire as _tw
+
+@_d.dataclass
+class UUID(_tw.Struct):
+    uuid: _npt.NDArray[_np.uint8] = ...
+    def __init__(self, uuid: _npt.ArrayLike = ...) -> None: ...

@@ -1,0 +1,74 @@
+//! What a program needs that carries the command line: the binary, and the Python package. It is made for these two, and may change.
+
+use std::ffi::OsString;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use clap::Parser;
+
+pub use crate::cli::bench::Benches;
+pub use crate::cli::bus::{Network, build as join, registry as types_of};
+use crate::cli::progress::Progress;
+use crate::cli::{self, failure};
+pub use crate::node::kinds::run as run_node;
+pub use crate::node::python::Interpreter;
+pub use crate::node::{Counts, Stop};
+pub use crate::up::control::Report;
+pub use crate::up::plan::NodeSpec;
+use crate::{node, process};
+
+/// What differs between them.
+pub struct Host {
+    /// Program and arguments that run a command line in a new process; none if this executable does.
+    pub again: Vec<OsString>,
+    /// Runs a node of the kind `python`. Without it such a node becomes an interpreter that has the package.
+    pub python: Option<Interpreter>,
+    /// From [`benches`]. The linker leaves them out of a program that does not ask for them.
+    pub benches: Option<Benches>,
+}
+
+/// All benchmarks.
+pub fn benches() -> Benches {
+    Benches(cli::bench::measure)
+}
+
+/// Runs a command line, which begins with the program's name, and returns its exit code. It takes over the signals of the process,
+/// and may end it.
+pub fn run(host: Host, args: Vec<OsString>) -> u8 {
+    node::memory::share();
+    process::comes_by(host.again);
+    node::python::runs_by(host.python);
+    let cli = cli::Cli::parse_from(args);
+    process::prepare(cli.verbose);
+    let code = match cli.run(host.benches) {
+        Ok(()) => cli::output::is_incomplete().into(),
+        Err(error) => failure::report(&error),
+    };
+    // Whoever has closed it wants no more.
+    let _ = std::io::stdout().flush();
+    code
+}
+
+/// Readies a process that runs no command line: warnings go to standard error, it may open as many files as it is allowed to, and
+/// recordings find what they have in object stores.
+pub fn prepare() {
+    process::prepare(0);
+}
+
+/// An error with its causes and its remedies.
+pub fn explain(error: &anyhow::Error) -> String {
+    let text = failure::render(error);
+    text.trim_start_matches("error: ").trim_end().to_owned()
+}
+
+/// The folder of the recording at `path`, and what is not as in the file if that is one: it is imported into a cache then, and
+/// `tell` hears how far that is.
+///
+/// # Errors
+/// The file cannot be read, or the cache not written.
+pub fn recording_of(
+    path: &Path,
+    tell: impl FnMut(&str) + Send + 'static,
+) -> anyhow::Result<(PathBuf, Vec<String>)> {
+    cli::recorded::kept(path, &mut Progress::to(tell)).map(|kept| (kept.folder, kept.notes))
+}

@@ -1,0 +1,116 @@
+import datetime
+import os
+from pathlib import Path
+
+import duckdb
+import numpy as np
+import pandas as pd
+import polars as pl
+import pyarrow as pa
+import pytest
+from mcap_ros2.writer import Writer
+
+import tidewire
+from helpers import run
+from tidewire.types.sensor import Temperature
+
+EPOCH = 1_800_000_000 * 10**9
+BEGIN = datetime.datetime(2027, 1, 15, 8, tzinfo=datetime.timezone.utc)
+
+
+@pytest.fixture
+def recording(bus):
+    """A sample a second of two ovens in turn, written backwards, on a topic with an odd name."""
+    with tidewire.record("run") as recorder:
+        writer = bus.writer('plant/"heat"', Temperature)
+        for second in reversed(range(1000)):
+            writer.write(Temperature(["oven", "o'ven"][second % 2], second), EPOCH + second * 10**9)
+    assert recorder.recorded == {'plant/"heat"': 1000}
+    return tidewire.open("run")
+
+
+def test_an_answer_is_arrow_for_pandas_polars_and_duckdb_without_a_copy(recording):
+    before = pa.total_allocated_bytes()
+    answer = recording.sql('SELECT time, point, celsius FROM "plant/""heat"""')
+    assert answer.num_rows == 1000 and pa.total_allocated_bytes() - before < 4000
+    recording.close()
+    assert answer.to_pandas().time.min() == BEGIN
+    assert pl.from_arrow(answer)["celsius"].sum() == duckdb.sql("SELECT sum(celsius) FROM answer").fetchone()[0] == 499_500
+    with pytest.raises(tidewire.Closed):
+        recording.topics()
+
+
+def test_topics_are_tables_in_order_and_cut_by_time(recording):
+    (name,) = recording
+    assert recording[name]["celsius"].to_pylist() == list(range(1000))
+    later = BEGIN + datetime.timedelta(seconds=10)
+    berlin = later.astimezone(datetime.timezone(datetime.timedelta(hours=1)))
+    times = [
+        later,
+        berlin,
+        later.replace(tzinfo=None),
+        pd.Timestamp(later),
+        np.datetime64("2027-01-15T08:00:10"),
+        "2027-01-15T09:00:10+01:00",
+    ]
+    for start in [*times, EPOCH + 10**10, datetime.timedelta(seconds=10)]:
+        assert recording.table(name, start=start, end=EPOCH + 13 * 10**9)["celsius"].to_pylist() == [10, 11, 12], start
+    last = recording.table(name, "celsius", start=datetime.timedelta(seconds=-4), points="o'ven")
+    assert last.column_names == ["time", "celsius"] and last["celsius"].to_pylist() == [995, 997, 999]
+    assert recording.table(name, end=EPOCH).schema == recording[name].schema
+
+
+def test_a_long_answer_comes_in_pieces(recording):
+    pieces = recording.batches("SELECT value FROM range(1000000000000)")
+    assert next(pieces)["value"][0].as_py() == 0
+    pieces.close()
+
+
+def test_mistakes_say_what_to_do(recording):
+    with pytest.raises(tidewire.QueryError, match="did you mean.*heat"):
+        recording['plant/"hea"']
+    with pytest.raises(tidewire.QueryError, match="syntax error"):
+        recording.sql("SELEC 1")
+    with pytest.raises(tidewire.QueryError, match="is no time"):
+        recording.table('plant/"heat"', start=1.5)
+    with pytest.raises(tidewire.RecordingError, match="there is no nowhere"):
+        tidewire.open("nowhere")
+    with pytest.raises(tidewire.RecordingError, match="recording"):
+        tidewire.open(".")
+    Path("junk.mcap").write_bytes(os.urandom(100))
+    with pytest.raises(tidewire.RecordingError, match="junk.mcap"):
+        tidewire.read("junk.mcap")
+    with pytest.raises(tidewire.RecordingError, match="junk.mcap"):
+        tidewire.record("junk.mcap/run")
+
+
+def test_damage_is_an_error_unless_the_rest_is_asked_for():
+    rows = "".join(f"heat,point=oven celsius={it * 0.37 % 5} {EPOCH + it * 10**6}\n" for it in range(200_000))
+    Path("heat.lp").write_text(rows)
+    run("tidewire", "import", "heat.lp", "-d", "run")
+    largest = max(
+        (it for it in Path("run").rglob("*") if it.is_file() and "mdb" not in it.name), key=lambda it: it.stat().st_size
+    )
+    with largest.open("r+b") as file:
+        file.seek(largest.stat().st_size // 2)
+        file.write(b"damage" * 4)
+    with pytest.raises(tidewire.RecordingError, match="damaged.*partial=True"):
+        tidewire.open("run").sql("SELECT * FROM heat")
+    with pytest.warns(tidewire.Note):
+        assert tidewire.open("run", partial=True).sql("SELECT * FROM heat").drop_null().num_rows < 200_000
+
+
+def test_a_file_of_mcap_s_own_writer_is_read():
+    with open("bag.mcap", "wb") as file, Writer(file) as writer:
+        schema = writer.register_msgdef("my_robot/msg/Battery", "float32 volts\nstring name")
+        for number in range(100):
+            writer.write_message("/battery", schema, {"volts": number / 2, "name": "main"}, EPOCH + number)
+    for _ in range(2):
+        frame = tidewire.read("bag.mcap")["/battery"].to_pandas()
+        assert frame.volts.tolist() == [it / 2 for it in range(100)] and set(frame.name) == {"main"}
+
+
+def test_rows_of_a_file_that_are_left_out_are_told():
+    Path("tank.csv").write_text("time,level\n" + "".join(f"2027-01-15 08:00:{it:02}Z,{it}\n" for it in range(50)) + "soon,7\n")
+    with pytest.warns(tidewire.Note, match="tank.csv.*52"):
+        assert tidewire.read("tank.csv")["tank"].num_rows == 50
