@@ -19,7 +19,7 @@ def command(words):
 
 def run(*words, code=0):
     done = subprocess.run(command(words), capture_output=True, text=True, timeout=6 * PATIENCE, check=False)
-    assert done.returncode == code, f"{done.stdout}\n{done.stderr}"
+    assert code in (None, done.returncode), f"{done.stdout}\n{done.stderr}"
     return done
 
 
@@ -29,6 +29,10 @@ def until(done):
         assert time.monotonic() < end, "it never came to that"
         time.sleep(0.02)
     return found
+
+
+def shared_files(domain):
+    return set(Path("/dev/shm").glob(f"tidewire_{os.getuid()}_{domain}_*"))
 
 
 class Program:

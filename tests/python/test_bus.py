@@ -1,15 +1,14 @@
 import asyncio
 import gc
 import json
-import os
-import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import numpy as np
 import pytest
 
 import tidewire
-from helpers import PATIENCE, ROOT, run, until
+from helpers import PATIENCE, ROOT, run, shared_files, until
 from tidewire.types.sensor import Temperature, Vibration
 from tidewire.types.sensor_msgs.msg import Image
 
@@ -141,17 +140,17 @@ def test_async_readers_share_a_loop_lose_nothing_when_cancelled_and_end_when_clo
 
 
 def test_other_threads_run_while_one_waits_and_closing_ends_the_wait(bus):
-    reader, waits = bus.reader("heat", Temperature), threading.Event()
-    writer = bus.writer("heat", Temperature)
+    reader, writer = bus.reader("heat", Temperature), bus.writer("heat", Temperature)
     with ThreadPoolExecutor() as threads:
-        waiting = threads.submit(lambda: (waits.set(), [it.data.celsius for it in reader])[1])
-        waits.wait()
+        # This is one call: if it kept the lock, nothing would be written before its time is over.
+        waiting = threads.submit(reader.recv, PATIENCE)
+        time.sleep(0.3)
         writer.write(Temperature("oven", 7))
-        # A thread that kept the lock while it waits would give it up 20 times a second.
-        for _ in range(20_000):
-            os.sched_yield()
+        assert waiting.result().data.celsius == 7
+        waiting = threads.submit(list, reader)
+        time.sleep(0.3)
         bus.close()
-        assert waiting.result(PATIENCE) in ([7], [])
+        assert waiting.result(PATIENCE) == []
     with pytest.raises(tidewire.Closed):
         writer.write(Temperature())
 
@@ -168,19 +167,19 @@ def test_other_threads_run_while_one_waits_and_closing_ends_the_wait(bus):
         "run.sql('SELECT max(a.value * b.value) FROM range(1000000) a, range(1000000) b')",
     ],
 )
-def test_ctrl_c_ends_every_wait_and_leaves_nothing_behind(start, wait):
-    before = set(os.listdir("/dev/shm"))
+def test_ctrl_c_ends_every_wait_and_leaves_nothing_behind(start, domain, wait):
+    before = shared_files(domain)
     program = start(
         "-c",
         "import asyncio, os, signal, threading, tidewire\n"
         "tidewire.record('run').close()\n"
         "run, bus = tidewire.open('run'), tidewire.Participant()\n"
-        "reader = bus.reader('heat', 'sensor.Temperature')\n"
-        "threading.Timer(1, os.kill, [os.getpid(), signal.SIGINT]).start()\n"
-        f"try: {wait}\nexcept KeyboardInterrupt: print('interrupted')",
+        "reader, _ = bus.reader('heat', 'sensor.Temperature'), run.topics()\n"
+        "timer = threading.Timer(1, os.kill, [os.getpid(), signal.SIGINT])\n"
+        f"try: timer.start(); {wait}\nexcept KeyboardInterrupt: print('interrupted')",
     )
     assert program.line() == "interrupted" and program.process.wait(PATIENCE) == 0
-    assert set(os.listdir("/dev/shm")) <= before
+    assert shared_files(domain) <= before
 
 
 def test_a_child_of_fork_leaves_what_its_parent_has_alone():
@@ -225,8 +224,20 @@ def test_samples_of_another_layout_are_counted_and_told_once():
         assert (reader.recv(PATIENCE).data.name, reader.undecodable, len(notes)) == ("c", 2, 1)
 
 
-def test_a_program_that_closes_nothing_ends_quietly():
+def test_a_program_that_closes_nothing_ends_quietly_and_leaves_nothing_behind(domain):
+    before = shared_files(domain)
     said = run(
-        "-c", "import tidewire; bus = tidewire.Participant(); bus.own = bus.writer('a', 'sensor.Imu'), tidewire.record('run')"
+        "-c",
+        "import threading, tidewire\n"
+        "bus = tidewire.Participant()\n"
+        "threading.Thread(target=list, args=[bus.reader('a', 'sensor.Imu')], daemon=True).start()\n"
+        "bus.own = bus.writer('a', 'sensor.Imu'), tidewire.record('run')",
     )
-    assert said.stderr == "" and run("tidewire", "verify", "run")
+    assert said.stderr == "" and shared_files(domain) <= before
+    run("tidewire", "verify", "run")
+
+
+def test_samples_of_a_program_that_has_ended_are_still_there(bus):
+    reader = bus.reader("temperature", Temperature, reliable=True)
+    run(ROOT / "examples/publish/publish.py", 5)
+    assert [it.data.celsius for it in iter(reader.take, None)] == [20, 21, 22, 23, 24]

@@ -92,9 +92,9 @@ def test_the_examples_run_beside_the_demo_of_the_wheel(start, monkeypatch):
     monkeypatch.setenv("TIDEWIRE_DOMAIN", "42")
     assert re.fullmatch(r"plant/pump\d [\d.]+", start(EXAMPLES / "subscribe/subscribe.py").line())
     assert run(EXAMPLES / "publish/publish.py", 5).stdout == "5 samples written, 0 of them to nobody\n"
-    until(lambda: "oven: 24.0 at most, in 5 samples" in run(EXAMPLES / "query/query.py", "demo/plant").stdout)
+    until(lambda: "oven: 24.0 at most, in 5 samples" in run(EXAMPLES / "query/query.py", "demo/plant", code=None).stdout)
     with tidewire.Participant(43) as exchange:
-        assert exchange.reader("quotes").recv(PATIENCE).data.ask > 0
+        assert exchange.reader("quotes", timeout=PATIENCE).recv(PATIENCE).data.ask > 0
     demo.interrupt()
     assert len(json.loads(demo.line())["topics"]) > 5
 

@@ -3,6 +3,7 @@
 import json
 import os
 import shutil
+import sys
 import zipfile
 from pathlib import Path
 
@@ -35,8 +36,10 @@ def test_the_command_has_its_exit_codes_and_no_benchmarks_but_one():
 @pytest.mark.parametrize("launcher", ["tidewire", BUILT / "tidewire"], ids=["wheel", "binary"])
 def test_the_example_detects_and_enriches_and_the_books_balance(domain, launcher):
     shutil.copytree(ROOT / "examples/detect", "example")
-    with open("example/detect.yaml", "a") as file:
-        file.write(f"domain: {domain}\n")
+    # Whatever pauses this machine makes, no sample is lost and no anomaly is cut in two.
+    file = Path("example/detect.yaml")
+    text = file.read_text().replace("kind: python", "kind: python\n    qos: Reliable").replace("30}", "30}, calm_s: 600")
+    file.write_text(f"{text}domain: {domain}\n")
     run(launcher, "up", "example/detect.yaml", "--for", "3s", "-o", "out")
     recording = tidewire.open("out/recorder")
     opened, closed = recording["anomaly"].to_pylist()[-2:]
@@ -49,6 +52,7 @@ def test_the_example_detects_and_enriches_and_the_books_balance(domain, launcher
 
 def plant(domain, params):
     Path("mine.py").write_text("def score(sample):\n    return 1 / sample.data.celsius\n")
+    Path("both.py").write_text("def score(sample):\n    return sample.data if sample.sequence % 2 else 1\n")
     own = {"file": "mine.py", "function": "score", "topics": "heat", **params}
     Path("plant.yaml").write_text(
         json.dumps({"domain": domain, "nodes": {"mine": {"kind": "python", "respawn": "never", "params": own}}})
@@ -75,7 +79,7 @@ def test_scores_become_events_and_an_exception_costs_one_sample(bus, start, doma
         ({"function": "scor"}, "did you mean `score`"),
         ({"file": "gone.py"}, "gone.py"),
         ({"args": {"limit": 3}}, "unexpected keyword argument 'limit'"),
-        ({"python": "/usr/bin/python3"}, "pip install tidewire"),
+        ({"python": sys._base_executable}, "pip install tidewire"),
         ({"python": "/no/python"}, "cannot run /no/python"),
         ({"topics": []}, "has to name one"),
     ],
@@ -84,3 +88,11 @@ def test_a_wrong_node_says_what_to_change(domain, params, told):
     plant(domain, params)
     said = run("tidewire", "up", "plant.yaml", "--for", "20s", "-o", "out", code=1)
     assert told in said.stderr + said.stdout
+
+
+def test_a_function_that_gives_two_types_is_told_so(start, domain):
+    plant(domain, {"file": "both.py", "topics": "temperature", "output": "both"})
+    start(ROOT / "examples/publish/publish.py", 600)
+    start("tidewire", "up", "plant.yaml", "--for", "0", "-o", "out")
+    log = Path("out/logs/mine.log")
+    until(lambda: log.exists() and "make two nodes" in log.read_text())

@@ -35,7 +35,7 @@ def test_an_answer_is_arrow_for_pandas_polars_and_duckdb_without_a_copy(recordin
     assert answer.num_rows == 1000 and pa.total_allocated_bytes() - before < 4000
     recording.close()
     assert answer.to_pandas().time.min() == BEGIN
-    assert pl.from_arrow(answer)["celsius"].sum() == duckdb.sql("SELECT sum(celsius) FROM answer").fetchone()[0] == 499_500
+    assert pl.from_arrow(answer)["celsius"].sum() == duckdb.sql("SELECT sum(celsius) FROM answer").fetchall()[0][0] == 499_500
     with pytest.raises(tidewire.Closed):
         recording.topics()
 
@@ -53,10 +53,11 @@ def test_topics_are_tables_in_order_and_cut_by_time(recording):
         np.datetime64("2027-01-15T08:00:10"),
         "2027-01-15T09:00:10+01:00",
     ]
-    for start in [*times, EPOCH + 10**10, datetime.timedelta(seconds=10)]:
+    for start in [*times, EPOCH + 10**10, datetime.timedelta(seconds=10), np.timedelta64(10, "s"), pd.Timedelta("10s")]:
         assert recording.table(name, start=start, end=EPOCH + 13 * 10**9)["celsius"].to_pylist() == [10, 11, 12], start
     last = recording.table(name, "celsius", start=datetime.timedelta(seconds=-4), points="o'ven")
     assert last.column_names == ["time", "celsius"] and last["celsius"].to_pylist() == [995, 997, 999]
+    assert recording.table(name, points=[]).num_rows == 0
     assert recording.table(name, end=EPOCH).schema == recording[name].schema
 
 
@@ -112,5 +113,5 @@ def test_a_file_of_mcap_s_own_writer_is_read():
 
 def test_rows_of_a_file_that_are_left_out_are_told():
     Path("tank.csv").write_text("time,level\n" + "".join(f"2027-01-15 08:00:{it:02}Z,{it}\n" for it in range(50)) + "soon,7\n")
-    with pytest.warns(tidewire.Note, match="tank.csv.*52"):
+    with pytest.warns(tidewire.Note, match="(?s)tank.csv.*52"):
         assert tidewire.read("tank.csv")["tank"].num_rows == 50

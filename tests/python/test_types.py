@@ -75,6 +75,7 @@ def test_messages_of_ros_2_use_the_shipped_ones():
     Path("my_robot/msg").mkdir(parents=True)
     Path("my_robot/msg/Battery.msg").write_text("std_msgs/Header header\nfloat32[] cells\nuint8 level 7\n")
     types = tidewire.load("my_robot")
+    assert types["geometry_msgs/Pose"]().orientation.w == 1
     battery = types.my_robot.msg.Battery(cells=[3.5, 4])
     assert types["my_robot/Battery"] is type(battery) and type(battery.header) is type(LaserScan().header)
     assert tidewire.encode(battery)[-13:] == b"\2\0\0\0" + np.float32([3.5, 4]).tobytes() + b"\7"
@@ -110,6 +111,8 @@ def test_mistakes_say_what_to_do():
         tidewire.load("nowhere.idl")
     with pytest.raises(AttributeError, match="did you mean `Pump`"):
         _ = tidewire.parse(PLANT).plant.Pumb
+    with pytest.raises(tidewire.TypesError, match="did you mean `sensor.Temperature`"):
+        tidewire.load()["Temprature"]
     whole = tidewire.encode(Imu(point="arm"))
     for length in range(len(whole) - 3):
         with pytest.raises(tidewire.SampleError):
@@ -117,13 +120,13 @@ def test_mistakes_say_what_to_do():
 
 
 def test_stubs_tell_a_type_checker_the_members():
-    Path("plant.idl").write_text(PLANT + "struct Top { plant::Pump plant; };")
+    Path("plant.idl").write_text(PLANT + "struct Top { plant::Pump plant; std_msgs::msg::dds_::Header_ header; };")
     run("-m", "tidewire.stubs", "plant.idl", "-o", "mine")
     Path("plant.idl").unlink()
     Path("use.py").write_text(
         "import tidewire\nfrom mine import Top\nfrom mine.plant import Pump\n"
         "from tidewire.types.sensor_msgs.msg import LaserScan\n"
-        "print(Top(Pump(image=b'ab', grid=[[0] * 3] * 2)).plant.limit + LaserScan().header.stamp.sec)\n"
+        "print(Top(Pump(image=b'ab', grid=[[0] * 3] * 2), LaserScan().header).plant.limit + LaserScan().header.stamp.sec)\n"
         "def wrong(bus: tidewire.Participant) -> None:\n"
         "    for sample in bus.reader('pump', Pump):\n        sample.data.limt\n"
     )

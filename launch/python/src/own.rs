@@ -6,11 +6,13 @@
 use std::mem::ManuallyDrop;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Instant;
 
 use parking_lot::Mutex;
 use pyo3::prelude::*;
 
 use crate::error::Closed;
+use crate::wait::MOMENT;
 
 static FORKS: AtomicU32 = AtomicU32::new(0);
 
@@ -51,6 +53,18 @@ impl<T> Own<T> {
     /// It ends when what this returns is dropped, and those who use it just now are done.
     pub fn close(&self) -> Option<Arc<T>> {
         self.is_ours().then(|| self.it.lock().take()).flatten()
+    }
+}
+
+impl<T: Send + Sync> Own<T> {
+    /// Closes it, and gives threads that wait in it the time to leave: else a program that ends now would leave its files behind.
+    pub fn end(&self, py: Python<'_>) {
+        py.detach(|| {
+            let (last, begun) = (self.close(), Instant::now());
+            while last.iter().any(|it| Arc::strong_count(it) > 1) && begun.elapsed() < 4 * MOMENT {
+                std::thread::sleep(MOMENT / 50);
+            }
+        });
     }
 }
 

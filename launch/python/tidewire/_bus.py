@@ -20,6 +20,9 @@ T = TypeVar("T")
 #: Seconds after joining in which others may still be unknown.
 _INTRODUCTION = 0.6
 
+#: Seconds that the description of a type may take.
+ASKING = 5.0
+
 
 class Topic(NamedTuple):
     """A topic that somebody writes or reads."""
@@ -118,7 +121,7 @@ class Participant(Closing):
         """A reader of a topic. Without `type` it waits up to `timeout` seconds for somebody who has one: see `type_of`.
 
         It never holds up a writer, and counts what it has no room for. One that is `reliable` gets every sample, and writers
-        wait for it. One that is `durable` also gets what durable writers have kept. With `depth` it wants only the newest so many
+        wait for it. One that is `durable` is reliable, and also gets what durable writers have kept. With `depth` it wants only the newest so many
         samples of each instance. `where` is a DDS filter, such as `"celsius > 80"`. `qos` is a profile, which the other keywords change.
         """
         cls = self.type_of(topic, timeout) if type is None else self._class(type)
@@ -196,7 +199,7 @@ class Participant(Closing):
         Raises `Timeout` if nobody is on the topic within so many seconds, and `TypesError` if nobody tells what its type is like.
         """
         end = time.monotonic() + (float("inf") if timeout is None else timeout)
-        asked = 0
+        last_call = float("inf")
         while True:
             found = next((it for it in self._topics() if topic in (it.name, _as_in_ros(it))), None)
             if found is None and time.monotonic() >= end:
@@ -206,8 +209,8 @@ class Participant(Closing):
                     return self._type_of(found)
                 except TypesError:
                     # Its description comes a little later than the endpoint.
-                    asked += 1
-                    if asked == 12 or not self._native.reads_types():
+                    last_call = min(last_call, time.monotonic() + ASKING)
+                    if time.monotonic() >= last_call or not self._native.reads_types():
                         raise
             time.sleep(0.02)
 

@@ -55,6 +55,9 @@ def _revive(descriptor: str, values: tuple[Any, ...]) -> Any:
     return class_of(descriptor)(*values)
 
 
+#: Defaults of ROS 2 that the shipped descriptions lack. Recordings hold those, so they stay as they are.
+_DEFAULTS = {("geometry_msgs::msg::dds_::Quaternion_", "w"): 1.0}
+
 #: By descriptor: a type has one class, wherever it comes from.
 _made: dict[str, type] = {}
 
@@ -102,7 +105,8 @@ class _Maker:
             made.__reduce_ex__ = lambda literal, _: (_revive, (origin.text, (int(literal),)))
         else:
             fields = [
-                (name, self.annotation(it), self.field(it)) for name, it in _schema.members(origin.name, self.types).items()
+                (name, self.annotation(it), self.field({"default": _DEFAULTS.get((origin.name, name)), **it}))
+                for name, it in _schema.members(origin.name, self.types).items()
             ]
             parent = origin.classes[definition["base"]] if definition.get("base") else Struct
             namespace = {"__tidewire__": origin, "__doc__": f"The {definition['kind']} `{origin.name}`."}

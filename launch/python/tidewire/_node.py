@@ -16,7 +16,7 @@ from collections.abc import Callable
 from typing import Any
 
 from . import _native, _registry
-from ._bus import Participant, Topic
+from ._bus import ASKING, Participant, Topic
 from ._classes import Struct
 from ._errors import Error, Timeout, TypesError, suggest
 from ._events import Events
@@ -28,9 +28,6 @@ _TICK = 0.05
 
 #: Samples taken from a reader before the others have their turn.
 _TURN = 256
-
-#: Seconds that a topic's type is asked for.
-_ASKING = 3.0
 
 
 class _NoOutput(Error):
@@ -121,7 +118,7 @@ class _Node:
         try:
             cls = self.bus._type_of(topic)
         except TypesError as error:
-            if time.monotonic() < self.asked.setdefault(topic.name, time.monotonic()) + _ASKING:
+            if time.monotonic() < self.asked.setdefault(topic.name, time.monotonic()) + ASKING:
                 return
             told = f"topic `{topic.name}` has the type `{topic.type_name}`, which is not known: name its folder in `types`"
             if topic.name in self.patterns:
@@ -151,7 +148,7 @@ class _Node:
 
     def heed(self, sample: _native.Sample[Any], answer: Any) -> None:
         if isinstance(answer, Struct):
-            if "output" not in self.params and self.writer is None and type(answer).__name__ != "Anomaly":
+            if "output" not in self.params and type(answer).__name__ != "Anomaly":
                 raise _NoOutput(
                     f"`{self.params['function']}` returns a {type(answer).__name__}: say in `output` which topic that goes to"
                 )
@@ -167,6 +164,9 @@ class _Node:
         if self.writer is None:
             is_event = type(data).__name__ == "Anomaly" and not self.has_profile
             self.writer = self.bus.writer(self.output, type(data), durable=is_event or None)
+        if not isinstance(data, self.writer.type):
+            both = f"{self.writer.type.__name__} and {type(data).__name__}"
+            raise _NoOutput(f"a topic has one type, but `{self.params['function']}` gives {both}: make two nodes of it")
         try:
             self.writer.write(data, time_ns)
         except Timeout:

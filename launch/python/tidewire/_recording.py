@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     import numpy as np
     import pyarrow as pa
 
-    Time = datetime.datetime | np.datetime64 | datetime.timedelta | str | int
+    Time = datetime.datetime | np.datetime64 | datetime.timedelta | np.timedelta64 | str | int
 
 
 class Recording(Closing):
@@ -52,7 +52,7 @@ class Recording(Closing):
         *,
         start: Time | None = None,
         end: Time | None = None,
-        points: str | Sequence[str] = (),
+        points: str | Sequence[str] | None = None,
         progress: bool | None = None,
     ) -> pa.Table:
         """A topic or table in order of time: all its columns, or `time` and these.
@@ -62,8 +62,8 @@ class Recording(Closing):
         """
         about = self._about(name)
         conditions = [f"time {sign} {_instant(it, about)}" for sign, it in ((">=", start), ("<", end)) if it is not None]
-        if points:
-            conditions.append(f"point IN ({', '.join(map(_text, words(points)))})")
+        if points is not None:
+            conditions.append(f"point IN ({', '.join(map(_text, words(points)))})" if words(points) else "false")
         chosen = ", ".join(map(_name, dict.fromkeys(["time", *words(columns)]))) if columns else "*"
         where = f" WHERE {' AND '.join(conditions)}" if conditions else ""
         total = None if conditions else about.get("samples")
@@ -145,9 +145,15 @@ def open(path: str | os.PathLike[str], *, partial: bool = False, progress: bool 
         while (done := work.result(0.1)) is None:
             bar.show(work.progress() or f"{place.name}: at work")
     folder, notes = done
-    for text in notes:
-        note(text)
-    return Recording(place, folder, partial=partial)
+    recording = Recording(place, folder, partial=partial)
+    if notes:
+        told = "\n".join(notes)
+        if "`--" in told:
+            told += f"\nThese are options of `tidewire import {place} -d DIR`; then open DIR."
+        if not list(recording):
+            raise RecordingError(f"nothing of {place} could be read:\n{told}")
+        note(told)
+    return recording
 
 
 def read(path: str | os.PathLike[str], *, progress: bool | None = None) -> Recording:
@@ -181,8 +187,8 @@ def _instant(time: Time, about: dict[str, Any]) -> str:
     if isinstance(time, str):
         # SQL wants the seconds.
         return _text(re.sub(r"([T ]\d\d:\d\d)(?!:)", r"\1:00", time, count=1))
-    if isinstance(time, datetime.timedelta):
-        ns = time // datetime.timedelta(microseconds=1) * 1000
+    if isinstance(time, datetime.timedelta | np.timedelta64):
+        ns = int(np.array(time, "timedelta64[ns]").view(np.int64))
         time = about["last" if ns < 0 else "first"] + ns
     if isinstance(time, datetime.date):
         return _text(time.isoformat())

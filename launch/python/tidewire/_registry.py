@@ -1,8 +1,10 @@
 """Types by name: the shipped ones, and those of IDL and ROS 2's files."""
 
+import difflib
 import functools
 import json
 import os
+import re
 import sys
 from collections.abc import Iterator
 from types import ModuleType
@@ -29,7 +31,10 @@ class Types:
         """The class of `a::b::C`, `a/b/C` or `a.b.C`. Raises `TypesError` if there is none."""
         found = self._find(name)
         if found is None:
-            raise TypesError(f"there is no type `{name}`; {suggest(name, self)}")
+            titles = {path[-1]: ".".join(path) for path in self._names if path}
+            near = difflib.get_close_matches(re.split(r"::|[./]", name)[-1], titles, n=1)
+            hint = f"did you mean `{titles[near[0]]}`?" if near else "`tidewire.load(FILE)` gives the types of a file"
+            raise TypesError(f"there is no type `{name}`; {hint}")
         return _classes.named(found, self._told)
 
     def _find(self, name: str) -> str | None:

@@ -48,7 +48,8 @@ def write(types: _registry.Types, package: str | os.PathLike[str]) -> None:
         raise TypesError(f"Python cannot import `{folder.name}`: give a folder whose name has letters, digits and `_` alone")
     if (init := folder / "__init__.py").exists() and not init.read_text().startswith(_MARK):
         raise TypesError(f"{folder} is a package already: give another folder")
-    _write_stubs(told["types"], folder)
+    usual = _registry.shipped()._told["types"]
+    _write_stubs(told["types"], folder, {name for name, definition in told["types"].items() if usual.get(name) == definition})
     (folder / "types.json").write_text(json.dumps(told, indent=1) + "\n")
     init.write_text(_INIT)
 
@@ -59,9 +60,10 @@ def install(package: str) -> None:
     _registry.install(package, _registry.Types(told))
 
 
-def _write_stubs(types: Json, folder: Path) -> None:
+def _write_stubs(types: Json, folder: Path, shipped: set[str]) -> None:
+    """Those that are `shipped` have their stubs in `tidewire.types`."""
     modules: dict[tuple[str, ...], list[str]] = {(): []}
-    for name in sorted(types):
+    for name in sorted(types.keys() - shipped):
         path = tuple(_schema.path(name))
         for depth in range(len(path)):
             modules.setdefault(path[:depth], [])
@@ -74,7 +76,7 @@ def _write_stubs(types: Json, folder: Path) -> None:
         is_package = bool(inner) or not module
         file = folder.joinpath(*module, "__init__.pyi") if is_package else folder.joinpath(*module).with_suffix(".pyi")
         file.parent.mkdir(parents=True, exist_ok=True)
-        stub = _Stub(types, module, "." * (len(module) + is_package))
+        stub = _Stub(types, shipped, module, "." * (len(module) + is_package))
         classes = [stub.of(name) for name in names]
         imports = [*sorted(stub.imports), *(f"from . import {it} as {it}\n" for it in inner)]
         file.write_text("\n".join(filter(None, [_HEAD if classes else _MARK, "".join(imports), *classes])))
@@ -83,8 +85,8 @@ def _write_stubs(types: Json, folder: Path) -> None:
 class _Stub:
     """The stub of one module. `top` is the way from there to the package."""
 
-    def __init__(self, types: Json, module: tuple[str, ...], top: str) -> None:
-        self.types, self.module, self.top = types, module, top
+    def __init__(self, types: Json, shipped: set[str], module: tuple[str, ...], top: str) -> None:
+        self.types, self.shipped, self.module, self.top = types, shipped, module, top
         self.imports: set[str] = set()
         #: Members of the class that is being written, which hide whatever is called the same.
         self.hidden: set[str] = set()
@@ -119,10 +121,11 @@ class _Stub:
 
     def named(self, name: str) -> str:
         *module, title = _schema.path(name)
-        if tuple(module) == self.module and title not in self.hidden:
+        if tuple(module) == self.module and title not in self.hidden and name not in self.shipped:
             return title
         alias = "_".join(["", *module, title])
-        self.imports.add(f"from {self.top}{'.'.join(module)} import {title} as {alias}\n")
+        top = "tidewire.types." if name in self.shipped else self.top
+        self.imports.add(f"from {top}{'.'.join(module)} import {title} as {alias}\n")
         return alias
 
 
@@ -137,7 +140,7 @@ def main() -> int:
     args = parser.parse_args()
     try:
         if args.shipped:
-            _write_stubs(_registry.shipped()._told["types"], args.output)
+            _write_stubs(_registry.shipped()._told["types"], args.output, set())
         else:
             write(_registry.load(*args.paths), args.output)
     except (Error, OSError) as error:

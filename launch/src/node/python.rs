@@ -56,6 +56,7 @@ pub fn schema() -> KindSchema {
 /// Those whose values the schema cannot judge.
 #[derive(Deserialize)]
 struct Params {
+    file: PathBuf,
     topics: Vec<String>,
     calm_s: Option<f64>,
     python: Option<PathBuf>,
@@ -64,6 +65,10 @@ struct Params {
 /// Whether the parameters make sense.
 pub fn check(params: &Value) -> Result<(), String> {
     let params = Params::deserialize(params).map_err(|error| error.to_string())?;
+    // One with a whole path may be on the node's host alone.
+    if params.file.is_relative() && !params.file.is_file() {
+        return Err(format!("there is no file {} beside the launch file", params.file.display()));
+    }
     let wrong = match params {
         _ if params.topics.is_empty() => "`topics` has to name one at least",
         Params { calm_s: Some(..0.0), .. } => "`calm_s` is seconds from 0 on",

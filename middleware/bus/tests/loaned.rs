@@ -130,3 +130,37 @@ fn a_writer_gives_back_what_nobody_holds_and_writes_on() {
         assert!(held[0].payload == frame(round + 1));
     }
 }
+
+#[test]
+fn a_sample_that_outlives_its_reader_holds_no_writer_up() {
+    let bus = join(testing::free_domain(), "a", BOTH);
+    let topic = RawTopic::new("frames", "test::Frame", false);
+    let [gone, other] = [(); 2].map(|()| bus.raw_reader(&topic, &Qos::reliable()).unwrap());
+    let writer = bus.raw_writer(&topic, &Qos::reliable()).unwrap();
+    writer.wait_for_readers(2, PATIENCE).unwrap();
+    let frame = |fill: u8| [&[0, 1, 0, 0][..], &vec![fill; 16 << 10]].concat();
+    writer.write(&frame(1), now_ns(), None).unwrap();
+    let kept = wait_for(&bus, || gone.take().unwrap());
+    drop(gone);
+    for _ in 0..3000 {
+        writer.write(&frame(2), now_ns(), None).unwrap();
+        wait_for(&bus, || other.take().unwrap());
+    }
+    assert!(kept.payload == frame(1));
+}
+
+#[test]
+fn samples_of_writers_that_came_and_went_wait_for_a_reader_that_did_not_look() {
+    let domain = testing::free_domain();
+    let (bus, topic) = (join(domain, "reader", BOTH), RawTopic::new("brief", "test::Word", false));
+    let reader = bus.raw_reader(&topic, &Qos::reliable()).unwrap();
+    for word in 1..=2 {
+        let linger = tidewire_shm::ShmOptions { linger: PATIENCE / 10, ..Default::default() };
+        let brief = Participant::builder().domain(domain).shm_options(linger).build().unwrap();
+        let writer = brief.raw_writer(&topic, &Qos::reliable()).unwrap();
+        writer.write(&[0, 1, 0, 0, word, 0, 0, 0], now_ns(), None).unwrap();
+    }
+    let mut words = [(); 2].map(|()| wait_for(&bus, || reader.take().unwrap()).payload[4]);
+    words.sort_unstable();
+    assert_eq!((words, reader.lost()), ([1, 2], 0));
+}

@@ -13,6 +13,7 @@ use crate::backing::has_room;
 use crate::control::{Control, Leave};
 use crate::deaths::Deaths;
 use crate::error::ShmError;
+use crate::inlets::Inlets;
 use crate::janitor::{self, Bell, Janitor};
 use crate::linger::Lingering;
 use crate::options::ShmOptions;
@@ -50,6 +51,7 @@ pub struct ShmDomain {
 pub(crate) struct Shared {
     janitor: Janitor,
     pub(crate) lingering: Lingering,
+    pub(crate) inlets: Inlets,
     deaths: Deaths,
     pub(crate) node: IpcNode,
     pub(crate) own: OwnPresence,
@@ -113,14 +115,30 @@ impl ShmDomain {
         }
         let node = service::node(&config, control.dir(), name)?;
         control.bump();
-        let lingering = Lingering::default();
+        let (lingering, inlets) = (Lingering::default(), Inlets::default());
         let period = options.janitor_period;
-        let janitor =
-            Janitor::start(peers.clone(), lingering.clone(), deaths.clone(), config, period)?;
+        let janitor = Janitor::start(
+            peers.clone(),
+            lingering.clone(),
+            inlets.clone(),
+            deaths.clone(),
+            config,
+            period,
+        )?;
         let options = options.clone();
         let _leave = Leave(control.clone());
-        let shared =
-            Shared { janitor, lingering, deaths, node, own, peers, control, options, _leave };
+        let shared = Shared {
+            janitor,
+            lingering,
+            inlets,
+            deaths,
+            node,
+            own,
+            peers,
+            control,
+            options,
+            _leave,
+        };
         Ok(Self { shared: Arc::new(shared) })
     }
 

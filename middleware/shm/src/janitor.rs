@@ -15,6 +15,7 @@ use iceoryx2::prelude::{CallbackProgression, Node, NodeState, SemanticString};
 
 use crate::deaths::Deaths;
 use crate::error::ShmError;
+use crate::inlets::Inlets;
 use crate::linger::Lingering;
 use crate::presence::Peers;
 use crate::service::Ipc;
@@ -55,6 +56,7 @@ impl Janitor {
     pub(crate) fn start(
         peers: Arc<Peers>,
         lingering: Lingering,
+        inlets: Inlets,
         deaths: Deaths,
         config: Config,
         period: Duration,
@@ -62,7 +64,7 @@ impl Janitor {
         let (orders, inbox) = crossbeam_channel::bounded(1);
         let thread = std::thread::Builder::new()
             .name("tidewire-shm".into())
-            .spawn(move || run(&peers, &lingering, &deaths, &config, period, &inbox))
+            .spawn(move || run(&peers, &lingering, &inlets, &deaths, &config, period, &inbox))
             .map_err(|e| ShmError::io("start the janitor thread of", "tidewire-shm", e))?;
         Ok(Self { orders, thread: Some(thread) })
     }
@@ -85,6 +87,7 @@ impl Drop for Janitor {
 fn run(
     peers: &Peers,
     lingering: &Lingering,
+    inlets: &Inlets,
     deaths: &Deaths,
     config: &Config,
     period: Duration,
@@ -102,6 +105,7 @@ fn run(
                 }
                 again = died.is_some();
                 deaths.tell(died.unwrap_or_default());
+                inlets.connect();
                 lingering.sweep();
             }
         }

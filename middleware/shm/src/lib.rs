@@ -27,6 +27,7 @@ mod deaths;
 mod domain;
 mod error;
 mod hash;
+mod inlets;
 mod janitor;
 mod linger;
 mod loan;

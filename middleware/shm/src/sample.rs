@@ -5,6 +5,7 @@ use std::ops::Deref;
 use std::ptr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use bytes::Bytes;
 use iceoryx2::port::ReceiveError;
@@ -73,6 +74,31 @@ impl ShmInlet {
 
     pub(crate) fn shared(&self) -> &Shared {
         &self.shared
+    }
+
+    /// Its reader is gone. While samples are on loan the subscriber stays, and RELIABLE writers wait for it: so a thread throws
+    /// away what they send. Nobody wakes it.
+    pub(crate) fn outlive_reader(&self) {
+        let inlet = self.me.clone();
+        let discard = move || {
+            let mut idle = 0u32;
+            while let Some(inlet) = inlet.upgrade() {
+                idle = idle.saturating_add(1);
+                // An error leaves nothing to throw away.
+                let _ = inlet.receive(|_| {
+                    idle = 0;
+                    Pick::Drop
+                });
+                drop(inlet);
+                std::thread::sleep(Duration::from_micros(if idle < 1000 { 500 } else { 20_000 }));
+            }
+        };
+        if self.kept.load(Ordering::Relaxed) > 0
+            && let Err(error) =
+                std::thread::Builder::new().name("tidewire-loan".into()).spawn(discard)
+        {
+            tracing::warn!(%error, "writers wait for a closed reader until its samples are dropped");
+        }
     }
 
     /// Whether there are samples to receive. A publisher that cannot be mapped is told by `receive`.

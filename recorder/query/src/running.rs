@@ -40,6 +40,8 @@ pub struct Running {
     notes: Vec<String>,
     parts: mpsc::Receiver<Result<Part, QueryError>>,
     damaged: Vec<String>,
+    /// The last part has come, or an error.
+    is_over: bool,
     _work: Work,
 }
 
@@ -114,6 +116,7 @@ impl Running {
                     for batch in table.batches() {
                         let _ = sender.send(rows(batch, &schema)).await;
                     }
+                    let _ = sender.send(Ok(Part::End { notes: vec![], damaged: vec![] })).await;
                 }
                 Answer::Running(mut planned) => {
                     let schema = plain(&planned.stream.schema(), &planned.names);
@@ -138,7 +141,7 @@ impl Running {
         });
         let work = Work::new(runtime);
         let Head { schema, notes } = told.await.map_err(|_| stopped())??;
-        Ok(Self { schema, notes, parts, damaged: Vec::new(), _work: work })
+        Ok(Self { schema, notes, parts, damaged: Vec::new(), is_over: false, _work: work })
     }
 
     /// The columns, with the names that a user would say.
@@ -157,14 +160,19 @@ impl Running {
     /// # Errors
     /// The statement failed on its way, or needs more memory than it may take.
     pub async fn next(&mut self) -> Result<Option<RecordBatch>, QueryError> {
-        match self.parts.recv().await.transpose()? {
-            Some(Part::Rows(batch)) => Ok(Some(batch)),
-            Some(Part::End { notes, damaged }) => {
+        if self.is_over {
+            return Ok(None);
+        }
+        // A task that has panicked must not pass for one that is done.
+        let part = self.parts.recv().await.unwrap_or_else(|| Err(stopped()));
+        self.is_over = !matches!(part, Ok(Part::Rows(_)));
+        match part? {
+            Part::Rows(batch) => Ok(Some(batch)),
+            Part::End { notes, damaged } => {
                 self.notes.extend(notes);
                 self.damaged = damaged;
                 Ok(None)
             }
-            None => Ok(None),
         }
     }
 

@@ -155,10 +155,9 @@ def rows() -> tuple[Path, Path]:
 
 def into_pandas(side: str) -> float:
     """Rows a second, from opening to a whole frame. DuckDB gets the faster of its two ways."""
-    import duckdb
-
     import tidewire
 
+    duckdb = importlib.import_module("duckdb")
     file, folder = rows()
 
     def timed(read: Callable[[], Any]) -> float:

@@ -4,8 +4,6 @@ mod policies;
 mod reader;
 mod writer;
 
-use std::time::Duration;
-
 use parking_lot::Mutex;
 use pyo3::prelude::*;
 use serde_json::json;
@@ -70,10 +68,10 @@ impl Participant {
         Ok(told.collect::<serde_json::Value>().to_string())
     }
 
-    /// The descriptor that somebody has announced for a topic, as JSON.
+    /// The descriptor that somebody has announced for a topic, as JSON. It waits only briefly: ask again.
     fn announced(&self, py: Python<'_>, topic: &str) -> PyResult<String> {
         let member = self.0.get()?;
-        let ty = py.detach(|| member.bus.discovered_type(topic, Duration::from_millis(250)));
+        let ty = py.detach(|| member.bus.discovered_type(topic, wait::MOMENT / 2));
         serde_json::to_string(&*ty.raise::<TypesError>()?).raise::<TypesError>()
     }
 
@@ -129,6 +127,6 @@ impl Participant {
     }
 
     fn close(&self, py: Python<'_>) {
-        py.detach(|| drop(self.0.close()));
+        self.0.end(py);
     }
 }

@@ -144,7 +144,8 @@ impl Reader {
     }
 
     fn close(&self, py: Python<'_>) {
-        py.detach(|| drop((self.next.close(), self.raw.close())));
+        self.next.end(py);
+        self.raw.end(py);
         self.bell.wake_by_ref();
     }
 }

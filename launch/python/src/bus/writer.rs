@@ -82,6 +82,6 @@ impl Writer {
     }
 
     fn close(&self, py: Python<'_>) {
-        py.detach(|| drop(self.raw.close()));
+        self.raw.end(py);
     }
 }

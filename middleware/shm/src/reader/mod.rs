@@ -102,6 +102,8 @@ impl ShmReader {
         let slot = shared.own.register(entry)?;
         let joined = shared.control.bump();
         let past = Past::new(&spec);
+        let inlet = ShmInlet::new(subscriber, factory, shared);
+        inlet.shared().inlets.add(&inlet);
         Ok(Self {
             spec,
             topic,
@@ -119,7 +121,7 @@ impl ShmReader {
             idle: 0,
             last_source: None,
             slot: Some(slot),
-            inlet: ShmInlet::new(subscriber, factory, shared),
+            inlet,
         })
     }
 
@@ -209,9 +211,13 @@ impl Drop for ShmReader {
         for sample in self.order.clear() {
             drop(sample.through(&*self.inlet));
         }
+        self.inlet.shared().inlets.remove(&self.inlet);
         // Writers stop counting on us before the subscriber goes.
         self.slot = None;
         self.inlet.shared().control.bump();
+        if self.spec.qos.reliability.is_reliable() {
+            self.inlet.outlive_reader();
+        }
     }
 }
 

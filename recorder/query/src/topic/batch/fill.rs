@@ -79,7 +79,7 @@ impl BatchBuilder {
         for (source, column) in self.sources.iter().zip(&mut self.columns) {
             match source {
                 Source::Time => column.times(times, pick),
-                Source::Point => (0..pick.len()).for_each(|_| column.bytes(point.as_bytes())),
+                Source::Point => column.repeat(point, pick.len()),
                 Source::Value(value) if *value < own => {
                     values.next().into_iter().for_each(|leaf| column.fill(leaf, pick));
                 }
@@ -96,6 +96,15 @@ impl ColumnBuffer {
         if let Data::Time(to) = &mut self.data {
             pick.copy(from, to);
             self.all_valid(pick.len());
+        }
+    }
+
+    fn repeat(&mut self, text: &str, rows: usize) {
+        if let Data::Text(to) = &mut self.data {
+            let start = to.data.len();
+            to.data.extend_from_slice(&text.as_bytes().repeat(rows));
+            to.ends.extend((1..rows + 1).map(|row| (start + row * text.len()) as i32));
+            self.all_valid(rows);
         }
     }
 
