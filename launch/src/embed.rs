@@ -9,6 +9,7 @@ use clap::Parser;
 pub use crate::cli::bench::Benches;
 pub use crate::cli::bus::{Network, build as join, registry as types_of};
 use crate::cli::progress::Progress;
+pub use crate::cli::topic::encoding;
 use crate::cli::{self, failure};
 pub use crate::node::kinds::run as run_node;
 pub use crate::node::python::Interpreter;

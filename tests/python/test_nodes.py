@@ -18,7 +18,11 @@ from tidewire.types.sensor import Temperature
 def test_the_wheel_fits_on_pypi_and_is_for_every_python_from_3_10():
     wheel = Path(os.environ["TIDEWIRE_WHEEL"])
     assert "-cp310-abi3-manylinux_" in wheel.name and wheel.stat().st_size < 100 << 20
-    assert "tidewire/py.typed" in zipfile.ZipFile(wheel).namelist()
+    with zipfile.ZipFile(wheel) as files:
+        assert "tidewire/py.typed" in files.namelist()
+        of_a_benchmark = b"so nothing is measured under load"
+        assert of_a_benchmark in (BUILT / "tidewire").read_bytes()
+        assert of_a_benchmark not in files.read("tidewire/_native.abi3.so")
 
 
 def test_the_command_has_its_exit_codes_and_no_benchmarks_but_one():
@@ -96,3 +100,9 @@ def test_a_function_that_gives_two_types_is_told_so(start, domain):
     start("tidewire", "up", "plant.yaml", "--for", "0", "-o", "out")
     log = Path("out/logs/mine.log")
     until(lambda: log.exists() and "make two nodes" in log.read_text())
+
+
+def test_check_names_a_file_that_is_not_there(domain):
+    plant(domain, {"file": "gone.py"})
+    said = run("tidewire", "check", "plant.yaml", code=1)
+    assert "there is no file gone.py" in said.stdout + said.stderr

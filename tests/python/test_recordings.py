@@ -115,3 +115,12 @@ def test_rows_of_a_file_that_are_left_out_are_told():
     Path("tank.csv").write_text("time,level\n" + "".join(f"2027-01-15 08:00:{it:02}Z,{it}\n" for it in range(50)) + "soon,7\n")
     with pytest.warns(tidewire.Note, match="(?s)tank.csv.*52"):
         assert tidewire.read("tank.csv")["tank"].num_rows == 50
+
+
+def test_recorded_samples_that_are_not_of_their_type_are_told():
+    Path("pump.idl").write_text("struct Pump { string name; double speed; };")
+    older = tidewire.parse("struct Pump { string name; };").Pump
+    with tidewire.record("run", types="pump.idl"), tidewire.Participant(dds="rustdds") as bus:
+        bus.writer("pump", older).write(older("a"))
+    with pytest.warns(tidewire.Note, match="pump"):
+        assert tidewire.open("run")["pump"]["speed"].to_pylist() == [None]

@@ -118,7 +118,8 @@ class _Node:
         try:
             cls = self.bus._type_of(topic)
         except TypesError as error:
-            if time.monotonic() < self.asked.setdefault(topic.name, time.monotonic()) + ASKING:
+            since = self.asked.setdefault(topic.name, time.monotonic())
+            if self.bus._native.reads_types() and time.monotonic() < since + ASKING:
                 return
             told = f"topic `{topic.name}` has the type `{topic.type_name}`, which is not known: name its folder in `types`"
             if topic.name in self.patterns:
@@ -137,7 +138,8 @@ class _Node:
                     break
                 has_taken = True
                 try:
-                    self.heed(sample, self.function(sample))
+                    if (answer := self.function(sample)) is not None:
+                        self.heed(sample, answer)
                 except _NoOutput:
                     raise
                 except Exception as error:  # noqa: BLE001, one sample that the function cannot bear must not cost all others
@@ -155,7 +157,7 @@ class _Node:
             self.publish(answer, sample.time_ns)
         elif isinstance(answer, numbers.Real) or type(answer).__name__ in ("bool", "bool_"):
             self.events.see(sample, float(answer))
-        elif answer is not None:
+        else:
             raise TypeError(
                 f"the function has returned a {type(answer).__name__}: return a score, True or False, an object of a topic's type, or None"
             )

@@ -3,7 +3,6 @@
 use pyo3::prelude::*;
 use tidewire_bus::{RawWriter, WriteError, now_ns};
 use tidewire_idl::Encoding;
-use tidewire_qos::DataRepresentation;
 
 use crate::error::{BusError, Raise, SampleError, Timeout};
 use crate::own::Own;
@@ -19,10 +18,7 @@ pub struct Writer {
 
 impl Writer {
     pub fn new(raw: RawWriter, ty: Py<Type>) -> Self {
-        let encoding = match raw.qos().representations()[0] {
-            DataRepresentation::Xcdr2 => Encoding::XCDR2,
-            _ => Encoding::default(),
-        };
+        let encoding = tidewire::embed::encoding(raw.qos());
         Self { raw: Own::new("writer", raw), ty, encoding }
     }
 }

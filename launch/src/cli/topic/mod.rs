@@ -15,6 +15,7 @@ mod publish;
 mod value;
 pub mod watch;
 
+pub use self::offer::encoding;
 use std::time::Duration;
 
 /// How long a peer may take to send the description of its type.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::{
     ArrayRef, BinaryArray, BooleanArray, PrimitiveArray, RecordBatch, RecordBatchOptions,
-    StringArray,
+    StringArray, StringBuilder,
 };
 use datafusion::arrow::buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
 use datafusion::arrow::datatypes::{
@@ -52,7 +52,7 @@ impl BatchBuilder {
             columns.push(ColumnBuffer::new(match source {
                 Source::Time => Data::Time(Vec::new()),
                 Source::Size => Data::I64(Vec::new()),
-                Source::Point => Data::Text(Bytes::default()),
+                Source::Point => Data::Point(StringBuilder::new()),
                 Source::Payload => Data::Bytes(Bytes::default()),
                 Source::Value(index) => {
                     wanted[*index] = Some(at);
@@ -88,7 +88,7 @@ impl BatchBuilder {
         for (source, column) in self.sources.iter().zip(&mut self.columns) {
             match source {
                 Source::Time => column.time(sample.info.source_time),
-                Source::Point => column.bytes(sample.info.point.as_bytes()),
+                Source::Point => column.point(&sample.info.point, 1),
                 Source::Size => column.i64(sample.payload.len() as i64),
                 Source::Payload => column.bytes(&sample.payload),
                 Source::Value(_) => {}
@@ -215,6 +215,8 @@ enum Data {
     U64(Vec<u64>),
     F32(Vec<f32>),
     F64(Vec<f64>),
+    /// Never cut back. Arrow does not check the texts of its own builder once more.
+    Point(StringBuilder),
     Text(Bytes),
     Bytes(Bytes),
 }
@@ -313,6 +315,7 @@ impl ColumnBuffer {
             Data::U64(values) => values.push(0),
             Data::F32(values) => values.push(0.0),
             Data::F64(values) => values.push(0.0),
+            Data::Point(points) => points.append_null(),
             Data::Text(bytes) | Data::Bytes(bytes) => bytes.ends.push(bytes.data.len() as i32),
         }
         self.valid.push(false);
@@ -328,6 +331,7 @@ impl ColumnBuffer {
             Data::U64(values) => values.truncate(rows),
             Data::F32(values) => values.truncate(rows),
             Data::F64(values) => values.truncate(rows),
+            Data::Point(_) => {}
             Data::Text(bytes) | Data::Bytes(bytes) => {
                 bytes.ends.truncate(rows);
                 bytes.data.truncate(bytes.ends.last().map_or(0, |end| *end as usize));
@@ -359,6 +363,7 @@ impl ColumnBuffer {
             Data::U64(values) => Arc::new(primitive::<UInt64Type>(std::mem::take(values), nulls)),
             Data::F32(values) => Arc::new(primitive::<Float32Type>(std::mem::take(values), nulls)),
             Data::F64(values) => Arc::new(primitive::<Float64Type>(std::mem::take(values), nulls)),
+            Data::Point(points) => Arc::new(points.finish()),
             Data::Text(bytes) => {
                 let (offsets, data) = std::mem::take(bytes).buffers();
                 // Every value came from a `str`.

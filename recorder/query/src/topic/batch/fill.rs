@@ -79,7 +79,7 @@ impl BatchBuilder {
         for (source, column) in self.sources.iter().zip(&mut self.columns) {
             match source {
                 Source::Time => column.times(times, pick),
-                Source::Point => column.repeat(point, pick.len()),
+                Source::Point => column.point(point, pick.len()),
                 Source::Value(value) if *value < own => {
                     values.next().into_iter().for_each(|leaf| column.fill(leaf, pick));
                 }
@@ -99,11 +99,9 @@ impl ColumnBuffer {
         }
     }
 
-    fn repeat(&mut self, text: &str, rows: usize) {
-        if let Data::Text(to) = &mut self.data {
-            let start = to.data.len();
-            to.data.extend_from_slice(&text.as_bytes().repeat(rows));
-            to.ends.extend((1..rows + 1).map(|row| (start + row * text.len()) as i32));
+    pub(super) fn point(&mut self, point: &str, rows: usize) {
+        if let Data::Point(to) = &mut self.data {
+            to.append_value_n(point, rows);
             self.all_valid(rows);
         }
     }
