@@ -2,54 +2,53 @@
 SHELL := /bin/bash
 export CARGO_TARGET_DIR ?= $(HOME)/.cache/tidewire/target
 export TIDEWIRE_VENV ?= $(HOME)/.cache/tidewire/venv
-PROFILE ?= demo
-TIDEWIRE := $(CARGO_TARGET_DIR)/$(PROFILE)/tidewire
+export PATH := $(PATH):$(TIDEWIRE_VENV)/bin
+TIDEWIRE := $(CARGO_TARGET_DIR)/demo/tidewire
 FOR ?= 60
-# A test program that hangs is ended after ten minutes, and the others still run.
-TEST := cargo test --locked --profile $(PROFILE) --no-fail-fast --config 'target."cfg(unix)".runner="timeout --foreground --verbose -k 10 600"'
+# CYCLONE=no builds on RustDDS alone, without cmake, a C++ compiler and OpenSSL.
+CYCLONE ?= yes
+FEATURES := $(if $(filter no,$(CYCLONE)),--no-default-features)
 
-.PHONY: help demo build package wheel outside test fuzz soak day lint fmt page screenshot model skab-model bench release setup-build setup-cyclone setup-lint setup-test setup-wheel
+.PHONY: help demo build package wheel release-check test fuzz soak day lint fmt page screenshot model skab-model bench setup-build setup-lint setup-test setup-wheel
 
 help: ## show this list
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
+	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
 
 demo: build ## build, then run the demo graph for 60 s (FOR=0: until Ctrl-C)
 	@$(TIDEWIRE) demo --for $(FOR)s
 
-build: setup-build ## build the tidewire binary (profile demo)
+build: setup-build ## build the tidewire binary (CYCLONE=no: without a C++ compiler)
 	@deploy/announce-build.sh "$(TIDEWIRE)"
-	@cargo build --locked --profile $(PROFILE) -p tidewire
+	@cargo build --locked --profile demo -p tidewire $(FEATURES)
 
 test: setup-build setup-test setup-wheel ## install what tests need and run them all
 	@deploy/announce-build.sh "$(TIDEWIRE)"
-	$(TEST) --workspace
-	PROFILE=$(PROFILE) deploy/outside.sh "$(TIDEWIRE)"
-	TIDEWIRE_DDS=cyclone $(TEST) -p tidewire-bus -p tidewire-unify --features tidewire-bus/cyclone
-	cargo build --locked --profile $(PROFILE) -p tidewire --features cyclone
-	TIDEWIRE_DDS=cyclone $(TEST) -p tidewire-tests -p tidewire-unify --features tidewire-tests/cyclone --test network --test types -- --skip between_us_and
-	PROFILE=$(PROFILE) deploy/wheel.sh test
+	@deploy/test.sh
 
-outside: build ## try what people without a checkout do: a program by git URL, `cargo install`, the packages
-	@PROFILE=$(PROFILE) deploy/outside.sh "$(TIDEWIRE)"
+release-check: setup-build setup-test setup-wheel ## try what only a release needs: installs by git URL, packages, the last release, long soaks
+	@deploy/release-check.sh $(STEPS)
 
 fuzz: setup-build ## fuzz each target for FOR seconds, 60 by default (deploy/fuzz.sh SECONDS TARGET for one)
 	@deploy/fuzz.sh $(FOR)
 
 soak: setup-build ## run the bus for FOR seconds under processes that are killed, stopped and restarted (SEED=N again)
-	@cargo run --locked --profile $(PROFILE) -p tidewire-soak -- --for $(FOR) $(if $(SEED),--seed $(SEED))
+	@cargo run --locked --profile demo -p tidewire-soak -- --for $(FOR) $(if $(SEED),--seed $(SEED))
 
 day: build ## a day of a plant in FOR seconds: do memory, disk and the time of a write stay flat?
-	@cargo run --locked --profile $(PROFILE) -p tidewire-soak -- day $(if $(filter command line,$(origin FOR)),--for $(FOR))
+	@cargo run --locked --profile demo -p tidewire-soak -- day $(if $(filter command line,$(origin FOR)),--for $(FOR))
 
-lint: setup-build setup-cyclone setup-lint ## what checks Rust, TypeScript and Python; warnings are errors
+lint: setup-build setup-lint ## what checks Rust, TypeScript, Python, licences and the workflow; warnings are errors
 	npm --prefix recorder/server/page run --silent check
 	$(TIDEWIRE_VENV)/bin/ruff check
 	$(TIDEWIRE_VENV)/bin/mypy --strict deploy
 	cd launch/python && $(TIDEWIRE_VENV)/bin/mypy --strict tidewire ../bench/src/python/*.py ../../examples/*/*.py
 	$(TIDEWIRE_VENV)/bin/kubernetes-validate --strict --quiet deploy/kubernetes/*.yaml
+	actionlint .github/workflows/*.yml
 	cargo fmt --all --check
-	cargo clippy --locked --profile $(PROFILE) --workspace --all-targets -- -D warnings
-	cargo clippy --locked --profile $(PROFILE) -p tidewire-bus -p tidewire-bench -p tidewire-tests -p tidewire-unify --features tidewire-bench/cyclone,tidewire-tests/cyclone --all-targets -- -D warnings
+	cargo fetch --locked --quiet
+	cargo deny --offline --log-level error check licenses bans sources
+	cargo clippy --locked --profile demo --workspace --all-targets -- -D warnings
+	cargo clippy --locked --profile demo -p tidewire-bus -p tidewire-bench -p tidewire-unify --all-targets -- -D warnings
 
 fmt: ## format the code
 	cargo fmt --all
@@ -75,16 +74,11 @@ package: build ## pack the binary, man pages, completions, launch files and a sy
 	@deploy/package.sh "$(TIDEWIRE)" packages
 
 wheel: setup-build setup-wheel ## build the Python package, with the command in it, into packages/
-	@PROFILE=$(PROFILE) deploy/wheel.sh build packages
-
-release: setup-build ## a fully optimised binary (an hour on two cores); then `make package PROFILE=dist` packs it
-	cargo build --locked --profile dist -p tidewire
+	@deploy/wheel.sh build packages $(FEATURES)
 
 setup-build:
 	@deploy/setup.sh build
-
-setup-cyclone:
-	@deploy/setup.sh cyclone
+	@$(if $(FEATURES),,deploy/setup.sh cyclone)
 
 setup-lint:
 	@deploy/setup.sh lint

@@ -13,6 +13,7 @@ manifest=$here/examples/$name/Cargo.toml
   exit 2
 }
 export CARGO_TARGET_DIR=$cache/examples
+unset RUSTC_WORKSPACE_WRAPPER
 program=$CARGO_TARGET_DIR/debug/pump-$name
 "$here/deploy/setup.sh" build >&2
 if [[ $name == cyclonedds-rs ]]; then

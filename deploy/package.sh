@@ -65,5 +65,6 @@ Priority: optional
 Description: telemetry middleware for robots, plants and trading gateways
  Joins a DDS bus and carries, records, queries, watches and replays typed samples.
 CONTROL
-dpkg-deb --root-owner-group -Zzstd -b "$root" "$to/tidewire_${version}_$architecture.deb" >/dev/null
+# dpkg reads zstd only from Debian 12 on.
+dpkg-deb --root-owner-group -Zxz -z2 -b "$root" "$to/tidewire_${version}_$architecture.deb" >/dev/null
 echo "$to/tidewire_${version}_$architecture.deb"

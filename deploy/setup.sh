@@ -2,11 +2,12 @@
 # Installs what building or testing needs, and says so before it does.
 #   deploy/setup.sh build    a C compiler, libclang (bindgen reads the system's headers through it)
 #   deploy/setup.sh cyclone  cmake, a C++ compiler and OpenSSL's headers, which building Cyclone DDS needs besides
-#   deploy/setup.sh lint     Node.js, what the page is checked and built with, and linters for Python in a venv of our own
-#   deploy/setup.sh wheel    what `cyclone` does, and maturin in that venv
-#   deploy/setup.sh test     what `cyclone` does, Node.js, and other people's DDS: Fast DDS and Cyclone DDS of the system,
-#                            Cyclone DDS and zenoh for Python; clients of InfluxDB; Prometheus' Alertmanager; Chromium; ip, to
-#                            join network namespaces; stress-ng and OpenSSH
+#   deploy/setup.sh lint     Node.js, what the page is checked and built with, linters for Python in a venv of our own, cargo-deny
+#                            and actionlint
+#   deploy/setup.sh wheel    maturin and uv in that venv
+#   deploy/setup.sh test     nextest, Node.js, ROS 2, and other people's DDS: Fast DDS and Cyclone DDS of the system, Cyclone DDS
+#                            and zenoh for Python; clients of InfluxDB; Prometheus' Alertmanager; Chromium; ip, to join network
+#                            namespaces; stress-ng and OpenSSH
 set -euo pipefail
 
 say() { printf 'setup: %s\n' "$*" >&2; }
@@ -101,6 +102,22 @@ install_python() {
   touch "$stamp"
 }
 
+# install_tool NAME VERSION: into the venv, unless the system has it. From conda-forge where micromamba is installed; else cargo
+# builds its own subcommands, which takes some minutes.
+install_tool() {
+  ! PATH=$PATH:$venv/bin command -v "$1" >/dev/null || return 0
+  say "installing into $venv: $1 $2"
+  if command -v micromamba >/dev/null; then
+    micromamba create --quiet --yes --prefix "$venv/conda/$1" --channel conda-forge "$1=$2" >&2
+    ln -sf "$venv/conda/$1/bin/$1" "$venv/bin/$1"
+  elif [[ $1 == cargo-* ]]; then
+    env -u CARGO_TARGET_DIR cargo install --locked --root "$venv" "$1@$2"
+  else
+    say "$1 is missing: put it on the PATH, or install micromamba, then run make again"
+    exit 1
+  fi
+}
+
 # What the page of the server is checked and built with.
 install_page() {
   local page stamp
@@ -113,7 +130,7 @@ install_page() {
   touch "$stamp"
 }
 
-# For the cargo feature `cyclone` and the tests of that backend.
+# What Cyclone DDS is built with.
 install_cyclone() {
   local missing=()
   command -v cmake >/dev/null || missing+=(cmake)
@@ -142,10 +159,11 @@ lint)
   install_page
   install_python ruff==0.17.8 mypy==2.5.0 websockets==17.4 kubernetes-validate==1.37.0 numpy==2.4.6 \
     pyarrow-stubs==20.0.0.20260819
+  install_tool cargo-deny 0.19.0
+  install_tool actionlint 1.7.12
   ;;
 wheel)
-  install_cyclone
-  install_python maturin==1.17.0 patchelf==0.19.3.0
+  install_python maturin==1.17.0 patchelf==0.19.3.0 uv==0.13.15
   ;;
 test)
   install_cyclone
@@ -156,13 +174,23 @@ test)
   command -v openssl >/dev/null || install_packages openssl
   # Tests of the server ask it as users do.
   command -v curl >/dev/null || install_packages curl
-  # deploy/outside.sh makes a .deb and reads its manual pages.
+  # The Protobuf schema is checked with it.
+  command -v protoc >/dev/null || install_packages protobuf-compiler
+  # deploy/release-check.sh makes a .deb and reads its manual pages.
   command -v dpkg-shlibdeps >/dev/null || install_packages dpkg-dev
   command -v man >/dev/null || install_packages man-db
   install_python cyclonedds==11.0.1 eclipse-zenoh==1.10.2 influxdb==5.3.2 influxdb-client==1.50.0 \
     influxdb3-python==0.21.0 adbc-driver-flightsql==1.13.0 pyarrow==26.0.1 websockets==17.4 \
     grpcio-tools==1.86.0 schemathesis==4.32.5 mcap==1.6.0 mcap-ros2-support==0.6.0 rosbags==0.11.9 \
     'moto[s3]==5.2.7' flask==3.1.3 flask-cors==6.0.5 asammdf==8.8.35 rerun-sdk==0.36.3
+  command -v cargo-nextest >/dev/null || [[ -e $venv/bin/cargo-nextest ]] ||
+    env -u CARGO_TARGET_DIR cargo install --locked --root "$venv" cargo-nextest@0.9.143
+  # rosidl compiles against it.
+  python3 -c 'import os, sysconfig; assert os.path.exists(sysconfig.get_path("include") + "/Python.h")' 2>/dev/null ||
+    install_packages python3-dev
+  for release in kilted jazzy; do
+    "$(dirname "${BASH_SOURCE[0]}")/ros.sh" $release "$venv/ros-$release"
+  done
   # Asked for once: what the system does not have today, it does not have on the next run.
   asked=$venv/.tidewire-packages-1
   missing=()

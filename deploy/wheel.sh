@@ -1,38 +1,38 @@
 #!/usr/bin/env bash
-# The Python package. CARGO_TARGET_DIR, TIDEWIRE_VENV and PROFILE as in the Makefile.
-#   deploy/wheel.sh build FOLDER   puts the wheel there
-#   deploy/wheel.sh test           installs one into an empty environment, and runs tests/python in it
+# The Python package. CARGO_TARGET_DIR and TIDEWIRE_VENV as in the Makefile.
+#   deploy/wheel.sh build FOLDER [OPTION...]   puts the wheel there; the options are maturin's
+#   deploy/wheel.sh test FOLDER [OPTION...]    runs its demo by uvx, then tests/python in an empty environment; those of pytest
 set -euo pipefail
 here=$(cd "$(dirname "$0")/.." && pwd)
 tools=${TIDEWIRE_VENV:-$HOME/.cache/tidewire/venv}/bin
-profile=${PROFILE:-demo}
+folder=$(realpath -m "${2:?usage: deploy/wheel.sh build|test FOLDER}")
 
-build() {
-  rm -f "$1"/tidewire-*.whl
-  # It copies OpenSSL, which Cyclone DDS uses, into the wheel, with the patchelf beside it.
-  PATH=$tools:$PATH maturin build --locked --profile "$profile" --strip --manifest-path "$here/launch/python/Cargo.toml" --out "$1"
-}
-
-case "${1:-}" in
+case $1 in
 build)
-  build "${2:?folder for the wheel}"
+  rm -f "$folder"/tidewire-*.whl
+  # It copies OpenSSL, which Cyclone DDS uses, into the wheel, with the patchelf beside it.
+  PATH=$tools:$PATH maturin build --locked --profile demo --strip --manifest-path "$here/launch/python/Cargo.toml" --out "$folder" "${@:3}"
   ;;
 test)
+  wheel=$(echo "$folder"/tidewire-*.whl)
   work=$(mktemp -d)
-  trap 'rm -rf "$work"' EXIT
-  build "$work"
-  python3 -m venv "$work/env"
-  install() { "$work/env/bin/pip" install --quiet --disable-pip-version-check --no-compile "$@"; }
+  trap 'rm -rf "$work"; "$tools/uv" cache clean --quiet tidewire' EXIT
+  cd "$work"
+  export UV_PYTHON=$tools/python
+  "$tools/uvx" --quiet --from "$wheel" tidewire demo --for 2s -o demo view:=false
+  "$tools/uv" venv --quiet env
+  install() { "$tools/uv" pip install --quiet --python env "$@"; }
   # With nothing but what it asks for itself.
-  install "$work"/tidewire-*.whl
-  (cd "$work" && env/bin/python "$here/examples/record/record.py" run1 && env/bin/tidewire verify run1)
+  install "$wheel"
+  "$here/deploy/isolate.sh" env/bin/python "$here/examples/record/record.py" run1
+  env/bin/tidewire verify run1
   install -r "$here/tests/python/requirements.txt"
   cd "$here/tests/python"
-  TIDEWIRE_WHEEL=$(echo "$work"/tidewire-*.whl) TIDEWIRE_BUILT=${CARGO_TARGET_DIR:-$here/target}/$profile \
-    timeout --foreground --verbose -k 10 900 "$work/env/bin/pytest" "${@:2}"
+  TIDEWIRE_WHEEL=$wheel TIDEWIRE_BUILT=${CARGO_TARGET_DIR:-$here/target}/demo \
+    timeout --foreground --verbose -k 10 900 "$here/deploy/isolate.sh" "$work/env/bin/pytest" --numprocesses 4 "${@:3}"
   ;;
 *)
-  echo "usage: deploy/wheel.sh build FOLDER | test" >&2
+  echo "usage: deploy/wheel.sh build|test FOLDER" >&2
   exit 2
   ;;
 esac

@@ -12,12 +12,13 @@ args:
   quiet: {default: 12, help: "seconds before the first fault; 1e9: none, to train on"}
   view: {default: true, help: "whether to show it in Rerun"}
   target: {default: auto, help: "where the viewer shows: auto, spawn, web, save:FILE, connect:URL"}
+  interface: {default: lo, help: "network interface of DDS; lo keeps the demo on this machine"}
   page: {default: 0, help: "TCP port of the plant's page, on loopback; 0: a free one"}
   port: {default: 7447, help: "TCP port of the bridge between the sites, on loopback"}
 
 sites:
-  plant: {domain: 42}
-  exchange: {domain: 43}
+  plant: {domain: 42, interfaces: "${interface}"}
+  exchange: {domain: 43, interfaces: "${interface}"}
 
 x-respawn: &always-back
   policy: always

@@ -1,9 +1,7 @@
 //! Fields read one by one are what decoding gives, whatever the type, the value and the encoding.
 
-#[path = "support/random.rs"]
-mod random;
-
-use random::{Dice, Rng};
+use crate::random;
+use crate::random::{Dice, Rng};
 use tidewire_idl::cdr::{FieldStep, FieldType, FieldValue, Fields};
 use tidewire_idl::{Codec, Encoding, KeyReader, TypeHandle, TypeRegistry, Value};
 

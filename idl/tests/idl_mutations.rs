@@ -1,9 +1,6 @@
 //! No text makes the parser panic, hang or recurse without end.
 
-#[path = "support/random.rs"]
-mod random;
-
-use random::{Dice, Rng};
+use crate::random::{Dice, Rng};
 use tidewire_idl::TypeRegistry;
 
 const SEEDS: [&str; 3] = [

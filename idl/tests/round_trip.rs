@@ -1,12 +1,10 @@
 //! Whatever the type and the value: what is written is read back, keys and columns agree with the
 //! values, and broken bytes are errors.
 
-#[path = "support/random.rs"]
-mod random;
-
+use crate::random;
 use std::sync::Arc;
 
-use random::{Dice, Rng};
+use crate::random::{Dice, Rng};
 use tidewire_idl::{
     Codec, ColumnSink, ColumnType, Columns, Definition, Encoding, KeyReader, TypeDescriptor, Value,
 };

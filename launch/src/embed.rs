@@ -40,7 +40,7 @@ pub fn run(host: Host, args: Vec<OsString>) -> u8 {
     process::comes_by(host.again);
     node::python::runs_by(host.python);
     let cli = cli::Cli::parse_from(args);
-    process::prepare(cli.verbose);
+    process::prepare(cli.verbose, cli.dds);
     let code = match cli.run(host.benches) {
         Ok(()) => cli::output::is_incomplete().into(),
         Err(error) => failure::report(&error),
@@ -50,10 +50,10 @@ pub fn run(host: Host, args: Vec<OsString>) -> u8 {
     code
 }
 
-/// Readies a process that runs no command line: warnings go to standard error, it may open as many files as it is allowed to, and
-/// recordings find what they have in object stores.
+/// Readies a process that runs no command line: warnings go to standard error, it may open as many files as it is allowed to,
+/// participants use the command's DDS, and recordings find what they have in object stores.
 pub fn prepare() {
-    process::prepare(0);
+    process::prepare(0, None);
 }
 
 /// An error with its causes and its remedies.

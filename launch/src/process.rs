@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::process::Command;
 use std::sync::{Once, OnceLock};
 
+use tidewire_bus::{BACKEND_VARIABLE, Backend};
 use tracing_subscriber::EnvFilter;
 
 use crate::cli;
@@ -31,11 +32,16 @@ pub fn again() -> std::io::Result<Command> {
     Ok(command)
 }
 
-/// The first call counts.
-pub fn prepare(verbose: u8) {
+/// The first call counts. Participants use `dds`, else what the environment names, else Cyclone DDS where the build has it.
+pub fn prepare(verbose: u8, dds: Option<Backend>) {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         log(verbose);
+        let is_named = std::env::var_os(BACKEND_VARIABLE).is_some_and(|name| !name.is_empty());
+        let default = (!is_named && Backend::Cyclone.is_built_in()).then_some(Backend::Cyclone);
+        if let Some(backend) = dds.or(default) {
+            backend.choose();
+        }
         open_more_files();
         tidewire_tiers::install();
     });

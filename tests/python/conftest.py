@@ -9,7 +9,18 @@ import pytest
 import tidewire
 from helpers import Program
 
-DOMAINS = itertools.cycle(range(50, 100))
+# Processes that run tests side by side have ranges of their own.
+FIRST_DOMAIN = 50 + 25 * int(os.environ.get("PYTEST_XDIST_WORKER", "gw0")[2:])
+DOMAINS = itertools.cycle(range(FIRST_DOMAIN, FIRST_DOMAIN + 25))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport():
+    """In CI a test that cannot run fails."""
+    report = yield
+    if report.skipped and os.environ.get("CI"):
+        report.outcome = "failed"
+    return report
 
 
 @pytest.fixture(autouse=True)

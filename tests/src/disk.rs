@@ -17,8 +17,8 @@ impl SmallDisk {
             .stderr(Stdio::null())
             .status();
         if !mount.is_ok_and(|status| status.success()) {
-            eprintln!(
-                "skipped: mounting a small file system is not permitted here (it takes root)"
+            tidewire_skip::skip!(
+                "mounting a small file system is not permitted here (it takes root)"
             );
             return None;
         }

@@ -50,7 +50,7 @@ pub fn root() -> &'static Path {
 /// The `tidewire` binary of this build.
 ///
 /// # Panics
-/// It was not built: `cargo test -p tidewire-tests` alone does not.
+/// It was not built: `deploy/test.sh` does that.
 pub fn binary() -> PathBuf {
     let mut path = std::env::current_exe().expect("a test knows its own path");
     // target/<profile>/deps/<test> -> target/<profile>/tidewire
@@ -59,11 +59,7 @@ pub fn binary() -> PathBuf {
         path.pop();
     }
     path.push("tidewire");
-    assert!(
-        path.exists(),
-        "{} is missing; build it first: cargo build --profile demo -p tidewire",
-        path.display()
-    );
+    assert!(path.exists(), "{} is missing; run the tests with deploy/test.sh", path.display());
     path
 }
 
@@ -101,7 +97,7 @@ pub fn data(folder: &str) -> Option<PathBuf> {
         .map_or_else(|| root().join("../shared/data"), PathBuf::from);
     let path = base.join(folder);
     if !path.is_dir() {
-        eprintln!("skipped: {} is not on this machine (set TIDEWIRE_DATA)", path.display());
+        tidewire_skip::skip!("{} is not on this machine (set TIDEWIRE_DATA)", path.display());
         return None;
     }
     Some(path)

@@ -33,13 +33,16 @@ impl Namespace {
             std::thread::sleep(Duration::from_millis(2));
         }
         if holder.ended() {
-            eprintln!("skipped: network namespaces are not permitted here (it takes root)");
+            tidewire_skip::skip!("network namespaces are not permitted here (it takes root)");
             return None;
         }
         let file = File::open(&path).expect("the holder lives");
         let pid = holder.pid();
         let namespace = Self { _holder: Mutex::new(holder), pid, file };
         namespace.ip("link set lo up");
+        // Or the kernel sends packets of its own on each link. A kernel without IPv6 has no such file.
+        let _ =
+            namespace.enter(|| std::fs::write("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1"));
         Some(namespace)
     }
 
@@ -67,6 +70,34 @@ impl Namespace {
         let mut command = Command::new("nsenter");
         command.arg(format!("--net=/proc/{}/ns/net", self.pid)).arg(program);
         command
+    }
+
+    /// Another host on a link of its own to this one. `network` is the first three numbers of their addresses.
+    ///
+    /// # Panics
+    /// The link cannot be made.
+    pub fn neighbour(&self, network: &str) -> Self {
+        let other = Self::new().expect("one namespace was permitted");
+        let link = format!("to{}", other.pid);
+        self.ip(&format!("link add {link} type veth peer name eth0 netns {}", other.pid));
+        self.ip(&format!("addr add {network}.1/24 dev {link}"));
+        self.ip(&format!("link set {link} up multicast on"));
+        other.address("eth0", &format!("{network}.2"));
+        self.wait_for_carrier(&link);
+        other.wait_for_carrier("eth0");
+        other
+    }
+
+    /// Packets that an interface has received.
+    ///
+    /// # Panics
+    /// There is no such interface.
+    pub fn received(&self, interface: &str) -> u64 {
+        let table = std::fs::read_to_string(format!("/proc/{}/net/dev", self.pid));
+        let table = table.expect("the holder lives");
+        let row =
+            table.lines().find_map(|line| line.trim().strip_prefix(interface)?.strip_prefix(':'));
+        row.and_then(|row| row.split_whitespace().nth(1)?.parse().ok()).expect("a row of numbers")
     }
 
     pub(crate) fn ip(&self, words: &str) {
@@ -175,7 +206,7 @@ pub(crate) fn cable(
     weather: Weather,
 ) -> Option<Child> {
     if !std::path::Path::new("/dev/net/tun").exists() {
-        eprintln!("skipped: /dev/net/tun is missing here, so no cable can be emulated");
+        tidewire_skip::skip!("/dev/net/tun is missing here, so no cable can be emulated");
         return None;
     }
     let Weather { loss, delay, reorder, multicast_loss } = weather;

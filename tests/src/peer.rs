@@ -15,6 +15,24 @@ impl Peer {
         Child::spawn(Self::python("peer.py").args(args))
     }
 
+    /// A node of real ROS 2 (`kilted` or `jazzy`), once it is ready: see `tests/interop/ros/nodes.py`.
+    ///
+    /// # Panics
+    /// That release is not installed.
+    pub fn ros(release: &str, domain: u16, args: &[&str]) -> Child {
+        let python = Self::venv().join(format!("ros-{release}/bin/python"));
+        assert!(python.exists(), "{} is missing; run deploy/setup.sh test", python.display());
+        let mut command = Command::new(python);
+        command.arg("-B").arg(root().join("tests/interop/ros/nodes.py")).args(args);
+        command.env("ROS_DOMAIN_ID", domain.to_string());
+        command.env("ROS_LOG_DIR", std::env::temp_dir().join("tidewire-test-ros"));
+        // Fast DDS leaves its shared memory behind when it is killed, and Tidewire does not use it.
+        command.env("FASTDDS_BUILTIN_TRANSPORTS", "UDPv4");
+        let node = Child::spawn(&mut command);
+        node.event("ready", PATIENCE);
+        node
+    }
+
     /// A program of the system, or one that `deploy/setup.sh test` has unpacked; `None` if there is neither.
     pub fn program(name: &str) -> Option<PathBuf> {
         let path = std::env::var_os("PATH").unwrap_or_default();
@@ -23,7 +41,7 @@ impl Peer {
         let folders = std::env::split_paths(&path).chain(others);
         let found = folders.map(|folder| folder.join(name)).find(|file| file.is_file());
         if found.is_none() {
-            eprintln!("skipped: {name} is not here; run deploy/setup.sh test (make test does)");
+            tidewire_skip::skip!("{name} is not here; run deploy/setup.sh test (make test does)");
         }
         found
     }

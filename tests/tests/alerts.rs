@@ -26,7 +26,7 @@ const LAST: &str = "SELECT DISTINCT ON (site) site, celsius FROM pump ORDER BY s
 fn alertmanager(dir: &Path) -> Option<(Child, Client, String)> {
     let program = Peer::program("prometheus-alertmanager")?;
     if !Path::new("/usr/share/prometheus/alertmanager/default.tmpl").exists() {
-        eprintln!("skipped: the Alertmanager's templates are not here; run deploy/setup.sh test");
+        tidewire_skip::skip!("the Alertmanager's templates are not here; run deploy/setup.sh test");
         return None;
     }
     let config = file(dir, "am.yaml", "route: {receiver: nobody}\nreceivers: [{name: nobody}]\n");

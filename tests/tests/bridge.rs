@@ -373,7 +373,7 @@ fn a_stopped_reader_at_the_other_site_holds_up_its_topic_alone_and_loses_nothing
     let sites = Sites::new();
     let (_link, bridges) = joined_over(256 << 20, everything(&sites));
     let mut stopped = Command::new(std::env::current_exe().unwrap());
-    stopped.args(["--exact", "as_the_stopped_reader", "--nocapture"]);
+    stopped.args(["--exact", "bridge::as_the_stopped_reader", "--nocapture"]);
     let stopped =
         Child::spawn(stopped.env("TIDEWIRE_TEST_STOPPED", sites.exchange.domain().to_string()));
     stopped.event("ready", PATIENCE);

@@ -74,7 +74,7 @@ fn whoever_is_killed_every_line_is_there_once() {
     for round in 0..6 {
         let mut client = Command::new(std::env::current_exe().unwrap());
         client
-            .args(["pushes_until_it_is_killed", "--exact", "--nocapture"])
+            .args(["client::pushes_until_it_is_killed", "--exact", "--nocapture"])
             .env("TIDEWIRE_TEST_BUFFER", &waiting)
             .env("TIDEWIRE_TEST_SERVER", &http)
             .env("TIDEWIRE_TEST_BEGIN", begin.to_string());

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use tidewire_store::StoreReader;
-use tidewire_tests::{Child, Peer, text, tidewire};
+use tidewire_tests::{Child, Namespace, Peer, binary, text, tidewire};
 
 /// Of `launch/demo.yaml`.
 const DOMAINS: [&str; 2] = ["42", "43"];
@@ -208,4 +208,23 @@ fn a_newcomer_finds_the_pump_that_broke() {
     assert!(browser.wait().unwrap().success());
     demo.signal(libc::SIGINT);
     demo.rest(Duration::from_secs(60));
+}
+
+#[test]
+fn the_demo_sends_nothing_to_the_network_unless_told() {
+    let _turn = turn();
+    let Some(host) = Namespace::new() else { return };
+    let neighbour = host.neighbour("10.78.1");
+    let run = |options: &[&str]| {
+        let dir = tempfile::tempdir().unwrap();
+        let mut demo = host.command(binary());
+        demo.args(["demo", "--json", "--for", "1s", "-o"]).arg(dir.path().join("run"));
+        demo.arg(format!("target:=save:{}", text(&dir.path().join("view.rrd")))).args(options);
+        let (report, is_fine) = report(Child::spawn(&mut demo), Duration::from_secs(120));
+        assert!(is_fine, "{report}");
+        neighbour.received("eth0")
+    };
+    assert_eq!(run(&[]), 0);
+    assert_eq!(run(&["--dds", "rustdds"]), 0);
+    assert!(run(&["interface:=10.78.1.1"]) > 0);
 }

@@ -17,7 +17,7 @@ const NOBODY: u32 = 65534;
 /// A folder that others may enter, with a recording of 5,000 samples and the binary.
 fn scene() -> Option<(TempDir, PathBuf, PathBuf)> {
     if !rustix::process::geteuid().is_root() {
-        eprintln!("skipped: it takes root to become another user and to mount");
+        tidewire_skip::skip!("it takes root to become another user and to mount");
         return None;
     }
     let scratch = tempfile::tempdir().unwrap();
@@ -78,7 +78,7 @@ fn a_recording_on_a_read_only_file_system_is_read_by_every_command() {
     let mut tried = Command::new("unshare");
     tried.args(["--mount", "sh", "-c", READ_ONLY]).arg(&dir).arg("true");
     if !tried.status().is_ok_and(|status| status.success()) {
-        eprintln!("skipped: mounting in a namespace is not permitted here");
+        tidewire_skip::skip!("mounting in a namespace is not permitted here");
         return;
     }
     let out = scratch.path().join("out");

@@ -209,7 +209,7 @@ fn wrong_usage_is_told_before_anything_starts() {
 fn every_way_of_udp_is_measured_beside_blocking_recv() {
     let said = say(&["bench", "ingress", "--json"]);
     if said.code != Some(0) && said.err.contains("it takes root") {
-        eprintln!("skipped: {}", said.err);
+        tidewire_skip::skip!("{}", said.err);
         return;
     }
     let said = said.fine();
@@ -233,7 +233,7 @@ fn every_way_of_udp_is_measured_beside_blocking_recv() {
 fn a_killed_ingress_leaves_nothing_on_its_interface() {
     let pair = match tidewire_ingress::testing::Pair::new() {
         Ok(pair) => pair,
-        Err(error) => return eprintln!("skipped: {error}"),
+        Err(error) => return tidewire_skip::skip!("{error}"),
     };
     let link = || {
         let show = || Command::new("ip").args(["-d", "link", "show", "va"]).output();
@@ -247,7 +247,7 @@ fn a_killed_ingress_leaves_nothing_on_its_interface() {
     let start = Instant::now();
     while !link().contains("xdp") {
         if start.elapsed() > Duration::from_secs(20) {
-            return eprintln!("skipped: AF_XDP does not work here");
+            return tidewire_skip::skip!("AF_XDP does not work here");
         }
         std::thread::sleep(Duration::from_millis(20));
     }

@@ -89,7 +89,6 @@ fn nothing_is_lost_or_out_of_order_where_frames_overtake_each_other() {
 }
 
 /// RustDDS has no unicast discovery.
-#[cfg(feature = "cyclone")]
 #[test]
 fn peers_meet_where_no_multicast_arrives() {
     let weather = Weather { loss: 1.0, multicast_loss: 100.0, ..Weather::default() };

@@ -66,7 +66,7 @@ fn secured(vendor: Vendor, domain: u16, folder: &std::path::Path) -> Option<Nati
     let program = vendor.build()?;
     if vendor == Vendor::Cyclone010 {
         let Some(plugins) = plugins() else {
-            eprintln!("skipped: this system's Cyclone DDS has no security plugins");
+            tidewire_skip::skip!("this system's Cyclone DDS has no security plugins");
             return None;
         };
         command += &format!(" plugins={}", plugins.display());
@@ -170,7 +170,7 @@ fn a_build_without_it_refuses_the_profile_and_joins_nothing() {
         &["topic", "echo", "t", "--domain", &domain, "--qos", qos],
         &["record", "-o", text(&dir.path().join("run")), "--domain", &domain, "--qos", qos],
     ] {
-        let output = tidewire(command).env_remove("TIDEWIRE_DDS").output().unwrap();
+        let output = tidewire(command).env("TIDEWIRE_DDS", "rustdds").output().unwrap();
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(!output.status.success(), "{command:?}");
         assert!(said.contains("DDS Security is not supported by the RustDDS backend"), "{said}");

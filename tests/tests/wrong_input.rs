@@ -584,7 +584,6 @@ fn wrong_arguments_are_wrong_usage() {
         (&["qos", "check", "Event"], &["READER"]),
         (&["bench", "fastest"], &["bus", "store"]),
         (&["topic", "list", "--dds", "fastdds"], &["`fastdds`", "rustdds", "cyclone"]),
-        (&["topic", "list", "--dds", "cyclone"], &["no cyclone backend", "--features cyclone"]),
     ] {
         say(args).fails(2).tells(words);
     }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use tidewire_bus::select::selects;
 use tidewire_bus::{Participant, RawReader, RawTopic};
 use tidewire_idl::{TypeHandle, TypeRegistry, TypeSupport};
-use tidewire_qos::fnmatch::fnmatch;
 use tidewire_qos::{History, Profile, Qos};
 use tidewire_types::event::{Alert, Anomaly, FaultTruth, Forecast, Step};
 
@@ -49,7 +49,7 @@ impl<'a> Search<'a> {
         }
         for info in participant.topics() {
             let named = self.topics.contains(&info.name);
-            let like = || self.topics.iter().any(|it| fnmatch(it, &info.name));
+            let like = || self.topics.iter().any(|it| selects(it, &info.name));
             let asked = self.known.iter().position(|(name, _)| *name == info.name);
             let over = asked.is_some_and(|at| self.known[at].1 >= ASKED);
             if over || info.writers.is_empty() || !(named || is_data(&info.type_name) && like()) {

@@ -1,12 +1,10 @@
 //! The node on a real bus: samples go in, an anomaly comes out on its topic.
 
-mod common;
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use common::*;
+use crate::common::*;
 use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Participant, Transports};
 use tidewire_detect::{DetectStats, run};

@@ -1,10 +1,8 @@
 //! A model trained from a recording finds what was injected into another one, and nothing else.
 
-mod common;
-
 use std::sync::Arc;
 
-use common::*;
+use crate::common::*;
 use tidewire_detect::score::{Seen, Tolerance, match_events};
 use tidewire_detect::{
     DetectError, DetectStats, Detection, Phase, TrainOptions, scan, scan_telling, train,

@@ -1,10 +1,8 @@
 //! Models that take the place of others while a detector runs.
 
-mod common;
-
 use std::sync::Arc;
 
-use common::*;
+use crate::common::*;
 use tidewire_detect::{DetectStats, Detection, Engine, TrainOptions, learn, train};
 use tidewire_models::{Kind, Model};
 use tidewire_types::sensor::Vibration;

@@ -1,13 +1,11 @@
 //! Lines of line protocol are learned from and searched as rows of tables, and live as samples.
 
-mod common;
-
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use common::*;
+use crate::common::*;
 use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Participant, Transports};
 use tidewire_detect::{

@@ -1,10 +1,8 @@
 //! Each detector finds its fault and leaves normal operation alone.
 
-mod common;
-
 use std::sync::Arc;
 
-use common::*;
+use crate::common::*;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tidewire_models::{Kind, Model, Score, Scorer};

@@ -1,10 +1,8 @@
 //! Model files come back as they were, or are refused for a stated reason.
 
-mod common;
-
 use std::sync::Arc;
 
-use common::*;
+use crate::common::*;
 use tidewire_models::{Kind, Model, ModelError, Scorer};
 use tidewire_stream::{SeriesKey, WindowSpec};
 

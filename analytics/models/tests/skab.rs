@@ -5,12 +5,10 @@
 //! over the seconds (no threshold), and F1 with the threshold that training fixed, without point
 //! adjustment.
 
-mod common;
-
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use common::*;
+use crate::common::*;
 use tidewire_models::{FitOptions, Kind, Model, Scorer};
 use tidewire_stream::{Row, SeriesKey, WindowSpec};
 
@@ -24,7 +22,7 @@ pub fn data() -> Option<PathBuf> {
     if skab.is_dir() {
         return Some(skab);
     }
-    println!("skipped: no {} (set TIDEWIRE_DATA)", skab.display());
+    tidewire_skip::skip!("no {} (set TIDEWIRE_DATA)", skab.display());
     None
 }
 

@@ -1,8 +1,6 @@
 //! Training goes down, is the same for the same seed, and says when there is too little.
 
-mod common;
-
-use common::*;
+use crate::common::*;
 use tidewire_models::network::Shape;
 use tidewire_models::{FitOptions, Kind, Model, ModelError};
 use tidewire_stream::{SeriesKey, WindowSpec};

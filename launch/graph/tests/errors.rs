@@ -1,8 +1,6 @@
 //! What a user sees for a wrong launch file: the place, a caret, and what to do.
 
-mod common;
-
-use common::{error, heads, kinds};
+use crate::common::{error, heads, kinds};
 use tidewire_graph::{GraphError, Options, load, parse};
 
 #[test]

@@ -1,10 +1,8 @@
 //! What launch files come to when nothing is wrong with them.
 
-mod common;
-
 use std::time::Duration;
 
-use common::{graph, kinds};
+use crate::common::{graph, kinds};
 use serde_json::json;
 use tidewire_graph::{
     Command, Graph, Options, ReadyWhen, Respawn, RespawnPolicy, load, to_dot, to_mermaid,

@@ -81,7 +81,7 @@ impl Drop for Running {
 impl Started {
     #[new]
     fn new(spec: &str) -> PyResult<Self> {
-        crate::bus::prepare();
+        tidewire::embed::prepare();
         let spec: NodeSpec = serde_json::from_str(spec).raise::<RecordingError>()?;
         let (stop, counts) = (Stop::default(), Counts::default());
         let work = Work::start({

@@ -15,7 +15,7 @@ mod wait;
 #[pyo3::pymodule]
 mod _native {
     #[pymodule_export]
-    use crate::bus::{Participant, Reader, Writer};
+    use crate::bus::{Participant, Reader, Writer, selects};
     #[pymodule_export]
     use crate::command::{Hosted, Started, main};
     #[pymodule_export]

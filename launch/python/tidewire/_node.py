@@ -1,7 +1,6 @@
 """A node of the kind `python`: a user's function as a detector or an enrichment."""
 
 import collections
-import fnmatch
 import functools
 import importlib.util
 import inspect
@@ -111,7 +110,7 @@ class _Node:
         for topic in self.bus._topics():
             is_ours = topic.name == self.output or topic.name.startswith("_tidewire/")
             is_new = topic.writers and topic.name not in self.readers and not is_ours
-            if is_new and any(fnmatch.fnmatchcase(topic.name, it) for it in self.patterns):
+            if is_new and any(_native.selects(it, topic.name) for it in self.patterns):
                 self.open(topic)
 
     def open(self, topic: Topic) -> None:

@@ -16,8 +16,7 @@ use super::{output, tsdb};
     after_help = "Examples:\n  tidewire bench bus\n  tidewire bench dds --only '64 B'\n  tidewire bench store --json\n  tidewire bench ingress --runs 9\n  \
                   tidewire bench tsdb --hosts 100000 --hours 0.5 --questions 0\n\n\
                   Medians over interleaved runs; ratio = ours / theirs of neighbouring runs. Measure with the binary \
-                  of `make build`, whose\nprofile (demo) optimises what runs once per sample on both sides, or with a \
-                  release build; numbers of a plain\n`cargo build` are no measure."
+                  of `make build` or of a\npackage: a plain `cargo build` is not optimised."
 )]
 pub struct Args {
     /// What to measure

@@ -87,7 +87,7 @@ pub struct Cli {
     #[arg(long, global = true, help_heading = "Global options")]
     pub json: bool,
 
-    /// DDS implementation: rustdds, or cyclone in builds with `--features cyclone` [default: rustdds]
+    /// DDS implementation: cyclone or rustdds [default: cyclone, where the build has it]
     #[arg(long, global = true, value_name = "NAME", env = BACKEND_VARIABLE, hide_env_values = true, value_parser = backend, help_heading = "Global options")]
     pub dds: Option<Backend>,
 
@@ -219,9 +219,6 @@ impl Cli {
     /// Does what was asked.
     pub fn run(self, benches: Option<bench::Benches>) -> anyhow::Result<()> {
         let json = self.json;
-        if let Some(backend) = self.dds {
-            backend.choose();
-        }
         if self.command.answers_by_exit_code() {
             output::exit_code_is_the_answer();
         }

@@ -3,6 +3,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use rerun::RecordingStream;
+use tidewire_bus::select::is_ros_service;
 use tidewire_bus::{EndpointInfo, Participant, RawReader, RawTopic, STEPS_TOPIC};
 use tidewire_idl::{InstanceState, Sample, TypeRegistry};
 use tidewire_qos::{Durability, History, Profile, Qos};
@@ -165,7 +166,9 @@ impl Site {
         self.looked = Some(Instant::now());
         for topic in self.participant.topics() {
             let unseen = !self.topics.contains_key(&topic.name);
-            let is_left_out = self.exclude.contains(&topic.name) || topic.name == STEPS_TOPIC;
+            let is_left_out = self.exclude.contains(&topic.name)
+                || topic.name == STEPS_TOPIC
+                || is_ros_service(&topic.name);
             if topic.writers.is_empty() || !unseen || is_left_out {
                 continue;
             }

@@ -6,17 +6,22 @@
 //! assert!(!filter.passes("pump2/vibration"));
 //! assert!(!filter.passes("arm/imu"));
 //! let all = tidewire_bridge::filter::Filter::new(&["*".into()], &[]).unwrap();
-//! assert!(!all.passes(tidewire_bus::STEPS_TOPIC));
+//! assert!(!all.passes(tidewire_bus::STEPS_TOPIC) && !all.passes("rq/brakeRequest"));
+//! assert!(tidewire_bridge::filter::Filter::new(&["rq/*".into()], &[]).unwrap().passes("rq/brakeRequest"));
 //! ```
 
 use regex::{Regex, RegexSet};
+use tidewire_bus::select::is_ros_service;
 
 use crate::BridgeError;
 
-/// Compiled patterns. A topic passes if an allow pattern matches and no deny pattern does.
+/// Compiled patterns. A topic passes if an allow pattern matches and no deny pattern does. A topic of ROS 2's services needs
+/// a pattern that [names it as such](tidewire_bus::select).
 #[derive(Clone, Debug)]
 pub struct Filter {
     allow: RegexSet,
+    /// Those of `allow` that name ROS 2's services.
+    services: RegexSet,
     deny: RegexSet,
 }
 
@@ -26,14 +31,14 @@ impl Filter {
     /// # Errors
     /// Too large a pattern.
     pub fn new(allow: &[String], deny: &[String]) -> Result<Self, BridgeError> {
-        Ok(Self { allow: set(allow)?, deny: set(deny)? })
+        let services: Vec<String> = allow.iter().filter(|it| is_ros_service(it)).cloned().collect();
+        Ok(Self { allow: set(allow)?, services: set(&services)?, deny: set(deny)? })
     }
 
     /// Whether samples of `topic` cross.
     pub fn passes(&self, topic: &str) -> bool {
-        topic != tidewire_bus::STEPS_TOPIC
-            && self.allow.is_match(topic)
-            && !self.deny.is_match(topic)
+        let allow = if is_ros_service(topic) { &self.services } else { &self.allow };
+        topic != tidewire_bus::STEPS_TOPIC && allow.is_match(topic) && !self.deny.is_match(topic)
     }
 }
 

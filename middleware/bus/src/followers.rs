@@ -43,6 +43,7 @@ use tidewire_transport::{EndpointSpec, Prefix};
 use crate::durable::is_present;
 use crate::error::BusError;
 use crate::participant::{Core, Participant, RawTopic, TopicInfo};
+use crate::select::selects;
 use crate::writer::{RawWriter, WriterCore};
 
 /// Topics that say what somebody follows begin so. [`TAKES`], [`RELAYS`] or [`LEAVES`] and the pattern follow, in
@@ -233,7 +234,10 @@ impl Followers {
         }
         let told = self.told.get(core, markers);
         let relays = told.iter().any(|told| told.sign == RELAYS && told.follower == core.prefix);
-        let names = |told: &&Told| told.pattern == topic || fnmatch(&told.pattern, topic);
+        let names = |told: &&Told| match told.sign {
+            LEAVES => told.pattern == topic || fnmatch(&told.pattern, topic),
+            _ => selects(&told.pattern, topic),
+        };
         let (take, leave): (Vec<_>, Vec<_>) =
             told.iter().filter(names).partition(|told| told.sign != LEAVES);
         let leaves = |told: &Told| {

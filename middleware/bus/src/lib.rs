@@ -32,6 +32,7 @@ mod keys;
 mod liveliness;
 mod participant;
 mod reader;
+pub mod select;
 mod status;
 mod stream;
 mod support;

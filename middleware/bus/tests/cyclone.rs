@@ -1,12 +1,10 @@
-//! What the bus does on the Cyclone backend and cannot do on RustDDS. The other tests run on either:
-//! `TIDEWIRE_DDS=cyclone cargo test -p tidewire-bus --features cyclone`.
+//! What the bus does on the Cyclone backend and cannot do on RustDDS. The other tests run on the one that
+//! `TIDEWIRE_DDS` names.
 #![cfg(feature = "cyclone")]
-
-mod common;
 
 use std::time::Duration;
 
-use common::*;
+use crate::common::*;
 use tidewire_bus::{Backend, BusError, InstanceState, Participant, RawTopic, testing};
 use tidewire_idl::{TypeHandle, TypeRegistry, TypeSupport};
 use tidewire_qos::policy::{History, LivelinessKind, Ownership};

@@ -1,8 +1,6 @@
 //! Every sample once: typed and raw, keyed and unkeyed, over each transport and over both.
 
-mod common;
-
-use common::*;
+use crate::common::*;
 use tidewire_bus::{Backend, Change, InstanceState, KeyHash, Transports};
 use tidewire_qos::Qos;
 use tidewire_types::bench::Block64;

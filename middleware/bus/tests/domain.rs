@@ -1,11 +1,9 @@
 //! Who is there, what does not fit, what survives.
 
-mod common;
-
 use std::net::UdpSocket;
 use std::time::Duration;
 
-use common::*;
+use crate::common::*;
 use tidewire_bus::{BusError, Event, Participant, WriteError, testing};
 use tidewire_qos::Qos;
 use tidewire_qos::policy::{Durability, Policy};

@@ -1,11 +1,9 @@
 //! Late readers of TRANSIENT topics: history first, each sample once, whatever else comes meanwhile.
 
-mod common;
-
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, channel};
 
-use common::*;
+use crate::common::*;
 use tidewire_bus::{
     DurabilityService, Guid, InstanceState, KeyHash, Participant, RawReader, Reader, Sample,
     SampleInfo, Transports, now_ns, testing,

@@ -1,8 +1,6 @@
 //! Content-filtered readers, the same over every transport.
 
-mod common;
-
-use common::*;
+use crate::common::*;
 use tidewire_bus::{BusError, Change, InstanceState, RawTopic, Reader};
 use tidewire_idl::TypeSupport;
 use tidewire_qos::Qos;

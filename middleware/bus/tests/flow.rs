@@ -1,12 +1,10 @@
 //! Bursts, queues, waiting.
 
-mod common;
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use common::*;
+use crate::common::*;
 use tidewire_bus::Transports;
 use tidewire_qos::Qos;
 use tidewire_qos::policy::{History, Reliability};

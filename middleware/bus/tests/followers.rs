@@ -1,12 +1,10 @@
 //! Programs that read topics as they appear get the very first sample.
 
-mod common;
-
 use std::sync::Barrier;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use common::*;
+use crate::common::*;
 use tidewire_bus::{Participant, RawReader, Transports, testing};
 use tidewire_qos::Qos;
 

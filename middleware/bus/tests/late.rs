@@ -1,10 +1,8 @@
 //! Late joiners of durable topics, and what others do not get.
 
-mod common;
-
 use std::collections::BTreeMap;
 
-use common::*;
+use crate::common::*;
 use tidewire_bus::Reader;
 use tidewire_qos::Qos;
 use tidewire_qos::policy::History;

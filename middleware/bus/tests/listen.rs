@@ -172,7 +172,7 @@ fn and_where_packets_are_lost() {
     const LOSSY: &str = "<CycloneDDS><Domain Id=\"any\"><Internal><Test>\
                          <XmitLossiness>50</XmitLossiness></Test></Internal></Domain></CycloneDDS>";
     let status = Command::new(std::env::current_exe().unwrap())
-        .args(["as_the_process_that_loses_packets", "--exact", "--nocapture"])
+        .args(["listen::as_the_process_that_loses_packets", "--exact", "--nocapture"])
         .env("TIDEWIRE_TEST_LOSSY", "")
         .env("CYCLONEDDS_URI", LOSSY)
         .stdout(Stdio::null())

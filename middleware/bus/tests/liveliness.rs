@@ -1,12 +1,10 @@
 //! Writers in a process that is stopped, goes on, and is killed. This test runs its own binary again
 //! as that process.
 
-mod common;
-
 use std::io::{BufRead, BufReader, Lines};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
-use common::*;
+use crate::common::*;
 use tidewire_bus::{Change, Participant, Reader, Transports};
 use tidewire_idl::InstanceState;
 use tidewire_qos::policy::{LivelinessKind, Ownership};
@@ -57,7 +55,7 @@ struct Other {
 impl Other {
     fn start(domain: u16, transports: &str) -> Self {
         let mut process = Command::new(std::env::current_exe().unwrap())
-            .args(["as_the_other_process", "--exact", "--nocapture"])
+            .args(["liveliness::as_the_other_process", "--exact", "--nocapture"])
             .env("TIDEWIRE_TEST_LIVELINESS", transports)
             .env("TIDEWIRE_TEST_DOMAIN", domain.to_string())
             .env(tidewire_bus::BACKEND_VARIABLE, "cyclone")

@@ -1,8 +1,6 @@
 //! Topics, types and participants by the names people give them, in any script, over each transport and over both.
 
-mod common;
-
-use common::*;
+use crate::common::*;
 use tidewire_bus::{Participant, RawTopic, Transports, testing};
 
 /// No two of them may meet, however a transport writes them.

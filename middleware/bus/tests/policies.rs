@@ -1,10 +1,8 @@
 //! Policies the bus keeps itself, the same over every transport.
 
-mod common;
-
 use std::collections::BTreeSet;
 
-use common::*;
+use crate::common::*;
 use tidewire_bus::{Change, Participant, RawTopic, Reader, now_ns, testing};
 use tidewire_idl::{Encoding, InstanceState, KeyHash, TypeSupport};
 use tidewire_qos::policy::{DestinationOrder, LivelinessKind};

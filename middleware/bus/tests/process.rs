@@ -1,10 +1,8 @@
 //! Two processes: this test runs its own binary again as the other side.
 
-mod common;
-
 use std::process::{Child, Command, Stdio};
 
-use common::*;
+use crate::common::*;
 use tidewire_bus::{Participant, Transports};
 use tidewire_types::sensor::Temperature;
 
@@ -61,7 +59,7 @@ fn receive(transports: &str) {
     let reader = bus.reader::<Temperature>("plant/temperature", &everything()).unwrap();
     let mut other = Other(
         Command::new(std::env::current_exe().unwrap())
-            .args(["as_the_other_process", "--exact", "--nocapture"])
+            .args(["process::as_the_other_process", "--exact", "--nocapture"])
             .env("TIDEWIRE_TEST_WRITER", transports)
             .env("TIDEWIRE_TEST_DOMAIN", domain.to_string())
             .stdout(Stdio::null())

@@ -1,10 +1,9 @@
 //! DDS Security by profile: on Cyclone it holds, elsewhere it is refused, and nothing falls back to less.
 
-mod common;
 #[path = "../../cyclone/tests/common/keys.rs"]
 mod keys;
 
-use common::*;
+use crate::common::*;
 use keys::Keys;
 use tidewire_bus::{Backend, BusError, Participant, testing};
 use tidewire_qos::{Library, Profile};
@@ -142,7 +141,7 @@ mod cyclone {
         }
         let _other = Other(
             Command::new(std::env::current_exe().unwrap())
-                .args(["cyclone::as_the_other_process", "--exact", "--nocapture"])
+                .args(["security::cyclone::as_the_other_process", "--exact", "--nocapture"])
                 .env(KEYS, keys.folder("them"))
                 .env(DOMAIN, domain.to_string())
                 .stdout(Stdio::null())

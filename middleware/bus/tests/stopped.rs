@@ -1,10 +1,8 @@
 //! A process that is stopped and goes on: this test runs its own binary again as that process.
 
-mod common;
-
 use std::process::{Child, Command};
 
-use common::*;
+use crate::common::*;
 use rustix::process::{Pid, Signal, kill_process};
 use tidewire_bus::Participant;
 use tidewire_types::sensor::Temperature;
@@ -47,7 +45,7 @@ fn as_the_stopped_process() {
 fn goes_on_reading_and_writing() {
     let domain = tidewire_bus::testing::free_domain();
     let other = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "as_the_stopped_process", "--nocapture"])
+        .args(["--exact", "stopped::as_the_stopped_process", "--nocapture"])
         .env("TIDEWIRE_TEST_STOPPED", domain.to_string())
         .spawn();
     let other = Other(other.unwrap());
@@ -87,7 +85,7 @@ fn a_killed_process_is_gone_for_those_elsewhere() {
     let writer = elsewhere.writer::<Temperature>("there", &everything()).unwrap();
     for round in 0..2 {
         let other = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "as_the_killed_process", "--nocapture"])
+            .args(["--exact", "stopped::as_the_killed_process", "--nocapture"])
             .env("TIDEWIRE_TEST_KILLED", domain.to_string())
             .spawn();
         let other = Other(other.unwrap());

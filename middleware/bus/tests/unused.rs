@@ -2,9 +2,7 @@
 //!
 //! That a sample takes no allocation more is told by `launch/bench/tests/allocations.rs`.
 
-mod common;
-
-use common::*;
+use crate::common::*;
 use tidewire_bus::{States, StatusMask};
 use tidewire_types::bench::Block64;
 

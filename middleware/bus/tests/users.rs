@@ -1,8 +1,6 @@
 //! Processes that cannot share memory: another user's, and one in a container. This test runs its own
 //! binary again as the other side, and takes root.
 
-mod common;
-
 use std::fs::{self, Permissions};
 use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
@@ -10,7 +8,7 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
-use common::*;
+use crate::common::*;
 use parking_lot::Mutex;
 use tidewire_bus::{Participant, other_users};
 use tidewire_types::sensor::Temperature;
@@ -43,7 +41,7 @@ fn as_somebody_else() {
 fn is_root() -> bool {
     let root = rustix::process::getuid().is_root();
     if !root {
-        eprintln!("skipped: becoming another user takes root");
+        tidewire_skip::skip!("becoming another user takes root");
     }
     root
 }
@@ -74,7 +72,7 @@ impl Program {
         let _one = ONE.lock();
         let child = command
             .arg(&self.path)
-            .args(["--exact", "as_somebody_else", "--nocapture"])
+            .args(["--exact", "users::as_somebody_else", "--nocapture"])
             .env("TIDEWIRE_TEST_ELSE", domain.to_string())
             .env("TIDEWIRE_TEST_SHARES", shares.to_string())
             .current_dir("/")

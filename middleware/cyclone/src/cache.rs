@@ -12,6 +12,7 @@ use cyclors::{DDSI_STATUSINFO_DISPOSE, DDSI_STATUSINFO_UNREGISTER, dds_return_t,
 use tidewire_idl::{InstanceState, KeyHash};
 use tidewire_transport::dds::{DdsSample, Sink};
 
+use crate::alias::Naming;
 use crate::callback;
 use crate::serdata::Serdata;
 use crate::shared::Shared;
@@ -23,6 +24,7 @@ pub(crate) struct Cache {
     ops: *const CacheOps,
     sink: Arc<dyn Sink>,
     keyed: bool,
+    naming: Naming,
     shared: Arc<Shared>,
 }
 
@@ -41,8 +43,13 @@ static OPS: CacheOps = CacheOps {
 
 impl Cache {
     /// Cyclone frees it with the reader.
-    pub fn make(sink: Arc<dyn Sink>, keyed: bool, shared: Arc<Shared>) -> *mut cyclors::dds_rhc {
-        Box::into_raw(Box::new(Self { ops: &OPS, sink, keyed, shared })).cast()
+    pub fn make(
+        sink: Arc<dyn Sink>,
+        keyed: bool,
+        naming: Naming,
+        shared: Arc<Shared>,
+    ) -> *mut cyclors::dds_rhc {
+        Box::into_raw(Box::new(Self { ops: &OPS, sink, keyed, naming, shared })).cast()
     }
 
     /// Frees one that no reader has taken.
@@ -55,6 +62,11 @@ impl Cache {
     }
 
     fn deliver(&self, writer: &WriterInfo, serdata: &Serdata) {
+        let writer = guid_of(&writer.guid);
+        // What other aliases write arrives under the plain name too.
+        if self.naming != Naming::Plain && !self.shared.escaped.lock().contains(&writer) {
+            return;
+        }
         let status = serdata.status();
         let state = if status & DDSI_STATUSINFO_DISPOSE != 0 {
             InstanceState::Disposed
@@ -72,7 +84,7 @@ impl Cache {
             _ => self.sink.key_of_disposed(&payload),
         };
         let mut sample = DdsSample {
-            writer: guid_of(&writer.guid),
+            writer,
             sequence: serdata.sequence,
             source_time: serdata.source_time(),
             key,

@@ -17,7 +17,7 @@ use crate::name::from_wire;
 use crate::security;
 use crate::shared::{Note, Shared};
 use crate::sys::{check, guid_shown, vendor_of};
-use crate::{qos, types};
+use crate::{alias, qos, types};
 
 /// Samples taken at a time.
 const BATCH: usize = 32;
@@ -122,6 +122,12 @@ fn endpoints(reader: dds_entity_t, shared: &Shared, writer: bool) {
     let _inside = callback::enter();
     take(reader, |endpoint: &dds_builtintopic_endpoint_t, handle, alive| {
         let guid = guid_shown(&endpoint.key);
+        // SAFETY: a sample with data has policies.
+        if alive
+            && unsafe { qos::entity_name(endpoint.qos) }.is_some_and(|it| it == alias::ENTITY_NAME)
+        {
+            return;
+        }
         // Ours match each other too.
         match alive {
             true => shared.matches.found(handle, guid),
@@ -136,6 +142,7 @@ fn endpoints(reader: dds_entity_t, shared: &Shared, writer: bool) {
         }
         if !alive {
             shared.types.lock().remove(&guid);
+            shared.escaped.lock().remove(&guid);
             shared.discover(DdsEvent::EndpointLost(guid));
             return;
         }
@@ -144,17 +151,22 @@ fn endpoints(reader: dds_entity_t, shared: &Shared, writer: bool) {
         if let Some(info) = ty {
             shared.types.lock().insert(guid, info);
         }
+        // SAFETY: a sample with data has names.
+        let announced = unsafe { text(endpoint.topic_name) };
+        let topic = from_wire(&announced);
+        if topic != announced {
+            shared.escaped.lock().insert(guid);
+        }
         // SAFETY: a sample with data has names and policies.
         let found = unsafe {
             RemoteEndpoint {
                 guid,
-                topic: from_wire(&text(endpoint.topic_name)),
+                topic: topic.clone(),
                 type_name: text(endpoint.type_name),
                 type_hash,
                 qos: qos::announced(endpoint.qos, writer),
             }
         };
-        let topic = found.topic.clone();
         shared.discover(if writer {
             DdsEvent::WriterFound(found)
         } else {

@@ -14,9 +14,8 @@ use tidewire_transport::dds::{DdsError, DdsOptions};
 use crate::security::{self, Fault};
 use crate::sys::reason;
 
-/// Highest participant number of unicast discovery on one host: Cyclone's default, and with 250 ports
-/// per domain (RTPS 2.5, 9.6.2.3) nearly all there are.
-const MAX_INDEX: u32 = 99;
+/// Highest participant number on one host: a domain has 250 ports (RTPS 2.5, 9.6.2.3).
+const MAX_INDEX: u32 = 119;
 
 /// Bytes a RELIABLE writer may have on the way before it waits: Cyclone's default, but from the start.
 pub(crate) const WINDOW: usize = 500_000;
@@ -25,9 +24,17 @@ pub(crate) const WINDOW: usize = 500_000;
 /// acknowledgments this often, instead of every 5 ms: one that listeners write to must hardly ever find it
 /// full. Nor does the window shrink when something is lost, of which those who count what is in it
 /// ([`Window`](crate::writer::Window)) would not know.
+///
+/// Participants take the well-known ports, as on RustDDS: unicast discovery and firewall rules count on those. A socket asks for
+/// room for a camera frame, and takes what the kernel allows. Fast DDS 3 leaves the `try_construct` bits of sequence elements at
+/// zero; without the option, its types that have a sequence match no endpoint that announces a type.
 fn defaults() -> String {
     format!(
-        "<CycloneDDS><Domain Id=\"any\"><Internal>\
+        "<CycloneDDS><Domain Id=\"any\">\
+         <Compatibility><AllowInvalidTryConstruct>true</AllowInvalidTryConstruct></Compatibility>\
+         <Discovery><ParticipantIndex>auto</ParticipantIndex>\
+         <MaxAutoParticipantIndex>{MAX_INDEX}</MaxAutoParticipantIndex></Discovery>\
+         <Internal><SocketReceiveBufferSize max=\"8 MiB\"/>\
          <HeartbeatInterval min=\"200 us\" minsched=\"200 us\">100 ms</HeartbeatInterval>\
          <Watermarks><WhcHigh>{WINDOW} B</WhcHigh><WhcHighInit>{WINDOW} B</WhcHighInit>\
          <WhcAdaptive>false</WhcAdaptive></Watermarks>\

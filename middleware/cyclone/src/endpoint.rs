@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ffi::{CString, c_void};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use cyclors::{dds_entity_t, dds_listener_t};
 use tidewire_idl::Guid;
@@ -10,6 +10,7 @@ use tidewire_qos::{Policy, Qos, check};
 use tidewire_transport::EndpointSpec;
 use tidewire_transport::dds::{DdsError, DdsEvent, DdsStatus, Discovered, RemoteEndpoint};
 
+use crate::alias::{Alias, Naming};
 use crate::callback;
 use crate::participant::Owner;
 use crate::qos::accepted;
@@ -23,6 +24,11 @@ pub(crate) struct Own {
     pub topic: String,
     pub type_name: String,
     pub qos: Qos,
+    pub naming: Naming,
+    /// Its alias, until that is opened.
+    pub closed_alias: Option<Weak<dyn Alias>>,
+    /// The entity of its alias, once that is open.
+    pub alias: Option<dds_entity_t>,
     /// Whom we have told of as incompatible.
     told: BTreeSet<Guid>,
 }
@@ -78,6 +84,7 @@ impl Endpoint {
         topic: dds_entity_t,
         listener: Listener,
         spec: &EndpointSpec,
+        naming: Naming,
         writer: bool,
     ) -> Result<Self, DdsError> {
         let guid = sys::guid_of_entity(entity).unwrap_or_default();
@@ -95,12 +102,31 @@ impl Endpoint {
             topic: spec.topic.clone(),
             type_name: spec.type_name.clone(),
             qos,
+            naming,
+            closed_alias: None,
+            alias: None,
             told: BTreeSet::new(),
         };
-        owner.shared.own.lock().insert(entity, own);
+        let mut all = owner.shared.own.lock();
+        all.insert(entity, own);
+        if let Naming::AliasOf(original) = naming
+            && let Some(original) = all.get_mut(&original)
+        {
+            original.alias = Some(entity);
+        }
+        drop(all);
         // Reviews since the entity was created found it unknown.
         owner.shared.note(Note::Review(entity));
         Ok(endpoint)
+    }
+
+    /// Has the event thread open `alias` when a node needs it.
+    pub fn offer_alias(&self, alias: Weak<dyn Alias>) {
+        let shared = &self.owner.shared;
+        if let Some(own) = shared.own.lock().get_mut(&self.entity) {
+            own.closed_alias = Some(alias);
+        }
+        shared.note(Note::Review(self.entity));
     }
 
     /// Endpoints matched now.

@@ -9,6 +9,7 @@ use cyclors::{dds_entity_t, dds_instance_handle_t};
 use tidewire_idl::Guid;
 use tidewire_transport::dds::{DdsEvent, DdsStatus};
 
+use crate::alias::Naming;
 use crate::batch::Due;
 use crate::shared::{Note, Shared};
 use crate::sys::{guid_of_entity, guid_shown};
@@ -81,8 +82,15 @@ fn tell(shared: &Shared, event: &DdsEvent) {
 
 /// Compares whom `entity` is matched with to what we have told, and looks whom its policies keep away.
 fn review(shared: &Shared, entity: dds_entity_t) {
-    let Some(local) = shared.own.lock().get(&entity).map(|own| own.guid) else { return };
-    let now = shared.matches.of(entity);
+    let entity = match shared.own.lock().get(&entity).map(|own| own.naming) {
+        Some(Naming::AliasOf(original)) => original,
+        _ => entity,
+    };
+    open_alias(shared, entity);
+    let own = shared.own.lock().get(&entity).map(|own| (own.guid, own.alias));
+    let Some((local, alias)) = own else { return };
+    let mut now = shared.matches.of(entity);
+    now.extend(alias.into_iter().flat_map(|alias| shared.matches.of(alias)));
     let before: BTreeSet<Guid> = shared.discovered.lock().matched(&local).into_iter().collect();
     let came = now.difference(&before).map(|remote| DdsEvent::Matched { local, remote: *remote });
     let went = before.difference(&now).map(|remote| DdsEvent::Unmatched { local, remote: *remote });
@@ -96,6 +104,23 @@ fn review(shared: &Shared, entity: dds_entity_t) {
     }
     for event in events {
         tell(shared, &event);
+    }
+}
+
+/// Opens the alias of `entity`, if it has one and a node of an earlier release is on the other side of its topic.
+fn open_alias(shared: &Shared, entity: dds_entity_t) {
+    let mut all = shared.own.lock();
+    let Some(own) = all.get_mut(&entity).filter(|own| own.closed_alias.is_some()) else { return };
+    let escaped: Vec<Guid> = shared.escaped.lock().iter().copied().collect();
+    let known = shared.discovered.lock();
+    let others = if own.writer { &known.readers } else { &known.writers };
+    if !escaped.iter().filter_map(|guid| others.get(guid)).any(|other| other.topic == own.topic) {
+        return;
+    }
+    let alias = own.closed_alias.take();
+    drop((known, all));
+    if let Some(Err(error)) = alias.and_then(|alias| alias.upgrade()).map(|alias| alias.open()) {
+        tracing::warn!(%error, "a node of an earlier release on Cyclone DDS is not matched");
     }
 }
 

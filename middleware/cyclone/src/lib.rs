@@ -13,6 +13,7 @@
 //! # Ok::<(), tidewire_cyclone::DdsError>(())
 //! ```
 
+mod alias;
 mod anchor;
 mod batch;
 mod cache;

@@ -1,17 +1,30 @@
-//! Topics whose names Cyclone DDS refuses: it takes printable ASCII without blanks and some signs.
+//! Topic names that Cyclone DDS refuses: it takes printable ASCII without blanks and some signs.
 //!
-//! Such a topic goes by another name on the wire, which all participants on Cyclone make and read alike: `utf8%` and the
-//! name with `%` and two digits for each byte that Cyclone may not like. Names that Cyclone takes stay as they are, except
-//! those that begin so, which no two topics may share.
+//! RTPS allows any string, and RustDDS and other vendors send such names as they are. So does this crate (see `sertype`).
+//! Earlier releases on Cyclone DDS escape them: `utf8%`, then the name with `%` and two digits for each refused byte.
+//! `alias` meets those nodes.
 
 use std::borrow::Cow;
 
 const MARK: &str = "utf8%";
 
-/// The name that Cyclone takes.
+fn is_plain(byte: u8) -> bool {
+    byte.is_ascii_graphic() && !b"*?[]\"'#$".contains(&byte)
+}
+
+/// Whether `dds_create_topic` refuses the name.
+pub(crate) fn is_refused(topic: &str) -> bool {
+    !topic.bytes().all(is_plain) || topic.starts_with("DCPS")
+}
+
+/// The name in discovery. Only one that reads as the escaped name of another topic is escaped itself.
 pub(crate) fn to_wire(topic: &str) -> Cow<'_, str> {
-    let taken = |byte: u8| byte.is_ascii_graphic() && !b"*?[]\"'#$".contains(&byte);
-    if topic.bytes().all(taken) && !topic.starts_with(MARK) {
+    if from_wire(topic) == topic { Cow::Borrowed(topic) } else { escape(topic) }
+}
+
+/// The name under which earlier releases on Cyclone DDS announce the topic.
+pub(crate) fn escape(topic: &str) -> Cow<'_, str> {
+    if topic.bytes().all(is_plain) && !topic.starts_with(MARK) {
         return Cow::Borrowed(topic);
     }
     let mut wire = MARK.to_owned();
@@ -19,14 +32,14 @@ pub(crate) fn to_wire(topic: &str) -> Cow<'_, str> {
         match byte {
             // Left to the caller, who refuses it.
             0 => wire.push('\0'),
-            _ if taken(byte) && byte != b'%' => wire.push(char::from(byte)),
+            _ if is_plain(byte) && byte != b'%' => wire.push(char::from(byte)),
             _ => wire += &format!("%{byte:02x}"),
         }
     }
     Cow::Owned(wire)
 }
 
-/// The name as users know it. What is not of [`to_wire`] stays as it is.
+/// The name as users know it. One that [`escape`] has not made stays as it is.
 pub(crate) fn from_wire(name: &str) -> String {
     let read = || {
         let mut parts = name.strip_prefix(MARK)?.split('%');
@@ -37,7 +50,7 @@ pub(crate) fn from_wire(name: &str) -> String {
         }
         String::from_utf8(bytes).ok()
     };
-    read().filter(|topic| to_wire(topic) == name).unwrap_or_else(|| name.to_owned())
+    read().filter(|topic| escape(topic) == name).unwrap_or_else(|| name.to_owned())
 }
 
 #[cfg(test)]
@@ -59,13 +72,18 @@ mod tests {
             "what?",
         ];
         for (i, name) in names.iter().enumerate() {
-            let wire = to_wire(name);
-            assert!(wire.is_ascii() && !wire.contains([' ', '?']), "{wire}");
-            assert_eq!(from_wire(&wire), *name);
-            assert!(names[..i].iter().all(|other| to_wire(other) != wire), "{wire}");
+            let escaped = escape(name);
+            assert!(!is_refused(&escaped), "{escaped}");
+            for wire in [to_wire(name), escaped] {
+                assert_eq!(from_wire(&wire), *name);
+                let differs = |other: &&str| to_wire(other) != wire && escape(other) != wire;
+                assert!(names[..i].iter().all(differs), "{wire}");
+            }
         }
-        assert_eq!(to_wire("rt/scan%"), "rt/scan%");
-        // Of somebody else.
+        assert_eq!(to_wire("水位/°C"), "水位/°C");
+        assert_eq!(escape("Füllstand"), "utf8%F%c3%bcllstand");
+        assert_eq!(escape("rt/scan%"), "rt/scan%");
+        // Other programs' names.
         for foreign in ["utf8%", "utf8%zz", "utf8%abc%4", "utf8%%41", "Füll"] {
             assert_eq!(from_wire(foreign), foreign);
         }

@@ -7,6 +7,7 @@ use tidewire_idl::Guid;
 use tidewire_transport::EndpointSpec;
 use tidewire_transport::dds::{DdsError, Sink};
 
+use crate::alias::{AliasReader, Naming};
 use crate::cache::Cache;
 use crate::endpoint::{Endpoint, Listener};
 use crate::participant::Owner;
@@ -16,18 +17,20 @@ use crate::{qos, security, sertype};
 /// A reader on the wire; dropping it leaves the topic.
 pub struct DdsReader {
     endpoint: Endpoint,
+    _alias: Option<Arc<AliasReader>>,
 }
 
 /// The entities of a reader and its topic.
 fn create(
     owner: &Owner,
     spec: &EndpointSpec,
+    naming: Naming,
     listener: &Listener,
     sink: Arc<dyn Sink>,
 ) -> Result<(dds_entity_t, dds_entity_t), String> {
-    let policies = qos::reader(&spec.qos)?;
-    let (topic, _) = sertype::topic(owner.entity, spec)?;
-    let cache = Cache::make(sink, spec.keyed, owner.shared.clone());
+    let policies = naming.mark(qos::reader(&spec.qos)?)?;
+    let (topic, _) = sertype::topic(owner.entity, spec, &naming.topic(&spec.topic))?;
+    let cache = Cache::make(sink, spec.keyed, naming, owner.shared.clone());
     // SAFETY: everything is valid; Cyclone owns the cache if the call succeeds, and keeps the listener's
     // argument, which lives as long as the endpoint.
     let created = unsafe {
@@ -53,10 +56,22 @@ impl DdsReader {
         spec: &EndpointSpec,
         sink: Arc<dyn Sink>,
     ) -> Result<Self, DdsError> {
+        let Self { endpoint, .. } = Self::named(owner, spec, sink.clone(), Naming::Plain)?;
+        Ok(Self { _alias: AliasReader::of(&endpoint, spec, sink), endpoint })
+    }
+
+    /// One without an alias.
+    pub(crate) fn named(
+        owner: &Arc<Owner>,
+        spec: &EndpointSpec,
+        sink: Arc<dyn Sink>,
+        naming: Naming,
+    ) -> Result<Self, DdsError> {
         let listener = Listener::of_reader(&owner.shared);
-        let (entity, topic) = security::listening(|| create(owner, spec, &listener, sink))
+        let (entity, topic) = security::listening(|| create(owner, spec, naming, &listener, sink))
             .map_err(|refusal| security::refused(spec, false, &refusal))?;
-        Ok(Self { endpoint: Endpoint::new(owner, entity, topic, listener, spec, false)? })
+        let endpoint = Endpoint::new(owner, entity, topic, listener, spec, naming, false)?;
+        Ok(Self { endpoint, _alias: None })
     }
 
     /// Its GUID.

@@ -1,6 +1,7 @@
 //! A type of which Cyclone knows the name, whether it has a key, and what is announced of it.
 
-use std::ffi::c_void;
+use std::cell::Cell;
+use std::ffi::{CString, c_void};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use cyclors::{
@@ -47,6 +48,14 @@ struct Sertype {
     announced: Option<Announced>,
 }
 
+thread_local! {
+    /// While `topic` runs: the placeholder that it has passed as the name, and the real name, which is as long.
+    ///
+    /// `dds_create_topic_sertype` checks the name, then calls `type_info`, and only then uses the name. So `type_info` puts the
+    /// real one in place. The version of Cyclone DDS is pinned, and tests beside RustDDS fail if this order changes.
+    static REAL_NAME: Cell<Option<(*mut u8, CString)>> = const { Cell::new(None) };
+}
+
 /// Serialised, as Cyclone takes them (DDS-XTypes 1.3, 7.6.3.2).
 #[derive(PartialEq)]
 struct Announced {
@@ -57,6 +66,11 @@ struct Announced {
 
 impl Announced {
     fn of(ty: &TypeDescriptor) -> Option<Self> {
+        // ROS 2 matches types by name. Its releases and vendors describe the same message differently, and where both
+        // endpoints announce a description, Cyclone DDS matches by that alone.
+        if ty.name.contains("::dds_::") {
+            return None;
+        }
         let objects = TypeObjects::of(ty)
             .inspect_err(|error| tracing::debug!(ty = ty.name, %error, "not announced"))
             .ok()?;
@@ -78,13 +92,19 @@ unsafe fn announced<'a>(ty: *const ddsi_sertype) -> Option<&'a Announced> {
     unsafe { (*ty.cast::<Sertype>()).announced.as_ref() }
 }
 
-/// A topic entity on `participant`, as `spec` says; what that describes of the type is announced.
+/// A topic entity on `participant`, called `name` in discovery; what `spec` describes of the type is announced.
 pub(crate) fn topic(
     participant: dds_entity_t,
     spec: &EndpointSpec,
+    name: &str,
 ) -> Result<(dds_entity_t, *const ddsi_sertype), String> {
-    let (topic, type_name) = (name::to_wire(&spec.topic), c_string(&spec.type_name)?);
-    let name = c_string(&topic)?;
+    let (real_name, type_name) = (c_string(name)?, c_string(&spec.type_name)?);
+    let mut passed = real_name.as_bytes_with_nul().to_vec();
+    let is_refused = name::is_refused(name);
+    if is_refused {
+        passed[..name.len()].fill(b'_');
+    }
+    let name = passed.as_mut_ptr();
     let policies = qos::topic(&spec.qos);
     let flags = if spec.keyed { 0 } else { DDSI_SERTYPE_FLAG_TOPICKIND_NO_KEY };
     // SAFETY: a structure of pointers and numbers, for which zero is a value.
@@ -98,14 +118,16 @@ pub(crate) fn topic(
     unsafe {
         ddsi_sertype_init_flags(sertype, type_name.as_ptr(), &OPS.0, serdata::ops(), flags);
         ddsi_sertype_ref(made);
+        REAL_NAME.set(is_refused.then_some((name, real_name)));
         let created = check(cyclors::dds_create_topic_sertype(
             participant,
-            name.as_ptr(),
+            name.cast(),
             &mut sertype,
             policies.as_ptr(),
             std::ptr::null(),
             std::ptr::null(),
         ));
+        REAL_NAME.set(None);
         if created.is_err() && !is_dropped(made) {
             ddsi_sertype_unref(made);
         }
@@ -146,6 +168,10 @@ unsafe extern "C" fn hash(ty: *const ddsi_sertype) -> u32 {
 }
 
 unsafe extern "C" fn type_info(ty: *const ddsi_sertype) -> *mut ddsi_typeinfo_t {
+    if let Ok(Some((placeholder, name))) = REAL_NAME.try_with(Cell::take) {
+        // SAFETY: `topic` is further up this thread's stack, and keeps the placeholder, which is as long as the name.
+        unsafe { placeholder.copy_from_nonoverlapping(name.as_ptr().cast(), name.count_bytes()) };
+    }
     // SAFETY: ours; Cyclone copies what it reads and owns the result.
     unsafe {
         announced(ty).map_or(std::ptr::null_mut(), |it| {

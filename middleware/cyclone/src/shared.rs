@@ -1,6 +1,6 @@
 //! What calls from Cyclone may touch: what is known of the domain, and the way to the event thread.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
@@ -45,6 +45,8 @@ pub(crate) struct Shared {
     pub matches: Matches,
     /// What others' endpoints have announced of their types.
     pub types: Mutex<HashMap<Guid, TypeInfo>>,
+    /// Endpoints of earlier releases that have announced an escaped topic name.
+    pub escaped: Mutex<HashSet<Guid>>,
     pub notes: Sender<Note>,
     pub anchor: Anchor,
 }
@@ -60,6 +62,7 @@ impl Shared {
             own: Mutex::default(),
             matches: Matches::default(),
             types: Mutex::default(),
+            escaped: Mutex::default(),
             notes,
             anchor: Anchor::default(),
         }

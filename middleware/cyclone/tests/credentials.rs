@@ -1,10 +1,7 @@
 //! What a participant's credentials may look like, and what is said of wrong ones: which property, what is
 //! wrong, what to do.
 
-#[path = "common/keys.rs"]
-mod keys;
-
-use keys::{Keys, file};
+use crate::keys::{Keys, file};
 use tidewire_cyclone::{DdsError, DdsOptions, DdsParticipant};
 use tidewire_qos::Security;
 use tidewire_transport::EndpointSpec;

@@ -1,12 +1,11 @@
 //! A writer without room, which holds Cyclone's lock of it for as long as it waits: no other one may notice.
 
-mod common;
-
+use crate::common;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration as StdDuration;
 
-use common::{Collect, Slow, domain, numbered, wait};
+use crate::common::{Collect, Slow, domain, numbered, wait};
 use tidewire_cyclone::{DdsOptions, DdsParticipant};
 use tidewire_idl::KeyHash;
 use tidewire_qos::policy::Reliability;

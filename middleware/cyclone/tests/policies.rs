@@ -1,13 +1,12 @@
 //! What Cyclone keeps itself: partitions, liveliness, deadlines, announced data; and ways to discover.
 
-mod common;
-
+use crate::common;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration as StdDuration;
 
-use common::{Collect, Slow, domain, numbered, wait};
+use crate::common::{Collect, Slow, domain, numbered, wait};
 use parking_lot::Mutex;
 use tidewire_cyclone::{DdsEvent, DdsOptions, DdsParticipant, DdsSample, DdsStatus, Sink};
 use tidewire_idl::{Guid, InstanceState, KeyHash};

@@ -1,15 +1,13 @@
 //! Beside the Python package of Cyclone DDS: samples both ways, and types read from discovery.
 
-mod common;
-
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
+use crate::common::{Collect, domain, peer, python, wait};
 use bytes::Bytes;
-use common::{Collect, domain, peer, python, wait};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidewire_cyclone::{DdsEvent, DdsOptions, DdsParticipant, DdsSample, DdsStatus, Sink};

@@ -1,11 +1,10 @@
 //! Types that Cyclone refuses, though we can describe them.
 
-mod common;
-
+use crate::common;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use common::{Collect, domain, numbered, wait};
+use crate::common::{Collect, domain, numbered, wait};
 use tidewire_cyclone::{DdsOptions, DdsParticipant};
 use tidewire_idl::TypeRegistry;
 use tidewire_qos::Qos;

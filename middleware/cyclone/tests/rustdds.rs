@@ -1,14 +1,12 @@
 //! Cyclone and RustDDS, our two backends, meet on the wire: both ways, small and large, late joiners.
 
-mod common;
-
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::{Collect, domain, key, large, numbered, patient, payload, wait};
+use crate::common::{Collect, domain, key, large, numbered, patient, payload, wait};
 use tidewire_idl::{InstanceState, KeyHash};
 use tidewire_qos::policy::{DataRepresentation, History};
-use tidewire_qos::{Policy, Qos, check};
+use tidewire_qos::{Durability, Policy, Qos, check};
 use tidewire_transport::EndpointSpec;
 use tidewire_transport::dds::{DdsEvent, DdsOptions, DdsStatus};
 
@@ -236,4 +234,58 @@ fn rustdds_tells_what_user_data_others_announce() {
     let known = rust.discovered();
     assert_eq!(known.writers[&writer.guid()].qos.user_data, qos.user_data);
     assert_eq!(known.readers[&reader.guid()].qos.user_data, qos.user_data);
+}
+
+#[test]
+fn names_that_cyclone_dds_refuses_go_on_the_wire_as_they_are() {
+    let Pair { cyclone, rust } = pair(30);
+    for topic in ["Füllstand", "水位/泵 1", "tank level [m]", "DCPS"] {
+        let spec = spec(topic, false, patient());
+        let sinks = [(); 2].map(|()| Arc::new(Collect::default()));
+        let _ours = cyclone.reader(&spec, sinks[0].clone()).unwrap();
+        let _theirs = rust.reader(&spec, sinks[1].clone()).unwrap();
+        let (ours, theirs) = (cyclone.writer(&spec).unwrap(), rust.writer(&spec).unwrap());
+        wait(topic, || ours.matched().len() == 2 && theirs.matched().len() == 2);
+        ours.write(numbered(0, 1), KeyHash::default(), 1).unwrap();
+        theirs.write(numbered(0, 2), KeyHash::default(), 1).unwrap();
+        wait(topic, || sinks.iter().all(|sink| sink.len() == 2));
+    }
+}
+
+/// RustDDS stands for them here: it announces the escaped name as it is given.
+#[test]
+fn nodes_of_earlier_releases_on_cyclone_dds_are_met_under_the_escaped_name() {
+    let Pair { cyclone, rust: earlier } = pair(31);
+    let other =
+        tidewire_cyclone::DdsParticipant::start(DdsOptions::new(domain(31), "other")).unwrap();
+    let qos =
+        Qos { durability: Durability::TransientLocal, history: History::KeepLast(3), ..patient() };
+    let (plain, escaped) =
+        (spec("Füllstand", false, qos.clone()), spec("utf8%F%c3%bcllstand", false, qos));
+    let (new, old) = (Arc::new(Collect::default()), Arc::new(Collect::default()));
+    let numbers =
+        |sink: &Collect| sink.samples().iter().map(|it| it.payload[8]).collect::<Vec<_>>();
+    let reader = other.reader(&plain, new.clone()).unwrap();
+    let writer = cyclone.writer(&plain).unwrap();
+    wait("the new ones to match", || writer.matched().len() == 1 && reader.matched().len() == 1);
+    for count in 1..=4 {
+        writer.write(numbered(0, count), KeyHash::default(), 1).unwrap();
+    }
+    wait("the first samples", || new.len() == 4);
+    assert!(
+        earlier.discovered().writers.values().all(|it| it.topic != escaped.topic),
+        "not needed yet"
+    );
+
+    let _old_reader = earlier.reader(&escaped, old.clone()).unwrap();
+    wait("the history", || old.len() == 3);
+    let old_writer = earlier.writer(&escaped).unwrap();
+    wait("the old ones to match", || writer.matched().len() == 2 && reader.matched().len() == 2);
+    writer.write(numbered(0, 5), KeyHash::default(), 1).unwrap();
+    assert!(writer.wait_for_acknowledgments(Duration::from_secs(30)));
+    wait("the new writer's sample", || old.len() == 4 && new.len() >= 5);
+    old_writer.write(numbered(0, 6), KeyHash::default(), 1).unwrap();
+    wait("the old writer's sample", || old.len() == 5 && numbers(&new).contains(&6));
+    assert_eq!(numbers(&old), [2, 3, 4, 5, 6]);
+    assert_eq!(numbers(&new), [1, 2, 3, 4, 5, 6], "each once, though both have an alias");
 }

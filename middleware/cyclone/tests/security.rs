@@ -1,9 +1,6 @@
 //! DDS Security: who has a certificate exchanges samples, who has none is kept out, and the wire tells
 //! nothing.
 
-mod common;
-#[path = "common/keys.rs"]
-mod keys;
 #[path = "common/other.rs"]
 mod other;
 #[path = "common/wire.rs"]
@@ -11,9 +8,9 @@ mod wire;
 
 use std::sync::Arc;
 
+use crate::common::{Collect, domain, key, large, payload, wait};
+use crate::keys::Keys;
 use bytes::Bytes;
-use common::{Collect, domain, key, large, payload, wait};
-use keys::Keys;
 use other::{Other, spec, sum};
 use tidewire_cyclone::{DdsError, DdsOptions, DdsParticipant, DdsReader, DdsWriter};
 use tidewire_qos::Security;

@@ -1,13 +1,11 @@
 //! Two participants of one process talk over UDP: bytes, keys, disposes, bursts, late joiners.
 
-mod common;
-
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::common::{Collect, Slow, domain, key, large, numbered, patient, payload, wait};
 use bytes::Bytes;
-use common::{Collect, Slow, domain, key, large, numbered, patient, payload, wait};
 use tidewire_cyclone::{DdsOptions, DdsParticipant, DdsWriteError, DdsWriter};
 use tidewire_idl::{InstanceState, KeyHash};
 use tidewire_qos::Qos;

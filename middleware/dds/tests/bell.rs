@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
+use crate::domain::domain;
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
 use tidewire_dds::{
@@ -112,7 +113,7 @@ fn pairs(offset: u32) -> impl Iterator<Item = Pair> {
 }
 
 fn pair(offset: u32, keyed: bool) -> Pair {
-    let domain = (60 + (std::process::id() + offset) % 170) as u16;
+    let domain = domain(offset);
     let start = |name| DdsParticipant::start(DdsOptions::new(domain, name)).unwrap();
     let (writing, reading) = (start("a"), start("b"));
     let mut spec = EndpointSpec::new("bell", "T", keyed);

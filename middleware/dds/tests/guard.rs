@@ -4,6 +4,7 @@ use std::net::UdpSocket;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::domain::domain;
 use bytes::Bytes;
 use tidewire_dds::{DdsOptions, DdsParticipant, DdsSample, DdsWriter, Sink};
 use tidewire_idl::{Guid, KeyHash};
@@ -33,10 +34,6 @@ fn wait(what: &str, mut done: impl FnMut() -> bool) {
         assert!(start.elapsed() < Duration::from_secs(60), "waited 60 s for {what}");
         std::thread::sleep(Duration::from_millis(2));
     }
-}
-
-fn domain(offset: u32) -> u16 {
-    (60 + (std::process::id() + offset) % 170) as u16
 }
 
 fn participant(domain: u16) -> DdsParticipant {
@@ -175,7 +172,7 @@ fn a_sample_of_8_mb_arrives_in_its_fragments() {
 #[test]
 fn ports_are_free_again_when_a_participant_is_gone() {
     // Nobody else's here, and its ports lie below those that Linux gives to sockets which ask for none.
-    let domain = (20 + std::process::id() % 40) as u16;
+    let domain = domain(2);
     let free = || -> Vec<u16> {
         ports(domain).filter(|port| UdpSocket::bind(("0.0.0.0", *port)).is_ok()).collect()
     };

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use crate::domain::domain;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tidewire_dds::{
@@ -51,10 +52,6 @@ fn wait(what: &str, mut done: impl FnMut() -> bool) {
         assert!(start.elapsed() < Duration::from_secs(30), "waited 30 s for {what}");
         std::thread::sleep(Duration::from_millis(2));
     }
-}
-
-fn domain(offset: u32) -> u16 {
-    (60 + (std::process::id() + offset) % 170) as u16
 }
 
 fn pair(offset: u32) -> (DdsParticipant, DdsParticipant) {

@@ -1,12 +1,10 @@
 //! The first samples of new topics reach whoever follows them.
 
-mod common;
-
 use std::collections::BTreeMap;
 use std::net::UdpSocket;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use common::{PATIENCE, Site};
+use crate::common::{PATIENCE, Site};
 use tidewire_bus::{Participant, RawReader, RawTopic, Transports};
 use tidewire_idl::TypeSupport;
 use tidewire_ingress::IngressOptions;

@@ -1,11 +1,10 @@
 //! Line protocol: onto rows and onto types of the user's.
 
-mod common;
-
+use crate::common;
 use std::net::UdpSocket;
 use std::time::Duration;
 
-use common::{Site, next};
+use crate::common::{Site, next};
 use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Participant, Transports};
 use tidewire_idl::{TypeRegistry, TypeSupport, Value};

@@ -1,15 +1,14 @@
 //! Frames and lines with anything wrong in them: no panic, no memory beyond the limit, and what is
 //! right around them still counts. The same ones in every run.
 
-mod common;
-
+use crate::common;
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::io::Write;
 use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
-use common::{Site, frame, temperature_frame};
+use crate::common::{Site, frame, temperature_frame};
 use rand::rngs::StdRng;
 use rand::{Rng, RngCore, SeedableRng};
 use tidewire_idl::{InstanceState, KeyHash};

@@ -1,12 +1,11 @@
 //! UDP on one host and across network namespaces, by every way.
 
-mod common;
-
+use crate::common;
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, UdpSocket};
 use std::time::{Duration, Instant};
 
-use common::{PATIENCE, frame};
+use crate::common::{PATIENCE, frame};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tidewire_bus::{Participant, RawReader, RawTopic};
@@ -118,7 +117,7 @@ fn to(socket: &UdpSocket, bytes: &[u8], at: impl std::net::ToSocketAddrs) {
 
 /// A pair of hosts; says so where there can be none.
 fn pair() -> Option<Pair> {
-    Pair::new().map_err(|error| eprintln!("skipped: {error}")).ok()
+    Pair::new().map_err(|error| tidewire_skip::skip!("{error}")).ok()
 }
 
 /// Slow enough for two busy processors.
@@ -202,7 +201,7 @@ fn what_the_kernel_drops_is_counted() {
         let at = UdpOptions { rung, ..UdpOptions::at("10.9.0.1:7601".parse().unwrap()) };
         match pair.here.run(move || udp::open(&at).map_err(|error| error.to_string())) {
             Ok(receiver) => overflow(receiver, &socket),
-            Err(error) => eprintln!("skipped: {error}"),
+            Err(error) => tidewire_skip::skip!("{error}"),
         }
     }
 }
@@ -236,7 +235,7 @@ fn by_every_way(pair: &Pair, endpoint: &str, interface: &str, test: impl Fn(Stat
                 test(station, rung);
                 worked += 1;
             }
-            Err(error) => eprintln!("skipped: {error}"),
+            Err(error) => tidewire_skip::skip!("{error}"),
         }
     }
     assert!(worked >= 2, "ordinary sockets work everywhere");
@@ -441,7 +440,7 @@ fn an_interface_that_goes_away_is_an_error_not_silence() {
         let mut receiver = match pair.here.run(move || udp::open(&at)) {
             Ok(receiver) => receiver,
             Err(error) => {
-                eprintln!("skipped: {error}");
+                tidewire_skip::skip!("{error}");
                 continue;
             }
         };

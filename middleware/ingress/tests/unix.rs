@@ -1,13 +1,11 @@
 //! Unix domain sockets: frames in, samples out, and what clients do wrong.
 
-mod common;
-
 use std::os::fd::AsFd;
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::time::Duration;
 
-use common::{
+use crate::common::{
     Client, PATIENCE, Site, bus, frame, matched, next, replies, temperature, temperature_frame,
 };
 use tidewire_bus::InstanceState;
@@ -285,7 +283,7 @@ fn said_to_another_user(site: &Site) -> Option<Vec<u8>> {
     });
     let said = thread.join().unwrap();
     if said.is_none() {
-        eprintln!("skipped: being another user takes root");
+        tidewire_skip::skip!("being another user takes root");
     }
     said
 }

@@ -1,12 +1,11 @@
 //! What a program on another vendor's DDS sees of lines.
 
-mod common;
-
+use crate::common;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use common::Site;
+use crate::common::Site;
 use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Participant, Transports};
 use tidewire_ingress::IngressOptions;
@@ -14,7 +13,7 @@ use tidewire_ingress::IngressOptions;
 /// A C program with the types that Cyclone DDS's compiler makes of our IDL; `None` where neither is.
 fn program(dir: &Path) -> Option<Command> {
     if !Path::new("/usr/include/dds/dds.h").exists() {
-        eprintln!("skipped: this system has no Cyclone DDS for C (package cyclonedds-dev)");
+        tidewire_skip::skip!("this system has no Cyclone DDS for C (package cyclonedds-dev)");
         return None;
     }
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");

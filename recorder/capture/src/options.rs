@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use tidewire_bus::Filter;
+use tidewire_bus::select::selects;
 use tidewire_qos::fnmatch::fnmatch;
 
 /// Topics of the infrastructure itself begin so; they are never recorded.
@@ -24,13 +25,15 @@ const RESERVED: &str = "_tidewire/";
 /// assert!(!options.takes("plant/camera") && !options.takes("exchange/quote"));
 /// assert_eq!(options.filter("plant/vibration"), Some("x > 3 OR x < -3"));
 /// assert!(CaptureOptions::default().takes("anything"));
+/// assert!(!CaptureOptions::default().takes("rq/brakeRequest"));
 /// # Ok::<(), String>(())
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct CaptureOptions {
     /// Topic names or shell patterns (`*` any run of characters, `?` one, `[ab]` one of); empty
-    /// takes every topic, also those that appear later.
+    /// takes every topic, also those that appear later. ROS 2's services are taken only by a
+    /// name or pattern that begins with `rq/` or `rr/`.
     pub topics: Vec<String>,
     /// Names or patterns not to take; wins over `topics`.
     pub exclude: Vec<String>,
@@ -64,7 +67,7 @@ impl Default for SnapshotOptions {
 impl SnapshotOptions {
     /// Whether samples of a topic ask for a snapshot.
     pub(crate) fn is_sign(&self, topic: &str) -> bool {
-        named(&self.on, topic)
+        self.on.iter().any(|pattern| selects(pattern, topic))
     }
 }
 
@@ -91,9 +94,11 @@ impl CaptureOptions {
     /// Whether a topic is to be recorded.
     pub fn takes(&self, topic: &str) -> bool {
         let is_sign = self.snapshot.as_ref().is_some_and(|snapshot| snapshot.is_sign(topic));
-        !topic.starts_with(RESERVED)
-            && (self.topics.is_empty() || named(&self.topics, topic) || is_sign)
-            && !named(&self.exclude, topic)
+        let is_selected = match &self.topics[..] {
+            [] => selects("*", topic),
+            patterns => patterns.iter().any(|pattern| selects(pattern, topic)),
+        };
+        !topic.starts_with(RESERVED) && (is_selected || is_sign) && !named(&self.exclude, topic)
     }
 }
 

@@ -73,7 +73,7 @@ struct Other(Child);
 impl Other {
     fn start(task: &str, domain: u16, transports: Transports, dir: &Path) -> Self {
         let child = Command::new(std::env::current_exe().unwrap())
-            .args(["as_the_other_process", "--exact", "--nocapture"])
+            .args(["durable::as_the_other_process", "--exact", "--nocapture"])
             .env("TIDEWIRE_TEST_TASK", task)
             .env("TIDEWIRE_TEST_DOMAIN", domain.to_string())
             .env("TIDEWIRE_TEST_SHM", transports.shm.to_string())

@@ -1,8 +1,6 @@
 //! What InfluxDB 2 answers, by hand for a few rows.
 
-mod support;
-
-use support::{Plant, options};
+use crate::support::{Plant, options};
 use tidewire_flux::Question;
 
 /// Compares line by line, with blanks at the beginning left out.

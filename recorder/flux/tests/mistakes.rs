@@ -1,8 +1,6 @@
 //! What is refused, and with which words.
 
-mod support;
-
-use support::{NOW, Plant, options};
+use crate::support::{NOW, Plant, options};
 use tidewire_flux::{Options, Question};
 
 #[test]

@@ -1,8 +1,6 @@
 //! Statements that change something, as the caller gets them.
 
-mod support;
-
-use support::{Database, Server};
+use crate::support::{Database, Server};
 use tidewire_influxql::statement::{NewPolicy, Statement};
 use tidewire_influxql::{Affected, Options, affected, parse};
 

@@ -1,9 +1,7 @@
 //! Answers are those that InfluxDB 1.6 gives; `support/cases.rs` describes the recorded ones.
 
-mod support;
-
-use support::Server;
-use support::cases::check;
+use crate::support::Server;
+use crate::support::cases::check;
 
 #[test]
 fn answers_are_those_of_influxdb() {

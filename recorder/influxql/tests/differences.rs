@@ -1,8 +1,6 @@
 //! Where answers deliberately are not those of InfluxDB 1.6; the crate's first page lists it.
 
-mod support;
-
-use support::{Database, Server};
+use crate::support::{Database, Server};
 
 #[test]
 fn answers_are_what_one_expects() {

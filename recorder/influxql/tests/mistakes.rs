@@ -1,8 +1,6 @@
 //! What people see when a statement is wrong.
 
-mod support;
-
-use support::{Database, Server};
+use crate::support::{Database, Server};
 use tidewire_influxql::{Options, Parameters, parse, parse_with, run};
 
 #[test]

@@ -1,8 +1,6 @@
 //! No text makes the parser panic, and no statement the rest.
 
-mod support;
-
-use support::{Database, Server};
+use crate::support::{Database, Server};
 use tidewire_influxql::{Options, parse, run};
 
 const SEEDS: [&str; 11] = [

@@ -1,11 +1,8 @@
 //! Tables in CSV, as loggers, spreadsheets and scripts write them.
 
-#[path = "support/rows.rs"]
-mod rows;
-
 use std::sync::Arc;
 
-use rows::read_all;
+use crate::rows::read_all;
 use tidewire_points::{CsvOptions, Format, Heads, Report};
 
 fn options(parameters: &[(&str, &str)]) -> Format {

@@ -1,12 +1,10 @@
 //! Whatever lines look like, the quick way and the careful one find the same in them.
 
-mod support;
-
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use crate::support::{expected, read, target};
 use rand::{Rng, SeedableRng, rngs::StdRng};
-use support::{expected, read, target};
 use tidewire_points::{Heads, Lines, Refusal};
 use tidewire_table::{Batch, Registry};
 

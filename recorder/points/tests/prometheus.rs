@@ -1,11 +1,8 @@
 //! What Prometheus 2.42 sent: a scrape through remote write, and a question through remote read.
 
-#[path = "support/rows.rs"]
-mod rows;
-
 use std::sync::Arc;
 
-use rows::read_all;
+use crate::rows::read_all;
 use tidewire_points::prometheus::{Comparison, Matcher, ReadResponse, read_request};
 use tidewire_points::{Format, Heads, Report};
 

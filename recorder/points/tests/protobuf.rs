@@ -1,13 +1,10 @@
 //! Points in Protocol Buffers: what `points.proto` says, whoever wrote the bytes.
 
-#[path = "support/rows.rs"]
-mod rows;
-
 use std::io::Write;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 
-use rows::read_all;
+use crate::rows::read_all;
 use tidewire_points::{Format, Heads};
 
 /// `points.txt` as the compiler of Google's encodes it.
@@ -78,7 +75,7 @@ fn the_schema_gives_these_bytes() {
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn();
-    let Ok(mut protoc) = protoc else { return eprintln!("left out: there is no protoc") };
+    let Ok(mut protoc) = protoc else { return tidewire_skip::skip!("there is no protoc") };
     let text = include_bytes!("data/points.txt");
     protoc.stdin.take().unwrap().write_all(text).unwrap();
     let output = protoc.wait_with_output().unwrap();

@@ -1,13 +1,10 @@
 //! Points in JSON that come piece by piece: the quick way finds what `json::read` finds, and what is
 //! wrong costs itself.
 
-#[path = "support/rows.rs"]
-mod rows;
-
 use std::sync::Arc;
 
+use crate::rows::{NOW, read_all, shown};
 use rand::{Rng, SeedableRng, rngs::StdRng};
-use rows::{NOW, read_all, shown};
 use tidewire_points::{Format, Heads, Target, json};
 use tidewire_table::Batch;
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use regex::Regex;
+use tidewire_bus::select::{is_ros_service, selects};
 use tidewire_idl::{Sample, TypeHandle, TypeSupport};
 use tidewire_qos::Qos;
 use tidewire_qos::fnmatch::{fnmatch, has_wildcard};
@@ -81,6 +82,21 @@ impl Plan {
             let found = regex.as_ref().is_some_and(|r| r.is_match(topic));
             (all || found || named(&options.topics, topic)) && !named(&options.exclude, topic)
         };
+        // A replay of requests would call the robot's services again.
+        let is_named = |topic: &str| {
+            let by_regex = regex.as_ref().is_some_and(|regex| {
+                is_ros_service(regex.as_str().trim_start_matches('^')) && regex.is_match(topic)
+            });
+            by_regex || options.topics.iter().any(|pattern| selects(pattern, topic))
+        };
+        let is_held_back = |topic: &str| is_ros_service(topic) && !is_named(topic);
+        let services = recorded.iter().filter(|it| selected(&it.name) && is_held_back(&it.name));
+        if let count @ 1.. = services.count() {
+            tracing::warn!(
+                "not played: {count} topic(s) of ROS 2's services and actions; to call those again, name them: 'rq/*'"
+            );
+        }
+        let selected = |topic: &str| selected(topic) && !is_held_back(topic);
         let own = own_topics(options);
         let is_own = |topic: &Recorded| own.contains(&on_bus(topic, options));
         let (left_out, played): (Vec<&Recorded>, Vec<&Recorded>) =

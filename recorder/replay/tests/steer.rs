@@ -1,10 +1,8 @@
 //! A running replay does what it is asked, by its own program and over a topic, and tells where it is.
 
-mod common;
-
 use std::sync::atomic::AtomicBool;
 
-use common::*;
+use crate::common::*;
 use tidewire_bus::{RawReader, RawTopic};
 use tidewire_qos::Qos;
 use tidewire_replay::{Command, Controls, Progress, ReplayOptions};

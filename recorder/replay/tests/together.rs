@@ -1,11 +1,9 @@
 //! Several recordings as one, and the same order every time.
 
-mod common;
-
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use common::*;
+use crate::common::*;
 use tidewire_bus::RawReader;
 use tidewire_qos::{History, Qos};
 use tidewire_replay::{ReplayError, ReplayOptions, Summary};

@@ -1,8 +1,6 @@
 //! Each kind of rule by what it does to rows.
 
-mod support;
-
-use support::{check, check_in};
+use crate::support::{check, check_in};
 
 #[test]
 fn ranges() {

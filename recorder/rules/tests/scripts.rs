@@ -1,10 +1,8 @@
 //! Scripts by what they do to rows.
 
-mod support;
-
 use std::fmt::Write;
 
-use support::{check, keeper, read};
+use crate::support::{check, keeper, read};
 use tidewire_points::Heads;
 use tidewire_rules::Trial;
 use tidewire_store::Batch;

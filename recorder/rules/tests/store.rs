@@ -1,11 +1,9 @@
 //! Rules in front of a store.
 
-mod support;
-
 use std::path::Path;
 use std::sync::Arc;
 
-use support::{keeper, read, values};
+use crate::support::{keeper, read, values};
 use tidewire_points::Heads;
 use tidewire_rules::{Keeper, QUARANTINE};
 use tidewire_store::{Store, TableName};

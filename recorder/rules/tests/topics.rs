@@ -1,12 +1,11 @@
 //! Rules that look at samples of topics, in front of a store.
 
-mod support;
-
+use crate::support;
 use std::sync::Arc;
 
+use crate::support::keeper;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use support::keeper;
 use tidewire_idl::{Codec, Encoding, KeyHash, Sample, SampleInfo, TypeHandle, TypeRegistry};
 use tidewire_rules::{Keeper, QUARANTINE};
 use tidewire_store::{Store, StoreReader, TopicMeta};

@@ -1,11 +1,9 @@
 //! A reader beside a writer: counts never go back, are exact, and are one consistent cut.
 
-mod common;
-
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use common::*;
+use crate::common::*;
 use tidewire_store::{Scan, Store, StoreOptions, StoreReader, TopicMeta, verify};
 
 #[test]

@@ -2,15 +2,13 @@
 //!
 //! The victim is this test binary itself, started again with a folder in its environment.
 
-mod common;
-
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use common::*;
+use crate::common::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tidewire_store::{Store, StoreOptions, StoreReader, TopicMeta, verify};
@@ -54,7 +52,7 @@ fn victim() {
 
 fn start(dir: &Path, from: u64) -> Child {
     Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "victim", "--nocapture", "--test-threads=1"])
+        .args(["--exact", "crash::victim", "--nocapture", "--test-threads=1"])
         .env(DIR, dir)
         .env(START, from.to_string())
         .stdout(Stdio::piped())

@@ -1,11 +1,9 @@
 //! Damage is reported with its file and place, the rest stays readable, and nothing crashes.
 
-mod common;
-
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use common::*;
+use crate::common::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tidewire_store::{Scan, Store, StoreError, StoreOptions, StoreReader, TopicMeta, verify};

@@ -1,15 +1,13 @@
 //! A disk that fails: full, with I/O errors, half-way through a write. Nothing acknowledged is lost,
 //! appends are refused with a place and a remedy, and recording goes on when the disk does.
 
-mod common;
-
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use common::*;
+use crate::common::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tidewire_store::files::{Files, LogFile, OsFiles};

@@ -1,10 +1,8 @@
 //! The bytes on disk, as `docs/format.md` draws them. A change here is a new format version.
 
-mod common;
-
 use std::fs;
 
-use common::*;
+use crate::common::*;
 use tidewire_store::{Store, TopicMeta};
 
 fn hex(bytes: &[u8]) -> String {

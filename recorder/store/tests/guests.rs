@@ -1,13 +1,11 @@
 //! Readers that may read and nothing else: another user, a folder that is closed to writing, a
 //! read-only file system.
 
-mod common;
-
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use common::*;
+use crate::common::*;
 use rustix::process::{Gid, Uid};
 use rustix::thread::{set_thread_gid, set_thread_groups, set_thread_uid};
 use tidewire_store::{Store, StoreError, StoreReader, TopicMeta, verify};
@@ -15,7 +13,7 @@ use tidewire_store::{Store, StoreError, StoreReader, TopicMeta, verify};
 /// Does `work` as a user who owns nothing here. Users are a matter of threads to the kernel.
 fn as_nobody<R: Send>(work: impl FnOnce() -> R + Send) -> Option<R> {
     if !rustix::process::geteuid().is_root() {
-        eprintln!("skipped: it takes root to become another user");
+        tidewire_skip::skip!("it takes root to become another user");
         return None;
     }
     std::thread::scope(|scope| {

@@ -1,8 +1,6 @@
 //! Leaves of a block are what its samples decode to, or they are refused.
 
-mod common;
-
-use common::{lazy, sample, vibration_payload, vibration_topic};
+use crate::common::{lazy, sample, vibration_payload, vibration_topic};
 use tidewire_idl::InstanceState;
 use tidewire_store::{Leaf, Leaves, Scan, Store, StoreReader};
 

@@ -1,12 +1,10 @@
 //! What is loaded without the journal is in the recording like everything else, also beside what is recorded meanwhile.
 
-mod common;
-
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use crate::common::*;
 use bytes::Bytes;
-use common::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tidewire_idl::{Definition, Member, Primitive, Sample, TypeDescriptor, TypeRef};

@@ -1,13 +1,12 @@
 //! What happens rarely: copies made at the wrong moment, files that cannot be read, somebody who writes while
 //! another one deletes.
 
-mod common;
-
+use crate::common;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use common::{fast, lazy, sample};
+use crate::common::{fast, lazy, sample};
 use tidewire_store::tables::Tables;
 use tidewire_store::{Store, StoreOptions, StoreReader, TableName, TopicMeta, Value, Want};
 

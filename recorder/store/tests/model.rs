@@ -1,12 +1,10 @@
 //! Random operations against a plain map: whatever is done in whatever order, a recording holds the
 //! samples that were appended, and no others.
 
-mod common;
-
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use common::*;
+use crate::common::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tidewire_idl::{InstanceState, Sample};

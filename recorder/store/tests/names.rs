@@ -1,15 +1,13 @@
 //! A power loss takes names that no fsync of their folder has reached. Before samples count as
 //! acknowledged, and before their journal goes, all names on the way to them are durable.
 
-mod common;
-
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use common::*;
+use crate::common::*;
 use tidewire_store::files::{Files, LogFile, OsFiles};
 use tidewire_store::{Store, StoreOptions, TopicMeta};
 

@@ -1,8 +1,6 @@
 //! What goes in comes out: sealed or not, in order or not, of a known type or not.
 
-mod common;
-
-use common::*;
+use crate::common::*;
 use tidewire_idl::{InstanceState, Sample};
 use tidewire_store::{
     Encoding, Scan, Store, StoreError, StoreOptions, StoreReader, TopicMeta, verify,

@@ -1,12 +1,10 @@
 //! What a store does not open, and what it says then.
 
-mod common;
-
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use common::*;
+use crate::common::*;
 use tidewire_store::{Manifest, Store, StoreError, StoreOptions, StoreReader, TopicMeta, verify};
 
 fn set_format(dir: &Path, version: &str) {

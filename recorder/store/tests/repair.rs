@@ -1,16 +1,14 @@
 //! Recordings with flipped, overwritten, cut and missing bytes become whole again, and lose no more than what cannot be
 //! read; also when the repair is killed.
 
-mod common;
-
 use std::fs::{self, OpenOptions};
 use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use common::folder::{copy, files, readable};
-use common::*;
+use crate::common::folder::{copy, files, readable};
+use crate::common::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tidewire_store::repair::{RepairOptions, Repaired, repair};
@@ -176,7 +174,7 @@ fn a_repair_that_is_killed_loses_nothing() {
         copy(dir.path(), &own);
         for _ in 0..3 {
             let mut child = Command::new(std::env::current_exe().unwrap())
-                .args(["--exact", "victim", "--nocapture", "--test-threads=1"])
+                .args(["--exact", "repair::victim", "--nocapture", "--test-threads=1"])
                 .env(DIR, &own)
                 .stdout(Stdio::null())
                 .stderr(Stdio::null())

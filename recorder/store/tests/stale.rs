@@ -1,11 +1,9 @@
 //! Programs that read the index through LMDB and are killed must not make it grow for ever.
 
-mod common;
-
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use common::*;
+use crate::common::*;
 use tidewire_store::{Store, TopicMeta};
 
 const SHARD: &str = "TIDEWIRE_TEST_SHARD";
@@ -38,7 +36,7 @@ fn a_reader_that_was_killed_does_not_keep_old_pages() {
         let shard = dir.path().join("index");
         if with_reader {
             let mut reader = Command::new(std::env::current_exe().unwrap())
-                .args(["--exact", "reads_until_it_is_killed", "--nocapture"])
+                .args(["--exact", "stale::reads_until_it_is_killed", "--nocapture"])
                 .env(SHARD, &shard)
                 .stdout(Stdio::piped())
                 .spawn()

@@ -1,13 +1,12 @@
 //! Tables through the journal, files, merges, deletions and restarts, beside a map that cannot be
 //! wrong.
 
-mod common;
-
+use crate::common;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::Duration;
 
-use common::{ALL, HOUR, Model, fast, fill, read};
+use crate::common::{ALL, HOUR, Model, fast, fill, read};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tidewire_store::{Store, StoreOptions, StoreReader, TableName, Value, Want};

@@ -3,15 +3,13 @@
 //!
 //! The victim is this test binary itself, started again with a folder in its environment.
 
-mod common;
-
 use std::io::{BufRead, BufReader, Write};
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use common::fast;
+use crate::common::fast;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tidewire_store::tables::Tables;
@@ -92,7 +90,7 @@ fn numbers(tables: &Tables) -> Vec<i64> {
 /// Runs the victim for a while; what it said last of each kind.
 fn kill(dir: &Path, from: i64, life: Duration) -> [i64; 3] {
     let mut child = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "victim", "--nocapture", "--test-threads=1"])
+        .args(["--exact", "tables_crash::victim", "--nocapture", "--test-threads=1"])
         .env(DIR, dir)
         .env(START, from.to_string())
         .stdout(Stdio::piped())

@@ -1,13 +1,11 @@
 //! Recordings are made smaller, and lose what somebody wants gone: nothing else changes, also where the program is killed.
 
-mod common;
-
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use common::folder::{copy, files, readable};
-use common::*;
+use crate::common::folder::{copy, files, readable};
+use crate::common::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tidewire_store::repair::{RepairOptions, repair};
@@ -78,7 +76,7 @@ fn a_killed_compaction_changes_nothing() {
         let own = scratch.path().join(round.to_string());
         copy(dir.path(), &own);
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "victim", "--test-threads=1"])
+            .args(["--exact", "upkeep::victim", "--test-threads=1"])
             .env(DIR, &own)
             .stdout(Stdio::null())
             .stderr(Stdio::null())

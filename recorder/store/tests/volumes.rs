@@ -1,7 +1,5 @@
 //! Stores that take in the same and keep old volumes for each other, beside a map that cannot be wrong.
 
-mod common;
-
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::Debug;
 use std::ops::RangeInclusive;
@@ -9,7 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use common::{ALL, HOUR, Model, fast, fill, read, sample, vibration_payload, vibration_topic};
+use crate::common::{
+    ALL, HOUR, Model, fast, fill, read, sample, vibration_payload, vibration_topic,
+};
 use parking_lot::{Mutex, RwLock};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};

@@ -23,7 +23,7 @@ fn a_day_in_a_minute_takes_no_more_memory_and_disk_at_its_end() {
     let (told, errors) = (&output.stdout, String::from_utf8_lossy(&output.stderr));
     let told: serde_json::Value =
         serde_json::from_slice(told).unwrap_or_else(|_| panic!("{errors}"));
-    assert!(told["samples"].as_u64() > Some(1_000_000), "{told}");
+    assert_eq!(told["samples"], 24_000_000, "{told}");
     assert!(told["archive"]["to"].as_f64() > Some(1e5), "nothing was moved: {told:#}");
     // How long a write takes depends on what else the machine does.
     for what in ["memory", "disk", "archive"] {

@@ -81,7 +81,6 @@ pub fn participant(domain: u16) -> Participant {
 ///
 /// # Panics
 /// The bus does not start.
-#[cfg(feature = "cyclone")]
 pub fn participant_with_peers(domain: u16) -> Participant {
     let builder = Participant::builder().domain(domain).name("interop");
     let builder = builder.dds(tidewire_bus::Backend::Cyclone).peers(crate::HOSTS);

@@ -93,7 +93,7 @@ impl Vendor {
                 "{} is not installed; run deploy/setup.sh test (make test does)",
                 recipe.package
             );
-            eprintln!("skipped: this system has no package {} ({self:?})", recipe.package);
+            tidewire_skip::skip!("this system has no package {} ({self:?})", recipe.package);
             return None;
         }
         Some(compile(&recipe))

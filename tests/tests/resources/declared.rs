@@ -99,7 +99,7 @@ fn a_quota_holds_and_a_busy_control_node_loses_real_time() {
 fn without_root_it_goes_as_far_as_it_may_and_says_how_far() {
     let scene = Scene::without_root();
     if scene.user.is_none() {
-        return eprintln!("skipped: it takes root to become a user without privileges");
+        return tidewire_skip::skip!("it takes root to become a user without privileges");
     }
     let file = format!(
         "{}  driver: {{run: [sleep, '600'], resources: {{class: control, cpu: 0.5, pin: 999}}}}\n",

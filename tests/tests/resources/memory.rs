@@ -119,7 +119,7 @@ fn a_node_without_a_limit_is_stopped_before_its_host_is_full() {
     let limit = host.join("memory.limit_in_bytes");
     if fs::create_dir(&host).is_err() || fs::write(&limit, "300M").is_err() {
         let _ = fs::remove_dir(&host);
-        return eprintln!("skipped: it takes root and cgroup v1 to make a small host");
+        return tidewire_skip::skip!("it takes root and cgroup v1 to make a small host");
     }
     scene.write("run.yaml", &file("{}"));
     let line = format!(

@@ -8,7 +8,7 @@ use tidewire_idl::{Encoding, Representation, TypeHandle};
 use tidewire_qos::{DataRepresentation, Qos};
 use tidewire_tests::{Child, PATIENCE, Peer};
 
-use crate::{COUNT, twin};
+use crate::types::{COUNT, twin};
 
 /// A writer of ours that announces its type, and the values peers would write.
 struct Ours {

@@ -9,7 +9,7 @@ use tidewire_idl::xtypes::{Relation, TypeObjects};
 use tidewire_tests::interop::tools::{interrupt, recorded};
 use tidewire_tests::{Child, PATIENCE, Peer, text, tidewire, until};
 
-use crate::{COUNT, twin};
+use crate::types::{COUNT, twin};
 
 fn on_cyclone(args: &[&str]) -> Command {
     let mut command = tidewire(args);

@@ -7,7 +7,7 @@ mod writer;
 use parking_lot::Mutex;
 use pyo3::prelude::*;
 use serde_json::json;
-use tidewire_bus::{BACKEND_VARIABLE, Backend, RawTopic, TopicFollower, why};
+use tidewire_bus::{Backend, RawTopic, TopicFollower, why};
 use tidewire_qos::Profile;
 
 use self::policies::Wishes;
@@ -18,13 +18,10 @@ use crate::own::Own;
 use crate::sample::Type;
 use crate::wait;
 
-/// Readies the process for a participant. Unless it is told, that is on Cyclone DDS, which reads the types that others announce.
-pub fn prepare() {
-    tidewire::embed::prepare();
-    let is_told = std::env::var_os(BACKEND_VARIABLE).is_some_and(|it| !it.is_empty());
-    if !is_told && Backend::Cyclone.is_built_in() {
-        Backend::Cyclone.choose();
-    }
+/// Whether a name or a pattern selects a topic, as in every command.
+#[pyfunction]
+pub fn selects(pattern: &str, topic: &str) -> bool {
+    tidewire_bus::select::selects(pattern, topic)
 }
 
 #[pyclass(frozen, module = "tidewire._native")]
@@ -48,7 +45,7 @@ impl Participant {
         peers: Vec<String>,
         qos: Option<&str>,
     ) -> PyResult<Self> {
-        prepare();
+        tidewire::embed::prepare();
         let join = || -> anyhow::Result<_> {
             let backend = dds.map_or_else(Backend::chosen, str::parse)?;
             let builder = tidewire_bus::Participant::builder().dds(backend);

@@ -2,6 +2,7 @@
 //! `std_msgs/msg/String` is `rt/chatter` of `std_msgs::msg::dds_::String_` on the bus.
 
 use tidewire_bus::TopicInfo;
+use tidewire_bus::select::is_ros_service;
 
 /// Before the topics of ROS 2; services and actions have other prefixes.
 const PREFIX: &str = "rt/";
@@ -17,7 +18,7 @@ pub struct Names {
 impl Names {
     /// The bus's name of the topic a person calls `name`.
     pub fn on_bus(self, name: &str) -> String {
-        if !self.ros || name.starts_with(PREFIX) {
+        if !self.ros || name.starts_with(PREFIX) || is_ros_service(name) {
             return name.to_owned();
         }
         format!("{PREFIX}{}", name.trim_start_matches('/'))
@@ -69,6 +70,7 @@ mod tests {
         assert_eq!(ros.on_bus("/chatter"), "rt/chatter");
         assert_eq!(ros.on_bus("chatter"), "rt/chatter");
         assert_eq!(ros.on_bus("rt/chatter"), "rt/chatter");
+        assert_eq!(ros.on_bus("rq/brakeRequest"), "rq/brakeRequest");
         assert_eq!(ros.topic("rt/arm/joint_states"), "/arm/joint_states");
         assert_eq!(ros.topic("ros_discovery_info"), "ros_discovery_info");
         assert_eq!(ros.ty("std_msgs::msg::dds_::String_"), "std_msgs/msg/String");

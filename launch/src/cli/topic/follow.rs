@@ -5,9 +5,10 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use anyhow::bail;
+use tidewire_bus::select::selects;
 use tidewire_bus::{Participant, RawReader, TopicInfo};
 use tidewire_idl::{TypeHandle, TypeRegistry};
-use tidewire_qos::fnmatch::{fnmatch, has_wildcard};
+use tidewire_qos::fnmatch::has_wildcard;
 use tidewire_qos::{Durability, Profile};
 
 use super::figures::Figures;
@@ -86,11 +87,17 @@ impl<'a> Topics<'a> {
         Ok(warnings)
     }
 
+    /// The last look, if types are still being asked for: their topics are not passed over in silence.
+    pub fn stop_asking(&mut self) -> anyhow::Result<Vec<String>> {
+        let mut is_asking = false;
+        for asked in self.asked.values_mut().filter(|asked| (1..ASKED).contains(&**asked)) {
+            (*asked, is_asking) = (ASKED, true);
+        }
+        if is_asking { self.look() } else { Ok(Vec::new()) }
+    }
+
     fn is_wanted(&self, name: &str) -> bool {
-        self.args.topics.iter().any(|topic| {
-            let topic = self.args.names.on_bus(topic);
-            topic == name || (has_wildcard(&topic) && fnmatch(&topic, name))
-        })
+        self.args.topics.iter().any(|topic| selects(&self.args.names.on_bus(topic), name))
     }
 
     /// Whether nothing else was asked for. A pattern asks for what may still come.
@@ -145,7 +152,7 @@ impl<'a> Topics<'a> {
         let found = |topic: &&String| {
             let topic = &self.args.names.on_bus(topic);
             let measured = self.measured.iter().map(|m| &m.info.name);
-            measured.chain(&self.refused).any(|name| name == topic || fnmatch(topic, name))
+            measured.chain(&self.refused).any(|name| selects(topic, name))
         };
         self.args.topics.iter().find(|topic| !found(topic)).map(String::as_str)
     }

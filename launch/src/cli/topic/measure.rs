@@ -112,6 +112,7 @@ pub fn run(args: &Args, json: bool, view: &View) -> anyhow::Result<()> {
     }
     progress.clear();
     screen.clear();
+    topics.stop_asking()?.iter().for_each(|warning| output::note(warning));
     let measured = &topics.measured;
     if json {
         for topic in measured {

@@ -61,14 +61,14 @@ impl Builder {
         self
     }
 
-    /// Which DDS to use. Default: what [`Backend::chosen`] says, RustDDS unless somebody chose.
+    /// Which DDS to use. Default: what [`Backend::chosen`] says, RustDDS unless the program or its environment chose.
     pub fn dds(mut self, backend: Backend) -> Self {
         self.backend = Some(backend);
         self
     }
 
     /// Announce and multicast only on this interface: its name (`eth0`, `lo`) or its address. May be
-    /// called more than once. Default: all.
+    /// called more than once. Default: all; on Cyclone DDS at most four.
     pub fn interface(mut self, interface: impl Into<Option<String>>) -> Self {
         self.interfaces.extend(interface.into());
         self
@@ -145,6 +145,11 @@ impl Builder {
                 }
             }
             chosen.clone_from(&options.interfaces);
+            // Cyclone's own configuration may name interfaces too.
+            let is_configured = std::env::var_os("CYCLONEDDS_URI").is_some_and(|it| !it.is_empty());
+            if backend == Backend::Cyclone && chosen.is_empty() && !is_configured {
+                options.interfaces = interfaces::default_for_cyclone();
+            }
             Some(DdsParticipant::start(backend, options)?)
         } else {
             None

@@ -1,8 +1,20 @@
 //! Network interfaces by name or address.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use nix::net::if_::InterfaceFlags;
+
 use crate::error::BusError;
+
+/// Interfaces that a participant of Cyclone DDS can use.
+const MAX_CYCLONE_INTERFACES: usize = 4;
+
+struct Interface {
+    name: String,
+    address: IpAddr,
+    flags: InterfaceFlags,
+}
 
 /// The IPv4 addresses of `interface`, given by name or as one address of it.
 pub(crate) fn resolve(interface: &str) -> Result<Vec<IpAddr>, BusError> {
@@ -10,11 +22,12 @@ pub(crate) fn resolve(interface: &str) -> Result<Vec<IpAddr>, BusError> {
     let address = interface.parse::<IpAddr>().ok();
     let found: Vec<IpAddr> = all
         .iter()
-        .filter(|(name, a)| name == interface || Some(*a) == address)
-        .map(|(_, a)| *a)
+        .filter(|it| it.name == interface || Some(it.address) == address)
+        .map(|it| it.address)
         .collect();
     if found.is_empty() {
-        let known: Vec<String> = all.iter().map(|(name, a)| format!("{name} ({a})")).collect();
+        let known: Vec<String> =
+            all.iter().map(|it| format!("{} ({})", it.name, it.address)).collect();
         return Err(BusError::Interface(interface.to_owned(), known.join(", ")));
     }
     Ok(found)
@@ -22,18 +35,38 @@ pub(crate) fn resolve(interface: &str) -> Result<Vec<IpAddr>, BusError> {
 
 /// The IPv4 addresses of all interfaces.
 pub(crate) fn all() -> Vec<IpAddr> {
-    addresses().into_iter().map(|(_, address)| address).collect()
+    addresses().into_iter().map(|it| it.address).collect()
 }
 
-/// Name and address of every interface that has IPv4.
-fn addresses() -> Vec<(String, IpAddr)> {
+/// The interfaces that lead to other hosts, those with multicast first. By itself Cyclone DDS would use only one of them.
+pub(crate) fn default_for_cyclone() -> Vec<IpAddr> {
+    let mut usable = addresses();
+    usable.retain(|it| {
+        it.flags.contains(InterfaceFlags::IFF_UP | InterfaceFlags::IFF_RUNNING)
+            && !it.flags.contains(InterfaceFlags::IFF_LOOPBACK)
+    });
+    usable.sort_by_key(|it| !it.flags.contains(InterfaceFlags::IFF_MULTICAST));
+    let mut seen = BTreeSet::new();
+    usable.retain(|it| seen.insert(it.address));
+    if let Some(unused @ [_, ..]) = usable.get(MAX_CYCLONE_INTERFACES..) {
+        let unused: Vec<&str> = unused.iter().map(|it| it.name.as_str()).collect();
+        tracing::warn!(
+            "Cyclone DDS uses at most {MAX_CYCLONE_INTERFACES} network interfaces, so not {}: choose with --interface",
+            unused.join(", ")
+        );
+    }
+    usable.iter().take(MAX_CYCLONE_INTERFACES).map(|it| it.address).collect()
+}
+
+/// Every interface that has IPv4.
+fn addresses() -> Vec<Interface> {
     let Ok(all) = nix::ifaddrs::getifaddrs() else {
         return Vec::new();
     };
     all.filter_map(|entry| {
         let address = entry.address?;
         let address = address.as_sockaddr_in()?.ip();
-        Some((entry.interface_name, address.into()))
+        Some(Interface { name: entry.interface_name, address: address.into(), flags: entry.flags })
     })
     .collect()
 }

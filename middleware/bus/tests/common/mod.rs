@@ -1,6 +1,8 @@
 //! What the tests of the bus share.
 #![allow(dead_code)]
 
+pub mod writing;
+
 use std::time::{Duration, Instant};
 
 use tidewire_bus::{Participant, RawTopic, Sample, Transports, testing};

@@ -3,10 +3,10 @@
 use tidewire_qos::Qos;
 use tidewire_qos::policy::Policy;
 
-use crate::cases::Found;
 use crate::common::everything;
-use crate::face::Combination;
-use crate::refusals::refused;
+use crate::conformance::cases::Found;
+use crate::conformance::face::Combination;
+use crate::conformance::refusals::refused;
 
 /// Each side finds what the other has announced, whatever bytes they are.
 fn told(

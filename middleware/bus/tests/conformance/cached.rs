@@ -6,9 +6,9 @@ use tidewire_qos::{Duration, Qos};
 use tidewire_types::bench::Block64;
 use tidewire_types::sensor::Temperature;
 
-use crate::cases::Found;
 use crate::common::{everything, wait};
-use crate::face::{Combination, W};
+use crate::conformance::cases::Found;
+use crate::conformance::face::{Combination, W};
 
 enum C {
     Keyed(CachedReader<Temperature>),

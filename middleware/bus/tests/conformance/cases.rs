@@ -3,8 +3,8 @@
 use tidewire_qos::policy::Policy;
 use tidewire_qos::support::Support;
 
-use crate::face::Combination;
-use crate::{
+use crate::conformance::face::Combination;
+use crate::conformance::{
     announced, cached, delivery, durable, lifecycle, liveliness, matching, ownership, partition,
     refusals,
 };

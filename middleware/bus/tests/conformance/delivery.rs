@@ -8,9 +8,9 @@ use tidewire_qos::policy::{
 };
 use tidewire_qos::{Duration, Qos};
 
-use crate::cases::Found;
 use crate::common::{everything, settle, wait};
-use crate::face::Combination;
+use crate::conformance::cases::Found;
+use crate::conformance::face::Combination;
 
 pub fn reliable(c: &Combination<'_>) -> Found {
     let (writer, reader) = c.matched("all", &everything(), &everything()).unwrap();

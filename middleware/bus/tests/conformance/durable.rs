@@ -6,9 +6,9 @@ use tidewire_bus::{DurabilityService, Participant, Sample};
 use tidewire_qos::Qos;
 use tidewire_qos::policy::{Durability, History};
 
-use crate::cases::Found;
 use crate::common::{everything, settle, wait};
-use crate::face::{Combination, Hosts};
+use crate::conformance::cases::Found;
+use crate::conformance::face::{Combination, Hosts};
 
 pub fn transient(c: &Combination<'_>) -> Found {
     outlives(c, Durability::Transient)

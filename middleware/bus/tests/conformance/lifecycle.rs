@@ -6,9 +6,9 @@ use tidewire_idl::InstanceState;
 use tidewire_qos::support::Support;
 use tidewire_qos::{Duration, Qos};
 
-use crate::cases::Found;
 use crate::common::{everything, wait};
-use crate::face::{Combination, Told, instance};
+use crate::conformance::cases::Found;
+use crate::conformance::face::{Combination, Told, instance};
 
 /// A writer that goes is no longer matched.
 pub fn automatic(c: &Combination<'_>) -> Found {

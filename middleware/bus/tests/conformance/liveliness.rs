@@ -7,10 +7,10 @@ use tidewire_idl::InstanceState;
 use tidewire_qos::policy::{LivelinessKind, Ownership, Policy};
 use tidewire_qos::{Duration, Liveliness, Qos};
 
-use crate::cases::Found;
 use crate::common::{everything, wait};
-use crate::face::{Combination, R, W};
-use crate::refusals::refused;
+use crate::conformance::cases::Found;
+use crate::conformance::face::{Combination, R, W};
+use crate::conformance::refusals::refused;
 
 /// Long enough for a loaded machine, which on the way over DDS delays more threads.
 fn lease_of(c: &Combination<'_>) -> Span {

@@ -6,9 +6,9 @@ use tidewire_qos::policy::{
 };
 use tidewire_qos::{Duration, Qos};
 
-use crate::cases::Found;
 use crate::common::{everything, settle};
-use crate::face::Combination;
+use crate::conformance::cases::Found;
+use crate::conformance::face::Combination;
 
 /// The stronger side is served by the stronger, the weaker by both.
 fn ordered(c: &Combination<'_>, weak: &Qos, strong: &Qos) -> Found {

@@ -4,9 +4,9 @@ use tidewire_qos::Qos;
 use tidewire_qos::policy::{History, Ownership};
 use tidewire_qos::support::Support;
 
-use crate::cases::Found;
 use crate::common::{everything, settle, wait};
-use crate::face::{Combination, R};
+use crate::conformance::cases::Found;
+use crate::conformance::face::{Combination, R};
 
 fn exclusively(strength: i32) -> Qos {
     Qos { ownership: Ownership::Exclusive, ownership_strength: strength, ..everything() }

@@ -3,10 +3,10 @@
 use tidewire_qos::Qos;
 use tidewire_qos::policy::Policy;
 
-use crate::cases::Found;
 use crate::common::{everything, settle};
-use crate::face::Combination;
-use crate::refusals::refused;
+use crate::conformance::cases::Found;
+use crate::conformance::face::Combination;
+use crate::conformance::refusals::refused;
 
 fn within(names: &[&str]) -> Qos {
     let partition = names.iter().map(|name| (*name).to_owned()).collect();

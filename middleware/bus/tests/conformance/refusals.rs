@@ -5,9 +5,9 @@ use tidewire_qos::policy::{AccessScope, DataRepresentation, Policy, TypeConsiste
 use tidewire_qos::support::Support;
 use tidewire_qos::{Duration, Qos};
 
-use crate::cases::Found;
 use crate::common::everything;
-use crate::face::Combination;
+use crate::conformance::cases::Found;
+use crate::conformance::face::Combination;
 
 /// Both sides must refuse, or the one that the policy is of.
 pub fn refused(c: &Combination<'_>, policy: Policy, qos: &Qos, sides: &str) -> Found {

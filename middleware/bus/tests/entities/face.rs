@@ -11,7 +11,7 @@ use tidewire_types::bench::Block64;
 use tidewire_types::sensor::Temperature;
 
 use crate::common::{BOTH, DDS, PATIENCE, SHM, pair};
-pub use crate::writing::{W, block, temperature};
+pub use crate::entities::writing::{W, block, temperature};
 
 /// Two participants, and the kind of endpoints they get.
 pub struct Bench {

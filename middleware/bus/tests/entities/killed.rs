@@ -7,7 +7,7 @@ use tidewire_bus::{InstanceStateKind, Participant, States, StatusMask, Transport
 use tidewire_types::sensor::Temperature;
 
 use crate::common::*;
-use crate::face::temperature;
+use crate::entities::face::temperature;
 
 /// Over DDS a participant that says nothing more is there until its lease is over: up to a minute.
 const LEASE: Duration = Duration::from_secs(120);
@@ -57,7 +57,7 @@ fn kill_its_writer(over: &str, transports: Transports) {
     set.attach(&ended).unwrap();
     let mut other = Other(
         Command::new(std::env::current_exe().unwrap())
-            .args(["killed::as_the_writer_to_be_killed", "--exact", "--nocapture"])
+            .args(["entities::killed::as_the_writer_to_be_killed", "--exact", "--nocapture"])
             .env("TIDEWIRE_TEST_ENTITIES_DOMAIN", domain.to_string())
             .env("TIDEWIRE_TEST_ENTITIES_OVER", over)
             .stdout(Stdio::null())

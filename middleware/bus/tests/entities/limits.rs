@@ -8,7 +8,7 @@ use tidewire_qos::policy::{History, Policy};
 use tidewire_qos::{Duration, Qos};
 
 use crate::common::*;
-use crate::face::*;
+use crate::entities::face::*;
 
 fn all_of(reader: &R, last: u32) -> Vec<u32> {
     let mut got = Vec::new();

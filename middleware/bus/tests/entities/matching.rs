@@ -7,7 +7,7 @@ use tidewire_types::bench::Block64;
 use tidewire_types::sensor::Temperature;
 
 use crate::common::*;
-use crate::face::*;
+use crate::entities::face::*;
 
 #[test]
 fn who_is_matched_counts_once() {

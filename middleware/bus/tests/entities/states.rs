@@ -10,7 +10,7 @@ use tidewire_qos::{Duration, Qos};
 use tidewire_types::sensor::Temperature;
 
 use crate::common::*;
-use crate::face::*;
+use crate::entities::face::*;
 
 fn until(reader: &R, what: &str, enough: impl Fn(&R) -> bool) {
     wait(what, || enough(reader));

@@ -8,7 +8,7 @@ use tidewire_bus::{ReaderStatus, States, StatusMask, WriterStatus};
 use tidewire_types::sensor::Temperature;
 
 use crate::common::*;
-use crate::face::*;
+use crate::entities::face::*;
 
 async fn next<S: Stream + Unpin>(stream: &mut S) -> S::Item {
     poll_fn(|cx| Pin::new(&mut *stream).poll_next(cx)).await.expect("it has no end")

@@ -8,7 +8,7 @@ use tidewire_qos::{Duration, Qos};
 use tidewire_types::sensor::Temperature;
 
 use crate::common::*;
-use crate::face::*;
+use crate::entities::face::*;
 
 #[test]
 fn data_and_matches_wake_whoever_waits() {

@@ -55,7 +55,7 @@ impl Window {
 
 /// A change that waits to be written.
 #[derive(Clone)]
-pub(super) struct Late {
+pub(crate) struct Late {
     pub payload: Bytes,
     pub key: KeyHash,
     pub status: u32,

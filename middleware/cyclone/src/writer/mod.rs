@@ -16,6 +16,7 @@ use tidewire_qos::{DataRepresentation, Durability};
 use tidewire_transport::dds::{DdsError, DdsWriteError, check_payload};
 use tidewire_transport::{Counter, EndpointSpec};
 
+use crate::alias::{AliasWriter, Naming};
 use crate::batch::Batch;
 use crate::callback;
 use crate::endpoint::{Endpoint, Listener};
@@ -23,8 +24,8 @@ use crate::participant::Owner;
 use crate::serdata::Serdata;
 use crate::sys::{check, reason};
 use crate::{qos, security, sertype};
-use backlog::{Backlog, Late};
-pub(crate) use backlog::{Share, Window};
+use backlog::Backlog;
+pub(crate) use backlog::{Late, Share, Window};
 
 /// Largest time RTPS can say, 2106 (RTPS 2.5, 9.3.2.1), in ns since the Unix epoch.
 const MAX_TIME: i64 = (u32::MAX as i64 - 1) * 1_000_000_000;
@@ -32,6 +33,7 @@ const MAX_TIME: i64 = (u32::MAX as i64 - 1) * 1_000_000_000;
 /// A writer on the wire; dropping it leaves the topic.
 pub struct DdsWriter {
     inner: Arc<Inner>,
+    alias: Option<Arc<AliasWriter>>,
 }
 
 struct Inner {
@@ -63,10 +65,11 @@ unsafe impl Sync for Inner {}
 fn create(
     owner: &Owner,
     spec: &EndpointSpec,
+    naming: Naming,
     listener: &Listener,
 ) -> Result<(dds_entity_t, dds_entity_t, *const ddsi_sertype), String> {
-    let policies = qos::writer(&spec.qos)?;
-    let (topic, ty) = sertype::topic(owner.entity, spec)?;
+    let policies = naming.mark(qos::writer(&spec.qos)?)?;
+    let (topic, ty) = sertype::topic(owner.entity, spec, &naming.topic(&spec.topic))?;
     // SAFETY: everything is valid; the listener's argument lives as long as the endpoint.
     let created = unsafe {
         let (policies, calls) = (policies.as_ptr(), listener.as_ptr());
@@ -81,13 +84,23 @@ fn create(
 
 impl DdsWriter {
     pub(crate) fn new(owner: &Arc<Owner>, spec: &EndpointSpec) -> Result<Self, DdsError> {
+        let Self { inner, .. } = Self::named(owner, spec, Naming::Plain)?;
+        Ok(Self { alias: AliasWriter::of(&inner.endpoint, spec), inner })
+    }
+
+    /// One without an alias.
+    pub(crate) fn named(
+        owner: &Arc<Owner>,
+        spec: &EndpointSpec,
+        naming: Naming,
+    ) -> Result<Self, DdsError> {
         let listener = Listener::of_writer(&owner.shared);
-        let (entity, topic, ty) = security::listening(|| create(owner, spec, &listener))
+        let (entity, topic, ty) = security::listening(|| create(owner, spec, naming, &listener))
             .map_err(|refusal| security::refused(spec, true, &refusal))?;
         owner.shared.anchor.of_writer(entity);
         let qos = &spec.qos;
         let inner = Inner {
-            endpoint: Endpoint::new(owner, entity, topic, listener, spec, true)?,
+            endpoint: Endpoint::new(owner, entity, topic, listener, spec, naming, true)?,
             ty,
             topic: spec.topic.clone(),
             keyed: spec.keyed,
@@ -100,7 +113,7 @@ impl DdsWriter {
             window: qos.reliability.is_reliable().then(Arc::default),
             backlog: Backlog::default(),
         };
-        Ok(Self { inner: Arc::new(inner) })
+        Ok(Self { inner: Arc::new(inner), alias: None })
     }
 
     /// Its GUID.
@@ -157,6 +170,7 @@ impl DdsWriter {
 
     /// Says that the writer is alive, for MANUAL liveliness (DDS 1.4, 2.2.3.11); so does every write.
     pub fn assert_liveliness(&self) -> Result<(), DdsWriteError> {
+        self.open_alias().map_or(Ok(()), Self::assert_liveliness)?;
         // SAFETY: the writer is ours.
         check(unsafe { cyclors::dds_assert_liveliness(self.inner.endpoint.entity) })
             .map(drop)
@@ -166,6 +180,9 @@ impl DdsWriter {
     /// Waits until every matched RELIABLE reader has acknowledged everything written.
     pub fn wait_for_acknowledgments(&self, timeout: Duration) -> bool {
         let until = Instant::now() + timeout;
+        if self.open_alias().is_some_and(|alias| !alias.wait_for_acknowledgments(timeout)) {
+            return false;
+        }
         while !self.inner.backlog.is_empty() {
             if Instant::now() >= until {
                 return false;
@@ -195,7 +212,17 @@ impl DdsWriter {
         self.send(Late { payload: key_payload, key, status, time: source_time }).map(drop)
     }
 
-    fn send(&self, change: Late) -> Result<u64, DdsWriteError> {
+    fn open_alias(&self) -> Option<&Self> {
+        self.alias.as_ref()?.writer()
+    }
+
+    pub(crate) fn send(&self, change: Late) -> Result<u64, DdsWriteError> {
+        let Some(alias) = &self.alias else { return self.send_own(change) };
+        let sequence = self.send_own(change.clone())?;
+        alias.send(sequence, change).map(|()| sequence)
+    }
+
+    fn send_own(&self, change: Late) -> Result<u64, DdsWriteError> {
         let inner = &self.inner;
         let shared = &inner.endpoint.owner.shared;
         if shared.secured

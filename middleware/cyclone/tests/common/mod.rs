@@ -15,6 +15,8 @@ use tidewire_idl::KeyHash;
 use tidewire_qos::{Qos, Reliability};
 use tidewire_transport::dds::{DdsSample, Sink};
 
+pub use crate::domain::domain;
+
 /// Key = first 4 bytes of the body.
 #[derive(Default)]
 pub struct Collect(pub Mutex<Vec<DdsSample>>);
@@ -81,11 +83,6 @@ pub fn wait(what: &str, mut done: impl FnMut() -> bool) {
         assert!(start.elapsed() < Duration::from_secs(30), "waited 30 s for {what}");
         std::thread::sleep(Duration::from_millis(2));
     }
-}
-
-/// A domain for one test of this process.
-pub fn domain(offset: u32) -> u16 {
-    (60 + (std::process::id() + offset) % 160) as u16
 }
 
 pub fn payload(header: [u8; 2], body: &[u8]) -> Bytes {

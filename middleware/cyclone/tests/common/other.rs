@@ -15,7 +15,7 @@ use tidewire_qos::{Qos, Security};
 use tidewire_transport::EndpointSpec;
 use tidewire_transport::dds::{DdsSample, Sink};
 
-use super::common::{key, large, wait};
+use crate::common::{key, large, wait};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 const FOLDER: &str = "TIDEWIRE_TEST_KEYS";
@@ -33,7 +33,7 @@ impl Other {
     /// [`run`].
     pub fn start(domain: u16, folder: &Path) -> Self {
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["as_the_other_side", "--exact", "--nocapture"])
+            .args(["security::as_the_other_side", "--exact", "--nocapture"])
             .env(FOLDER, folder)
             .env(DOMAIN, domain.to_string())
             .stdin(Stdio::piped())

@@ -26,7 +26,7 @@ impl Wire {
         let socket = match socket_with(AddressFamily::PACKET, SocketType::RAW, flags, protocol) {
             Ok(socket) => socket,
             Err(error) => {
-                eprintln!("skipped: the wire cannot be listened to ({error}; it takes root)");
+                tidewire_skip::skip!("the wire cannot be listened to ({error}; it takes root)");
                 return None;
             }
         };

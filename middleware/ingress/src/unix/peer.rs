@@ -139,7 +139,7 @@ mod tests {
             command
         };
         if !inside("true").output().is_ok_and(|output| output.status.success()) {
-            return eprintln!("skipped: a PID namespace takes root and the program unshare");
+            return tidewire_skip::skip!("a PID namespace takes root and the program unshare");
         }
         let test = "unix::peer::tests::a_client_of_another_pid_namespace_may_connect";
         let (theirs, _ours) = UnixStream::pair().unwrap();

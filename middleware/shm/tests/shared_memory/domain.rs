@@ -107,7 +107,7 @@ fn another_users_place_is_refused_with_the_remedy() {
     let place = Place::new();
     std::fs::create_dir(&place.root).unwrap();
     if std::os::unix::fs::chown(&place.root, Some(12_345), None).is_err() {
-        println!("skipped: only root can give a directory to another user");
+        tidewire_skip::skip!("only root can give a directory to another user");
         return;
     }
     let error = ShmDomain::join(place.domain, [1; 12], "p", &place.options()).unwrap_err();

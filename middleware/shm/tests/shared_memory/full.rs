@@ -20,7 +20,7 @@ fn who_writes_into_a_full_dev_shm_gets_an_error() {
     let allowed =
         Command::new("unshare").args(["--user", "--map-root-user", "--mount", "true"]).status();
     if !allowed.is_ok_and(|status| status.success()) {
-        eprintln!("skipped: this kernel refuses user namespaces (`unshare --user --mount`)");
+        tidewire_skip::skip!("this kernel refuses user namespaces (`unshare --user --mount`)");
         return;
     }
     let mount = "mount -t tmpfs -o size=4m tmpfs /dev/shm && exec \"$0\" \"$@\"";

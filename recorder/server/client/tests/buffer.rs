@@ -1,7 +1,5 @@
 //! Lines in a folder: what happens to them when the server, the link, the disk or the program fails.
 
-mod support;
-
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -10,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use support::{Ledger, Mock, PATIENCE, Reply, Request, STORED, until};
+use crate::support::{Ledger, Mock, PATIENCE, Reply, Request, STORED, until};
 use tidewire_client::{Buffer, BufferError, BufferOptions, Client, ClientOptions, WhenFull};
 
 fn line(number: usize) -> String {
@@ -137,7 +135,7 @@ fn a_killed_program_loses_nothing_and_doubles_nothing() {
     let (dir, mut next) = (tempfile::tempdir().unwrap(), 0);
     for round in 0..8 {
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["pushes_until_it_is_killed", "--exact", "--nocapture"])
+            .args(["buffer::pushes_until_it_is_killed", "--exact", "--nocapture"])
             .env("TIDEWIRE_TEST_BUFFER", dir.path())
             .env("TIDEWIRE_TEST_SERVER", format!("http://{}", server.address))
             .env("TIDEWIRE_TEST_BEGIN", next.to_string())

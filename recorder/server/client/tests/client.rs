@@ -1,11 +1,9 @@
 //! Lines without a folder, and what the requests look like.
 
-mod support;
-
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use support::{Mock, Reply, STORED};
+use crate::support::{Mock, Reply, STORED};
 use tidewire_client::{Client, ClientError, ClientOptions, Mistake, Packing, Precision, Written};
 
 #[test]

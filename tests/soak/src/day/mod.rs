@@ -1,18 +1,24 @@
 //! A day of a plant in some minutes: rows that come, move to a tier, are let go of and live on in rollups, while memory, disk and
 //! the time of a write have to stay as they are.
 //!
-//! All times are shorter by one factor: a row moves after an hour of that day and goes after four. What the server cannot take in
-//! time is left out, so that each row stands for several.
+//! All times are shorter by one factor: a row moves after an hour of that day and goes after four. Each row stands for several.
+//!
+//! The verdict must not depend on the machine's speed. So each hour has the same number of rows, and begins only when the tier and
+//! the rollups have the hour before the last. Written without a limit, rows outrun that work on a slow machine: then the server's
+//! buffers and cache fill to their limits for most of the run, which looks like a leak.
 
 mod stretch;
 mod write;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tidewire_store::Rollup;
 use tidewire_store::store::disk_bytes;
+use tidewire_store::volumes::Volumes;
 use tidewire_tests::{Web, binary, text};
 
 use stretch::Stretch;
@@ -27,13 +33,19 @@ const RATE: u64 = 10_000;
 /// Parts of the day that are told.
 const STRETCHES: usize = 24;
 
-/// How often memory and disk are looked at.
-const LOOK: Duration = Duration::from_millis(250);
+/// Rows written for each second that the run is to take.
+const ROWS_PER_SECOND: u64 = 400_000;
+
+/// How often memory and disk are sampled.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A tier or a rollup that makes no progress for so long has stalled.
+const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A day of 10,000 samples a second, in some minutes.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// How long it takes, in seconds
+    /// How long it takes at least, in seconds
     #[arg(long = "for", value_name = "SECONDS", default_value_t = 360, value_parser = clap::value_parser!(u64).range(30..))]
     seconds: u64,
     /// Empty folder for the recording; a temporary one unless told
@@ -100,38 +112,54 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<bool> {
         println!("{}", Stretch::HEAD);
     }
     let mut writer = Writer::new(&web.http);
-    let (begun, length) = (Instant::now(), Duration::from_secs(args.seconds));
-    let (mut looked, mut looks) = (begun, Vec::new());
-    let mut archived = Vec::new();
-    let (mut stretches, mut now) = (Vec::new(), Stretch::default());
-    while begun.elapsed() < length {
-        now.wrote(write::ROWS, writer.write()?);
-        if looked.elapsed() >= LOOK {
-            looked = Instant::now();
-            let look = (memory(web.server.pid())?, disk_bytes(dir));
-            now.saw(look);
-            looks.push(look);
-            archived.push(disk_bytes(archive.path()) as f64);
-        }
-        let due = length * (stretches.len() as u32 + 1) / STRETCHES as u32;
-        if begun.elapsed() >= due {
-            let done = std::mem::take(&mut now).end(stretches.len() * 24 / STRETCHES);
-            if !json {
-                println!("{done}");
+    let hour = Duration::from_secs(args.seconds) / STRETCHES as u32;
+    let writes = args.seconds * ROWS_PER_SECOND / STRETCHES as u64 / write::ROWS;
+    let mut stretches = Vec::new();
+    let mut previous_end = i64::MIN;
+    for number in 0..STRETCHES {
+        let (begun, mut now) = (Instant::now(), Stretch::default());
+        let mut sampled = begun;
+        let mut sample = |now: &mut Stretch| -> anyhow::Result<()> {
+            if sampled.elapsed() >= SAMPLE_INTERVAL {
+                sampled = Instant::now();
+                now.saw(memory(web.server.pid())?, disk_bytes(dir), disk_bytes(archive.path()));
             }
-            stretches.push(done);
+            Ok(())
+        };
+        for _ in 0..writes {
+            now.wrote(write::ROWS, writer.write()?);
+            sample(&mut now)?;
         }
+        let written = Instant::now();
+        loop {
+            sample(&mut now)?;
+            if begun.elapsed() >= hour && processed_until(dir) >= previous_end {
+                break;
+            }
+            ensure!(
+                written.elapsed() < hour + STALL_TIMEOUT,
+                "the tier or the rollups have stalled"
+            );
+            writer.heartbeat()?;
+            std::thread::sleep(SAMPLE_INTERVAL);
+        }
+        previous_end = writer.last_time();
+        let done = now.end(number);
+        if !json {
+            println!("{done}");
+        }
+        stretches.push(done);
     }
-    let sizes = |of: fn(&(u64, u64)) -> u64| -> Vec<f64> {
-        looks.iter().map(|look| of(look) as f64).collect()
+    let sizes = |of: fn(&Stretch) -> u64| -> Vec<f64> {
+        stretches.iter().map(|own| of(own) as f64).collect()
     };
     let writes: Vec<f64> = stretches.iter().map(|own| own.p50_ms).collect();
     let report = Report {
         samples: stretches.iter().map(|own| own.samples).sum(),
         of: DAY * RATE,
-        memory: Trend::of(&sizes(|look| look.0), 32e6),
-        disk: Trend::of(&sizes(|look| look.1), 32e6),
-        archive: Trend::of(&archived, 32e6),
+        memory: Trend::of(&sizes(|own| own.memory), 32e6),
+        disk: Trend::of(&sizes(|own| own.disk), 32e6),
+        archive: Trend::of(&sizes(|own| own.archive), 32e6),
         write: Trend::of(&writes, 2.0),
         stretches,
     };
@@ -165,6 +193,19 @@ impl Report {
             );
         }
     }
+}
+
+/// The time before which all rows are in the tier and in the rollups, in ns since the Unix epoch. The tier counts from its
+/// first volume on: it has nothing to move until the server has flushed once.
+fn processed_until(dir: &Path) -> i64 {
+    fn read<T: DeserializeOwned + Default>(file: PathBuf) -> T {
+        let read = std::fs::read(file).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
+        read.unwrap_or_default()
+    }
+    let moved = read::<Volumes>(dir.join("volumes.json"));
+    let rolled_up = read::<Vec<Rollup>>(dir.join("rollups.json")).into_iter().map(|it| it.until);
+    let moved = moved.iter().map(|it| it.away.map_or(i64::MIN, |_| it.until)).max();
+    rolled_up.min().unwrap_or(i64::MIN).min(moved.unwrap_or(i64::MAX))
 }
 
 /// Memory of its own that a process has, in bytes. What it has mapped of files is the system's to take back.

@@ -10,8 +10,9 @@ use serde::Serialize;
 pub struct Stretch {
     hour: usize,
     pub samples: u64,
-    memory: u64,
-    disk: u64,
+    pub memory: u64,
+    pub disk: u64,
+    pub archive: u64,
     pub p50_ms: f64,
     p99_ms: f64,
     #[serde(skip)]
@@ -27,8 +28,9 @@ impl Stretch {
         self.writes.push(took);
     }
 
-    /// Memory and disk, in bytes.
-    pub fn saw(&mut self, (memory, disk): (u64, u64)) {
+    /// Memory, disk and the tier, in bytes.
+    pub fn saw(&mut self, memory: u64, disk: u64, archive: u64) {
+        self.archive = self.archive.max(archive);
         self.memory = self.memory.max(memory);
         self.disk = self.disk.max(disk);
     }

@@ -30,6 +30,18 @@ impl Writer {
         Self { client: Web::client(http), lines: String::new(), until: now(), count: 0 }
     }
 
+    /// No row so far is later than this, in ns since the Unix epoch.
+    pub fn last_time(&self) -> i64 {
+        self.until as i64
+    }
+
+    /// Writes one row. Each move to the tier flushes the newest rows, and those cause the next move; a pause would end that.
+    pub fn heartbeat(&mut self) -> anyhow::Result<()> {
+        let line = format!("plant running=true {}", now());
+        ensure!(Web::write(&mut self.client, &line), "the server refuses rows");
+        Ok(())
+    }
+
     /// Writes, and says how long it took until all was on disk.
     pub fn write(&mut self) -> anyhow::Result<Duration> {
         let (from, until) = (self.until, now().max(self.until + PUMPS));

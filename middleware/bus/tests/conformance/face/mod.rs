@@ -14,11 +14,11 @@ use tidewire_qos::support::{Entry, Support};
 use tidewire_types::bench::Block64;
 use tidewire_types::sensor::Temperature;
 
-pub use crate::writing::W;
+pub use crate::conformance::writing::W;
 pub use reader::{R, instance};
 
-use crate::cases::Case;
 use crate::common::{DDS, SHM, everything, pair, settle, wait};
+use crate::conformance::cases::Case;
 
 /// Two participants of one domain.
 pub struct Hosts {

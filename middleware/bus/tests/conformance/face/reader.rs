@@ -5,7 +5,7 @@ use tidewire_types::sensor::Temperature;
 
 use super::Told;
 use crate::common::{PATIENCE, wait};
-use crate::writing::temperature;
+use crate::conformance::writing::temperature;
 
 pub enum R {
     Keyed(Reader<Temperature>),

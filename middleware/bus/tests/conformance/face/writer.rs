@@ -1,6 +1,6 @@
 use tidewire_bus::{DeadlineMissed, LivelinessLost};
 
-use crate::writing::W;
+use crate::conformance::writing::W;
 
 impl W {
     pub fn missed(&self) -> DeadlineMissed {

@@ -128,7 +128,7 @@ pub fn has(program: &str, package: &str) -> bool {
     let offered = Command::new("apt-cache").args(["show", "--quiet", package]).output();
     let offered = offered.is_ok_and(|output| output.status.success());
     assert!(!offered, "{package} is not installed; run deploy/setup.sh test (make test does)");
-    eprintln!("skipped: this system has no package {package}");
+    tidewire_skip::skip!("this system has no package {package}");
     false
 }
 
@@ -154,7 +154,7 @@ pub fn program(name: &str) -> Option<PathBuf> {
         let offered = Command::new("apt-cache").args(["show", "--quiet", name]).output();
         let offered = offered.is_ok_and(|output| output.status.success());
         assert!(!offered, "{name} is not there; run deploy/setup.sh test (make test does)");
-        eprintln!("skipped: this system has no package {name}");
+        tidewire_skip::skip!("this system has no package {name}");
     }
     found
 }

@@ -1,5 +1,5 @@
 //! How fast lines become rows on disk:
-//! `cargo run --release -p tidewire-points --example lines -- [HOSTS] [BATCHES]`
+//! `cargo run --profile demo -p tidewire-points -p tidewire-unify --example parse -- [HOSTS] [BATCHES]`
 //!
 //! Each batch has 5,000 lines with 10 tags and 10 fields, as monitoring of servers makes them. Times
 //! are those of the processor, so that other programs do not count.

@@ -1,5 +1,5 @@
 //! What questions cost, over series in memory:
-//! `cargo run --release -p tidewire-influxql --example cost`
+//! `cargo run --profile demo -p tidewire-influxql -p tidewire-unify --example statements`
 //!
 //! The tables hand over slices and know no summaries, so this is the price of planning, aggregating
 //! and writing JSON.

@@ -1,8 +1,5 @@
 //! Types that nobody was given as IDL, on the Cyclone backend: what a peer on Cyclone DDS announces is
 //! echoed, recorded and queried value by value, and our types reach a peer that has never heard of them.
-//!
-//! The binary must have been built with `--features cyclone`, too.
-#![cfg(feature = "cyclone")]
 
 mod ours;
 mod theirs;

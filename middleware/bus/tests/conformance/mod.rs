@@ -4,10 +4,7 @@
 //! The DDS transport is the backend that `TIDEWIRE_DDS` names, RustDDS unless set. The table that `tidewire qos support` prints is what this suite finds. When the two differ, run it
 //! with `TIDEWIRE_BLESS=1` and commit `qos/support.json`.
 
-#[path = "../common/mod.rs"]
-mod common;
-#[path = "../common/writing.rs"]
-mod writing;
+use crate::common::writing;
 
 mod announced;
 mod cached;

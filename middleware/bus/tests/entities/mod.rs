@@ -1,10 +1,7 @@
 //! Reading with states, statuses and wait sets, on every transport, typed and raw, with and without a
 //! key.
 
-#[path = "../common/mod.rs"]
-mod common;
-#[path = "../common/writing.rs"]
-mod writing;
+use crate::common::writing;
 
 mod face;
 mod killed;

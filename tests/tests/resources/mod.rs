@@ -76,7 +76,7 @@ impl Scene {
         };
         let is_fine = names.iter().all(|name| verdict(name) == "ok");
         if !is_fine {
-            eprintln!("skipped: this host does not allow all of {names:?}");
+            tidewire_skip::skip!("this host does not allow all of {names:?}");
         }
         is_fine
     }

@@ -1,0 +1,73 @@
+# A tag such as v0.1.0 builds the packages and the wheels, runs their demo, and publishes them.
+# Started by hand, it builds and runs them only.
+name: release
+
+on:
+  push:
+    tags: ["v*"]
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  build:
+    strategy:
+      matrix:
+        include:
+          - { machine: x86_64, runner: ubuntu-24.04 }
+          - { machine: aarch64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v4
+      - name: The tag is the version
+        if: github.ref_type == 'tag'
+        run: grep -qx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
+      - name: Build against glibc 2.28
+        run: |
+          rustup toolchain install 1.95 --profile minimal
+          docker run --rm -v "$PWD":/src -v "$(rustc +1.95 --print sysroot)":/rust:ro almalinux:8 /src/deploy/portable.sh
+          deploy/package.sh packages/portable/tidewire packages
+          rm -r packages/portable
+      - name: The wheel fits on PyPI
+        run: test "$(stat -c %s packages/tidewire-*.whl)" -lt 100000000
+      - name: Demo of the archive and the wheel, on glibc 2.28
+        run: |
+          docker run --rm --shm-size 1g -v "$PWD/packages":/packages:ro -w /tmp almalinux:8 sh -euc '
+            tar -xzf /packages/*.tar.gz
+            tidewire-*/bin/tidewire demo --for 10s view:=false
+            dnf install -y python3.11 python3.11-pip
+            python3.11 -m pip install uv
+            uvx --python python3.11 --from /packages/tidewire-*.whl tidewire demo --for 10s view:=false'
+      - name: Demo of the .deb, on Ubuntu 20.04
+        run: |
+          docker run --rm --shm-size 1g -v "$PWD/packages":/packages:ro -w /tmp ubuntu:20.04 sh -euc '
+            dpkg -i /packages/*.deb
+            tidewire demo --for 10s view:=false'
+      - uses: actions/upload-artifact@v4
+        with:
+          name: packages-${{ matrix.machine }}
+          path: packages/
+
+  publish:
+    if: github.ref_type == 'tag'
+    needs: build
+    runs-on: ubuntu-24.04
+    environment: release
+    permissions:
+      contents: write
+      # PyPI's trusted publishing.
+      id-token: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          path: packages
+          merge-multiple: true
+      - run: mkdir wheels && cp packages/*.whl wheels/
+      - uses: pypa/gh-action-pypi-publish@release/v1
+        with:
+          packages-dir: wheels
+      - run: gh release create "$GITHUB_REF_NAME" packages/* --repo "$GITHUB_REPOSITORY" --generate-notes
+        env:
+          GH_TOKEN: ${{ github.token }}

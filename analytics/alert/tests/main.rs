@@ -1,0 +1,4 @@
+//! The tests of this crate from outside, as one program: each is a module below.
+
+mod rules;
+mod told;

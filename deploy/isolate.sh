@@ -1,0 +1,13 @@
+#!/bin/sh
+# Runs a command in a network namespace of its own, with loopback and one link that leads nowhere. Tests that run side by side
+# then cannot meet, and no multicast leaves the machine. Without root the command runs as it is.
+#   deploy/isolate.sh COMMAND...
+[ "$(id -u)" = 0 ] && [ "${TIDEWIRE_ISOLATE:-yes}" = yes ] || exec "$@"
+exec unshare --net sh -c 'ip -batch - <<END && exec "$@"
+link set lo up
+link add eth0 type veth peer name peer0
+addr add 10.77.255.1/24 dev eth0
+link set peer0 up
+link set eth0 up
+route add default dev eth0
+END' sh "$@"

@@ -1,0 +1,108 @@
+#!/usr/bin/env bash
+# What only a release needs: Tidewire as people use it who have no checkout, and the long soaks. `make release-check` installs what
+# this takes. Steps that install by git URL use the last commit.
+#   deploy/release-check.sh [STEP...]    of: program installed packages wheel without_cyclone released soaks [default: all]
+set -euo pipefail
+cd "$(dirname "$0")/.."
+here=$PWD
+source deploy/stage.sh
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/tidewire
+export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$cache/target}
+RELEASED=8d7e5378
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+git clone --quiet --bare "$here" "$work/tidewire.git"
+url=file://$work/tidewire.git
+binary=$CARGO_TARGET_DIR/demo/tidewire
+
+fail() {
+  echo "release-check: $*" >&2
+  exit 1
+}
+build() { cargo build --locked --profile demo -p tidewire "$@"; }
+demo() { (cd "$work" && "$here/deploy/isolate.sh" "$@" demo --for 5s view:=false); }
+# Rust's checks of unsafe code come with debug assertions, and bring this message.
+no_assertions() { ! grep -qa 'unsafe precondition(s) violated' "$1" || fail "$1 has debug assertions"; }
+
+# A program that depends on tidewire-bus by its git URL.
+program() {
+  cp -r examples/tidewire-bus "$work/program"
+  sed -i "s|https://github.com/tidewire/tidewire|$url|" "$work/program/Cargo.toml"
+  cp Cargo.lock "$work/program/Cargo.lock" # the versions that are on this disk already
+  (
+    cd "$work/program"
+    # It may take over what the programs of examples/ have in common with it.
+    export CARGO_TARGET_DIR=$cache/examples
+    cargo build --quiet
+    "$here/deploy/isolate.sh" cargo run --quiet --offline -- 97 | tee "$work/printed"
+    grep -qx 'crane3 13.9 m 4.2 t' "$work/printed"
+    ! cargo tree --prefix none | grep -E '^(arrow|datafusion|burn|rerun|zenoh|heed|cyclors) ' ||
+      fail "a program on the bus must not compile these"
+  )
+}
+
+# The profile `demo` differs from cargo's default in its symbols alone, and has the dependencies built.
+installed() {
+  cargo install --quiet --locked --git "$url" --profile demo --root "$work/installed" tidewire
+  no_assertions "$work/installed/bin/tidewire"
+  demo installed/bin/tidewire
+}
+
+packages() {
+  build
+  deploy/package.sh "$binary" packages
+  mkdir "$work/tar" "$work/deb"
+  tar -C "$work/tar" -xzf packages/*.tar.gz
+  dpkg-deb -x packages/*.deb "$work/deb"
+  for packed in "$work"/tar/*/bin/tidewire "$work/deb/usr/bin/tidewire"; do
+    no_assertions "$packed"
+    share=$(dirname "$packed")/../share/tidewire
+    (cd "$work" && "$packed" check "$share/launch/demo.yaml" && "$packed" idl check "$share/examples/skab")
+  done
+  demo deb/usr/bin/tidewire
+  man --warnings -l "$work/deb/usr/share/man/man1/tidewire-record.1.gz" >/dev/null
+  ls -l packages >&2
+}
+
+wheel() {
+  deploy/wheel.sh build packages
+  python3 -m zipfile -e packages/tidewire-*.whl "$work/wheel"
+  no_assertions "$work"/wheel/tidewire/_native*.so
+  # The tests run the Rust examples beside their twins.
+  deploy/test.sh --no-run
+  deploy/wheel.sh test packages
+}
+
+without_cyclone() {
+  ! cargo tree --locked -p tidewire --no-default-features --edges normal,build --prefix none | grep -E '^(cyclors|cmake|openssl-sys) ' ||
+    fail "a build without Cyclone DDS must not compile these"
+  build --no-default-features
+  ! ldd "$binary" | grep -E 'libstdc\+\+|libssl' || fail "a build without Cyclone DDS must not link these"
+  demo "$binary"
+  code=0
+  "$binary" topic list --dds cyclone 2>"$work/printed" || code=$?
+  [[ $code == 2 ]] && grep -q 'no cyclone backend.*--features cyclone' "$work/printed" || fail "--dds cyclone: $(cat "$work/printed")"
+  deploy/test.sh -p tidewire-bus security::
+  build
+}
+
+# TIDEWIRE_RELEASED names the last release's binary. Without it that is built first, once.
+released() {
+  if [[ -z ${TIDEWIRE_RELEASED:-} ]]; then
+    export TIDEWIRE_RELEASED=$cache/released-$RELEASED/bin/tidewire
+    [[ -e $TIDEWIRE_RELEASED ]] ||
+      env -u CARGO_TARGET_DIR cargo install --locked --git "$url" --rev $RELEASED --root "$cache/released-$RELEASED" tidewire
+  fi
+  CI=true deploy/test.sh releases::
+}
+
+soaks() {
+  build -p tidewire-soak
+  deploy/isolate.sh "$CARGO_TARGET_DIR/demo/tidewire-soak" --for 180
+  deploy/isolate.sh "$CARGO_TARGET_DIR/demo/tidewire-soak" day
+}
+
+(($#)) || set -- program installed packages wheel without_cyclone released soaks
+for step; do
+  stage "$step" "$step"
+done

@@ -1,0 +1,9 @@
+#!/bin/sh
+# Cargo's RUSTC_WORKSPACE_WRAPPER for tests: our crates get assertions and overflow checks, and compile faster. Dependencies are
+# those of `make build`. A profile cannot say this: it has one level for a crate and its tests.
+case " $* " in
+*" --test "* | *"examples/"*".rs "*) level="-C opt-level=0" ;;
+*" opt-level="*) level="-C opt-level=s" ;;
+*) level= ;; # runs while building
+esac
+exec "$@" $level -C debug-assertions=on -C overflow-checks=on

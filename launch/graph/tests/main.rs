@@ -1,0 +1,5 @@
+//! The tests of this crate from outside, as one program: each is a module below.
+
+mod common;
+mod errors;
+mod graphs;

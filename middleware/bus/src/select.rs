@@ -1,0 +1,26 @@
+//! Which topics a pattern selects for reading or writing.
+//!
+//! ROS 2 carries the requests and replies of services and actions on topics that begin with `rq/` and `rr/`. Another reader of
+//! requests makes the service unavailable to its clients, and another writer calls it. So only a pattern that begins in the same
+//! way selects such a topic.
+//!
+//! ```
+//! use tidewire_bus::select::selects;
+//!
+//! assert!(selects("*", "rt/chatter"));
+//! assert!(!selects("*", "rq/brakeRequest") && !selects("r?/*", "rr/brakeReply"));
+//! assert!(selects("rq/*", "rq/brakeRequest"));
+//! ```
+
+use tidewire_qos::fnmatch::fnmatch;
+
+/// Whether a name or a pattern is of the topics of ROS 2's services and actions.
+pub fn is_ros_service(name: &str) -> bool {
+    name.starts_with("rq/") || name.starts_with("rr/")
+}
+
+/// Whether a name or a shell pattern selects `topic`.
+pub fn selects(pattern: &str, topic: &str) -> bool {
+    pattern == topic
+        || (is_ros_service(pattern) || !is_ros_service(topic)) && fnmatch(pattern, topic)
+}

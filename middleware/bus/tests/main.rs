@@ -1,0 +1,23 @@
+//! The tests of this crate from outside, as one program: each is a module below.
+
+mod common;
+mod conformance;
+mod cyclone;
+mod delivery;
+mod domain;
+mod durable;
+mod entities;
+mod filtered;
+mod flow;
+mod followers;
+mod late;
+mod listen;
+mod liveliness;
+mod loaned;
+mod names;
+mod policies;
+mod process;
+mod security;
+mod stopped;
+mod unused;
+mod users;

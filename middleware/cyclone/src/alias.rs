@@ -1,0 +1,159 @@
+//! A second endpoint under a topic's escaped name, for nodes of earlier releases on Cyclone DDS (see `name`).
+//!
+//! It is opened when discovery finds such a node on the topic, and its matches count as those of the endpoint that it
+//! stands for. Aliases carry an entity name, by which participants of this release ignore each other's.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::{Arc, OnceLock};
+
+use cyclors::dds_entity_t;
+use parking_lot::Mutex;
+use tidewire_idl::KeyHash;
+use tidewire_qos::Durability;
+use tidewire_qos::policy::History;
+use tidewire_transport::EndpointSpec;
+use tidewire_transport::dds::{DdsError, DdsWriteError, Sink};
+
+use crate::endpoint::Endpoint;
+use crate::name;
+use crate::participant::Owner;
+use crate::qos::CQos;
+use crate::reader::DdsReader;
+use crate::writer::{DdsWriter, Late};
+
+/// The entity name of every alias.
+pub(crate) const ENTITY_NAME: &str = "tidewire:alias";
+
+/// Under which of its topic's names an endpoint is announced.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Naming {
+    Plain,
+    /// The escaped name, for this entity.
+    AliasOf(dds_entity_t),
+}
+
+impl Naming {
+    pub fn topic(self, topic: &str) -> std::borrow::Cow<'_, str> {
+        match self {
+            Self::Plain => name::to_wire(topic),
+            Self::AliasOf(_) => name::escape(topic),
+        }
+    }
+
+    pub fn mark(self, qos: CQos) -> Result<CQos, String> {
+        match self {
+            Self::Plain => Ok(qos),
+            Self::AliasOf(_) => qos.entity_name(ENTITY_NAME),
+        }
+    }
+}
+
+/// An alias that may not be open yet.
+pub(crate) trait Alias: Send + Sync {
+    /// Creates its entity. Called once, on the event thread.
+    fn open(&self) -> Result<(), DdsError>;
+}
+
+/// What an alias is made from.
+struct Origin {
+    owner: Arc<Owner>,
+    spec: EndpointSpec,
+    naming: Naming,
+}
+
+impl Origin {
+    /// `None` for a topic that has one name only.
+    fn of(endpoint: &Endpoint, spec: &EndpointSpec) -> Option<Self> {
+        (name::escape(&spec.topic) != name::to_wire(&spec.topic)).then(|| Self {
+            owner: endpoint.owner.clone(),
+            spec: spec.clone(),
+            naming: Naming::AliasOf(endpoint.entity),
+        })
+    }
+}
+
+pub(crate) struct AliasReader {
+    origin: Origin,
+    sink: Arc<dyn Sink>,
+    reader: OnceLock<DdsReader>,
+}
+
+impl AliasReader {
+    pub fn of(endpoint: &Endpoint, spec: &EndpointSpec, sink: Arc<dyn Sink>) -> Option<Arc<Self>> {
+        let origin = Origin::of(endpoint, spec)?;
+        let alias = Arc::new(Self { origin, sink, reader: OnceLock::new() });
+        endpoint.offer_alias(Arc::<Self>::downgrade(&alias));
+        Some(alias)
+    }
+}
+
+impl Alias for AliasReader {
+    fn open(&self) -> Result<(), DdsError> {
+        let Origin { owner, spec, naming } = &self.origin;
+        let _ = self.reader.set(DdsReader::named(owner, spec, self.sink.clone(), *naming)?);
+        Ok(())
+    }
+}
+
+pub(crate) struct AliasWriter {
+    origin: Origin,
+    /// How many changes of an instance late joiners get.
+    depth: usize,
+    /// Those changes with their sequence numbers, until the writer is open.
+    history: Mutex<HashMap<KeyHash, VecDeque<(u64, Late)>>>,
+    writer: OnceLock<DdsWriter>,
+}
+
+impl AliasWriter {
+    pub fn of(endpoint: &Endpoint, spec: &EndpointSpec) -> Option<Arc<Self>> {
+        let origin = Origin::of(endpoint, spec)?;
+        let depth = match (spec.qos.durability, spec.qos.for_late_joiners().0) {
+            (Durability::Volatile, _) => 0,
+            (_, History::KeepLast(depth)) => depth as usize,
+            (_, History::KeepAll) => usize::MAX,
+        };
+        let (history, writer) = (Mutex::default(), OnceLock::new());
+        let alias = Arc::new(Self { origin, depth, history, writer });
+        endpoint.offer_alias(Arc::<Self>::downgrade(&alias));
+        Some(alias)
+    }
+
+    pub fn writer(&self) -> Option<&DdsWriter> {
+        self.writer.get()
+    }
+
+    /// Writes what the original writer has written as number `sequence`.
+    pub fn send(&self, sequence: u64, change: Late) -> Result<(), DdsWriteError> {
+        let mut history = self.history.lock();
+        if let Some(writer) = self.writer.get() {
+            drop(history);
+            return writer.send(change).map(drop);
+        }
+        if change.status & cyclors::DDSI_STATUSINFO_UNREGISTER != 0 {
+            history.remove(&change.key);
+        } else if self.depth > 0 {
+            let instance = history.entry(change.key).or_default();
+            if instance.len() == self.depth {
+                instance.pop_front();
+            }
+            instance.push_back((sequence, change));
+        }
+        Ok(())
+    }
+}
+
+impl Alias for AliasWriter {
+    fn open(&self) -> Result<(), DdsError> {
+        let Origin { owner, spec, naming } = &self.origin;
+        let writer = DdsWriter::named(owner, spec, *naming)?;
+        // Held to the end, so that no new change overtakes the history.
+        let mut history = self.history.lock();
+        let mut changes: Vec<_> = history.drain().flat_map(|(_, instance)| instance).collect();
+        changes.sort_by_key(|(sequence, _)| *sequence);
+        if let Err(error) = changes.into_iter().try_for_each(|(_, it)| writer.send(it).map(drop)) {
+            tracing::warn!(topic = spec.topic, %error, "nodes of an earlier release miss history");
+        }
+        let _ = self.writer.set(writer);
+        Ok(())
+    }
+}

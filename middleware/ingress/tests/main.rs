@@ -1,0 +1,10 @@
+//! The tests of this crate from outside, as one program: each is a module below.
+
+mod common;
+mod first;
+mod lines;
+mod mutations;
+mod sink;
+mod udp;
+mod unix;
+mod vendor;

@@ -1,0 +1,6 @@
+//! The tests of this crate from outside, as one program: each is a module below.
+
+mod errors;
+mod matching;
+mod profiles;
+mod vendors;

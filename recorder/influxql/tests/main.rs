@@ -1,0 +1,8 @@
+//! The tests of this crate from outside, as one program: each is a module below.
+
+mod changes;
+mod conformance;
+mod differences;
+mod mistakes;
+mod mutations;
+mod support;

@@ -1,0 +1,8 @@
+//! The tests of this crate from outside, as one program: each is a module below.
+
+mod effects;
+mod mistakes;
+mod scripts;
+mod store;
+mod support;
+mod topics;

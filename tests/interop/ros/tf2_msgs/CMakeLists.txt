@@ -1,0 +1,7 @@
+cmake_minimum_required(VERSION 3.20)
+project(tf2_msgs)
+foreach(package ament_cmake geometry_msgs rosidl_default_generators)
+  find_package(${package} REQUIRED)
+endforeach()
+rosidl_generate_interfaces(${PROJECT_NAME} msg/TFMessage.msg DEPENDENCIES geometry_msgs SKIP_GROUP_MEMBERSHIP_CHECK)
+ament_package()

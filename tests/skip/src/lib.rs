@@ -1,0 +1,64 @@
+//! How a test says that it cannot run on this machine.
+//!
+//! On a developer's machine [`skip!`] prints the reason, and the test returns. Where the variable `CI` is set it fails the test,
+//! unless `tests/skip/allowed.txt` lists it.
+
+const ALLOWED: &str = include_str!("../allowed.txt");
+
+/// Says why the test, or a part of it, does not run. Takes the arguments of `format!`.
+#[macro_export]
+macro_rules! skip {
+    ($($reason:tt)*) => {
+        $crate::skipped(&format!($($reason)*))
+    };
+}
+
+/// What [`skip!`] calls.
+///
+/// # Panics
+/// In CI, unless the test is listed.
+#[track_caller]
+pub fn skipped(reason: &str) {
+    let of_thread = || std::thread::current().name().unwrap_or_default().to_owned();
+    let test = std::env::var("NEXTEST_TEST_NAME").unwrap_or_else(|_| of_thread());
+    let is_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty());
+    assert!(
+        !is_ci || is_listed(ALLOWED, &test),
+        "{test} cannot run: {reason}\nGive CI what it needs, or list it in tests/skip/allowed.txt with the reason."
+    );
+    eprintln!("skipped: {reason}");
+}
+
+fn is_listed(list: &str, test: &str) -> bool {
+    let mut entries = list.lines().filter_map(|line| line.trim().split_once(' '));
+    entries.any(|(name, _reason)| name == test)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    #[test]
+    fn an_entry_needs_the_whole_name_and_a_reason() {
+        let list = "# a::b comment\nudp::xdp no driver\nudp::bare \n";
+        assert!(is_listed(list, "udp::xdp"));
+        assert!(["udp", "xdp", "udp::bare", "a::b", ""].iter().all(|test| !is_listed(list, test)));
+    }
+
+    #[test]
+    fn a_skip_fails_in_ci_only() {
+        const TEST: &str = "tests::a_skip_fails_in_ci_only";
+        if std::env::var_os("TIDEWIRE_TEST_SKIPS").is_some() {
+            return skip!("no {} here", "camera");
+        }
+        for (ci, passes) in [("", true), ("true", false)] {
+            let mut again = Command::new(std::env::current_exe().unwrap());
+            again.args(["--exact", TEST, "--nocapture"]).env("TIDEWIRE_TEST_SKIPS", "1");
+            let output = again.env("CI", ci).output().unwrap();
+            assert_eq!(output.status.success(), passes, "CI={ci}");
+            assert!(String::from_utf8_lossy(&output.stderr).contains("no camera here"));
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! The command, on Cyclone DDS, meets nodes on RustDDS, which is what the last release's command and Rust programs run on.
+//!
+//! `TIDEWIRE_RELEASED=PROGRAM` puts the binary of an earlier release in the place of `--dds rustdds`; `make release-check` does.
+
+use std::process::Command;
+
+use serde_json::Value;
+use tidewire_bus::testing::free_domain;
+use tidewire_tests::{Child, Namespace, PATIENCE, TwoHosts, Weather, binary};
+
+fn on_cyclone(host: &Namespace) -> Command {
+    let mut command = host.command(binary());
+    command.env_remove("TIDEWIRE_DDS");
+    command
+}
+
+fn on_rustdds(host: &Namespace) -> Command {
+    let mut command =
+        host.command(std::env::var_os("TIDEWIRE_RELEASED").map_or_else(binary, Into::into));
+    command.env("TIDEWIRE_DDS", "rustdds");
+    command
+}
+
+/// As on two hosts, the two share no memory.
+fn exchange(from: Command, to: Command, topic: &str) {
+    let domain = free_domain().to_string();
+    let start = |command: Command, args: &[&str]| {
+        let mut apart = Command::new("unshare");
+        apart.args(["--mount", "sh", "-c", "mount -t tmpfs tmpfs /dev/shm && exec \"$@\"", "sh"]);
+        apart.arg(command.get_program()).args(command.get_args());
+        for (name, value) in command.get_envs() {
+            match value {
+                Some(value) => apart.env(name, value),
+                None => apart.env_remove(name),
+            };
+        }
+        Child::spawn(apart.args(args).args(["--domain", &domain]))
+    };
+    let echo = start(to, &["topic", "echo", topic, "--json"]);
+    let _writer = start(
+        from,
+        &["topic", "pub", topic, "std_msgs/msg/String", "{data: voll}", "--rate", "10"],
+    );
+    let sample: Value = serde_json::from_str(&echo.line(PATIENCE)).unwrap();
+    assert_eq!(sample["value"]["data"], "voll", "{topic}");
+}
+
+#[test]
+fn both_meet_on_topic_names_of_any_script() {
+    let Some(hosts) = TwoHosts::joined(Weather::default()) else { return };
+    std::thread::scope(|scope| {
+        for topic in ["plant/tank", "Füllstand", "水位/泵 1", "level #3"] {
+            let (left, right) = (&hosts.left, &hosts.right);
+            scope.spawn(move || exchange(on_cyclone(left), on_rustdds(right), topic));
+            scope.spawn(move || exchange(on_rustdds(left), on_cyclone(right), topic));
+        }
+    });
+}
+
+/// A robot has one network for its sensors and one for its operators.
+#[test]
+fn without_options_the_command_uses_every_network_of_its_host() {
+    let Some(robot) = Namespace::new() else { return };
+    let neighbours = ["10.78.1", "10.78.2"].map(|network| robot.neighbour(network));
+    for neighbour in &neighbours {
+        exchange(on_rustdds(neighbour), on_cyclone(&robot), "in");
+        exchange(on_cyclone(&robot), on_cyclone(neighbour), "out");
+    }
+}

@@ -1,0 +1,243 @@
+//! Beside real ROS 2, on Fast DDS 3 (Kilted) and 2 (Jazzy): a robot is recorded, queried and replayed, and every kind of writer
+//! reaches rclpy. The Python module's writers are tested in `tests/python`.
+
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::{Value, json};
+use tidewire_bus::testing::free_domain;
+use tidewire_bus::{Backend, Participant, RawTopic, now_ns};
+use tidewire_idl::{Codec, Encoding};
+use tidewire_qos::Qos;
+use tidewire_tests::{Child, PATIENCE, Peer, Said, free_port, say, text, tidewire, until};
+
+const TOPICS: [&str; 6] = ["/chatter", "/imu", "/joint_states", "/custom", "/camera", "/tf_static"];
+
+macro_rules! beside_both_releases {
+    ($($test:ident),* $(,)?) => {
+        mod kilted {
+            $(#[test] fn $test() { super::$test("kilted") })*
+        }
+        mod jazzy {
+            $(#[test] fn $test() { super::$test("jazzy") })*
+        }
+    };
+}
+
+beside_both_releases!(
+    a_robot_is_recorded_queried_and_replayed,
+    sequences_of_rust_programs_and_topic_pub_arrive,
+    sequences_cross_a_bridge_and_services_do_not,
+);
+
+fn on(domain: u16, args: &[&str]) -> Command {
+    let mut command = tidewire(args);
+    command.env("TIDEWIRE_DOMAIN", domain.to_string()).env_remove("TIDEWIRE_DDS");
+    command
+}
+
+fn ask(node: &Child, command: &str, event: &str) -> Value {
+    node.say(command);
+    node.event(event, 2 * PATIENCE)
+}
+
+fn stop(mut program: Child) {
+    program.signal(libc::SIGINT);
+    assert!(program.wait(PATIENCE).success());
+}
+
+fn sql(dir: &Path, statement: &str) -> Value {
+    say(&["query", "-d", text(dir), "--json", statement]).fine().json()
+}
+
+fn call(panel: &Child) {
+    let called = ask(panel, "call", "called");
+    assert_eq!((&called["braked"], &called["counted"]), (&json!(true), &json!([0, 1, 1, 2])));
+}
+
+/// The listener of `topics` has exactly the messages in `sent`.
+fn assert_heard(listener: &Child, topics: &[&str], sent: &Value) {
+    let count = |messages: &Value, topic: &str| messages[topic].as_array().unwrap().len();
+    let counts: Vec<String> = topics.iter().map(|it| count(sent, it).to_string()).collect();
+    let heard = &ask(listener, &format!("take {}", counts.join(" ")), "taken")["messages"];
+    for topic in topics {
+        assert_eq!(count(heard, topic), count(sent, topic), "messages on {topic}");
+        assert_eq!(heard[topic], sent[topic], "{topic}");
+    }
+}
+
+/// Topics of services on which a participant that is not ROS 2's has an endpoint.
+fn services_touched(bus: &Participant) -> Vec<String> {
+    const FAST_DDS: [u8; 2] = [1, 15];
+    let topics = bus.topics().into_iter().filter(|topic| {
+        let mut endpoints = topic.readers.iter().chain(&topic.writers);
+        ["rq/", "rr/"].iter().any(|prefix| topic.name.starts_with(prefix))
+            && endpoints.any(|it| it.guid.prefix()[..2] != FAST_DDS)
+    });
+    topics.map(|topic| topic.name).collect()
+}
+
+fn join(domain: u16, backend: Backend) -> Participant {
+    Participant::builder().domain(domain).dds(backend).build().unwrap()
+}
+
+fn a_robot_is_recorded_queried_and_replayed(release: &str) {
+    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let dir = scratch.path().join("run");
+    let robot = Peer::ros(release, domain, &["robot"]);
+    let panel = Peer::ros(release, domain, &["panel"]);
+    let recorder = Child::spawn(&mut on(domain, &["record", "--ros", "-o", text(&dir)]));
+    let sent = ask(&robot, "publish", "published")["messages"].take();
+    call(&panel);
+    stop(recorder);
+
+    let imu = r#"SELECT count(*) n, sum(linear_acceleration.z) z FROM "rt/imu""#;
+    assert_eq!(sql(&dir, imu), json!([{ "n": 100, "z": 4950.0 }]));
+    let camera = r#"SELECT count(*) n, min(width) w FROM "rt/camera""#;
+    assert_eq!(sql(&dir, camera), json!([{ "n": 5, "w": 1920 }]));
+    let chatter = r#"SELECT data FROM "rt/chatter" ORDER BY time"#;
+    assert_eq!(sql(&dir, chatter), sent["/chatter"]);
+    assert_eq!(sql(&dir, r#"SELECT count(*) n FROM "rt/tf_static""#), json!([{ "n": 1 }]));
+    let listed = say(&["info", text(&dir), "--json"]).fine().out;
+    assert!(!listed.contains("\"rq/") && !listed.contains("\"rr/"), "{listed}");
+
+    ask(&robot, "silence", "silent");
+    let listener = Peer::ros(release, domain, &[&["listener"], &TOPICS[..]].concat());
+    Said::of(&mut on(domain, &["replay", text(&dir)])).fine();
+    assert_heard(&listener, &TOPICS, &sent);
+    call(&panel);
+    let calls = ask(&robot, "calls", "calls");
+    assert_eq!(calls["calls"], json!(["brake", "count", "brake", "count"]), "the panel's alone");
+}
+
+/// Recordings of earlier releases hold requests, and so does one for which they were named.
+#[test]
+fn recorded_requests_are_replayed_only_by_name() {
+    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let dir = scratch.path().join("run");
+    let robot = Peer::ros("kilted", domain, &["robot"]);
+    let bus = join(domain, Backend::Cyclone);
+    let named = ["record", "--ros", "/tf_static", "rq/brake*", "-o", text(&dir)];
+    let recorder = Child::spawn(&mut on(domain, &named));
+    // What a client sends. A real one sends nothing while a recorder reads its requests.
+    let topic = RawTopic::new("rq/brakeRequest", "std_srvs::srv::dds_::SetBool_Request_", false);
+    let client = bus.raw_writer(&topic, &Qos::reliable()).unwrap();
+    client.wait_for_readers(2, PATIENCE).unwrap();
+    client.write(b"\0\x01\0\0\x01\0\0\0", now_ns(), None).unwrap();
+    let calls = || ask(&robot, "calls", "calls")["calls"].as_array().unwrap().len();
+    until("the service is called", || calls() == 1);
+    ask(&robot, "publish /tf_static", "published");
+    stop(recorder);
+    drop(client);
+
+    for patterns in [&[][..], &["--topics", "*"], &["--regex", "."]] {
+        let replay = [&["replay", text(&dir), "--wait", "0.5"], patterns].concat();
+        Said::of(&mut on(domain, &replay)).fine().tells(&["not played", "'rq/*'"]);
+    }
+    assert_eq!(calls(), 1);
+    Said::of(&mut on(domain, &["replay", text(&dir), "--topics", "rq/*", "--wait", "30"])).fine();
+    until("the service is called again", || calls() == 2);
+}
+
+#[test]
+fn no_command_takes_a_service_by_a_pattern() {
+    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let _robot = Peer::ros("kilted", domain, &["robot"]);
+    let panel = Peer::ros("kilted", domain, &["panel"]);
+    let (dir, picture) = (scratch.path().join("run"), scratch.path().join("view.rrd"));
+    let bus = join(domain, Backend::Cyclone);
+    let commands: [&[&str]; 4] = [
+        &["record", "*", "-o", text(&dir)],
+        &["topic", "hz", "*"],
+        &["detect", "--live", "*"],
+        &["view", "--save", text(&picture)],
+    ];
+    let running = commands.map(|args| Child::spawn(&mut on(domain, args)));
+    until("all of them read the robot", || {
+        bus.topics().iter().any(|it| it.name == "rt/imu" && it.readers.len() >= running.len())
+    });
+    call(&panel);
+    assert_eq!(services_touched(&bus), [""; 0]);
+    running.into_iter().for_each(stop);
+}
+
+fn sequences_of_rust_programs_and_topic_pub_arrive(release: &str) {
+    let domain = free_domain();
+    let topics = ["/joint_states", "/camera"];
+    let listener = Peer::ros(release, domain, &["listener", topics[0], topics[1]]);
+    let header = json!({ "stamp": { "sec": 7, "nanosec": 9 }, "frame_id": "base" });
+    let joints = json!({
+        "header": header, "name": ["hip", "knee"], "position": [0.25, -1.5], "velocity": [], "effort": [],
+    });
+    let pixels: Vec<u8> = (0..230_400_u32).map(|i| (i % 251) as u8).collect();
+    let image = |data: Value| {
+        json!({
+            "header": header, "height": 240, "width": 320, "encoding": "rgb8", "is_bigendian": 0, "step": 960, "data": data,
+        })
+    };
+    let heard_image = image(json!({ "bytes": pixels.len(), "crc32": crc32fast::hash(&pixels) }));
+    let mut sent = json!({ "/joint_states": [], "/camera": [] });
+    let mut note = |topic: &str, message: &Value| {
+        sent[topic].as_array_mut().unwrap().push(message.clone());
+        assert_heard(&listener, &topics, &sent);
+    };
+
+    for backend in [Backend::Cyclone, Backend::RustDds] {
+        let bus = join(domain, backend);
+        for (topic, ty, written, heard) in [
+            (topics[0], "sensor_msgs/msg/JointState", &joints, &joints),
+            (topics[1], "sensor_msgs/msg/Image", &image(json!(pixels)), &heard_image),
+        ] {
+            let ty = tidewire_types::registry().get(ty).unwrap();
+            let codec = Codec::new(&ty).unwrap();
+            let raw = RawTopic::new(format!("rt{topic}"), &ty.name, false);
+            let writer = bus.raw_writer_of(&raw, &ty, &Qos::reliable()).unwrap();
+            writer.wait_for_readers(1, PATIENCE).unwrap();
+            let value = codec.value_from_json(written).unwrap();
+            writer
+                .write(&codec.encode(&value, Encoding::default()).unwrap(), now_ns(), None)
+                .unwrap();
+            note(topic, heard);
+        }
+    }
+    let (ty, message) = ("sensor_msgs/msg/JointState", joints.to_string());
+    let publish = ["topic", "pub", "--ros", topics[0], ty, &message, "--once", "--wait", "1"];
+    Said::of(&mut on(domain, &publish)).fine();
+    note(topics[0], &joints);
+}
+
+fn sequences_cross_a_bridge_and_services_do_not(release: &str) {
+    let topics = ["/joint_states", "/custom", "/camera", "/tf_static"];
+    for is_durable in [false, true] {
+        let (here, there, scratch) = (free_domain(), free_domain(), tempfile::tempdir().unwrap());
+        let robot = Peer::ros(release, here, &["robot"]);
+        let panel = Peer::ros(release, here, &["panel"]);
+        let listener = Peer::ros(release, there, &[&["listener"], &topics[..]].concat());
+        let endpoint = format!("tcp/127.0.0.1:{}", free_port());
+        let bridge = |domain, site: &str, side: &str| {
+            let mut command = on(domain, &["bridge", "--site", site, side, &endpoint]);
+            if is_durable {
+                command.arg("--durable").arg(scratch.path().join(site));
+            }
+            Child::spawn(&mut command)
+        };
+        let bridges = [bridge(there, "office", "--listen"), bridge(here, "robot", "--connect")];
+        // The latched message tells that the sites are joined.
+        until("the first message crosses", || {
+            ask(&listener, "take 0 0 0 0", "taken")["messages"]["/tf_static"] != json!([])
+        });
+        let sent = ask(&robot, &format!("publish {}", topics.join(" ")), "published");
+        assert_heard(&listener, &topics, &sent["messages"]);
+        let buses = [here, there].map(|domain| join(domain, Backend::Cyclone));
+        call(&panel);
+        for bus in &buses {
+            until("it has found the bridge", || {
+                let is_bridged =
+                    |it: &tidewire_bus::TopicInfo| !it.readers.is_empty() && !it.writers.is_empty();
+                bus.topics().iter().any(|it| it.name == "rt/tf_static" && is_bridged(it))
+            });
+            assert_eq!(services_touched(bus), [""; 0]);
+        }
+        bridges.into_iter().for_each(stop);
+    }
+}
