@@ -1,8 +1,8 @@
 #!/bin/sh
 # Runs a command in a network namespace of its own, with loopback and one link that leads nowhere. Tests that run side by side
-# then cannot meet, and no multicast leaves the machine. Without root the command runs as it is.
+# then cannot meet, and no multicast leaves the machine. Where that is not permitted the command runs as it is.
 #   deploy/isolate.sh COMMAND...
-[ "$(id -u)" = 0 ] && [ "${TIDEWIRE_ISOLATE:-yes}" = yes ] || exec "$@"
+unshare --net true 2>/dev/null || exec "$@"
 exec unshare --net sh -c 'ip -batch - <<END && exec "$@"
 link set lo up
 link add eth0 type veth peer name peer0

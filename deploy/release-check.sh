@@ -22,7 +22,7 @@ fail() {
 build() { cargo build --locked --profile demo -p tidewire "$@"; }
 demo() { (cd "$work" && "$here/deploy/isolate.sh" "$@" demo --for 5s view:=false); }
 # Rust's checks of unsafe code come with debug assertions, and bring this message.
-no_assertions() { ! grep -qa 'unsafe precondition(s) violated' "$1" || fail "$1 has debug assertions"; }
+no_assertions() { [[ $(grep -ca 'unsafe precondition(s) violated' "$1") == 0 ]] || fail "$1 has debug assertions"; }
 
 # A program that depends on tidewire-bus by its git URL.
 program() {
@@ -36,7 +36,8 @@ program() {
     cargo build --quiet
     "$here/deploy/isolate.sh" cargo run --quiet --offline -- 97 | tee "$work/printed"
     grep -qx 'crane3 13.9 m 4.2 t' "$work/printed"
-    ! cargo tree --prefix none | grep -E '^(arrow|datafusion|burn|rerun|zenoh|heed|cyclors) ' ||
+    cargo tree --prefix none >"$work/tree"
+    ! grep -E '^(arrow|datafusion|burn|rerun|zenoh|heed|cyclors) ' "$work/tree" ||
       fail "a program on the bus must not compile these"
   )
 }
@@ -74,8 +75,8 @@ wheel() {
 }
 
 without_cyclone() {
-  ! cargo tree --locked -p tidewire --no-default-features --edges normal,build --prefix none | grep -E '^(cyclors|cmake|openssl-sys) ' ||
-    fail "a build without Cyclone DDS must not compile these"
+  cargo tree --locked -p tidewire --no-default-features --edges normal,build --prefix none >"$work/tree"
+  ! grep -E '^(cyclors|cmake|openssl-sys) ' "$work/tree" || fail "a build without Cyclone DDS must not compile these"
   build --no-default-features
   ! ldd "$binary" | grep -E 'libstdc\+\+|libssl' || fail "a build without Cyclone DDS must not link these"
   demo "$binary"

@@ -15,7 +15,7 @@ jazzy)
   packages=(ros-jazzy-{rclpy==7.1.6,rmw-fastrtps-cpp==8.4.3,sensor-msgs==5.3.6,std-srvs==5.3.6,test-msgs==2.0.3}
     ros-jazzy-rosidl-{core-generators==0.2.0,default-generators==1.6.0}
     ros-jazzy-ament-{cmake==2.5.4,cmake-include-directories==2.5.4,cmake-ros==0.12.0,package==0.16.4}
-    ros-jazzy-ament-cmake-{gmock,gtest,pytest}==2.5.4)
+    ros-jazzy-ament-cmake-{gmock,gtest,pytest}==2.5.4 ros-jazzy-python-cmake-module==0.11.1)
   ;;
 *)
   echo "ros.sh: $1 is not kilted or jazzy" >&2
@@ -28,7 +28,7 @@ echo "setup: installing ROS 2 $1 into $venv" >&2
 python3 -m venv "$venv"
 "$venv/bin/pip" install --quiet --disable-pip-version-check "${packages[@]}" catkin-pkg==1.1.1
 # The wheels' CMake files name folders of the machine that built them.
-grep -rlZ --include='*.cmake' '"/opt/python/' "$venv/share" | xargs -0r sed -i 's|DIRECTORIES "/opt/python/[^"]*"|DIRECTORIES ""|'
+find "$venv/share" -name '*_pyExport.cmake' -exec sed -i 's|DIRECTORIES "/opt/python/[^"]*"|DIRECTORIES ""|' {} +
 build=$(mktemp -d)
 trap 'rm -rf "$build"' EXIT
 export AMENT_PREFIX_PATH=$venv PATH=$venv/bin:$PATH

@@ -103,7 +103,7 @@ install_python() {
 }
 
 # install_tool NAME VERSION: into the venv, unless the system has it. From conda-forge where micromamba is installed; else cargo
-# builds its own subcommands, which takes some minutes.
+# builds its own subcommands, which takes some minutes, and the rest comes from PyPI.
 install_tool() {
   ! PATH=$PATH:$venv/bin command -v "$1" >/dev/null || return 0
   say "installing into $venv: $1 $2"
@@ -113,8 +113,7 @@ install_tool() {
   elif [[ $1 == cargo-* ]]; then
     env -u CARGO_TARGET_DIR cargo install --locked --root "$venv" "$1@$2"
   else
-    say "$1 is missing: put it on the PATH, or install micromamba, then run make again"
-    exit 1
+    install_python "$1-py"
   fi
 }
 

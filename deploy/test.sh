@@ -8,7 +8,6 @@ source deploy/stage.sh
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$HOME/.cache/tidewire/target}
 export TIDEWIRE_VENV=${TIDEWIRE_VENV:-$HOME/.cache/tidewire/venv}
 export PATH=$PATH:$TIDEWIRE_VENV/bin
-unshare --net true 2>/dev/null || export TIDEWIRE_ISOLATE=no
 
 # Cargo tells builds apart by the wrapper's path. So the path follows from its content, and not from the checkout.
 RUSTC_WORKSPACE_WRAPPER=$CARGO_TARGET_DIR/test-rustc-$(sha256sum deploy/test-rustc.sh | cut -c1-8)
@@ -27,9 +26,9 @@ neighbours() { for example in rustdds cyclonedds-rs; do deploy/example.sh $examp
 if (($#)); then
   crates=(-p tidewire-unify)
   case " $* " in
-  *" -p tidewire-tests "* | *" -p tidewire-soak "*) cargo build --locked --profile demo -p tidewire && neighbours ;;
+  *" -p tidewire-tests "* | *" -p tidewire-soak "*) cargo build --locked --profile demo -p tidewire; neighbours ;;
   *" -p "*) ;;
-  *) crates=(--workspace) && neighbours ;;
+  *) crates=(--workspace); neighbours ;;
   esac
   nextest "${crates[@]}" "$@"
   exit

@@ -12,6 +12,14 @@ use crate::cli;
 /// Program and arguments, where this is not a program of its own.
 static AGAIN: OnceLock<Vec<OsString>> = OnceLock::new();
 
+/// What `--dds` or its variable says.
+static NAMED_BACKEND: OnceLock<Backend> = OnceLock::new();
+
+/// The DDS implementation that the user has named, if any.
+pub fn named_backend() -> Option<Backend> {
+    NAMED_BACKEND.get().copied()
+}
+
 /// Says how [`again`] comes here.
 pub fn comes_by(words: Vec<OsString>) {
     AGAIN.get_or_init(|| words);
@@ -37,6 +45,7 @@ pub fn prepare(verbose: u8, dds: Option<Backend>) {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         log(verbose);
+        dds.inspect(|dds| _ = NAMED_BACKEND.set(*dds));
         let is_named = std::env::var_os(BACKEND_VARIABLE).is_some_and(|name| !name.is_empty());
         let default = (!is_named && Backend::Cyclone.is_built_in()).then_some(Backend::Cyclone);
         if let Some(backend) = dds.or(default) {

@@ -224,3 +224,29 @@ fn a_node_that_keeps_failing_fails_the_run() {
     assert_eq!(output.status.code(), Some(1), "{told}");
     assert!(told.contains("logger failed: ") && told.contains("no log.py"), "{told}");
 }
+
+/// A program on `tidewire-bus` may have been built without Cyclone DDS.
+#[test]
+fn programs_keep_their_own_dds_unless_the_user_names_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let (file, seen) = (dir.path().join("own.yaml"), dir.path().join("seen"));
+    let script = format!("echo x$TIDEWIRE_DDS > {}; exec sleep 600", seen.display());
+    let domain = tidewire_bus::testing::free_domain();
+    let text = format!(
+        "sites: {{plant: {{domain: {domain}}}}}\nnodes:\n  own: {{site: plant, run: [sh, -c, '{script}']}}\n"
+    );
+    std::fs::write(&file, text).unwrap();
+    for (options, expected) in [(&[][..], "x\n"), (&["--dds", "cyclone"], "xcyclone\n")] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_tidewire"));
+        command.arg("up").arg(&file).arg("-o").arg(dir.path().join(expected.trim()));
+        let mut run =
+            command.args(["--for", "0"]).args(options).env_remove("TIDEWIRE_DDS").spawn().unwrap();
+        let read = || std::fs::read_to_string(&seen).unwrap_or_default();
+        wait_until("the program runs", || read().ends_with('\n'));
+        let pid = rustix::process::Pid::from_child(&run);
+        rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
+        run.wait().unwrap();
+        assert_eq!(read(), expected);
+        std::fs::remove_file(&seen).unwrap();
+    }
+}

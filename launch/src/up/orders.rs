@@ -46,6 +46,10 @@ pub struct Charter {
     pub logs: PathBuf,
     /// The DDS implementation.
     pub backend: String,
+    /// The user has named none, so each node has its own default: programs on `tidewire-bus` may have RustDDS alone. Agents of
+    /// earlier releases do not know this field, and take `backend`.
+    #[serde(default)]
+    pub is_backend_default: bool,
     /// After this long without a word the other side counts as dead; `None` on the launcher's own host.
     pub timeout: Option<Duration>,
 }

@@ -99,9 +99,15 @@ pub(crate) struct AliasWriter {
     origin: Origin,
     /// How many changes of an instance late joiners get.
     depth: usize,
-    /// Those changes with their sequence numbers, until the writer is open.
-    history: Mutex<HashMap<KeyHash, VecDeque<(u64, Late)>>>,
+    history: Mutex<Kept>,
     writer: OnceLock<DdsWriter>,
+}
+
+/// The changes for late joiners, numbered, until the alias is open.
+#[derive(Default)]
+struct Kept {
+    instances: HashMap<KeyHash, VecDeque<(u64, Late)>>,
+    count: u64,
 }
 
 impl AliasWriter {
@@ -122,23 +128,31 @@ impl AliasWriter {
         self.writer.get()
     }
 
-    /// Writes what the original writer has written as number `sequence`.
-    pub fn send(&self, sequence: u64, change: Late) -> Result<(), DdsWriteError> {
+    /// Writes what the original writer has written. That write has succeeded, so a failure here is only logged.
+    pub fn send(&self, change: Late) {
         let mut history = self.history.lock();
         if let Some(writer) = self.writer.get() {
             drop(history);
-            return writer.send(change).map(drop);
+            return self.warn(writer.send(change).map(drop));
         }
+        let Kept { instances, count } = &mut *history;
         if change.status & cyclors::DDSI_STATUSINFO_UNREGISTER != 0 {
-            history.remove(&change.key);
+            instances.remove(&change.key);
         } else if self.depth > 0 {
-            let instance = history.entry(change.key).or_default();
+            let instance = instances.entry(change.key).or_default();
             if instance.len() == self.depth {
                 instance.pop_front();
             }
-            instance.push_back((sequence, change));
+            *count += 1;
+            instance.push_back((*count, change));
         }
-        Ok(())
+    }
+
+    fn warn(&self, written: Result<(), DdsWriteError>) {
+        if let Err(error) = written {
+            let topic = &self.origin.spec.topic;
+            tracing::warn!(topic, %error, "nodes of an earlier release miss samples");
+        }
     }
 }
 
@@ -146,14 +160,18 @@ impl Alias for AliasWriter {
     fn open(&self) -> Result<(), DdsError> {
         let Origin { owner, spec, naming } = &self.origin;
         let writer = DdsWriter::named(owner, spec, *naming)?;
-        // Held to the end, so that no new change overtakes the history.
-        let mut history = self.history.lock();
-        let mut changes: Vec<_> = history.drain().flat_map(|(_, instance)| instance).collect();
-        changes.sort_by_key(|(sequence, _)| *sequence);
-        if let Err(error) = changes.into_iter().try_for_each(|(_, it)| writer.send(it).map(drop)) {
-            tracing::warn!(topic = spec.topic, %error, "nodes of an earlier release miss history");
+        // New changes join the history until it is empty, so that none overtakes it.
+        loop {
+            let mut history = self.history.lock();
+            let mut changes: Vec<_> = history.instances.drain().flat_map(|(_, it)| it).collect();
+            if changes.is_empty() {
+                let _ = self.writer.set(writer);
+                return Ok(());
+            }
+            // A write may wait for acknowledgments, and the thread that takes those for this lock.
+            drop(history);
+            changes.sort_by_key(|(number, _)| *number);
+            self.warn(changes.into_iter().try_for_each(|(_, it)| writer.send(it).map(drop)));
         }
-        let _ = self.writer.set(writer);
-        Ok(())
     }
 }

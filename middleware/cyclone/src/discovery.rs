@@ -9,6 +9,7 @@ use cyclors::{
     dds_builtintopic_participant_t, dds_entity_t, dds_instance_handle_t,
     dds_instance_state_DDS_IST_ALIVE, dds_sample_info,
 };
+use tidewire_qos::WriterDataLifecycle;
 use tidewire_transport::dds::{DdsEvent, RemoteEndpoint, RemoteParticipant};
 
 use crate::callback;
@@ -123,9 +124,8 @@ fn endpoints(reader: dds_entity_t, shared: &Shared, writer: bool) {
     take(reader, |endpoint: &dds_builtintopic_endpoint_t, handle, alive| {
         let guid = guid_shown(&endpoint.key);
         // SAFETY: a sample with data has policies.
-        if alive
-            && unsafe { qos::entity_name(endpoint.qos) }.is_some_and(|it| it == alias::ENTITY_NAME)
-        {
+        let entity_name = alive.then(|| unsafe { qos::entity_name(endpoint.qos) }).flatten();
+        if entity_name.as_deref() == Some(alias::ENTITY_NAME) {
             return;
         }
         // Ours match each other too.
@@ -158,7 +158,7 @@ fn endpoints(reader: dds_entity_t, shared: &Shared, writer: bool) {
             shared.escaped.lock().insert(guid);
         }
         // SAFETY: a sample with data has names and policies.
-        let found = unsafe {
+        let mut found = unsafe {
             RemoteEndpoint {
                 guid,
                 topic: topic.clone(),
@@ -167,6 +167,11 @@ fn endpoints(reader: dds_entity_t, shared: &Shared, writer: bool) {
                 qos: qos::announced(endpoint.qos, writer),
             }
         };
+        // Only Cyclone DDS announces this policy. For other vendors it makes up a value that is not the standard's default, and
+        // the same writer would have other QoS here than on RustDDS and on shared memory.
+        if vendor_of(&guid.prefix()) != vendor_of(&shared.prefix) {
+            found.qos.writer_data_lifecycle = WriterDataLifecycle::default();
+        }
         shared.discover(if writer {
             DdsEvent::WriterFound(found)
         } else {

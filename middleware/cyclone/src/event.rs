@@ -59,7 +59,12 @@ fn run(shared: &Shared, notes: &Receiver<Note>) {
             Note::Event(event) => tell(shared, &event),
             Note::Review(entity) => review(shared, entity),
             Note::Status(entity, status, writer) => {
-                let Some(local) = guid_of_entity(entity) else { continue };
+                let original = original(shared, entity);
+                // An alias repeats the other statuses of its original.
+                if original != entity && !matches!(status, DdsStatus::LivelinessChanged { .. }) {
+                    continue;
+                }
+                let Some(local) = guid_of_entity(original) else { continue };
                 let status = match status {
                     DdsStatus::LivelinessChanged { is_alive, alive, not_alive, .. } => {
                         let writer = guid_of_writer(entity, writer);
@@ -80,12 +85,17 @@ fn tell(shared: &Shared, event: &DdsEvent) {
     }
 }
 
-/// Compares whom `entity` is matched with to what we have told, and looks whom its policies keep away.
-fn review(shared: &Shared, entity: dds_entity_t) {
-    let entity = match shared.own.lock().get(&entity).map(|own| own.naming) {
+/// The entity that `entity` is the alias of, else itself.
+fn original(shared: &Shared, entity: dds_entity_t) -> dds_entity_t {
+    match shared.own.lock().get(&entity).map(|own| own.naming) {
         Some(Naming::AliasOf(original)) => original,
         _ => entity,
-    };
+    }
+}
+
+/// Compares whom `entity` is matched with to what we have told, and looks whom its policies keep away.
+fn review(shared: &Shared, entity: dds_entity_t) {
+    let entity = original(shared, entity);
     open_alias(shared, entity);
     let own = shared.own.lock().get(&entity).map(|own| (own.guid, own.alias));
     let Some((local, alias)) = own else { return };

@@ -49,6 +49,8 @@ def plain(value):
         return {name: plain(getattr(value, name)) for name in value.get_fields_and_field_types()}
     if isinstance(value, array.array) and value.typecode == "B":
         return {"bytes": len(value), "crc32": zlib.crc32(value)}
+    if isinstance(value, bytes):
+        return value.hex()
     if isinstance(value, (array.array, numpy.ndarray)):
         return value.tolist()
     return [plain(it) for it in value] if isinstance(value, list) else value

@@ -327,6 +327,7 @@ mod tests {
             management,
             logs,
             backend: String::new(),
+            is_backend_default: true,
             timeout: None,
         };
         let mut keeper = Keeper::new(charter, move |news| tell.send(news).unwrap()).unwrap();

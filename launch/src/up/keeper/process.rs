@@ -43,7 +43,10 @@ pub(super) fn command(charter: &Charter, log: &Path) -> anyhow::Result<Command> 
         .append(true)
         .open(log)
         .with_context(|| format!("cannot write {}", log.display()))?;
-    command.arg("node").env(BACKEND_VARIABLE, &charter.backend).process_group(0);
+    command.arg("node").process_group(0);
+    if !charter.is_backend_default {
+        command.env(BACKEND_VARIABLE, &charter.backend);
+    }
     command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log);
     Ok(command)
 }

@@ -6,7 +6,6 @@ use std::time::Instant;
 
 use anyhow::bail;
 use crossbeam_channel::Sender;
-use tidewire_bus::Backend;
 use tidewire_graph::LOCAL;
 use tidewire_resources::host::Abilities;
 use tidewire_resources::place::{self, Room};
@@ -61,9 +60,15 @@ pub(super) fn call(
     management: Management,
     events: &Sender<Event>,
 ) -> anyhow::Result<(Vec<Host>, JoinHandle<()>)> {
-    let (logs, backend) = (plan.folders.output.join("logs"), Backend::chosen()?.name().to_owned());
-    let own =
-        Charter { host: LOCAL.to_owned(), management, logs: logs.clone(), backend, timeout: None };
+    let (logs, named) = (plan.folders.output.join("logs"), crate::process::named_backend());
+    let own = Charter {
+        host: LOCAL.to_owned(),
+        management,
+        logs: logs.clone(),
+        backend: named.unwrap_or_default().name().to_owned(),
+        is_backend_default: named.is_none(),
+        timeout: None,
+    };
     let tell = |at| {
         let events = events.clone();
         move |word| events.send(Event::Of(at, word)).is_ok()

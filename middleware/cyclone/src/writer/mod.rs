@@ -219,7 +219,8 @@ impl DdsWriter {
     pub(crate) fn send(&self, change: Late) -> Result<u64, DdsWriteError> {
         let Some(alias) = &self.alias else { return self.send_own(change) };
         let sequence = self.send_own(change.clone())?;
-        alias.send(sequence, change).map(|()| sequence)
+        alias.send(change);
+        Ok(sequence)
     }
 
     fn send_own(&self, change: Late) -> Result<u64, DdsWriteError> {

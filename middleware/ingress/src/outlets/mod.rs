@@ -13,10 +13,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, RwLock};
+use tidewire_bus::select::selects;
 use tidewire_bus::{Participant, RawTopic};
 use tidewire_idl::cdr::{Codec, KeyReader};
 use tidewire_idl::{Encoding, Representation, TypeRegistry};
-use tidewire_qos::fnmatch::fnmatch;
 use tidewire_qos::policy::DataRepresentation;
 use tidewire_qos::{Profile, Qos};
 
@@ -151,7 +151,7 @@ impl<'a> Outlets<'a> {
             let text = format!("{name:?} of {:?}: control characters in a name", frame.type_name);
             return Err(Reject::new(Reason::Topic, text));
         }
-        if !self.allow.iter().any(|pattern| fnmatch(pattern, name)) {
+        if !self.allow.iter().any(|pattern| selects(pattern, name)) {
             let text =
                 format!("topic `{name}` may not be written here (allow: {})", self.allow.join(" "));
             return Err(Reject::new(Reason::Topic, text));

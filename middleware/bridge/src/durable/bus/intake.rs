@@ -289,12 +289,15 @@ impl Inlet {
         let depot = &here.depot;
         let (last, in_order) =
             (depot.newest(&depot.site, &topic.name), depot.options.rule(&topic.name).in_order);
+        // RustDDS leaves out the default representation, and Cyclone DDS names it.
+        let spelled_out =
+            |qos: &Qos| Qos { data_representation: qos.representations().to_vec(), ..qos.clone() };
         let is_same = |last: &About| {
             let known = &last.topic;
             (&known.type_name, known.keyed, last.in_order)
                 == (&topic.type_name, topic.keyed, in_order)
                 && (!is_of_bus
-                    || known.qos == topic.qos
+                    || spelled_out(&known.qos) == spelled_out(&topic.qos)
                         && (topic.descriptor.is_none() || known.descriptor == topic.descriptor))
         };
         let before = last.as_ref().map(|last| last.writers()).unwrap_or_default();
