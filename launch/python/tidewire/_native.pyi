@@ -6,7 +6,7 @@ from typing import Any, Generic, TypeVar, final
 _T_co = TypeVar("_T_co", covariant=True)
 
 __all__ = ["VERSION", "Answer", "Engine", "Hosted", "Import", "Participant", "Reader", "Sample", "Started", "Type", "Writer"]
-__all__ += ["describe", "forked", "main"]
+__all__ += ["describe", "forked", "main", "selects"]
 
 VERSION: str
 

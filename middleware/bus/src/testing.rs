@@ -14,6 +14,9 @@ use std::net::{Ipv4Addr, UdpSocket};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+/// The domains of the shipped launch files, which run without asking here.
+const SHIPPED: [u16; 3] = [42, 43, 44];
+
 /// Held until the process ends, so that its domains stay its own.
 static LOCKS: Mutex<Vec<File>> = Mutex::new(Vec::new());
 
@@ -36,6 +39,9 @@ impl Domain {
         for _ in 0..210 {
             let step = NEXT.fetch_add(1, Ordering::Relaxed) % 210;
             let id = (20 + (std::process::id() + step * 37) % 210) as u16;
+            if SHIPPED.contains(&id) {
+                continue;
+            }
             let path = dir.join(id.to_string());
             let file = OpenOptions::new().create(true).truncate(false).write(true).open(path);
             let Ok(lock) = file else { continue };

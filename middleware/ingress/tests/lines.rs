@@ -81,6 +81,8 @@ fn who_reads_single_fields_gets_them_from_the_first_line_on() {
             assert_eq!((&field.data.point, &field.data.tags), (&row.data.point, &row.data.tags));
             assert_eq!(field.info.source_time, row.info.source_time);
         }
+        // A row is counted after it was written.
+        wait("the row is counted", &mut || site.ingress.stats().topics().iter().any(|it| it.1 > 0));
         // Nobody else hears of them, and they cost nothing once nobody reads them.
         assert_eq!(site.ingress.stats().topics(), [("cpu".to_owned(), 1, 0)]);
         assert_eq!((writers(Row::TYPE_NAME), writers(Field::TYPE_NAME)), (1, 1));
