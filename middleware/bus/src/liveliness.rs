@@ -11,6 +11,9 @@ use tidewire_idl::{Guid, InstanceState, KeyHash};
 use tidewire_qos::policy::{Liveliness, LivelinessKind};
 use tidewire_shm::{WriterWatch, pulse_now};
 
+/// How long a remote writer whose samples arrive may go without a match from discovery.
+const MATCH_TIMEOUT_NS: u64 = 2_000_000_000;
+
 /// Writers of a reader that are alive, and those that are not (LIVELINESS_CHANGED, DDS 1.4, 2.2.4.1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LivelinessChanged {
@@ -109,6 +112,8 @@ pub(crate) struct Vitals {
 struct Vital {
     alive: bool,
     local: bool,
+    /// When the first sample of a remote writer arrived, until discovery reports the match.
+    unmatched_since: Option<u64>,
     /// Instances it has written.
     keys: HashSet<KeyHash>,
 }
@@ -122,10 +127,13 @@ impl Vitals {
         self.local = Some(local);
     }
 
-    /// Looks at the writers on this host; says whether anything has changed.
+    /// Checks the writers on this host, and remote ones that wait for their match; says whether anything
+    /// has changed.
     pub fn look(&mut self, now: u64) -> bool {
-        let Some(mut watch) = self.local.take() else { return false };
         let before = self.changes;
+        let is_overdue = |since: u64| now.saturating_sub(since) > MATCH_TIMEOUT_NS;
+        self.retain(|_, vital| !vital.unmatched_since.is_some_and(is_overdue));
+        let Some(mut watch) = self.local.take() else { return self.changes > before };
         let mut there = HashSet::new();
         for (writer, alive) in watch.look(now) {
             there.insert(writer);
@@ -136,18 +144,29 @@ impl Vitals {
         self.changes > before
     }
 
-    /// These writers elsewhere are matched, and no others.
+    /// Discovery reports these remote writers as matched. A writer whose samples came first is kept.
     pub fn remotes(&mut self, matched: &[Guid]) {
         for writer in matched {
             if !self.writers.contains_key(writer) {
                 self.judge(*writer, true, false);
             }
+            self.writers.entry(*writer).and_modify(|vital| vital.unmatched_since = None);
         }
-        self.retain(|writer, vital| vital.local || matched.contains(writer));
+        self.retain(|writer, vital| {
+            vital.local || vital.unmatched_since.is_some() || matched.contains(writer)
+        });
+    }
+
+    /// DDS reports the liveliness of a remote writer. A new one counts as alive from its match, so that
+    /// LIVELINESS_CHANGED does not precede SUBSCRIPTION_MATCHED.
+    pub fn report(&mut self, writer: Guid, alive: bool) {
+        if !alive || self.writers.contains_key(&writer) {
+            self.judge(writer, alive, false);
+        }
     }
 
     /// What is known of a writer now.
-    pub fn judge(&mut self, writer: Guid, alive: bool, local: bool) {
+    fn judge(&mut self, writer: Guid, alive: bool, local: bool) {
         let known = self.writers.get_mut(&writer);
         if known.as_ref().is_some_and(|vital| vital.alive == alive) {
             return;
@@ -160,7 +179,9 @@ impl Vitals {
         match known {
             Some(vital) => vital.alive = alive,
             None => {
-                self.writers.insert(writer, Vital { alive, local, keys: HashSet::new() });
+                let unmatched_since = (!local).then(pulse_now);
+                let vital = Vital { alive, local, unmatched_since, keys: HashSet::new() };
+                self.writers.insert(writer, vital);
             }
         }
     }
@@ -273,6 +294,27 @@ mod tests {
             assert!(lease.check(start + 190 * MS, start + 300 * MS));
             assert_eq!(lease.lost().total, 2, "{kind}");
         }
+    }
+
+    #[test]
+    fn samples_and_liveliness_may_arrive_before_the_match() {
+        let (early, gone, key) = (Guid([1; 16]), Guid([2; 16]), KeyHash([1; 16]));
+        let mut vitals = Vitals::new(true);
+        vitals.report(early, true);
+        assert_eq!(vitals.changed().changes, 0);
+        vitals.hear(early, false);
+        vitals.register(early, key, InstanceState::Alive);
+        vitals.remotes(&[]);
+        assert_eq!((vitals.changed().alive_count, vitals.take_ends()), (1, vec![]));
+        vitals.remotes(&[early]);
+
+        // The last sample of a writer that is no longer matched.
+        vitals.hear(gone, false);
+        vitals.register(gone, KeyHash::default(), InstanceState::Alive);
+        assert!(vitals.look(pulse_now() + 2 * MATCH_TIMEOUT_NS));
+        assert_eq!(vitals.take_ends(), [(gone, KeyHash::default())]);
+        vitals.report(early, false);
+        assert_eq!(vitals.take_ends(), [(early, key)]);
     }
 
     #[test]

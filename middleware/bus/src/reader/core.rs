@@ -193,7 +193,7 @@ impl ReaderCore {
     /// DDS tells whether a writer is alive; those on this host tell so themselves.
     pub fn heard_of(&self, writer: Guid, is_alive: bool) {
         if !self.core.is_local(&writer.prefix()) {
-            self.incoming.vitals().lock().judge(writer, is_alive, false);
+            self.incoming.vitals().lock().report(writer, is_alive);
         }
     }
 

@@ -42,6 +42,11 @@ impl ReaderCore {
     /// What has changed since it was last read, of what may be in `mask`.
     pub fn status_changes(&self, mask: StatusMask) -> StatusMask {
         let mut changes = StatusMask::NONE;
+        // Before the matches: a writer that matches in between must not show as alive but unmatched.
+        if mask.contains(StatusMask::LIVELINESS_CHANGED) {
+            let news = self.statuses.is_liveliness_new(self.liveliness().changes);
+            changes |= StatusMask::LIVELINESS_CHANGED.when(news);
+        }
         let of_matching = StatusMask::SUBSCRIPTION_MATCHED | StatusMask::REQUESTED_INCOMPATIBLE_QOS;
         if !(mask & of_matching).is_empty() {
             self.look();
@@ -60,10 +65,6 @@ impl ReaderCore {
             && let Some(cache) = self.cache.get()
         {
             changes |= StatusMask::SAMPLE_REJECTED.when(cache.is_rejected_new(self));
-        }
-        if mask.contains(StatusMask::LIVELINESS_CHANGED) {
-            let news = self.statuses.is_liveliness_new(self.liveliness().changes);
-            changes |= StatusMask::LIVELINESS_CHANGED.when(news);
         }
         if mask.contains(StatusMask::DATA_AVAILABLE) {
             changes |= StatusMask::DATA_AVAILABLE.when(self.has_data());
