@@ -157,6 +157,7 @@ fn each_sees_topics_types_and_policies_of_the_other_and_cyclone_its_name() {
     assert_eq!((found.topic.as_str(), found.type_name.as_str()), ("found/back", "T"));
     assert!(!found.guid.is_keyed());
     assert_eq!((found.qos.lifespan, found.qos.durability), (qos.lifespan, qos.durability));
+    assert_eq!(found.qos.writer_data_lifecycle, qos.writer_data_lifecycle, "not announced");
     assert_eq!(seen.participants[&rust.prefix()].vendor, [1, 0x12]);
 
     drop((rust_writer, cyclone_writer));

@@ -355,6 +355,20 @@ fn topics_are_limited_by_name_and_number() {
     assert!(said.contains("`a` may not be written here (allow: plant/*)"), "{said}");
 }
 
+#[test]
+fn topics_of_ros_services_are_written_only_where_allow_names_them() {
+    for (allow, written) in [(&["*"][..], &["a"][..]), (&["*", "rq/*"], &["a", "rq/brake"])] {
+        let allow = allow.iter().map(|pattern| (*pattern).into()).collect();
+        let site = Site::new(&["line+unix://DIR/in"], IngressOptions { allow, ..options() });
+        let mut client = site.client("in");
+        client.send(b"a f=1\nrq/brake f=1\nrr/brake f=1\n");
+        let said = String::from_utf8(client.farewell()).unwrap();
+        assert!(said.contains("`rr/brake` may not be written here"), "{said}");
+        let topics: Vec<_> = site.ingress.stats().topics().into_iter().map(|t| t.0).collect();
+        assert_eq!(topics, written);
+    }
+}
+
 /// A reader that takes nothing holds its writer up; the ingress then reads nothing either, so that in
 /// the end the client waits, and loses nothing.
 #[test]

@@ -2,7 +2,7 @@ use std::marker::PhantomData;
 
 use tidewire_bus::{Backend, Participant, Reader, Transports, Writer};
 use tidewire_idl::{PlainCdr, TypeSupport};
-use tidewire_qos::{Duration, History, Qos};
+use tidewire_qos::{Duration, History, Qos, Reliability};
 
 use crate::BenchError;
 use crate::contender::{Contender, Endpoint, Role};
@@ -137,7 +137,9 @@ impl<T: Bytes> Contender for Typed<T> {
             Role::Pong => ("pong", "ping"),
         };
         let history = if self.all { History::KeepAll } else { History::KeepLast(256) };
-        let qos = Qos { history, latency_budget: self.budget, ..Qos::reliable() };
+        // As long as the other contenders block.
+        let reliability = Reliability::Reliable { max_blocking_time: Duration::from_millis(1000) };
+        let qos = Qos { history, reliability, latency_budget: self.budget, ..Qos::reliable() };
         let reader = participant.reader(back, &qos).map_err(|e| fail(&e))?;
         let writer = participant.writer(out, &qos).map_err(|e| fail(&e))?;
         let waits = self.waits.then_some(participant);

@@ -59,8 +59,13 @@ fn samples_and_statuses_come_as_streams() {
         block_on(async {
             let ended = next(&mut of_cached).await.unwrap();
             assert!(ended.data.is_none() && ended.key.unwrap().point == "p1");
-            let ReaderStatus::SubscriptionMatched(found) = next(&mut matched).await else {
-                panic!("another status")
+            // The end of the instance can arrive before the end of the match.
+            let found = loop {
+                match next(&mut matched).await {
+                    ReaderStatus::SubscriptionMatched(found) => break found,
+                    ReaderStatus::LivelinessChanged(_) => {}
+                    other => panic!("{other:?}"),
+                }
             };
             assert_eq!((found.current, found.current_change), (0, -1));
         });
