@@ -20,6 +20,16 @@ impl Peer {
     /// # Panics
     /// That release is not installed.
     pub fn ros(release: &str, domain: u16, args: &[&str]) -> Child {
+        let node = Child::spawn(&mut Self::ros_command(release, domain, args));
+        node.event("ready", PATIENCE);
+        node
+    }
+
+    /// The command that [`ros`](Self::ros) runs.
+    ///
+    /// # Panics
+    /// That release is not installed.
+    pub fn ros_command(release: &str, domain: u16, args: &[&str]) -> Command {
         let python = Self::venv().join(format!("ros-{release}/bin/python"));
         assert!(python.exists(), "{} is missing; run deploy/setup.sh test", python.display());
         let mut command = Command::new(python);
@@ -28,9 +38,7 @@ impl Peer {
         command.env("ROS_LOG_DIR", std::env::temp_dir().join("tidewire-test-ros"));
         // Fast DDS leaves its shared memory behind when it is killed, and Tidewire does not use it.
         command.env("FASTDDS_BUILTIN_TRANSPORTS", "UDPv4");
-        let node = Child::spawn(&mut command);
-        node.event("ready", PATIENCE);
-        node
+        command
     }
 
     /// A program of the system, or one that `deploy/setup.sh test` has unpacked; `None` if there is neither.

@@ -23,8 +23,13 @@ fn on_rustdds(host: &Namespace) -> Command {
 
 /// As on two hosts, the two share no memory.
 fn exchange(from: Command, to: Command, topic: &str) {
+    exchange_with((from, &[]), (to, &[]), topic);
+}
+
+/// Each side has options of its own.
+fn exchange_with(from: (Command, &[&str]), to: (Command, &[&str]), topic: &str) {
     let domain = free_domain().to_string();
-    let start = |command: Command, args: &[&str]| {
+    let start = |(command, options): (Command, &[&str]), args: &[&str]| {
         let mut apart = Command::new("unshare");
         apart.args(["--mount", "sh", "-c", "mount -t tmpfs tmpfs /dev/shm && exec \"$@\"", "sh"]);
         apart.arg(command.get_program()).args(command.get_args());
@@ -34,7 +39,7 @@ fn exchange(from: Command, to: Command, topic: &str) {
                 None => apart.env_remove(name),
             };
         }
-        Child::spawn(apart.args(args).args(["--domain", &domain]))
+        Child::spawn(apart.args(args).args(options).args(["--domain", &domain]))
     };
     let echo = start(to, &["topic", "echo", topic, "--json"]);
     let _writer = start(
@@ -65,5 +70,16 @@ fn without_options_the_command_uses_every_network_of_its_host() {
     for neighbour in &neighbours {
         exchange(on_rustdds(neighbour), on_cyclone(&robot), "in");
         exchange(on_cyclone(&robot), on_cyclone(neighbour), "out");
+    }
+}
+
+#[test]
+fn without_options_the_command_meets_nodes_that_keep_to_loopback() {
+    let Some(hosts) = TwoHosts::joined(Weather::default()) else { return };
+    let host = &hosts.left;
+    for other in [on_rustdds, on_cyclone] {
+        let on_loopback = || (other(host), &["--interface", "lo"][..]);
+        exchange_with(on_loopback(), (on_cyclone(host), &[]), "in");
+        exchange_with((on_cyclone(host), &[]), on_loopback(), "out");
     }
 }

@@ -3,6 +3,7 @@
 
 use std::ffi::{CStr, CString, c_void};
 use std::fmt::Write as _;
+use std::net::IpAddr;
 use std::sync::Once;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -80,6 +81,10 @@ impl Domain {
                 let remedy = "use that one, or another process: there can be one of each domain";
                 Err(Fault { reason, remedy }.in_domain(options.domain))
             }
+            code if code < 0 && !theirs.is_empty() => Err(joining(
+                options,
+                format!("{} (CYCLONEDDS_URI is set: is it valid?)", reason(code)),
+            )),
             code if code < 0 => Err(joining(options, reason(code))),
             entity => Ok(Self { id, entity }),
         }
@@ -111,8 +116,13 @@ fn config(options: &DdsOptions, theirs: &str) -> String {
         let _ = write!(
             discovery,
             "<ParticipantIndex>auto</ParticipantIndex>\
-             <MaxAutoParticipantIndex>{MAX_INDEX}</MaxAutoParticipantIndex><Peers>"
+             <MaxAutoParticipantIndex>{MAX_INDEX}</MaxAutoParticipantIndex>"
         );
+    }
+    // Loopback has no multicast, so participants there are asked by their ports.
+    let has_loopback = options.interfaces.iter().any(IpAddr::is_loopback);
+    if has_loopback || !options.peers.is_empty() {
+        discovery.push_str(if has_loopback { "<Peers AddLocalhost=\"true\">" } else { "<Peers>" });
         for address in &options.peers {
             let _ = write!(discovery, "<Peer Address=\"{address}\"/>");
         }

@@ -1,13 +1,13 @@
 //! Network interfaces by name or address.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use nix::net::if_::InterfaceFlags;
 
 use crate::error::BusError;
 
-/// Interfaces that a participant of Cyclone DDS can use.
+/// Interfaces that a participant of Cyclone DDS can use, loopback included.
 const MAX_CYCLONE_INTERFACES: usize = 4;
 
 struct Interface {
@@ -38,14 +38,15 @@ pub(crate) fn all() -> Vec<IpAddr> {
     addresses().into_iter().map(|it| it.address).collect()
 }
 
-/// The interfaces that lead to other hosts, those with multicast first. By itself Cyclone DDS would use only one of them.
+/// The interfaces that are up. By itself Cyclone DDS would use only one, and miss programs that keep to loopback.
 pub(crate) fn default_for_cyclone() -> Vec<IpAddr> {
     let mut usable = addresses();
+    let is_loopback = |it: &Interface| it.flags.contains(InterfaceFlags::IFF_LOOPBACK);
     usable.retain(|it| {
         it.flags.contains(InterfaceFlags::IFF_UP | InterfaceFlags::IFF_RUNNING)
-            && !it.flags.contains(InterfaceFlags::IFF_LOOPBACK)
+            && (!is_loopback(it) || it.address == Ipv4Addr::LOCALHOST)
     });
-    usable.sort_by_key(|it| !it.flags.contains(InterfaceFlags::IFF_MULTICAST));
+    usable.sort_by_key(|it| (!is_loopback(it), !it.flags.contains(InterfaceFlags::IFF_MULTICAST)));
     let mut seen = BTreeSet::new();
     usable.retain(|it| seen.insert(it.address));
     if let Some(unused @ [_, ..]) = usable.get(MAX_CYCLONE_INTERFACES..) {
@@ -55,7 +56,10 @@ pub(crate) fn default_for_cyclone() -> Vec<IpAddr> {
             unused.join(", ")
         );
     }
-    usable.iter().take(MAX_CYCLONE_INTERFACES).map(|it| it.address).collect()
+    usable.truncate(MAX_CYCLONE_INTERFACES);
+    // Some programs try only the first address that a participant announces.
+    usable.sort_by_key(is_loopback);
+    usable.iter().map(|it| it.address).collect()
 }
 
 /// Every interface that has IPv4.
