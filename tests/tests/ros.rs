@@ -26,6 +26,7 @@ macro_rules! beside_both_releases {
 
 beside_both_releases!(
     a_robot_is_recorded_queried_and_replayed,
+    a_robot_that_keeps_to_localhost_is_found,
     sequences_of_rust_programs_and_topic_pub_arrive,
     sequences_cross_a_bridge_and_services_do_not,
 );
@@ -110,6 +111,22 @@ fn a_robot_is_recorded_queried_and_replayed(release: &str) {
     assert_eq!(calls["calls"], json!(["brake", "count", "brake", "count"]), "the panel's alone");
 }
 
+fn a_robot_that_keeps_to_localhost_is_found(release: &str) {
+    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let dir = scratch.path().join("run");
+    let mut robot = Peer::ros_command(release, domain, &["robot"]);
+    // With that variable Fast DDS would not keep to localhost.
+    robot
+        .env("ROS_AUTOMATIC_DISCOVERY_RANGE", "LOCALHOST")
+        .env_remove("FASTDDS_BUILTIN_TRANSPORTS");
+    let robot = Child::spawn(&mut robot);
+    robot.event("ready", PATIENCE);
+    let recorder = Child::spawn(&mut on(domain, &["record", "--ros", "-o", text(&dir)]));
+    let sent = ask(&robot, "publish /chatter", "published")["messages"].take();
+    stop(recorder);
+    assert_eq!(sql(&dir, r#"SELECT data FROM "rt/chatter" ORDER BY time"#), sent["/chatter"]);
+}
+
 /// Recordings of earlier releases hold requests, and so does one for which they were named.
 #[test]
 fn recorded_requests_are_replayed_only_by_name() {
@@ -130,13 +147,17 @@ fn recorded_requests_are_replayed_only_by_name() {
     stop(recorder);
     drop(client);
 
-    for patterns in [&[][..], &["--topics", "*"], &["--regex", "."]] {
+    for patterns in [&[][..], &["--topics", "*"], &["--regex", "."], &["--regex", "rq/other|brake"]]
+    {
         let replay = [&["replay", text(&dir), "--wait", "0.5"], patterns].concat();
         Said::of(&mut on(domain, &replay)).fine().tells(&["not played", "'rq/*'"]);
     }
     assert_eq!(calls(), 1);
-    Said::of(&mut on(domain, &["replay", text(&dir), "--topics", "rq/*", "--wait", "30"])).fine();
-    until("the service is called again", || calls() == 2);
+    for (expected, named) in [(2, ["--topics", "rq/*"]), (3, ["--regex", "other|rq/brake"])] {
+        let replay = [&["replay", text(&dir), "--wait", "30"], &named[..]].concat();
+        Said::of(&mut on(domain, &replay)).fine();
+        until("the service is called again", || calls() == expected);
+    }
 }
 
 #[test]

@@ -29,7 +29,7 @@ pub struct Args {
     /// Where to listen; may be given again
     #[arg(long, required = true, value_name = "ENDPOINT")]
     pub listen: Vec<String>,
-    /// Topics that may be written: names or patterns [default: all]
+    /// Topics that may be written: names or patterns [default: all but rq/* and rr/*]
     #[arg(long, num_args = 1.., value_name = "TOPIC")]
     pub allow: Vec<String>,
     /// Put before every topic name

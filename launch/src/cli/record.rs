@@ -35,7 +35,7 @@ const DRAIN_MS: u64 = 250;
                   recording is continued."
 )]
 pub struct Args {
-    /// Topic names or patterns (`*`, `?`, `[ab]`) [default: all]
+    /// Topic names or patterns (`*`, `?`, `[ab]`) [default: all but rq/* and rr/*]
     pub topics: Vec<String>,
     /// Folder of the recording
     #[arg(short, long, value_name = "DIR")]

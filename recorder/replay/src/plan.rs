@@ -84,10 +84,9 @@ impl Plan {
         };
         // A replay of requests would call the robot's services again.
         let is_named = |topic: &str| {
-            let by_regex = regex.as_ref().is_some_and(|regex| {
-                is_ros_service(regex.as_str().trim_start_matches('^')) && regex.is_match(topic)
-            });
-            by_regex || options.topics.iter().any(|pattern| selects(pattern, topic))
+            regex.as_ref().is_some_and(|regex| names_service(regex, topic))
+                || options.remap.iter().any(|remap| remap.from == topic)
+                || options.topics.iter().any(|pattern| selects(pattern, topic))
         };
         let is_held_back = |topic: &str| is_ros_service(topic) && !is_named(topic);
         let services = recorded.iter().filter(|it| selected(&it.name) && is_held_back(&it.name));
@@ -279,7 +278,15 @@ pub(crate) fn is_called(topic: &str, name: &str) -> bool {
     topic == name || name.starts_with('/') && topic.strip_prefix(ROS) == Some(name)
 }
 
-/// The same for a pattern.
+/// Whether `regex` is found in a topic of ROS 2's services because of its `rq/` or `rr/`.
+fn names_service(regex: &Regex, topic: &str) -> bool {
+    let (prefix, rest) = topic.split_at("rq/".len());
+    regex.as_str().contains(prefix)
+        && regex.is_match(topic)
+        && !regex.is_match(&format!("rt/{rest}"))
+}
+
+/// As [`is_called`], for a pattern.
 fn fits(topic: &str, pattern: &str) -> bool {
     let own = topic.strip_prefix(ROS).filter(|_| pattern.starts_with('/'));
     is_called(topic, pattern)

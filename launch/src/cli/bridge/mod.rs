@@ -42,7 +42,7 @@ pub struct Args {
     /// Find other bridges by multicast
     #[arg(long)]
     pub scouting: bool,
-    /// Topics that cross: names or patterns [default: all]
+    /// Topics that cross: names or patterns [default: all but rq/* and rr/*]
     #[arg(long, num_args = 1.., value_name = "TOPIC")]
     pub allow: Vec<String>,
     /// Topics that never cross

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, RwLock};
-use tidewire_bus::select::selects;
+use tidewire_bus::select::{is_ros_service, selects};
 use tidewire_bus::{Participant, RawTopic};
 use tidewire_idl::cdr::{Codec, KeyReader};
 use tidewire_idl::{Encoding, Representation, TypeRegistry};
@@ -152,8 +152,11 @@ impl<'a> Outlets<'a> {
             return Err(Reject::new(Reason::Topic, text));
         }
         if !self.allow.iter().any(|pattern| selects(pattern, name)) {
-            let text =
+            let mut text =
                 format!("topic `{name}` may not be written here (allow: {})", self.allow.join(" "));
+            if is_ros_service(name) {
+                text += ": topics of ROS 2's services need a pattern that begins with rq/ or rr/";
+            }
             return Err(Reject::new(Reason::Topic, text));
         }
         let known = self.types.get(frame.type_name).and_then(|ty| {
