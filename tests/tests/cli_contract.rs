@@ -214,10 +214,10 @@ fn the_commands_to_try_next_work_as_printed() {
     let domain = free_domain();
     let file = dir.path().join("short.yaml");
     let yaml = format!(
-        "sites: {{plant: {{domain: {domain}}}}}\n\
+        "domain: {domain}\n\
          nodes:\n  \
-           recorder: {{kind: record, site: plant}}\n  \
-           pump: {{kind: pump, site: plant, needs: recorder, params: {{faults: {{kinds: []}}}}}}\n"
+           recorder: {{kind: record}}\n  \
+           pump: {{kind: pump, needs: recorder, params: {{faults: {{kinds: []}}}}}}\n"
     );
     std::fs::write(&file, yaml).unwrap();
     // A folder as people have them.
@@ -230,6 +230,7 @@ fn the_commands_to_try_next_work_as_printed() {
     assert_eq!(commands.len(), 3, "{said}");
     let verbs: Vec<_> = commands.iter().filter_map(|line| line.split(' ').nth(1)).collect();
     assert_eq!(verbs, ["query", "replay", "view"]);
+    assert!(commands[1].contains(&format!("--domain {domain}")), "{said}");
 
     let table = Said::of(&mut shell_of(commands[0])).fine();
     assert!(table.out.contains("plant/pump"), "{table}");

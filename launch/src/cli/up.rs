@@ -232,11 +232,13 @@ fn tell(outcome: &Outcome, graph: &Graph, folder: &Path) {
     }
     if let Some((site, dir)) = outcome.recordings.first() {
         // So that the replay printed goes where the data came from.
-        let known = graph.sites.iter().find(|s| s.name == *site);
-        let interfaces = known.iter().flat_map(|site| &site.interfaces);
+        let known = graph.nodes.iter().find(|node| {
+            node.site.as_deref().unwrap_or_default() == site && node.command.label() == "record"
+        });
+        let interfaces = known.iter().flat_map(|node| &node.interfaces);
         let interfaces: String =
             interfaces.map(|name| format!(" --interface {}", shell_word(name))).collect();
-        let domain = known.map_or(0, |site| site.domain);
+        let domain = known.map_or(0, |node| node.domain);
         let topics = StoreReader::open(dir).map(|reader| reader.topics()).unwrap_or_default();
         let stretch = stretch(&topics);
         // A viewer shows reports at the time that they speak of, once it has them.

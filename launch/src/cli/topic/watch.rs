@@ -1,5 +1,6 @@
 //! Finding topics: discovery takes a moment, and names get mistyped.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -14,6 +15,8 @@ use crate::node::Stop;
 
 /// Without news for so long, discovery is quiet.
 const QUIET: Duration = Duration::from_millis(500);
+/// The same while a participant has announced no endpoint: Fast DDS may take a second to.
+const QUIET_WITHOUT_ENDPOINTS: Duration = Duration::from_secs(2);
 
 /// Waits until topics are there and discovery is quiet, at most `longest`.
 pub fn settled(participant: &Participant, longest: Duration, stop: &Stop) -> Vec<TopicInfo> {
@@ -36,10 +39,19 @@ pub fn found(
         if now != known {
             (known, changed) = (now, Instant::now());
         }
-        let quiet = changed.elapsed() >= QUIET;
+        let is_pending = has_participant_without_endpoints(participant, &topics);
+        let quiet = changed.elapsed() >= if is_pending { QUIET_WITHOUT_ENDPOINTS } else { QUIET };
         begun.elapsed() >= longest || (is_there(&topics) && quiet)
     });
     sorted(participant)
+}
+
+/// Participants on shared memory do not count: their endpoints are known at once.
+fn has_participant_without_endpoints(participant: &Participant, topics: &[TopicInfo]) -> bool {
+    let endpoints = topics.iter().flat_map(|topic| topic.writers.iter().chain(&topic.readers));
+    let announced: HashSet<_> = endpoints.map(|endpoint| endpoint.guid.prefix()).collect();
+    let others = participant.participants();
+    others.iter().any(|it| !it.own && !it.local && !announced.contains(&it.prefix))
 }
 
 /// As [`settled`], but looks for `time` even when it is quiet: to say that something is not there.
