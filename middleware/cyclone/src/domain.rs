@@ -3,7 +3,6 @@
 
 use std::ffi::{CStr, CString, c_void};
 use std::fmt::Write as _;
-use std::net::IpAddr;
 use std::sync::Once;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -106,7 +105,9 @@ fn config(options: &DdsOptions, theirs: &str) -> String {
     if !options.interfaces.is_empty() {
         general.push_str("<Interfaces>");
         for address in &options.interfaces {
-            let _ = write!(general, "<NetworkInterface address=\"{address}\"/>");
+            // Cyclone DDS sends to peers from the interface of highest priority, by default loopback.
+            let priority = if address.is_loopback() { " priority=\"-1\"" } else { "" };
+            let _ = write!(general, "<NetworkInterface address=\"{address}\"{priority}/>");
         }
         general.push_str("</Interfaces>");
     }
@@ -120,10 +121,10 @@ fn config(options: &DdsOptions, theirs: &str) -> String {
         );
     }
     // Loopback has no multicast, so participants there are asked by their ports.
-    let has_loopback = options.interfaces.iter().any(IpAddr::is_loopback);
-    if has_loopback || !options.peers.is_empty() {
-        discovery.push_str(if has_loopback { "<Peers AddLocalhost=\"true\">" } else { "<Peers>" });
-        for address in &options.peers {
+    let loopback = options.interfaces.iter().find(|address| address.is_loopback());
+    if loopback.is_some() || !options.peers.is_empty() {
+        discovery.push_str("<Peers>");
+        for address in options.peers.iter().chain(loopback) {
             let _ = write!(discovery, "<Peer Address=\"{address}\"/>");
         }
         discovery.push_str("</Peers>");
@@ -176,7 +177,8 @@ mod tests {
             "<ExternalDomainId>42</ExternalDomainId>",
             "<AllowMulticast>false</AllowMulticast>",
             "<Peer Address=\"10.0.0.7\"/>",
-            "<NetworkInterface address=\"127.0.0.1\"/>",
+            "<Peer Address=\"127.0.0.1\"/>",
+            "<NetworkInterface address=\"127.0.0.1\" priority=\"-1\"/>",
         ] {
             assert!(text.contains(part), "{text}");
         }

@@ -56,10 +56,7 @@ pub(crate) fn default_for_cyclone() -> Vec<IpAddr> {
             unused.join(", ")
         );
     }
-    usable.truncate(MAX_CYCLONE_INTERFACES);
-    // Some programs try only the first address that a participant announces.
-    usable.sort_by_key(is_loopback);
-    usable.iter().map(|it| it.address).collect()
+    usable.iter().take(MAX_CYCLONE_INTERFACES).map(|it| it.address).collect()
 }
 
 /// Every interface that has IPv4.
