@@ -139,15 +139,10 @@ fn measure(pair: &Pair, rung: Rung) -> Result<Run, BenchError> {
     Ok(Run { each, asleep_ns, awake_ns })
 }
 
-/// Seconds for one datagram, one thread doing everything.
+/// Seconds for one datagram in the median burst, one thread doing everything.
 fn rate(receiver: &mut Receiver, sender: &mut Sender) -> Result<f64, BenchError> {
-    let (mut sum, mut first) = (0_u64, None);
-    let mut done = 0;
-    let warm_up = PACKETS / 10;
-    while done < PACKETS + warm_up {
-        if done >= warm_up {
-            first.get_or_insert_with(|| (Instant::now(), done));
-        }
+    let mut sum = 0_u64;
+    let each = median_burst(|| {
         sender.burst().map_err(fail)?;
         let mut left = BURST;
         while left > 0 {
@@ -162,26 +157,29 @@ fn rate(receiver: &mut Receiver, sender: &mut Sender) -> Result<f64, BenchError>
             }
             left = left.saturating_sub(count);
         }
-        done += BURST;
-    }
+        Ok(())
+    });
     std::hint::black_box(sum);
-    let (start, before) = first.ok_or_else(|| fail("no datagram was measured"))?;
-    Ok(start.elapsed().as_secs_f64() / (done - before) as f64)
+    each
+}
+
+/// Seconds for one datagram of a burst, after a warm-up. The median leaves out bursts in which the thread was preempted.
+fn median_burst(mut burst: impl FnMut() -> Result<(), BenchError>) -> Result<f64, BenchError> {
+    (0..PACKETS / BURST / 10).try_for_each(|_| burst())?;
+    let mut times = Vec::with_capacity(PACKETS / BURST);
+    for _ in 0..PACKETS / BURST {
+        let start = Instant::now();
+        burst()?;
+        times.push(start.elapsed().as_secs_f64() / BURST as f64);
+    }
+    Ok(median(&times))
 }
 
 /// Seconds for sending one datagram to nobody: the far kernel drops it on arrival for its MAC address.
 fn alone(pair: &Pair) -> Result<f64, BenchError> {
     let mut sender = pair.there.run(|| Sender::new("vb", SIZE)).map_err(fail)?;
     sender.address_nobody();
-    let mut bursts = || -> Result<f64, BenchError> {
-        let start = Instant::now();
-        for _ in 0..PACKETS / BURST {
-            sender.burst().map_err(fail)?;
-        }
-        Ok(start.elapsed().as_secs_f64() / (PACKETS / BURST * BURST) as f64)
-    };
-    bursts()?;
-    bursts()
+    median_burst(|| sender.burst().map_err(fail))
 }
 
 /// Median time one way, ns, of datagrams that come every `pause`.
