@@ -233,7 +233,7 @@ fn the_commands_to_try_next_work_as_printed() {
     assert!(commands[1].contains(&format!("--domain {domain}")), "{said}");
 
     let table = Said::of(&mut shell_of(commands[0])).fine();
-    assert!(table.out.contains("plant/pump"), "{table}");
+    assert!(table.out.contains("  pump  "), "{table}");
     Said::of(&mut shell_of(commands[1])).fine();
     // A viewer stays until it is closed. Which viewer is this machine's affair; ask for none that
     // needs a screen.

@@ -147,7 +147,8 @@ fn recorded_requests_are_replayed_only_by_name() {
     stop(recorder);
     drop(client);
 
-    for patterns in [&[][..], &["--topics", "*"], &["--regex", "."], &["--regex", "rq/other|brake"]]
+    for patterns in
+        [&[][..], &["--topics", "*"], &["--regex", "."], &["--regex", "rq/other|brake|tf"]]
     {
         let replay = [&["replay", text(&dir), "--wait", "0.5"], patterns].concat();
         Said::of(&mut on(domain, &replay)).fine().tells(&["not played", "'rq/*'"]);

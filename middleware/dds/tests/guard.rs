@@ -171,8 +171,8 @@ fn a_sample_of_8_mb_arrives_in_its_fragments() {
 
 #[test]
 fn ports_are_free_again_when_a_participant_is_gone() {
-    // Nobody else's here, and its ports lie below those that Linux gives to sockets which ask for none.
-    let domain = domain(2);
+    // Its ports lie below the ephemeral ones, which begin at 32768.
+    let domain = (100..).map(domain).find(|domain| *domain <= 100).unwrap();
     let free = || -> Vec<u16> {
         ports(domain).filter(|port| UdpSocket::bind(("0.0.0.0", *port)).is_ok()).collect()
     };
