@@ -113,7 +113,11 @@ impl Child {
         if let Some(pid) = rustix::process::Pid::from_raw(self.pid())
             && let Some(signal) = rustix::process::Signal::from_named_raw(signal)
         {
-            rustix::process::kill_process(pid, signal).ok();
+            use rustix::process::{Signal, WaitId, WaitIdOptions as Options, kill_process, waitid};
+            if kill_process(pid, signal).is_ok() && signal == Signal::STOP {
+                // `kill` returns before the threads have stopped.
+                waitid(WaitId::Pid(pid), Options::STOPPED | Options::EXITED | Options::NOWAIT).ok();
+            }
         }
     }
 

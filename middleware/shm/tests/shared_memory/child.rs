@@ -5,6 +5,7 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::Duration;
 
 use crate::support::*;
+use rustix::process::{Pid, WaitOptions, waitpid};
 use tidewire_shm::{ShmDomain, ShmOptions};
 
 /// A process of ours, killed when dropped.
@@ -44,6 +45,12 @@ impl Process {
         let status =
             Command::new("kill").args([format!("-{signal}"), self.child.id().to_string()]).status();
         assert!(status.unwrap().success());
+    }
+
+    /// Sends SIGSTOP and waits until every thread has stopped: `kill` returns before that.
+    pub fn stop(&self) {
+        self.signal(libc::SIGSTOP);
+        waitpid(Some(Pid::from_child(&self.child)), WaitOptions::UNTRACED).unwrap();
     }
 
     /// `kill -9`, and gone.

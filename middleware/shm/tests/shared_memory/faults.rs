@@ -10,9 +10,6 @@ use tidewire_shm::{ShmDomain, ShmError};
 use crate::child::Process;
 use crate::support::*;
 
-const SIGSTOP: i32 = 19;
-const SIGCONT: i32 = 18;
-
 #[test]
 fn another_process_reads_and_is_woken() {
     let place = Place::new();
@@ -82,7 +79,7 @@ fn a_stopped_reader_costs_one_timeout_and_catches_up() {
     let mut child = Process::start(&place, "reader", 2);
     let mut reader = domain.reader(&spec, guid(3)).unwrap();
     let mut writer = domain.writer(&spec, guid(1)).unwrap();
-    child.signal(SIGSTOP);
+    child.stop();
     let mut timeouts = 0;
     for sequence in 1..=1_500 {
         match send(&mut writer, sequence) {
@@ -94,7 +91,7 @@ fn a_stopped_reader_costs_one_timeout_and_catches_up() {
     }
     assert_eq!(timeouts, 1_500 - 1_024);
     assert_eq!(domain.locals().len(), 2, "stopped is not dead");
-    child.signal(SIGCONT);
+    child.signal(libc::SIGCONT);
     child.hear("got 1000");
     assert_eq!(send(&mut writer, 2_000).unwrap(), 2);
     child.hear("got 2000");
@@ -164,7 +161,7 @@ fn a_segment_whose_maker_was_killed_too_early_holds_nobody_up() {
     let mut reader = domain.reader(&reliable("t", Duration::from_secs(1)), guid(1)).unwrap();
     let mut child = Process::start(&place, "endless writer", 2);
     until("a sample", || !drain(&mut reader).is_empty());
-    child.signal(SIGSTOP);
+    child.stop();
     // As if it had just begun to connect to another reader.
     let ours = place
         .residue()
