@@ -3,7 +3,10 @@
 # When the disk of a pod dies, also that of tidewire-0:
 #   kubectl delete pvc data-tidewire-0 --wait=false
 #   kubectl delete pod tidewire-0
-# The pod comes back with an empty disk, takes the place of the lost recorder and gets all rows from the others.
+# The pod comes back with an empty disk, takes the place of the lost recorder and gets all rows and tokens from the others.
+#
+# Add or revoke a token in any one pod. It reaches the others by itself:
+#   kubectl exec tidewire-0 -- tidewire token add telegraf -d /data/recording --write
 apiVersion: v1
 kind: Service
 metadata:
@@ -65,7 +68,7 @@ spec:
       containers:
         - name: tidewire
           image: tidewire # yours, made with deploy/Containerfile
-          args: [serve]
+          args: [serve] # with --cluster-tls, traffic between the pods is encrypted
           env:
             - name: POD_NAME
               valueFrom:
