@@ -126,11 +126,12 @@ impl Windows {
     }
 
     /// Says that the arrival clock has come to `now`: event time of an idle series goes on at the
-    /// clock's pace, so that it gives up waiting for late rows.
+    /// clock's pace, so that it gives up waiting for late rows. The watermark does not pass its
+    /// newest row: rows in order are never late, however long their source has paused.
     pub fn advance(&mut self, now: i64, out: &mut Vec<Window>) {
         for series in self.series.values_mut() {
             if series.reorder.pending() > 0 {
-                let idle = now.saturating_sub(series.arrival).max(0);
+                let idle = now.saturating_sub(series.arrival).clamp(0, self.spec.lateness.max(0));
                 series.reorder.advance(series.newest.saturating_add(idle), &mut self.ordered);
                 Self::cut(series, &mut self.ordered, &mut self.stats, out);
             }
