@@ -26,7 +26,7 @@ const MAX_WORK: usize = 200_000;
 /// Calls and expressions inside each other.
 const MAX_DEPTH: usize = 150;
 /// Parts of a formula, and how many of them are inside each other.
-const MAX_FORMULA: (usize, usize) = (10_000, 150);
+const MAX_FORMULA: (usize, usize) = (50_000, 150);
 
 /// A result of a text.
 #[derive(Debug)]

@@ -10,7 +10,7 @@ use crate::error::{At, Failure, Result};
 use crate::time::Duration;
 
 /// Longer texts are refused.
-const MAX_BYTES: usize = 256 << 10;
+const MAX_BYTES: usize = 1 << 20;
 /// Each regular expression may take some megabytes.
 const MAX_PATTERNS: usize = 100;
 /// Texts with `${…}` inside each other.

@@ -26,9 +26,24 @@ const OPERATORS: [&[Op]; 5] = [
 /// Operators in a row on one level, apart from AND and OR.
 const MAX_CHAIN: usize = 200;
 
+/// Whether a tree has more levels. This recurses no deeper than `levels`.
+fn is_higher(expr: &Expr, levels: usize) -> bool {
+    let Some(below) = levels.checked_sub(1) else { return true };
+    match expr {
+        Expr::Binary(_, left, right) => is_higher(left, below) || is_higher(right, below),
+        Expr::Call(_, arguments) => arguments.iter().any(|argument| is_higher(argument, below)),
+        _ => false,
+    }
+}
+
 impl Parser<'_> {
     pub(super) fn expr(&mut self) -> Result<Expr, Problem> {
-        self.deeper(|parser| parser.level(0))
+        let expr = self.deeper(|parser| parser.level(0))?;
+        if is_higher(&expr, super::MAX_HEIGHT) {
+            let message = format!("more than {} operators above each other", super::MAX_HEIGHT);
+            return Err(Problem::new(self.span.clone(), message));
+        }
+        Ok(expr)
     }
 
     /// Operands joined by the operators of a level, from the left.

@@ -21,6 +21,8 @@ pub use parameters::Parameters;
 const MAX_BYTES: usize = 1 << 20;
 /// Brackets, calls and subqueries inside each other.
 const MAX_DEPTH: usize = 50;
+/// Operators above each other in one expression. A row of ANDs or ORs is balanced, and counts little.
+const MAX_HEIGHT: usize = 250;
 
 /// Reads statements, separated by `;`. One mistake refuses all of them.
 ///
@@ -49,7 +51,15 @@ fn read(text: &str, parameters: &Parameters) -> Result<Vec<Statement>, Problem> 
         let message = format!("{} bytes are too long, {MAX_BYTES} are allowed", text.len());
         return Err(Problem::new(MAX_BYTES..MAX_BYTES, message));
     }
-    let mut parser = Parser { text, parameters, token: Token::End, span: 0..0, depth: 0 };
+    let mut parser = Parser {
+        text,
+        parameters,
+        token: Token::End,
+        span: 0..0,
+        depth: 0,
+        expanded: 0,
+        patterns: pattern::Budget::default(),
+    };
     parser.read_from(0)?;
     let mut statements = Vec::new();
     loop {
@@ -72,8 +82,15 @@ fn read(text: &str, parameters: &Parameters) -> Result<Vec<Statement>, Problem> 
 /// Reads an expression that stands alone.
 pub(crate) fn expression(text: &str) -> Result<Expr, ParseError> {
     let parameters = Parameters::default();
-    let mut parser =
-        Parser { text, parameters: &parameters, token: Token::End, span: 0..0, depth: 0 };
+    let mut parser = Parser {
+        text,
+        parameters: &parameters,
+        token: Token::End,
+        span: 0..0,
+        depth: 0,
+        expanded: 0,
+        patterns: pattern::Budget::default(),
+    };
     let mut read = || {
         parser.read_from(0)?;
         let expr = parser.expr()?;
@@ -92,6 +109,9 @@ struct Parser<'a> {
     token: Token,
     span: Range<usize>,
     depth: usize,
+    /// Bytes that parameters have put into the text.
+    expanded: usize,
+    patterns: pattern::Budget,
 }
 
 impl Parser<'_> {
@@ -122,6 +142,16 @@ impl Parser<'_> {
                 return Err(Problem::new(self.span.clone(), format!("`${name}` has no value"))
                     .help("give the query's parameters with it"));
             };
+            if let Token::Value(Literal::Text(text)) = value {
+                self.expanded += text.len();
+            } else if let Token::Quoted(name) = value {
+                self.expanded += name.len();
+            }
+            if self.expanded > MAX_BYTES {
+                let message =
+                    format!("with its parameters the text has more than {MAX_BYTES} bytes");
+                return Err(Problem::new(self.span.clone(), message));
+            }
             self.token = value.clone();
         }
         Ok(())
@@ -191,7 +221,7 @@ impl Parser<'_> {
         }
         let start = self.span.start;
         let (body, length) = lex::pattern(self.text, start)?;
-        let pattern = pattern::compile(&body).map_err(|reason| {
+        let pattern = self.patterns.compile(&body).map_err(|reason| {
             Problem::new(start..start + length, format!("wrong regular expression: {reason}"))
         })?;
         self.read_from(start + length)?;

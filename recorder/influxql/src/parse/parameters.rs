@@ -35,11 +35,16 @@ impl std::str::FromStr for Parameters {
     /// there are `{"regex": "…"}`, `{"duration": "5m"}` and `{"identifier": "…"}`.
     fn from_str(text: &str) -> Result<Self, ParseError> {
         let wrong = |message| Problem::new(0..0, message).help(HELP).locate(text);
+        if text.len() > super::MAX_BYTES {
+            let message = format!("the parameters have more than {} bytes", super::MAX_BYTES);
+            return Err(Problem::new(0..0, message).locate(""));
+        }
         let object: Map<String, Value> = serde_json::from_str(text)
             .map_err(|error| wrong(format!("the parameters are no JSON object: {error}")))?;
         let mut parameters = HashMap::with_capacity(object.len());
+        let mut patterns = pattern::Budget::default();
         for (name, value) in object {
-            let token = bind(&value).map_err(|reason| {
+            let token = bind(&value, &mut patterns).map_err(|reason| {
                 wrong(format!("the parameter `{name}` has no value: {reason}"))
             })?;
             parameters.insert(name, token);
@@ -50,12 +55,12 @@ impl std::str::FromStr for Parameters {
 
 const HELP: &str = r#"write {"name": "text", "other": 4.2, "every": {"duration": "5m"}}"#;
 
-fn bind(value: &Value) -> Result<Token, String> {
+fn bind(value: &Value, patterns: &mut pattern::Budget) -> Result<Token, String> {
     let literal = match value {
         Value::String(text) => Literal::Text(text.clone()),
         Value::Bool(value) => Literal::Boolean(*value),
         Value::Number(value) => number(value),
-        Value::Object(object) => return typed(object),
+        Value::Object(object) => return typed(object, patterns),
         _ => return Err(format!("{value} is neither a text nor a number")),
     };
     Ok(Token::Value(literal))
@@ -69,14 +74,14 @@ fn number(value: &Number) -> Literal {
 }
 
 /// `{"type": value}`
-fn typed(object: &Map<String, Value>) -> Result<Token, String> {
+fn typed(object: &Map<String, Value>, patterns: &mut pattern::Budget) -> Result<Token, String> {
     let one = if object.len() == 1 { object.iter().next() } else { None };
     let Some((kind, value)) = one else {
         return Err("an object holds one type and its value".into());
     };
     let literal = match (kind.as_str(), value) {
         ("ident" | "identifier", Value::String(name)) => return Ok(Token::Quoted(name.clone())),
-        ("regex", Value::String(text)) => return pattern::compile(text).map(Token::Pattern),
+        ("regex", Value::String(text)) => return patterns.compile(text).map(Token::Pattern),
         ("string", Value::String(text)) => Literal::Text(text.clone()),
         ("float" | "number", Value::Number(value)) => {
             Literal::Float(value.as_f64().unwrap_or(f64::NAN))

@@ -13,6 +13,32 @@ use crate::statement::Pattern;
 /// Compiled patterns may take this many bytes.
 const SIZE: usize = 4 << 20;
 
+/// All compiled patterns of a text together.
+const MAX_TOTAL_BYTES: usize = 64 << 20;
+
+/// Memory that the patterns of one text have taken.
+#[derive(Default)]
+pub(super) struct Budget(usize);
+
+impl Budget {
+    /// As [`compile`]. A pattern counts with the smallest of a few size limits that it fits into.
+    pub fn compile(&mut self, text: &str) -> Result<Pattern, String> {
+        let mut limits = [4 << 10, 128 << 10].into_iter();
+        let small = limits.find_map(|limit| Some((compile_within(text, limit).ok()?, limit)));
+        let (pattern, bytes) = match small {
+            Some(small) => small,
+            None => (compile(text)?, SIZE),
+        };
+        self.0 += bytes;
+        match self.0 > MAX_TOTAL_BYTES {
+            true => {
+                Err("all of them together are too large: join them into one, or send fewer".into())
+            }
+            false => Ok(pattern),
+        }
+    }
+}
+
 impl FromStr for Pattern {
     type Err = String;
 
@@ -24,7 +50,15 @@ impl FromStr for Pattern {
 
 /// A pattern, or what is wrong with it.
 pub(crate) fn compile(text: &str) -> Result<Pattern, String> {
-    match RegexBuilder::new(&translate(text)).size_limit(SIZE).build() {
+    compile_within(text, SIZE)
+}
+
+fn compile_within(text: &str, bytes: usize) -> Result<Pattern, String> {
+    match RegexBuilder::new(&translate(text))
+        .size_limit(bytes)
+        .dfa_size_limit(bytes.max(64 << 10))
+        .build()
+    {
         Ok(regex) => Ok(Pattern::new(text.to_owned(), regex)),
         Err(regex::Error::CompiledTooBig(_)) => Err("it is too large".into()),
         // The last line says what; those before draw the pattern.

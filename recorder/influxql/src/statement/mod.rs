@@ -74,8 +74,35 @@ impl Statement {
 
     /// Whether it changes anything: such statements are for the caller to carry out.
     pub fn is_change(&self) -> bool {
-        !matches!(self, Self::Select(_) | Self::Show(_))
+        self.effect() != Effect::Read
     }
+
+    /// What carrying it out would do. A server decides by this who may send it.
+    pub fn effect(&self) -> Effect<'_> {
+        // No wildcard: a new statement must be classified before it compiles.
+        match self {
+            Self::Select(_) | Self::Show(_) => Effect::Read,
+            Self::CreateDatabase { name, policy: None } => Effect::CreateDatabase(name),
+            Self::CreateDatabase { policy: Some(_), .. } => Effect::Alter("CREATE DATABASE … WITH"),
+            Self::CreatePolicy { .. } => Effect::Alter("CREATE RETENTION POLICY"),
+            Self::DropDatabase(_) => Effect::Alter("DROP DATABASE"),
+            Self::DropPolicy { .. } => Effect::Alter("DROP RETENTION POLICY"),
+            Self::DropMeasurement(_) => Effect::Alter("DROP MEASUREMENT"),
+            Self::DropSeries(_) => Effect::Alter("DROP SERIES"),
+            Self::Delete(_) => Effect::Alter("DELETE"),
+        }
+    }
+}
+
+/// What a statement does to the stored data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect<'a> {
+    /// Nothing.
+    Read,
+    /// It adds an empty database of this name, unless there is one.
+    CreateDatabase(&'a str),
+    /// It deletes rows, or changes how long they are kept. This has its keywords.
+    Alter(&'static str),
 }
 
 /// A retention policy as a statement describes it.
