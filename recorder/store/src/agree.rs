@@ -186,6 +186,11 @@ pub trait Agree: Debug + Send + Sync {
         Vec::new()
     }
 
+    /// The same, each with the number of its damaged files.
+    fn members_with_damage(&self) -> Vec<(Member, u64)> {
+        self.members().into_iter().map(|member| (member, 0)).collect()
+    }
+
     /// Goes on without one that has stopped for good.
     ///
     /// # Errors

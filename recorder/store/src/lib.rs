@@ -19,12 +19,14 @@
 pub mod agree;
 mod block;
 pub mod catalog;
+pub mod checkpoint;
 pub mod error;
 pub mod files;
 #[doc(hidden)]
 pub mod fuzzing;
 mod gate;
 mod journal;
+pub mod json;
 mod load;
 mod lock;
 pub mod manifest;
@@ -55,4 +57,4 @@ pub use tidewire_table::{
     Batch, Cells, DATABASE, Field, Kind, Layer, POLICY, Piece, Rows, Series, TableName, TableView,
     Value, Values, Want,
 };
-pub use verify::{Problem, VerifyReport, verify};
+pub use verify::{Problem, Scrub, VerifyReport, verify};

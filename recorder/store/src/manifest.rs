@@ -101,8 +101,7 @@ impl Manifest {
 
     pub(crate) fn write(&self, files: &dyn Files, dir: &Path) -> Result<(), StoreError> {
         let path = path(dir);
-        let mut text = serde_json::to_string_pretty(self).expect("plain fields serialise");
-        text.push('\n');
+        let text = crate::json::encode_pretty(self);
         files::replace(files, &path, text.as_bytes()).map_err(StoreError::io(&path, "write"))
     }
 }

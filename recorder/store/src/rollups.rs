@@ -145,7 +145,7 @@ impl Rollup {
     /// How far the rollups of a recording have come. They can be made again from the rows, so one that cannot be read has none.
     pub(crate) fn read(dir: &Path) -> Vec<Self> {
         let Ok(bytes) = std::fs::read(dir.join(FILE)) else { return Vec::new() };
-        let all: Vec<Self> = serde_json::from_slice(&bytes).unwrap_or_default();
+        let all: Vec<Self> = crate::json::decode_each(&bytes).unwrap_or_default();
         all.into_iter().filter(|rollup| rollup.every > 0).collect()
     }
 }
@@ -162,7 +162,7 @@ impl Store {
     /// The disk refuses.
     pub fn set_rollups(&self, rollups: Vec<Rollup>) -> Result<(), StoreError> {
         let path = self.dir().join(FILE);
-        let json = serde_json::to_vec_pretty(&rollups).expect("plain fields serialise");
+        let json = crate::json::encode_each(&rollups);
         let written = files::replace(&*self.shared.options.files, &path, &json);
         written.map_err(StoreError::io(&path, "write"))?;
         self.shared.state.lock().tables.rollups = rollups.into();
@@ -242,7 +242,7 @@ impl Tables {
                 Err(StoreError::Damaged { .. }) => continue,
                 part => part?,
             };
-            for own in part.tables().iter().filter(|own| own.table().id == table.id) {
+            for own in part.of_table(table.id) {
                 let is_meant = |at: &usize| {
                     let (first, last) = own.block_times(*at);
                     first < rollup.until && last >= from

@@ -20,7 +20,13 @@ fn the_manifest_is_this_text() {
         "{\n  \"kind\": \"tidewire recording\",\n  \"format\": 2,\n  \"period_s\": 3600,\n  \
          \"partition\": \"point\",\n  "
     );
-    assert!(tail.trim_end().trim_end_matches('}').trim().parse::<i64>().is_ok());
+    let (created, crc) =
+        tail.strip_suffix("\n}\n").unwrap().split_once(",\n  \"crc32\": ").unwrap();
+    assert!(created.parse::<i64>().is_ok());
+    let compact = format!(
+        r#"{{"kind":"tidewire recording","format":2,"period_s":3600,"partition":"point","created_ns":{created}"#
+    );
+    assert_eq!(crc.parse(), Ok(crc32fast::hash(compact.as_bytes())));
 }
 
 #[test]

@@ -9,6 +9,7 @@ use crate::name::TableName;
 use crate::registry::{Registry, Table};
 use crate::run::Run;
 use crate::schema::Column;
+use crate::watch::Watch;
 
 /// With more tables than that, looking at each of them takes longer than a hash.
 const FEW: usize = 16;
@@ -34,6 +35,9 @@ pub struct Batch {
     pub(crate) names: HashMap<TableName, usize>,
     /// Nobody looks at its rows any more.
     pub(crate) is_released: bool,
+    /// The tables that it may write, if not all.
+    allowed: Option<Watch>,
+    is_dry_run: bool,
 }
 
 /// Rows of one table on their way in, column by column.
@@ -52,7 +56,53 @@ pub struct Rows {
 impl Batch {
     /// Rows for the tables of a registry.
     pub fn new(registry: Arc<Registry>) -> Self {
-        Self { registry, tables: Vec::new(), names: HashMap::new(), is_released: false }
+        let (tables, names) = Default::default();
+        Self { registry, tables, names, is_released: false, allowed: None, is_dry_run: false }
+    }
+
+    /// Takes rows of the allowed tables only. Other rows go to scratch tables, so that they change no schema and learn nothing of
+    /// one. [`Batch::take_refused`] counts them.
+    ///
+    /// ```
+    /// use std::sync::Arc;
+    /// use tidewire_table::{Batch, Registry, TableName};
+    ///
+    /// let (registry, pay) = (Arc::new(Registry::default()), TableName::new("pay"));
+    /// let mut batch = Batch::new(registry.clone()).restrict(|table| table.name == "cpu");
+    /// let rows = batch.rows(&pay);
+    /// rows.end(rows.series([("who", "a")]), 1);
+    /// assert_eq!(batch.take_refused(), [(pay.clone(), 1)]);
+    /// assert!(batch.is_empty() && registry.find(&pay).is_none());
+    /// ```
+    pub fn restrict(self, allowed: impl Fn(&TableName) -> bool + Send + Sync + 'static) -> Self {
+        Self { allowed: Some(Watch(Box::new(allowed))), ..self }
+    }
+
+    /// Checks rows against the tables' schemas, but changes none and stores no row.
+    pub fn dry_run(self) -> Self {
+        Self { is_dry_run: true, ..self }
+    }
+
+    /// Removes the rows that [`Batch::restrict`] does not allow, and returns their number for each table. That ends the restriction,
+    /// and the [places](Batch::place) of tables change.
+    pub fn take_refused(&mut self) -> Vec<(TableName, usize)> {
+        let Some(Watch(allowed)) = self.allowed.take() else { return Vec::new() };
+        let refused = self.tables.extract_if(.., |rows| !allowed(&rows.table.name));
+        let refused = refused.map(|rows| (rows.table.name.clone(), rows.times.len()));
+        let refused = refused.filter(|(_, rows)| *rows > 0).collect();
+        self.names = self.tables.iter().map(|rows| rows.table.name.clone()).zip(0..).collect();
+        refused
+    }
+
+    fn table(&self, name: &TableName) -> Arc<Table> {
+        if self.allowed.as_ref().is_some_and(|allowed| !allowed.0(name)) {
+            return self.registry.scratch(name).into();
+        }
+        if self.is_dry_run {
+            return self.registry.scratch_copy(name).into();
+        }
+        let watched = (!self.is_released).then(|| self.registry.watched(name)).flatten();
+        watched.unwrap_or_else(|| self.registry.table(name))
     }
 
     /// The rows of a table.
@@ -68,8 +118,7 @@ impl Batch {
             _ => self.names.get(name).copied(),
         };
         known.unwrap_or_else(|| {
-            let watched = (!self.is_released).then(|| self.registry.watched(name)).flatten();
-            self.tables.push(Rows::new(watched.unwrap_or_else(|| self.registry.table(name))));
+            self.tables.push(Rows::new(self.table(name)));
             self.names.insert(name.clone(), self.tables.len() - 1);
             self.tables.len() - 1
         })
@@ -118,7 +167,10 @@ impl Batch {
 
     /// The rows of each table in order.
     pub fn into_runs(self) -> Vec<(Arc<Table>, Run)> {
-        let some = self.tables.into_iter().filter(|rows| !rows.times.is_empty());
+        let some = self
+            .tables
+            .into_iter()
+            .filter(|rows| !rows.times.is_empty() && !rows.table.is_scratch());
         some.map(|rows| (rows.table.clone(), rows.into_run())).collect()
     }
 }

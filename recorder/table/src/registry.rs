@@ -1,7 +1,7 @@
 //! What a program knows of the tables: their columns and series, by number.
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::RwLock;
@@ -13,6 +13,9 @@ use crate::watch::Watch;
 
 /// Different tags of a table, at most: a series takes some room for each.
 pub const MAX_TAGS: usize = 1024;
+
+/// Scratch tables take their numbers from here on, in a cycle: above the stored tables and below the watched ones.
+const SCRATCH_IDS: u32 = 1 << 30;
 
 /// A table without its rows.
 #[derive(Debug)]
@@ -40,6 +43,11 @@ impl Table {
     /// fields may have any kinds.
     pub fn is_watched(&self) -> bool {
         self.watched
+    }
+
+    /// Whether it belongs to one batch, which discards its rows: see [`Batch::restrict`](crate::Batch::restrict).
+    pub(crate) fn is_scratch(&self) -> bool {
+        (SCRATCH_IDS..2 * SCRATCH_IDS).contains(&self.id)
     }
 
     /// Whether it was dropped: rows of this name belong to another table by now.
@@ -93,6 +101,7 @@ impl Table {
 pub struct Registry {
     inner: RwLock<Inner>,
     watch: OnceLock<Watch>,
+    scratch_tables: AtomicU32,
 }
 
 #[derive(Debug, Default)]
@@ -148,6 +157,23 @@ impl Registry {
             Arc::new(Table { watched: true, ..Table::new(u32::MAX - *next_watched, name, false) })
         });
         Some(table.clone())
+    }
+
+    /// An empty table that is not registered.
+    pub(crate) fn scratch(&self, name: &TableName) -> Table {
+        let count = self.scratch_tables.fetch_add(1, Ordering::Relaxed);
+        Table::new(SCRATCH_IDS + count % SCRATCH_IDS, name, false)
+    }
+
+    /// The same with the columns and tags of the registered table, so that it accepts the same rows.
+    pub(crate) fn scratch_copy(&self, name: &TableName) -> Table {
+        let watched = self.watch.get().is_some_and(|watch| watch.0(name));
+        let copy = Table { watched, ..self.scratch(name) };
+        if let Some(table) = self.find(name).filter(|_| !watched) {
+            copy.schema.write().clone_from(&table.schema.read());
+            copy.declare(table.series.read().tags().map(|tag| &**tag));
+        }
+        copy
     }
 
     /// Lets go of tables. Whoever still holds one finds it dropped; its name is free for another.

@@ -11,10 +11,12 @@ use super::crew::{Due, Room};
 use crate::StoreError;
 use crate::block::encode::Sealed;
 use crate::block::framed::Encoded;
+use crate::journal::coverage::LOADING;
 use crate::manifest::{Manifest, WITH_EXCERPTS};
 use crate::samples::Output;
 use crate::store::state::{Refusal, STRETCH, Shared};
 use crate::tables::index::Entry;
+use crate::tables::index::PARTS;
 
 /// Bytes after which the first files are listed: not much is lost if somebody ends it soon. Later ones may have twice as many each time.
 const FIRST: u64 = 1 << 20;
@@ -108,11 +110,15 @@ impl<'a> Writer<'a> {
             first
         };
         let mut entries = Vec::new();
-        let listed = self.list(first, first + self.samples - 1, &mut entries);
+        let marker = shared.dir.join(PARTS).join(LOADING);
+        let marked = std::fs::write(&marker, "").map_err(StoreError::io(&marker, "write"));
+        let listed = marked.and_then(|()| self.list(first, first + self.samples - 1, &mut entries));
         shared.loading.store(u64::MAX, Ordering::Release);
         if listed.is_err() {
             shared.discard(&entries);
         }
+        // The next opening removes it otherwise.
+        let _ = std::fs::remove_file(marker);
         (self.bytes, self.samples) = (0, 0);
         self.enough = (self.enough * 2).min(ENOUGH);
         listed

@@ -9,9 +9,9 @@ use tidewire_idl::{Guid, Sample};
 
 use super::scan::{Chunk, Range, file_chunks, files_in, periods, sealed_chunks, tail_chunks};
 use super::snapshot::Snapshot;
-use crate::StoreError;
 use crate::shard::path::ShardKey;
 use crate::volumes::Stored;
+use crate::{StoreError, TopicMeta};
 
 /// Samples in source-time order; see [`crate::StoreReader::merged`].
 ///
@@ -29,7 +29,10 @@ pub struct Merged {
     /// Chunks that have not begun, the one that begins first on top.
     waiting: BinaryHeap<Reverse<Waiting>>,
     heads: BinaryHeap<Reverse<Head>>,
-    running: Vec<vec::IntoIter<Sample>>,
+    /// The rest of each chunk that has begun, with its type.
+    running: Vec<(vec::IntoIter<Sample>, Arc<TopicMeta>)>,
+    /// The type of the last sample.
+    last_type: Option<Arc<TopicMeta>>,
     free: Vec<usize>,
     errors: VecDeque<StoreError>,
 }
@@ -122,9 +125,15 @@ impl Merged {
             waiting: BinaryHeap::new(),
             heads: BinaryHeap::new(),
             running: Vec::new(),
+            last_type: None,
             free: Vec::new(),
             errors,
         }
+    }
+
+    /// What the topic of the last sample was when that was recorded: one of [`crate::StoreReader::types`].
+    pub fn last_type(&self) -> Option<&Arc<TopicMeta>> {
+        self.last_type.as_ref()
     }
 
     /// The first time of what has not been looked at yet.
@@ -198,7 +207,7 @@ impl Merged {
                 Ok(mut samples) => {
                     // They come in the order of their arrival where they are of one time.
                     samples.sort_by_key(place);
-                    let samples = samples.into_iter();
+                    let samples = (samples.into_iter(), chunk.topic().clone());
                     let slot = match self.free.pop() {
                         Some(slot) => {
                             self.running[slot] = samples;
@@ -217,7 +226,7 @@ impl Merged {
     }
 
     fn advance(&mut self, slot: usize, topic: usize) {
-        match self.running[slot].next() {
+        match self.running[slot].0.next() {
             Some(sample) => {
                 let (time, writer, number) = place(&sample);
                 let place = (time, writer, number, slot);
@@ -225,7 +234,7 @@ impl Merged {
             }
             None => {
                 // Its payload buffer goes with the last sample that shares it.
-                self.running[slot] = Vec::new().into_iter();
+                self.running[slot].0 = Vec::new().into_iter();
                 self.free.push(slot);
             }
         }
@@ -250,6 +259,10 @@ impl Iterator for Merged {
                 return Some(Err(error));
             }
             if let Some(Reverse(head)) = self.heads.pop() {
+                let ty = &self.running[head.slot].1;
+                if !self.last_type.as_ref().is_some_and(|last| Arc::ptr_eq(last, ty)) {
+                    self.last_type = Some(ty.clone());
+                }
                 self.advance(head.slot, head.topic);
                 return Some(Ok((head.topic, head.sample)));
             }

@@ -116,6 +116,9 @@ impl Store {
             manifest.format = FORMAT_VERSION;
             manifest.write(&*options.files, &dir)?;
         }
+        // A copy lists the folders when it begins. It has to find the files that replace the journal meanwhile.
+        let parts = dir.join(crate::tables::index::PARTS);
+        fs::create_dir_all(&parts).map_err(StoreError::io(&parts, "create"))?;
         let options = StoreOptions { partition: manifest.partition, ..options };
         let period_ns = period_ns(&manifest);
         let recovered = recover::recover(&dir, &options, period_ns)?;
@@ -146,6 +149,7 @@ impl Store {
             registry: recovered.registry,
             gate: Default::default(),
             inspectors: Default::default(),
+            damage: Default::default(),
             progress: Condvar::new(),
             gone: AtomicI64::new(i64::MIN),
             abandoned: AtomicBool::new(false),

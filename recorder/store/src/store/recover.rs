@@ -1,7 +1,7 @@
 //! Opening a recording: what a crash left is found, cut, replayed and reported.
 
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::collections::{HashMap, HashSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use tidewire_table::{Registry, wire};
 use super::append::topics_of;
 use super::state::{Batch, State};
 use crate::catalog::{self, Catalog};
+use crate::journal::coverage;
 use crate::journal::record::Record;
 use crate::journal::segment::{self, HEADER, Head, JOURNAL_MAGIC, SegmentFile};
 use crate::rollups::Rollup;
@@ -20,7 +21,7 @@ use crate::shard::path::{self, ShardKey, period_of};
 use crate::shard::read::{check, read};
 use crate::tables::Parts;
 use crate::tables::index::{self, INDEX, Index, Kind, Listing};
-use crate::verify::Problem;
+use crate::verify::{LIVE_COPY, Problem, UNLISTED};
 use crate::volumes::{Borrowed, Volumes};
 use crate::{StoreError, StoreOptions};
 
@@ -75,7 +76,8 @@ pub fn recover(
     }
     let registry = Arc::new(Registry::default());
     let volumes = Volumes::read(dir)?;
-    let index = open_index(dir, options, &registry, &volumes, &mut report)?;
+    let contents: Vec<&[u8]> = files.iter().map(|(_, bytes)| &bytes[..]).collect();
+    let index = open_index(dir, options, &registry, &volumes, &contents, &mut report)?;
     let mut lacks = false;
     for entry in index.listing.parts.iter().filter(|entry| entry.kind == Kind::Samples) {
         if let Ok(file) = SampleFile::open(dir, *entry, false) {
@@ -176,7 +178,10 @@ pub fn recover(
         if let Some(error) = failure {
             return Err(error);
         }
-        last_seq = walk.last_seq;
+        // The next segment follows the last record, not the name of a segment that has none.
+        if walk.last_seq > before {
+            last_seq = walk.last_seq;
+        }
         if !walk.damage.is_empty() {
             damaged.push(path.clone());
         }
@@ -238,12 +243,13 @@ fn settle(options: &StoreOptions, path: &Path, end: u64, torn: u64) -> Result<()
 }
 
 /// Opens the index of the tables' files. What it does not list was being written when the program
-/// ended, or had been replaced.
+/// ended, or had been replaced. If such a file may hold the only copy of rows, the index is rebuilt.
 fn open_index(
     dir: &Path,
     options: &StoreOptions,
     registry: &Registry,
     volumes: &Volumes,
+    segments: &[&[u8]],
     report: &mut Recovery,
 ) -> Result<Index, StoreError> {
     let listing = match Listing::read(dir) {
@@ -257,19 +263,22 @@ fn open_index(
                 listing.parts.iter().map(|entry| entry.path(dir)).find(|path| !path.exists());
             let numbers = index::files(dir)?;
             let mut numbers = numbers.iter().filter_map(|path| index::number(path));
-            match missing {
-                Some(path) if numbers.any(|number| number >= listing.next) => {
+            match (missing, coverage::only_copy(dir, &listing, segments)?) {
+                (Some(path), _) if numbers.any(|number| number >= listing.next) => {
                     let what = "the index lists this file, and there are newer ones instead";
-                    let remedy = "this seems to be a copy that was made while somebody wrote: its last moments may be missing";
-                    report.problems.push(Problem::new(&path, 0, what, remedy));
+                    report.problems.push(Problem::new(&path, 0, what, LIVE_COPY));
                     renew_index(dir, options, registry, Some(listing), report)?
                 }
-                Some(path) => {
+                (_, Some(path)) => {
+                    report.problems.push(Problem::new(&path, 0, UNLISTED, LIVE_COPY));
+                    renew_index(dir, options, registry, Some(listing), report)?
+                }
+                (Some(path), None) => {
                     let what = "the index lists this file, and it is not there";
                     report.problems.push(Problem::new(&path, 0, what, "restore it from a copy"));
                     listing
                 }
-                None => listing,
+                (None, None) => listing,
             }
         }
         Err(other) => return Err(other),
@@ -283,7 +292,7 @@ fn open_index(
         index.commit(kept)?;
     }
     let listing = &index.listing;
-    let listed: Vec<PathBuf> = listing.parts.iter().map(|entry| entry.path(dir)).collect();
+    let listed: HashSet<PathBuf> = listing.parts.iter().map(|entry| entry.path(dir)).collect();
     for path in index::files(dir)? {
         let kept = path.extension().is_some_and(|kind| kind == "damaged");
         if !listed.contains(&path) && !kept {
@@ -306,7 +315,12 @@ fn renew_index(
     let rename =
         |from: &Path, to: &Path| files.rename(from, to).map_err(StoreError::io(from, "rename"));
     let known = report.problems.len();
-    let listing = Listing::renew(dir, registry, old, &mut report.problems)?;
+    let mut listing = Listing::renew(dir, registry, old, &mut report.problems)?;
+    // Rows before the journal's first segment are in the files that were found.
+    let rows = listing.parts.iter().filter(|entry| entry.kind == Kind::Tables);
+    let first = segment::list(&dir.join(JOURNAL))?.first().map_or(u64::MAX, |it| it.first_seq);
+    let before_journal = rows.map(|entry| entry.seq.min(first.saturating_sub(1)));
+    listing.through = before_journal.fold(listing.through, u64::max);
     // What cannot be read now may be readable tomorrow, or by somebody else. What the index does not list goes.
     for problem in &report.problems[known..] {
         rename(&problem.file, &problem.file.with_extension("damaged"))?;

@@ -65,6 +65,8 @@ pub struct Shared {
     pub gate: OnceLock<Arc<dyn Gate>>,
     /// Who looks at samples.
     pub inspectors: Inspectors,
+    /// The first problem that the scrub has found in each file.
+    pub damage: Mutex<std::collections::BTreeMap<PathBuf, crate::Problem>>,
     /// Wakes whoever waits for a commit, for room, or for a seal.
     pub progress: Condvar,
     pub acknowledged: AtomicU64,

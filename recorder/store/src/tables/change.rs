@@ -62,9 +62,13 @@ impl Shared {
     }
 
     pub fn create_database(&self, name: &str) -> Result<(), StoreError> {
-        self.change_databases(|catalog| {
-            catalog.databases.entry(name.to_owned()).or_default();
-        })
+        let (_turn, _work) = Turn::wait(self);
+        self.index.lock().add_database(name)?;
+        let catalog = &mut self.state.lock().tables.catalog;
+        if !catalog.databases.contains_key(name) {
+            Arc::make_mut(catalog).databases.entry(name.to_owned()).or_default();
+        }
+        Ok(())
     }
 
     pub fn set_policy(
@@ -165,8 +169,11 @@ impl Shared {
                 continue;
             }
             let part = file.open(&self.registry, &self.cache)?;
-            let own = part.tables().iter().filter(|own| own.table().id == table.id);
-            if own.flat_map(|own| own.series()).any(|own| series.binary_search(own).is_ok()) {
+            if part
+                .of_table(table.id)
+                .flat_map(|own| own.series())
+                .any(|own| series.binary_search(own).is_ok())
+            {
                 let gone = |own: &tidewire_table::Table| {
                     (own.id == table.id).then(|| Gone::Some(without.clone()))
                 };
@@ -193,7 +200,7 @@ impl Shared {
         }
         for file in &tables.parts.files {
             let part = file.open(&self.registry, &self.cache)?;
-            if part.tables().iter().any(|own| own.table().id == table) {
+            if part.of_table(table).next().is_some() {
                 return Ok(true);
             }
         }

@@ -126,6 +126,9 @@ impl Flusher {
         let tables = shared.registry.tables();
         let TableState { keep, volumes, .. } = shared.state.lock().tables.clone();
         let mut entries: Vec<Entry> = Vec::new();
+        // IMPORTANT: never ahead of the journal. Were the index to say that rows up to a seq are in
+        // files, and a crash took that seq back, it would hide whatever is written under it next.
+        shared.sync_to(memory.last_seq)?;
         let mut written = Ok(());
         // No file has anything of two volumes.
         let first = memory.first_seq.unwrap_or_default();
@@ -150,10 +153,7 @@ impl Flusher {
             written = written.and_then(|()| self.write(end, &times, classes, &mut entries));
             from = end;
         }
-        // IMPORTANT: never ahead of the journal. Were the index to say that rows up to a seq are in
-        // files, and a crash took that seq back, it would hide whatever is written under it next.
-        let synced = written.and_then(|()| shared.sync_to(memory.last_seq));
-        if let Err(error) = synced {
+        if let Err(error) = written {
             shared.discard(&entries);
             return Err(error);
         }

@@ -4,6 +4,7 @@
 //! puts new files in the place of old ones. All of it can be read again from the files themselves.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -34,6 +35,10 @@ pub const RESTORE: &str = "what it holds is missing; to get it back, put a whole
 
 const HEAD: &[u8] = b"H";
 const DATABASES: &[u8] = b"D";
+/// A database that was created since `DATABASES` was written. It has the default retention policy.
+const NEW_DATABASE: u8 = b'N';
+/// LMDB's limit.
+const MAX_KEY_BYTES: usize = 511;
 const PART: u8 = b'P';
 const TABLE: u8 = b'T';
 
@@ -62,7 +67,7 @@ pub struct Entry {
 }
 
 /// Everything that the index says.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listing {
     /// Every row up to this journal seq is in a file.
     pub through: u64,
@@ -163,6 +168,10 @@ fn opened<'a>(key: &[u8], value: &'a [u8]) -> Option<&'a [u8]> {
     (checksum(key, value) == *crc).then_some(value)
 }
 
+fn new_database(key: &[u8], value: &[u8]) -> Option<String> {
+    opened(key, value).and_then(|_| String::from_utf8(key[1..].to_vec()).ok())
+}
+
 fn checksum(key: &[u8], value: &[u8]) -> [u8; 4] {
     let mut crc = crc32fast::Hasher::new();
     crc.update(key);
@@ -225,6 +234,12 @@ impl Listing {
                     opened(DATABASES, &value).and_then(|value| serde_json::from_slice(value).ok());
                 listing.databases = value.ok_or_else(|| bad("the index has a damaged entry"))?;
             }
+            view.range(&[NEW_DATABASE], &[NEW_DATABASE + 1], |key, value| {
+                let name = new_database(key, value);
+                let name = name.ok_or_else(|| bad("the index has a damaged entry"))?;
+                listing.databases.entry(name).or_default();
+                Ok(())
+            })?;
             view.range(&[PART], &[PART + 1], |key, value| {
                 let entry = Entry::read(key, value);
                 listing.parts.push(entry.ok_or_else(|| bad("the index has a damaged entry"))?);
@@ -347,7 +362,13 @@ impl Listing {
                     listing.next = u64_at(head, 16);
                 }
                 (Some(b'D'), Some(json)) => {
-                    listing.databases = serde_json::from_slice(json).unwrap_or_default();
+                    let known: BTreeMap<_, _> = serde_json::from_slice(json).unwrap_or_default();
+                    listing.databases.extend(known);
+                }
+                (Some(&NEW_DATABASE), Some(_)) => {
+                    if let Some(name) = new_database(key, value) {
+                        listing.databases.entry(name).or_default();
+                    }
                 }
                 (Some(&TABLE), Some(json)) if key.len() == 5 => {
                     let number = u32::from_be_bytes(crate::journal::record::array_at(key, 1));
@@ -434,6 +455,26 @@ impl Index {
         self.writer.close();
     }
 
+    /// Lists a database, on disk when this returns. The cost does not grow with the number of databases.
+    pub fn add_database(&mut self, name: &str) -> Result<(), StoreError> {
+        if self.listing.databases.contains_key(name) {
+            return Ok(());
+        }
+        let key = [&[NEW_DATABASE], name.as_bytes()].concat();
+        if key.len() > MAX_KEY_BYTES {
+            let mut listing = self.listing.clone();
+            listing.databases.entry(name.to_owned()).or_default();
+            return self.commit(listing);
+        }
+        let written = self.writer.write(|txn, db| db.put(txn, &key, &sealed(&key, Vec::new())));
+        if written.is_err() {
+            self.unsure.get_or_insert_default();
+        }
+        written?;
+        self.listing.databases.entry(name.to_owned()).or_default();
+        Ok(())
+    }
+
     /// Makes the index say something else, all at once and on disk when this returns.
     pub fn commit(&mut self, new: Listing) -> Result<(), StoreError> {
         let there;
@@ -458,6 +499,8 @@ impl Index {
             if new.databases != old.databases {
                 let json = serde_json::to_vec(&new.databases).expect("plain data with string keys");
                 db.put(txn, DATABASES, &sealed(DATABASES, json))?;
+                let (first, end): (&[u8], &[u8]) = (&[NEW_DATABASE], &[NEW_DATABASE + 1]);
+                db.delete_range(txn, &(Bound::Included(first), Bound::Excluded(end)))?;
             }
             for gone in old.parts.iter().filter(|entry| !after.contains(&entry.number)) {
                 db.delete(txn, &gone.key())?;

@@ -52,6 +52,18 @@ impl Keep {
     }
 }
 
+/// Whether a pattern for tables names a database: it is `*`, or its part before a dot fits.
+///
+/// ```
+/// use tidewire_store::tables::names_database;
+///
+/// assert!(names_database("*", "plant") && names_database("plant.cpu*", "plant"));
+/// assert!(!names_database("pl*", "plant"));
+/// ```
+pub fn names_database(pattern: &str, database: &str) -> bool {
+    pattern == "*" || pattern.match_indices('.').any(|(at, _)| fits(&pattern[..at], database))
+}
+
 /// Whether a pattern with `*` fits the name of a topic or table.
 pub fn fits(pattern: &str, name: &str) -> bool {
     let Some((head, rest)) = pattern.split_once('*') else { return pattern == name };

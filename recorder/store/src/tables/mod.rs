@@ -43,7 +43,7 @@ pub(crate) use merge::{FULL, Merger};
 pub(crate) use parts::{File, Parts, failed};
 
 pub use compact::{Compacted, compact};
-pub use keep::{Free, Keep, Rule, fits};
+pub use keep::{Free, Keep, Rule, fits, names_database};
 pub use memory::Memory;
 pub use names::Named;
 pub use share::{OnPacked, Packed, PackedFile, Parcel};

@@ -209,6 +209,8 @@ impl Shared {
         files: Vec<Parcel>,
         entries: &mut Vec<Entry>,
     ) -> Result<bool, StoreError> {
+        // IMPORTANT: as for own files, no file is ahead of the journal.
+        self.sync_to(through)?;
         let mut known = Vec::new();
         for Parcel { min, max, rows, mut file } in files {
             renumber(&mut file, through).map_err(|what| StoreError::Option {
@@ -218,10 +220,9 @@ impl Shared {
             let entry = self.write_file(Kind::Tables, through, rows, (min, max), &file)?;
             entries.push(entry);
             let part = super::File::new(&self.dir, entry).open(&self.registry, &self.cache)?;
+            part.check().map_err(super::failed)?;
             known.extend(part.tables().iter().map(|table| Known::of(table.table())));
         }
-        // IMPORTANT: as for own files, the index never runs ahead of the journal.
-        self.sync_to(through)?;
         // IMPORTANT: whoever removes rows writes all to files first. What was removed must not come back.
         let _turn = Turn::wait(self);
         {

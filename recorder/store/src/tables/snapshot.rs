@@ -51,6 +51,14 @@ impl Default for Catalog {
     }
 }
 
+impl Catalog {
+    /// The tables of a database.
+    pub fn tables_of<'a>(&'a self, database: &'a str) -> impl Iterator<Item = &'a TableName> {
+        let from = self.tables.range(TableName::of(database, "", "")..);
+        from.take_while(move |table| table.database == database)
+    }
+}
+
 /// All tables as of one moment. What is written later does not change it.
 #[derive(Clone, Debug)]
 pub struct Tables {
@@ -76,6 +84,16 @@ impl Tables {
         let catalog = self.catalog.clone();
         if !catalog.tables.iter().all(|table| sees(&catalog, table)) {
             Arc::make_mut(&mut self.catalog).tables.retain(|table| sees(&catalog, table));
+        }
+        self
+    }
+
+    /// The same without the databases that are not to be seen. Those with a table stay.
+    pub fn with_databases(mut self, sees: impl Fn(&str) -> bool) -> Self {
+        let catalog = self.catalog.clone();
+        let stays = |name: &String| sees(name) || catalog.tables_of(name).next().is_some();
+        if !catalog.databases.keys().all(stays) {
+            Arc::make_mut(&mut self.catalog).databases.retain(|name, _| stays(name));
         }
         self
     }
@@ -164,8 +182,7 @@ impl Tables {
         for file in files {
             match file.open(&self.registry, &self.cache) {
                 Ok(part) => {
-                    let own = part.tables().iter().filter(|own| own.table().id == table.id);
-                    layers.extend(own.map(|own| Layer::Part(own.clone())));
+                    layers.extend(part.of_table(table.id).map(|own| Layer::Part(own.clone())));
                 }
                 Err(error @ StoreError::Damaged { .. }) => damaged(error),
                 // Else others have taken its place since.

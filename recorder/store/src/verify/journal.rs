@@ -5,14 +5,17 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::shard::Marks;
-use super::{Problem, VerifyReport};
+use super::{LIVE_COPY, Problem, UNLISTED, VerifyReport};
 use crate::StoreError;
 use crate::catalog::Catalog;
+use crate::journal::coverage;
 use crate::journal::record::Record;
 use crate::journal::segment::{self, HEADER, Head, JOURNAL_MAGIC};
+use crate::lock::WriterLock;
 use crate::manifest::Manifest;
 use crate::shard::path::{ShardKey, period_of};
 use crate::store::{JOURNAL, period_ns};
+use crate::tables::index::Listing;
 
 pub struct Segment {
     path: PathBuf,
@@ -37,6 +40,32 @@ pub fn read(dir: &Path, report: &mut VerifyReport) -> Result<Vec<Segment>, Store
         }
     }
     Ok(segments)
+}
+
+/// Checks that the journal begins where the index ends. The listing must be newer than the segments.
+pub fn continuity(
+    dir: &Path,
+    segments: &[Segment],
+    listing: &Listing,
+    report: &mut VerifyReport,
+) -> Result<(), StoreError> {
+    let contents: Vec<&[u8]> = segments.iter().map(|segment| &segment.bytes[..]).collect();
+    // A running writer has files that it is about to list.
+    let is_settled =
+        || WriterLock::look(dir).is_ok() && Listing::read(dir).is_ok_and(|now| now == *listing);
+    if let Some(path) = coverage::only_copy(dir, listing, &contents)?.filter(|_| is_settled()) {
+        report.problems.push(Problem::new(&path, 0, UNLISTED, LIVE_COPY));
+    }
+    // Shards of format 1 keep their own watermarks.
+    if let Some(follows) = coverage::gap(listing, &contents).filter(|_| report.shards == 0) {
+        let from = listing.through.max(listing.sealed) + 1;
+        let what = format!(
+            "the journal has a gap: seq {from} to {follows} are neither in a segment nor in a listed file"
+        );
+        let remedy = "put the missing segment back, or restore a backup";
+        report.problems.push(Problem::new(&segments[0].path, 24, what, remedy));
+    }
+    Ok(())
 }
 
 pub fn verify(

@@ -16,6 +16,8 @@
 
 mod files;
 mod journal;
+mod metadata;
+mod scrub;
 mod shard;
 
 use std::collections::HashSet;
@@ -30,7 +32,17 @@ use crate::shard::path;
 use crate::store::{JOURNAL, disk_bytes, period_ns};
 use crate::tables::index::{self, PARTS};
 
+pub(crate) use files::verify as verify_file;
+pub use scrub::Scrub;
 pub(crate) use shard::{check_rows, verify as verify_shard};
+
+/// What is wrong with a file that is newer than the index.
+pub(crate) const UNLISTED: &str =
+    "the index does not list this file, and the journal does not have its rows";
+
+/// The usual cause of an index that does not fit the files.
+pub(crate) const LIVE_COPY: &str = "this seems to be a copy of a running recording, and its last moments may be missing: the next \
+     writer lists the files that are there; `tidewire backup` makes consistent copies";
 
 /// What a verification has read and found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -78,7 +90,7 @@ pub struct Progress {
 }
 
 /// Reads a whole recording back with plain reads, so that no damage can crash the process: the
-/// manifest, the catalog, every journal record's checksum, every page, index entry and block of
+/// manifest and the other metadata files, the catalog, every journal record's checksum, gaps in the journal, every page, index entry and block of
 /// every shard, every block of every file, and whether counts, watermarks and blocks agree. A writer may go on meanwhile.
 ///
 /// # Errors
@@ -137,6 +149,8 @@ pub fn verify(
         progress(Progress { done: done.min(total), total });
     };
     set_aside(dir, &mut report);
+    metadata::verify(dir, &mut report.problems);
+    journal::continuity(dir, &segments, &listing, &mut report)?;
     journal::verify(&segments, &manifest, catalog.as_ref(), &marks, listing.sealed, &mut report);
     progress(Progress { done: total, total });
     Ok(report)

@@ -21,9 +21,9 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::StoreError;
 use crate::files::{self, Files};
 use crate::tables::index::Entry;
+use crate::{StoreError, json};
 
 pub(crate) use borrow::Borrowed;
 pub use borrow::{Heard, Item, Loan, Loans, TopicName};
@@ -34,7 +34,7 @@ pub use pack::SamplePacker;
 pub use tidewire_table::part::ReadAt;
 
 /// Which volumes there are.
-const FILE: &str = "volumes.json";
+pub(crate) const FILE: &str = "volumes.json";
 
 /// What a recording had before some time when the volume was begun, and no earlier volume has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,15 +110,13 @@ impl Volumes {
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
             Err(e) => return Err(StoreError::io(&path, "read")(e)),
         };
-        serde_json::from_slice(&bytes)
-            .map_err(|error| StoreError::damaged(&path, 0, error.to_string()))
+        json::decode(&bytes).map_err(|what| StoreError::damaged(&path, 0, what))
     }
 
     /// Returns once they are on disk.
     pub(crate) fn write(&self, dir: &Path, files: &dyn Files) -> Result<(), StoreError> {
         let path = path(dir);
-        let text = serde_json::to_vec(self).expect("plain data with string keys");
-        files::replace(files, &path, &text).map_err(StoreError::io(&path, "write"))
+        files::replace(files, &path, &json::encode(self)).map_err(StoreError::io(&path, "write"))
     }
 
     pub(crate) fn stamp(dir: &Path) -> Stamp {

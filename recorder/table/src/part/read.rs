@@ -24,6 +24,8 @@ pub struct Part {
     seq: u64,
     replaces: Vec<u64>,
     tables: Vec<Arc<PartTable>>,
+    /// The registry's number of each table with its place in `tables`, ascending.
+    places: Vec<(u32, usize)>,
     len: u64,
 }
 
@@ -131,8 +133,31 @@ impl Part {
             first += (table.entry.blocks.len() * (table.columns.len() + 2)) as u32;
             Arc::new(table)
         });
-        let tables = tables.collect();
-        Ok(Self { source, seq: directory.seq, replaces: directory.replaces, tables, len })
+        let tables: Vec<_> = tables.collect();
+        let mut places: Vec<_> = tables.iter().map(|table| table.table.id).zip(0..).collect();
+        places.sort_unstable();
+        Ok(Self { source, seq: directory.seq, replaces: directory.replaces, tables, places, len })
+    }
+
+    /// What it has of one table, by the table's number in the registry.
+    pub fn of_table(&self, id: u32) -> impl Iterator<Item = &Arc<PartTable>> {
+        let from = self.places.partition_point(|(table, _)| *table < id);
+        let own = self.places[from..].iter().take_while(move |(table, _)| *table == id);
+        own.map(|(_, at)| &self.tables[*at])
+    }
+
+    /// Compares every stream with its checksum, and decodes none.
+    ///
+    /// # Errors
+    /// The first stream that is damaged or cannot be read.
+    pub fn check(&self) -> Result<(), TableError> {
+        for table in &self.tables {
+            for block in &table.entry.blocks {
+                let streams = (0..block.streams.len()).filter(|at| block.streams[*at].0 > 0);
+                streams.into_iter().try_for_each(|at| table.decode(block, at, |_| Ok(())))?;
+            }
+        }
+        Ok(())
     }
 
     /// The file.

@@ -1,0 +1,76 @@
+//! Small JSON files with a checksum.
+//!
+//! The last member of the object is `"crc32"`: the CRC-32 of the text before its comma. Files without it are read unchecked.
+//!
+//! ```
+//! use tidewire_store::json;
+//!
+//! #[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+//! struct Vote { term: u64 }
+//!
+//! let text = String::from_utf8(json::encode(&Vote { term: 7 }))?;
+//! assert_eq!(json::decode(text.as_bytes()), Ok(Vote { term: 7 }));
+//! assert!(json::decode::<Vote>(text.replacen('7', "6", 1).as_bytes()).is_err());
+//! assert_eq!(json::decode(br#"{"term": 6}"#), Ok(Vote { term: 6 }));
+//! # Ok::<(), std::string::FromUtf8Error>(())
+//! ```
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+const MEMBER: &str = ",\"crc32\":";
+
+/// The text of a value. Only an object with members gets a checksum.
+///
+/// # Panics
+/// If the value has a map whose keys JSON cannot express.
+pub fn encode(value: &impl Serialize) -> Vec<u8> {
+    let text = serde_json::to_string(value).expect("plain data with string keys");
+    match text.strip_suffix('}').filter(|members| members.len() > 1) {
+        Some(members) => {
+            format!("{members}{MEMBER}{}}}", crc32fast::hash(members.as_bytes())).into()
+        }
+        None => text.into(),
+    }
+}
+
+/// Indented, with the checksum of its compact form.
+pub(crate) fn encode_pretty(value: &impl Serialize) -> String {
+    let value: Value =
+        serde_json::from_slice(&encode(value)).expect("JSON, as it was just written");
+    format!("{value:#}\n")
+}
+
+/// What [`encode_pretty`] has written.
+pub(crate) fn decode_pretty<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    let value: Value = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
+    decode(value.to_string().as_bytes())
+}
+
+/// An array in which each object has its own checksum.
+pub(crate) fn encode_each(values: &[impl Serialize]) -> Vec<u8> {
+    let lines: Vec<Vec<u8>> = values.iter().map(encode).collect();
+    [b"[\n", &lines.join(&b",\n"[..])[..], b"\n]\n"].concat()
+}
+
+/// What [`encode_each`] has written, or any other array.
+pub(crate) fn decode_each<T: DeserializeOwned>(bytes: &[u8]) -> Result<Vec<T>, String> {
+    let all: Vec<Value> = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
+    // Members keep their order, so this is the text that was written.
+    all.iter().map(|value| decode(value.to_string().as_bytes())).collect()
+}
+
+/// The value of a text.
+///
+/// # Errors
+/// What is wrong with it.
+pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
+    let checked = text.strip_suffix('}').and_then(|text| text.rsplit_once(MEMBER));
+    let checked = checked.and_then(|(members, crc)| Some((members, crc.parse::<u64>().ok()?)));
+    if checked.is_some_and(|(members, crc)| u64::from(crc32fast::hash(members.as_bytes())) != crc) {
+        return Err("the checksum is wrong".to_owned());
+    }
+    serde_json::from_str(text).map_err(|error| error.to_string())
+}
