@@ -6,7 +6,9 @@ use datafusion::sql::sqlparser::ast::{
     Expr, Ident, SelectItem, SetExpr, Statement as SqlStatement,
 };
 
+use crate::engine::stopped;
 use crate::error::{QueryError, verb};
+use crate::limits;
 
 /// Checks the grammar of one SELECT in SQL. Whether its tables and columns exist, only a recording tells. Gives back the
 /// names of the answer's columns, if the statement says them all.
@@ -23,10 +25,16 @@ use crate::error::{QueryError, verb};
 /// # Errors
 /// What is wrong, and where.
 pub fn check_sql(sql: &str) -> Result<Option<Vec<String>>, QueryError> {
-    let state = SessionContext::new().state();
-    let dialect = state.config().options().sql_parser.dialect;
-    let statement = state
-        .sql_to_statement(sql, &dialect)
+    std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().stack_size(limits::STACK_BYTES);
+        let thread =
+            thread.spawn_scoped(scope, || select_columns(sql)).map_err(QueryError::Runtime)?;
+        thread.join().map_err(|_| stopped())?
+    })
+}
+
+fn select_columns(sql: &str) -> Result<Option<Vec<String>>, QueryError> {
+    let statement = limits::parse(&SessionContext::new().state(), sql)
         .map_err(|error| QueryError::from_datafusion(error, sql, &[], 0))?;
     match &statement {
         Statement::Statement(ast) if let SqlStatement::Query(query) = &**ast => {

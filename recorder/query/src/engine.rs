@@ -1,5 +1,6 @@
 //! From SQL text to a table.
 
+use std::collections::HashMap;
 use std::fmt;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -10,8 +11,8 @@ use datafusion::arrow::array::{Array, RecordBatch};
 use datafusion::catalog::TableProvider;
 use datafusion::common::{DFSchema, TableReference};
 use datafusion::error::DataFusionError;
-use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::context::{SQLOptions, SessionContext};
+use datafusion::execution::{SendableRecordBatchStream, SessionStateBuilder};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::prelude::SessionConfig;
 use datafusion::sql::parser::Statement;
@@ -25,6 +26,8 @@ use tokio::runtime::Runtime;
 use crate::damage::Damage;
 use crate::error::{QueryError, verb};
 use crate::hold::hold;
+use crate::influx::Stop;
+use crate::limits::{self, CancellableJoins, Cancellation, LargeValues};
 use crate::pool::{Pool, Snapshot};
 use crate::rollup::ByRollup;
 use crate::room::{self, Room};
@@ -99,7 +102,7 @@ impl Engine {
     /// # Errors
     /// The system has no threads left.
     pub fn among(mut self, others: Arc<dyn Others>) -> Result<(Self, Guests), QueryError> {
-        let runtime = threads()?;
+        let runtime = threads(Cancellation::default())?;
         let guests = spread::open(&runtime, self.inner.clone(), others.clone());
         self.inner.spread.get_or_init(|| Spread::new(others, runtime.handle().clone()));
         self.hosting = Some(runtime);
@@ -154,12 +157,12 @@ impl Engine {
         }
     }
 
-    /// Runs one statement. Must be called on a Tokio runtime; see [`Engine::sql_blocking`].
+    /// Runs one statement; see also [`Engine::sql_blocking`].
     ///
     /// # Errors
     /// What is wrong with the statement, and where; or what it reads is damaged in part.
     pub async fn sql(&self, sql: &str) -> Result<Table, QueryError> {
-        self.inner.table(sql, &Sight::all()).await?.whole()
+        self.ask(sql).await?.whole()
     }
 
     /// Runs one statement on threads of its own, which end when nobody waits for the answer any more. It comes without what is
@@ -168,7 +171,7 @@ impl Engine {
     /// # Errors
     /// What is wrong with the statement, and where.
     pub async fn ask(&self, sql: &str) -> Result<Table, QueryError> {
-        let work = Work::new(threads()?);
+        let work = Work::new()?;
         let (inner, sql) = (self.inner.clone(), sql.to_owned());
         let answer = work.spawn(async move { inner.table(&sql, &Sight::all()).await });
         answer.await.map_err(|_| stopped())?
@@ -238,8 +241,21 @@ impl Engine {
     /// # Errors
     /// What is wrong with the statement, and where.
     pub fn influxql_for(&self, text: &str, sight: &Sight) -> Result<Table, QueryError> {
+        self.influxql_until(text, sight, &|| false)
+    }
+
+    /// The same until `stop` says that the result is not wanted any more.
+    ///
+    /// # Errors
+    /// What is wrong with the statement, and where; or that it was stopped.
+    pub fn influxql_until(
+        &self,
+        text: &str,
+        sight: &Sight,
+        stop: &Stop<'_>,
+    ) -> Result<Table, QueryError> {
         let snapshot = self.inner.snapshot_for(sight)?;
-        let table = measurement::answer(text, &snapshot, self.inner.room.memory)?;
+        let table = measurement::answer(text, &snapshot, self.inner.room.memory, stop)?;
         Ok(table.lacking(snapshot.damage.told()))
     }
 
@@ -285,7 +301,7 @@ impl Engine {
     /// # Errors
     /// What is wrong with the statement, and where.
     pub async fn start(&self, sql: &str, sight: &Sight) -> Result<Running, QueryError> {
-        Running::start(threads()?, self.inner.clone(), sql, sight).await
+        Running::start(self.inner.clone(), sql, sight).await
     }
 
     /// What it takes to answer a statement again and again as time goes on.
@@ -330,7 +346,7 @@ impl Engine {
         if let Some(runtime) = self.runtime.get() {
             return Ok(runtime);
         }
-        let made = threads()?;
+        let made = threads(Cancellation::default())?;
         Ok(self.runtime.get_or_init(|| made))
     }
 }
@@ -372,6 +388,7 @@ struct Prepared {
     plan: LogicalPlan,
     /// Names of the topics that are read.
     used: Vec<String>,
+    tags: Vec<String>,
     notes: Vec<String>,
     topics: Vec<Arc<Topic>>,
     known: Vec<String>,
@@ -383,6 +400,8 @@ struct Prepared {
 pub(crate) struct Planned {
     pub(crate) stream: SendableRecordBatchStream,
     pub(crate) names: Vec<String>,
+    /// Tags of the tables that it reads.
+    pub(crate) tags: Vec<String>,
     pub(crate) notes: Vec<String>,
     /// Topics in use, for notes about samples that did not decode.
     topics: Vec<Arc<Topic>>,
@@ -403,11 +422,11 @@ impl Planned {
 }
 
 /// Threads for statements.
-fn threads() -> Result<Runtime, QueryError> {
+pub(crate) fn threads(cancellation: Cancellation) -> Result<Runtime, QueryError> {
     tokio::runtime::Builder::new_multi_thread()
         .thread_name("tidewire-query")
-        // Deep plans of unoptimised builds need more than the default 2 MiB.
-        .thread_stack_size(8 << 20)
+        .thread_stack_size(limits::STACK_BYTES)
+        .on_thread_start(move || cancellation.adopt_thread())
         .enable_all()
         .build()
         .map_err(QueryError::Runtime)
@@ -477,7 +496,8 @@ impl Inner {
             Ready::Table(table) => return Ok(Answer::Table(table)),
             Ready::Plan(prepared) => *prepared,
         };
-        let Prepared { context, plan, used, mut notes, topics, known, tables, damage } = prepared;
+        let Prepared { context, plan, used, tags, mut notes, topics, known, tables, damage } =
+            prepared;
         let memory = self.room.memory;
         let failed = |error| QueryError::from_datafusion(error, sql, &known, memory);
         let plan = match sight.stretch() {
@@ -497,7 +517,7 @@ impl Inner {
         };
         let stream = stream.map_err(failed)?;
         notes.extend(damage.remarks());
-        Ok(Answer::Running(Planned { stream, names, notes, topics, known, memory, damage }))
+        Ok(Answer::Running(Planned { stream, names, tags, notes, topics, known, memory, damage }))
     }
 
     /// What a statement is about, without an answer.
@@ -514,8 +534,7 @@ impl Inner {
 
         let context = session(&self.room, sight.stretch()).map_err(failed)?;
         let state = context.state();
-        let dialect = state.config().options().sql_parser.dialect;
-        let mut statement = state.sql_to_statement(sql, &dialect).map_err(failed)?;
+        let mut statement = limits::parse(&state, sql).map_err(failed)?;
         match &statement {
             Statement::Statement(ast) => match **ast {
                 SqlStatement::ShowTables { .. } => {
@@ -562,6 +581,11 @@ impl Inner {
                 .register_table(TableReference::bare(summary.meta.name.as_str()), table)
                 .map_err(failed)?;
         }
+        let mut tags: Vec<String> =
+            topics.first().map(|_| "point".to_owned()).into_iter().collect();
+        for table in rows.iter().filter(|table| used.iter().any(|name| name == table.title())) {
+            tags.extend(table.shape().tags().map(str::to_owned));
+        }
         if !tables.rollups().is_empty() {
             let (snapshot, tables, rows) = (snapshot.clone(), tables.clone(), rows.clone());
             context.add_optimizer_rule(Arc::new(ByRollup { snapshot, tables, rows }));
@@ -587,7 +611,7 @@ impl Inner {
             .verify_plan(&plan)
             .map_err(|_| read_only(sql))?;
         let damage = snapshot.damage.clone();
-        let ready = Prepared { context, plan, used, notes, topics, known, tables, damage };
+        let ready = Prepared { context, plan, used, tags, notes, topics, known, tables, damage };
         Ok(Ready::Plan(Box::new(ready)))
     }
 }
@@ -615,7 +639,15 @@ pub(crate) fn session(
     let config = SessionConfig::new()
         .with_information_schema(true)
         .with_default_catalog_and_schema("recording", "topics");
-    let mut context = SessionContext::new_with_config_rt(config, room.runtime.clone());
+    let state = SessionStateBuilder::new()
+        .with_config(config)
+        .with_runtime_env(room.runtime.clone())
+        .with_default_features()
+        .with_optimizer_rule(Arc::new(LargeValues))
+        .with_physical_optimizer_rule(Arc::new(CancellableJoins))
+        .build();
+    let mut context = SessionContext::new_with_state(state);
+    limits::register(&mut context)?;
     functions::register(&mut context, stretch)?;
     Ok(context)
 }
@@ -630,9 +662,11 @@ fn column_names(schema: &DFSchema, topics: &[String]) -> Vec<String> {
             _ => plain(field.name()),
         })
         .collect();
+    let mut counts: HashMap<&str, usize> = HashMap::new();
+    short.iter().for_each(|name| *counts.entry(name).or_default() += 1);
     let mut names = Vec::with_capacity(short.len());
     for (i, (relation, field)) in schema.iter().enumerate() {
-        let twice = short.iter().filter(|n| **n == short[i]).count() > 1;
+        let twice = counts[short[i].as_str()] > 1;
         names.push(match relation {
             Some(relation) if twice => format!("{}.{}", relation.table(), field.name()),
             _ => short[i].clone(),

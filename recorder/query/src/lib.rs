@@ -58,6 +58,7 @@ mod functions;
 mod hold;
 mod idioms;
 pub mod influx;
+mod limits;
 mod listing;
 mod live;
 mod measurement;

@@ -9,7 +9,8 @@ use futures::TryStreamExt;
 use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::engine::{Answer, Inner, stopped};
+use crate::engine::{Answer, Inner, stopped, threads};
+use crate::limits::Cancellation;
 use crate::{QueryError, Sight};
 
 /// Batches that wait for who asks for them.
@@ -38,6 +39,7 @@ const AHEAD: usize = 2;
 pub struct Running {
     schema: SchemaRef,
     notes: Vec<String>,
+    tags: Vec<String>,
     parts: mpsc::Receiver<Result<Part, QueryError>>,
     damaged: Vec<String>,
     /// The last part has come, or an error.
@@ -58,18 +60,19 @@ enum Part {
 struct Head {
     schema: SchemaRef,
     notes: Vec<String>,
+    tags: Vec<String>,
 }
 
 /// The threads of a statement. They end when nobody wants it any more.
 ///
-/// IMPORTANT: no other statement may run on them. A join of millions of rows with millions can compute for minutes
-/// before it looks whether it should end, and would hold up whatever comes next.
+/// IMPORTANT: no other statement may run on them: they are cancelled as a whole.
 #[derive(Debug)]
-pub(crate) struct Work(Option<Runtime>);
+pub(crate) struct Work(Option<Runtime>, Cancellation);
 
 impl Work {
-    pub(crate) fn new(threads: Runtime) -> Self {
-        Self(Some(threads))
+    pub(crate) fn new() -> Result<Self, QueryError> {
+        let cancellation = Cancellation::default();
+        Ok(Self(Some(threads(cancellation.clone())?), cancellation))
     }
 
     /// Begins something on them. What they were given ends with them.
@@ -87,6 +90,7 @@ impl Work {
 
 impl Drop for Work {
     fn drop(&mut self) {
+        self.1.cancel();
         if let Some(threads) = self.0.take() {
             threads.shutdown_background();
         }
@@ -95,7 +99,6 @@ impl Drop for Work {
 
 impl Running {
     pub(crate) async fn start(
-        runtime: Runtime,
         inner: Arc<Inner>,
         sql: &str,
         sight: &Sight,
@@ -103,7 +106,8 @@ impl Running {
         let (head, told) = oneshot::channel();
         let (sender, parts) = mpsc::channel(AHEAD);
         let (sql, sight) = (sql.to_owned(), sight.clone());
-        runtime.spawn(async move {
+        let work = Work::new()?;
+        work.spawn(async move {
             let answer = match inner.run(&sql, &sight).await {
                 Ok(answer) => answer,
                 Err(error) => return drop(head.send(Err(error))),
@@ -112,7 +116,7 @@ impl Running {
                 Answer::Table(table) => {
                     let schema = plain(table.schema(), table.columns());
                     let notes = table.notes().to_vec();
-                    let _ = head.send(Ok(Head { schema: schema.clone(), notes }));
+                    let _ = head.send(Ok(Head { schema: schema.clone(), notes, tags: Vec::new() }));
                     for batch in table.batches() {
                         let _ = sender.send(rows(batch, &schema)).await;
                     }
@@ -121,7 +125,8 @@ impl Running {
                 Answer::Running(mut planned) => {
                     let schema = plain(&planned.stream.schema(), &planned.names);
                     let notes = std::mem::take(&mut planned.notes);
-                    let _ = head.send(Ok(Head { schema: schema.clone(), notes }));
+                    let tags = std::mem::take(&mut planned.tags);
+                    let _ = head.send(Ok(Head { schema: schema.clone(), notes, tags }));
                     loop {
                         let part = match planned.stream.try_next().await {
                             Ok(Some(batch)) => rows(&batch, &schema),
@@ -139,9 +144,8 @@ impl Running {
                 }
             }
         });
-        let work = Work::new(runtime);
-        let Head { schema, notes } = told.await.map_err(|_| stopped())??;
-        Ok(Self { schema, notes, parts, damaged: Vec::new(), is_over: false, _work: work })
+        let Head { schema, notes, tags } = told.await.map_err(|_| stopped())??;
+        Ok(Self { schema, notes, tags, parts, damaged: Vec::new(), is_over: false, _work: work })
     }
 
     /// The columns, with the names that a user would say.
@@ -153,6 +157,11 @@ impl Running {
     /// more, of samples that did not decode.
     pub fn notes(&self) -> &[String] {
         &self.notes
+    }
+
+    /// The names of the tags of the tables that it reads.
+    pub fn tags(&self) -> &[String] {
+        &self.tags
     }
 
     /// The next rows; `None` when there are no more.

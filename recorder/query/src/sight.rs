@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use tidewire_store::tables::{Catalog, Named, fits};
+use tidewire_store::tables::{Catalog, Named, fits, names_database};
 use tidewire_store::{DATABASE, TableName, Tables, TopicSummary};
 
 use crate::standing::Stretch;
@@ -54,6 +54,17 @@ impl Sight {
         self.only.as_ref().is_none_or(|all| all.iter().any(|pattern| fits(pattern, name)))
     }
 
+    /// Whether it sees a database: the default one, one that a pattern names, or one with a table that it sees.
+    pub fn sees_database(&self, catalog: &Catalog, name: &str) -> bool {
+        let has_table = || catalog.tables_of(name).any(|table| self.sees(&catalog.title(table)));
+        catalog.databases.contains_key(name) && (self.names_database(name) || has_table())
+    }
+
+    fn names_database(&self, name: &str) -> bool {
+        let names = |all: &Arc<[String]>| all.iter().any(|pattern| names_database(pattern, name));
+        name == DATABASE || self.only.as_ref().is_none_or(names)
+    }
+
     pub(crate) fn database(&self) -> Option<&str> {
         self.database.as_deref()
     }
@@ -67,7 +78,8 @@ impl Sight {
         match self.only {
             None => tables,
             Some(_) => tables
-                .seen_by(|catalog: &Catalog, table: &TableName| self.sees(&catalog.title(table))),
+                .seen_by(|catalog: &Catalog, table: &TableName| self.sees(&catalog.title(table)))
+                .with_databases(|name| self.names_database(name)),
         }
     }
 

@@ -105,7 +105,7 @@ fn refused(error: StoreError) -> QueryError {
 }
 
 fn create(store: &Store, name: &str, policy: Option<&NewPolicy>) -> Result<(), QueryError> {
-    let is_new = !store.tables().catalog().databases.contains_key(name);
+    let is_new = !store.catalog().databases.contains_key(name);
     store.create_database(name).map_err(refused)?;
     let Some(policy) = policy else { return Ok(()) };
     let own = if policy.name.is_empty() { POLICY } else { &policy.name };

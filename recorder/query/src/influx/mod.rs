@@ -52,7 +52,7 @@ use crate::{Sight, measurement};
 
 pub use change::{Gone, gone};
 pub(crate) use database::Database;
-use watched::Watched;
+pub(crate) use watched::Watched;
 pub use watched::{Stop, Stopped};
 
 /// Whether a statement reads tables of rows alone, each by its name. Where a topic has the same one, the topic is
@@ -78,10 +78,13 @@ fn asks_only(statement: &Statement, store: &Store, catalog: &Catalog) -> bool {
     }
 }
 
+/// What a warning begins with if rows are missing because of damage.
+pub const DAMAGE: &str = "the answer lacks what is damaged: ";
+
 /// An answer that says what it lacks.
 fn told(mut answer: Answer, damage: &Damage) -> Result<Answer, QueryError> {
     damage.check().map_err(|error| QueryError::Read(error.into()))?;
-    let lacks = |what| format!("the answer lacks what is damaged: {what}");
+    let lacks = |what| format!("{DAMAGE}{what}");
     answer.warnings.extend(damage.told().into_iter().map(lacks));
     answer.warnings.extend(damage.remarks());
     Ok(answer)
@@ -137,7 +140,7 @@ impl Influx {
         let database = statement.database().or(database).unwrap_or(DATABASE);
         match statement {
             Statement::Show(show) if show.what == Listing::Databases => {
-                let tables = self.store.tables();
+                let tables = sight.tables(self.store.tables());
                 let names = tables.catalog().databases.keys().cloned();
                 Ok(Series::list("databases", "name", names).into())
             }

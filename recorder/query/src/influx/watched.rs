@@ -15,7 +15,7 @@ pub type Stop<'a> = dyn Fn() -> bool + Sync + 'a;
 #[error("the question was stopped since it took too long; ask for a shorter time or fewer series")]
 pub struct Stopped;
 
-pub(super) struct Watched<'s> {
+pub(crate) struct Watched<'s> {
     pub source: &'s dyn Source,
     pub stop: &'s Stop<'s>,
 }

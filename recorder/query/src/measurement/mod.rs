@@ -15,6 +15,7 @@ use tidewire_influxql::statement::{Listing, Show, Statement};
 use tidewire_influxql::{Options, QueryError as Wrong, parse, run};
 
 use crate::error::{QueryError, quote_hint, verb};
+use crate::influx::{Stop, Watched};
 use crate::pool::Snapshot;
 use crate::table::Table;
 
@@ -40,6 +41,7 @@ pub(crate) fn answer(
     text: &str,
     snapshot: &Arc<Snapshot>,
     memory: usize,
+    stop: &Stop<'_>,
 ) -> Result<Table, QueryError> {
     let known = Known::new(snapshot);
     let statements = parse(text).map_err(|mut error| {
@@ -73,7 +75,8 @@ pub(crate) fn answer(
     if let Statement::Select(select) = statement {
         options.end = recording.end(select, options.now);
     }
-    let answer = run(statement, &recording, &options).map_err(|error| meant(error, memory))?;
+    let answer = run(statement, &Watched { source: &recording, stop }, &options)
+        .map_err(|error| meant(error, memory))?;
     let mut notes = recording.notes(answer.series.is_empty());
     notes.extend(snapshot.damage.remarks());
     rows::table(&answer, notes).map_err(|error| QueryError::Plan(error.to_string()))

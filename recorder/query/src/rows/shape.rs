@@ -46,6 +46,14 @@ impl Shape {
         Self { schema: Arc::new(Schema::new(fields)), sources }
     }
 
+    /// The names of the tags' columns.
+    pub(crate) fn tags(&self) -> impl Iterator<Item = &str> {
+        let columns = self.schema.fields().iter().zip(&self.sources);
+        columns
+            .filter(|(_, source)| matches!(source, Source::Tag(_)))
+            .map(|(field, _)| &**field.name())
+    }
+
     /// Whether a column is a tag: all rows of a series have one value.
     pub(crate) fn is_tag(&self, column: &str) -> bool {
         let place = self.schema.index_of(column);

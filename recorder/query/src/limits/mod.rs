@@ -1,0 +1,15 @@
+//! What keeps one SQL statement from taking the process down, or from running on after it was cancelled.
+//!
+//! DataFusion's memory pool bounds sorts, groups and joins. It knows nothing of the stack or of scalar functions.
+
+mod cancel;
+mod dialect;
+mod functions;
+mod statement;
+
+pub(crate) use cancel::{CancellableJoins, Cancellation};
+pub(crate) use functions::{LargeValues, register};
+pub(crate) use statement::parse;
+
+/// Stack of the threads that parse, plan and run statements. Pages that are not touched cost nothing.
+pub(crate) const STACK_BYTES: usize = 128 << 20;
