@@ -59,7 +59,7 @@ Version: $version
 Architecture: $architecture
 Maintainer: The Tidewire developers <noreply@tidewire.invalid>
 Installed-Size: $(du -sk "$root/usr" | cut -f1)
-Depends: $depends
+Depends: $depends, ca-certificates
 Section: net
 Priority: optional
 Description: telemetry middleware for robots, plants and trading gateways

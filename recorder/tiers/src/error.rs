@@ -29,7 +29,7 @@ pub enum TierError {
     /// An object cannot be written, read or removed.
     #[error("cannot {doing} {object}: {what}")]
     Object {
-        /// What was tried: `read`, `write` or `remove`.
+        /// What was tried: `read`, `write`, `list` or `remove`.
         doing: &'static str,
         /// Its address.
         object: String,
@@ -83,6 +83,14 @@ pub enum TierError {
 }
 
 impl TierError {
+    /// Whether an object is certain to be missing or damaged. After other errors it may be whole: archived, or out of reach.
+    pub fn is_loss(&self) -> bool {
+        match self {
+            Self::Object { what, .. } => what == crate::place::NOT_THERE,
+            other => matches!(other, Self::Damaged { .. }),
+        }
+    }
+
     pub(crate) fn io(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         move |source| Self::Io { doing, path: path.to_owned(), source }
     }

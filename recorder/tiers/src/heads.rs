@@ -12,6 +12,9 @@ use tidewire_store::files::{OsFiles, replace};
 use crate::TierError;
 use crate::manifest::FOLDER;
 
+/// Ends a file of heads, behind the CRC-32 of all before it.
+const CHECKSUM: &[u8] = b"TWHEAD\r\n";
+
 /// Bytes in front of the first block.
 const BEGIN: usize = 16;
 /// Bytes at the end that tell one end from others: where it begins, its length and its sum.
@@ -45,7 +48,21 @@ impl Heads {
     /// Writes one.
     pub fn write(dir: &Path, name: &str, bytes: &[u8]) -> Result<(), TierError> {
         let path = Self::path(dir, name);
-        replace(&OsFiles, &path, bytes).map_err(TierError::io("write", &path))
+        let sealed = [bytes, &crc32fast::hash(bytes).to_le_bytes(), CHECKSUM].concat();
+        replace(&OsFiles, &path, &sealed).map_err(TierError::io("write", &path))
+    }
+
+    /// Compares one with its checksum, if it has one.
+    pub fn check(dir: &Path, name: &str) -> Result<(), TierError> {
+        let path = Self::path(dir, name);
+        let bytes = std::fs::read(&path).unwrap_or_default();
+        match bytes.strip_suffix(CHECKSUM).and_then(<[u8]>::split_last_chunk) {
+            Some((heads, crc)) if crc32fast::hash(heads).to_le_bytes() != *crc => {
+                let what = "its checksum is wrong; it is only a cache, and can be removed";
+                Err(TierError::io("use", &path)(std::io::Error::other(what)))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Removes all but one that a volume has had.

@@ -51,6 +51,7 @@ impl Moving {
         let ended = Arc::new(AtomicBool::new(false));
         let is_ended = ended.clone();
         let run = move || {
+            crate::place::cancel_on(is_ended.clone());
             let (mut told, mut wait) = (String::new(), FIRST);
             while stopped.recv_timeout(wait) == Err(RecvTimeoutError::Timeout) {
                 wait = pause;
@@ -58,6 +59,7 @@ impl Moving {
                     turn(&store, place.as_ref(), after, &|| is_ended.load(Ordering::Relaxed));
                 let why = match turn {
                     Ok(()) | Err(TierError::Ended) => String::new(),
+                    Err(_) if is_ended.load(Ordering::Relaxed) => String::new(),
                     Err(error) => error.to_string(),
                 };
                 if why != told && !why.is_empty() {

@@ -33,10 +33,12 @@ static KNOWN: Mutex<Vec<Weak<Tiers>>> = Mutex::new(Vec::new());
 
 /// Has this process find what any recording has moved, wherever it is read.
 pub fn install() {
-    tidewire_store::volumes::lend_by(|dir| {
-        let has_some = dir.join(FOLDER).is_dir();
-        has_some.then(|| Tiers::of(dir) as Arc<dyn Lend>)
-    });
+    tidewire_store::volumes::lend_by(lender);
+}
+
+/// What lends the volumes that a recording has moved, if it has moved any.
+pub fn lender(dir: &Path) -> Option<Arc<dyn Lend>> {
+    dir.join(FOLDER).is_dir().then(|| Tiers::of(dir) as Arc<dyn Lend>)
 }
 
 impl Tiers {

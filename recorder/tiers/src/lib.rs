@@ -33,6 +33,7 @@
 //! ```
 
 mod cache;
+mod columns;
 mod error;
 mod far;
 mod form;
@@ -43,6 +44,7 @@ mod lend;
 mod load;
 pub mod manifest;
 mod notes;
+mod owner;
 mod place;
 mod remove;
 mod send;
@@ -51,8 +53,9 @@ mod verify;
 pub use error::TierError;
 pub use home::bring_back;
 pub use keep::{Moving, Wanted};
-pub use lend::install;
+pub use lend::{install, lender};
 pub use manifest::{Manifest, Object};
+pub use owner::adopt;
 pub use place::Place;
 pub use send::{Moved, send};
 pub use verify::{Wrong, give_up, verify};

@@ -14,7 +14,8 @@ use crate::form::{rows, samples};
 use crate::heads::{self, Head, Heads};
 use crate::manifest::{Manifest, Object};
 use crate::notes::Notes;
-use crate::{Place, TierError};
+use crate::owner::Owner;
+use crate::{Place, TierError, columns};
 
 /// A day in ns: no object has rows of two.
 pub const DAY: i64 = 86_400_000_000_000;
@@ -22,6 +23,7 @@ pub const DAY: i64 = 86_400_000_000_000;
 /// Objects of one volume that are being written.
 #[derive(Debug)]
 pub struct Load<'a> {
+    dir: &'a Path,
     place: &'a Place,
     notes: Notes,
     /// Begins their names. Each attempt has another one, so that nothing is ever written over.
@@ -34,10 +36,12 @@ pub struct Load<'a> {
 }
 
 impl<'a> Load<'a> {
-    pub fn new(dir: &Path, place: &'a Place, volume: u64, seq: u64) -> Self {
+    pub fn new(dir: &'a Path, place: &'a Place, volume: u64, seq: u64) -> Result<Self, TierError> {
+        // A copy has to know that it is one before it has objects of its own.
+        Owner::of(dir)?;
         let stem = format!("{volume}-{:08x}", random::<u32>());
         let (notes, objects) = (Notes::of(dir, volume), Vec::new());
-        Self { place, notes, stem, volume, seq, objects, heads: Vec::new(), written: 0 }
+        Ok(Self { dir, place, notes, stem, volume, seq, objects, heads: Vec::new(), written: 0 })
     }
 
     /// Writes rows of a table into its folder.
@@ -97,9 +101,10 @@ impl<'a> Load<'a> {
         let blocks = object.blocks(back.clone(), self.seq).map_err(damaged)?;
         object.head =
             heads::add(&mut self.heads, &blocks, if object.item.samples { 32 } else { 24 });
-        if !is_same(back, blocks).map_err(damaged)? {
+        if !is_same(back.clone(), blocks).map_err(damaged)? {
             return Err(TierError::Differs { object: address });
         }
+        columns::add(self.dir, self.place, folder, back)?;
         self.objects.push(object);
         Ok(())
     }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use tidewire_store::files::{OsFiles, make_root, replace};
+use tidewire_store::json;
 use tidewire_store::volumes::{Content, Item};
 
 use crate::TierError;
@@ -74,8 +75,7 @@ impl Manifest {
         };
         let damaged =
             |what: String| TierError::Damaged { object: path.display().to_string(), what };
-        let manifest: Self =
-            serde_json::from_slice(&bytes).map_err(|error| damaged(error.to_string()))?;
+        let manifest: Self = json::decode(&bytes).map_err(damaged)?;
         match manifest.format {
             1 => Ok(Some(manifest)),
             other => Err(damaged(format!("a newer Tidewire has written its version {other}"))),
@@ -111,7 +111,7 @@ impl Manifest {
 
     /// As it is written.
     pub fn bytes(&self) -> Vec<u8> {
-        serde_json::to_vec(self).expect("plain data with string keys")
+        json::encode(self)
     }
 
     /// What the volume has.

@@ -8,6 +8,7 @@ use tidewire_store::files::{OsFiles, make_root};
 
 use crate::lend::Tiers;
 use crate::manifest::{FOLDER, Manifest, numbers};
+use crate::owner::Owner;
 use crate::{Place, TierError};
 
 /// How a file of notes ends.
@@ -51,7 +52,7 @@ impl Notes {
     }
 
     /// Places and names. What was cut at the end of the file was never used.
-    fn read(&self) -> Result<Vec<(String, String)>, TierError> {
+    pub fn read(&self) -> Result<Vec<(String, String)>, TierError> {
         match fs::read_to_string(&self.0) {
             Ok(text) => {
                 Ok(text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect())
@@ -69,13 +70,14 @@ impl Notes {
     }
 
     fn remove(&self, tiers: &Tiers, kept: Option<&Manifest>) -> Result<(), TierError> {
+        let owner = Owner::of(&tiers.dir)?;
         for (place, name) in self.read()? {
             let is_kept = kept.is_some_and(|kept| {
                 kept.place == place
                     && (kept.name == name || kept.objects.iter().any(|own| own.name == name))
             });
             if !is_kept {
-                tiers.place(&place)?.remove(&name)?;
+                owner.remove(&*tiers.place(&place)?, &name)?;
             }
         }
         match fs::remove_file(&self.0) {

@@ -13,7 +13,7 @@ use crate::lend::Tiers;
 use crate::load::Load;
 use crate::manifest::{Manifest, Object};
 use crate::notes::Notes;
-use crate::{Place, TierError};
+use crate::{Place, TierError, columns};
 
 /// What becomes of an object.
 enum Fate {
@@ -28,6 +28,7 @@ pub fn from(tiers: &Tiers, volume: u64, what: &Removal<'_>) -> Result<Content, T
     change(
         tiers,
         volume,
+        &[],
         |object| fate(object, what),
         |load, object, manifest| shrink(tiers, load, object, manifest, what),
     )
@@ -40,12 +41,19 @@ pub fn objects(
     goes: impl Fn(&Object) -> bool,
 ) -> Result<Content, TierError> {
     let fate = |object: &Object| if goes(object) { Fate::Goes } else { Fate::Stays };
-    change(tiers, volume, fate, |_, _, _| Ok(()))
+    change(tiers, volume, &[], fate, |_, _, _| Ok(()))
+}
+
+/// Takes objects off the volume's list, and leaves them where they are.
+pub fn forget(tiers: &Tiers, volume: u64, lost: &[Object]) -> Result<Content, TierError> {
+    let fate = |object: &Object| if lost.contains(object) { Fate::Goes } else { Fate::Stays };
+    change(tiers, volume, lost, fate, |_, _, _| Ok(()))
 }
 
 fn change(
     tiers: &Tiers,
     volume: u64,
+    spared: &[Object],
     fate: impl Fn(&Object) -> Fate,
     mut shrink: impl FnMut(&mut Load<'_>, &Object, &Manifest) -> Result<(), TierError>,
 ) -> Result<Content, TierError> {
@@ -62,17 +70,18 @@ fn change(
         return Ok(before.content());
     }
     let place: Arc<Place> = tiers.place(&before.place)?;
-    let mut load = Load::new(&tiers.dir, &place, volume, before.seq);
+    let mut load = Load::new(&tiers.dir, &place, volume, before.seq)?;
     for object in shrinks {
         shrink(&mut load, object, &before)?;
     }
     let heads = Heads::open(&tiers.dir, &before.heads);
     stays.iter().for_each(|object| load.keep(object, heads.as_ref()));
     let notes = Notes::of(&tiers.dir, volume);
-    let old = before.objects.iter().map(|object| &*object.name);
+    let old = before.objects.iter().filter(|it| !spared.contains(it)).map(|object| &*object.name);
     notes.add(&place, old.chain([&*before.name]))?;
     let after = load.end(&tiers.dir)?;
     notes.settle(tiers, Some(&after));
+    columns::prune(&tiers.dir, &place)?;
     Ok(after.content())
 }
 

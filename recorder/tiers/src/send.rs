@@ -14,7 +14,8 @@ use crate::lend::Tiers;
 use crate::load::{DAY, Load, date, folder};
 use crate::manifest::{Manifest, numbers};
 use crate::notes::Notes;
-use crate::{Place, TierError};
+use crate::owner::Owner;
+use crate::{Place, TierError, columns};
 
 /// Bytes of a recording that move together: what is lost of an interrupted move is at most about that.
 const ENOUGH: u64 = 256 << 20;
@@ -105,13 +106,15 @@ pub fn sweep(store: &Store) -> Result<(), TierError> {
 
 /// Removes the objects of a volume that is here.
 pub fn discard(tiers: &Tiers, volume: u64) -> Result<(), TierError> {
+    let mut place = None;
     if let Some(manifest) = Manifest::read(&tiers.dir, volume)? {
-        let place = tiers.place(&manifest.place)?;
-        let names = manifest.objects.iter().map(|object| &object.name).chain([&manifest.name]);
-        names.into_iter().try_for_each(|name| place.remove(name))?;
+        let (place, owner) = (place.insert(tiers.place(&manifest.place)?), Owner::of(&tiers.dir)?);
+        let mut names = manifest.objects.iter().map(|object| &object.name).chain([&manifest.name]);
+        names.try_for_each(|name| owner.remove(place, name))?;
     }
     Heads::remove(&tiers.dir, volume, None);
-    Manifest::remove(&tiers.dir, volume)
+    Manifest::remove(&tiers.dir, volume)?;
+    place.map_or(Ok(()), |place| columns::prune(&tiers.dir, &place))
 }
 
 impl Sender<'_> {
@@ -123,7 +126,7 @@ impl Sender<'_> {
         let (tiers, before) = (Tiers::of(self.store.dir()), self.moved.clone());
         loop {
             let present = self.open(id)?;
-            let mut load = Load::new(&tiers.dir, self.place, id, present.volume.seq);
+            let mut load = Load::new(&tiers.dir, self.place, id, present.volume.seq)?;
             self.rows(&present, &mut load)?;
             self.samples(&present, &mut load)?;
             let manifest = load.end(&tiers.dir)?;

@@ -4,8 +4,9 @@ use std::path::Path;
 
 use tidewire_store::Store;
 
+use crate::heads::Heads;
 use crate::lend::Tiers;
-use crate::manifest::Manifest;
+use crate::manifest::{FOLDER, Manifest};
 use crate::{Object, TierError, remove};
 
 /// An object that is not as it was written.
@@ -27,6 +28,12 @@ pub fn verify(dir: &Path, told: &mut dyn FnMut(u64, u64)) -> Result<Vec<Wrong>, 
     let total = all.iter().flat_map(|manifest| &manifest.objects).map(bytes).sum();
     let (mut done, mut wrong) = (0, Vec::new());
     for manifest in &all {
+        if let Err(error) = Heads::check(dir, &manifest.heads) {
+            wrong.push(Wrong {
+                object: dir.join(FOLDER).join(&manifest.heads).display().to_string(),
+                error,
+            });
+        }
         for object in &manifest.objects {
             let read = tiers.place(&manifest.place).and_then(|place| object.fetch(&place));
             if let Err(error) = read {
@@ -39,10 +46,11 @@ pub fn verify(dir: &Path, told: &mut dyn FnMut(u64, u64)) -> Result<Vec<Wrong>, 
     Ok(wrong)
 }
 
-/// Goes on without the objects that are missing or damaged, and returns them. `told` hears how many objects are read.
+/// Goes on without the objects that are missing or damaged, and returns them. It deletes none of them. `told` hears how many objects are read.
 ///
 /// # Errors
-/// The disk refuses, or the place has not even the list of a volume's objects: then it may only be out of reach.
+/// The disk refuses; an object cannot be read for another reason; or the place has not even the list of a volume's objects: then it
+/// may only be out of reach.
 pub fn give_up(store: &Store, told: &mut dyn FnMut(u64)) -> Result<Vec<Object>, TierError> {
     let (tiers, mut all, mut read) = (Tiers::of(store.dir()), Vec::new(), 0);
     for volume in store.volumes().into_iter().filter(|own| own.volume.away.is_some()) {
@@ -51,16 +59,18 @@ pub fn give_up(store: &Store, told: &mut dyn FnMut(u64)) -> Result<Vec<Object>, 
         let (place, mut lost) = (tiers.place(&manifest.place)?, Vec::new());
         for object in &manifest.objects {
             // Once more after the place has answered: the first time it may have been away.
-            if object.fetch(&place).is_err()
-                && place.get(&manifest.name).map(|_| object.fetch(&place).is_err())?
-            {
+            let is_lost = || match object.fetch(&place) {
+                Err(error) if !error.is_loss() => Err(error),
+                fetched => Ok(fetched.is_err()),
+            };
+            if is_lost()? && place.get(&manifest.name).and_then(|_| is_lost())? {
                 lost.push(object.clone());
             }
             read += 1;
             told(read);
         }
         if !lost.is_empty() {
-            store.thin_out(id, || remove::objects(&tiers, id, |object| lost.contains(object)))?;
+            store.thin_out(id, || remove::forget(&tiers, id, &lost))?;
         }
         all.extend(lost);
     }

@@ -1,41 +1,90 @@
 //! Objects in a bucket of S3, or of whoever speaks like it.
 
+use std::cell::RefCell;
 use std::future::Future;
-use std::sync::OnceLock;
-use std::sync::mpsc::sync_channel;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{RecvTimeoutError, sync_channel};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
+use futures::TryStreamExt;
+use hyper::{Method, Request, StatusCode};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, AwsAuthorizer};
+use object_store::client::{HttpClient, HttpConnector, HttpRequestBody, ReqwestConnector};
 use object_store::path::Path;
-use object_store::{ClientConfigKey, Error, ObjectStoreExt, RetryConfig};
+use object_store::signer::Signer;
+use object_store::{
+    ClientConfigKey, ClientOptions, Error, ObjectStore, ObjectStoreExt, RetryConfig,
+};
+use parking_lot::Mutex;
 use tokio::runtime::{Builder, Runtime};
 use url::Url;
 
+use super::NOT_THERE;
 use crate::TierError;
 
-/// How long somebody may wait who asks a question while the store does not answer.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// How long the store may be silent.
+const STALL_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The progress of an upload cannot be seen. It may take as long as at this rate, in bytes a second.
+const MIN_UPLOAD_RATE: u64 = 8 << 10;
+
+/// How often a thread that waits looks whether it should still do so.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+thread_local! {
+    static CANCELLED: RefCell<Arc<AtomicBool>> = RefCell::default();
+}
+
+/// Requests of this thread fail as soon as the flag is set.
+pub fn cancel_on(flag: Arc<AtomicBool>) {
+    CANCELLED.set(flag);
+}
 
 #[derive(Debug)]
 pub struct Bucket {
     store: AmazonS3,
     prefix: String,
+    client: SharedClient,
+    /// `None` if requests are not signed.
+    signing_region: Option<String>,
+    /// The store lacks DeleteObjects, which the library sends also for one object.
+    deletes_singly: AtomicBool,
+}
+
+/// Makes the library's HTTP client, and keeps it for the one request that the library lacks.
+#[derive(Clone, Debug, Default)]
+struct SharedClient(Arc<Mutex<Option<HttpClient>>>);
+
+impl HttpConnector for SharedClient {
+    fn connect(&self, options: &ClientOptions) -> Result<HttpClient, Error> {
+        Ok(self.0.lock().insert(ReqwestConnector::default().connect(options)?).clone())
+    }
 }
 
 impl Bucket {
     pub fn open(bucket: &str, prefix: String, address: &str) -> Result<Self, TierError> {
+        use AmazonS3ConfigKey::{Client, Region, SkipSignature};
         let failed = |what: String| TierError::Address { address: address.to_owned(), what };
-        let builder = allowed(AmazonS3Builder::from_env(), address)?;
+        let mut builder = allowed(AmazonS3Builder::from_env(), address)?;
+        // The library's timeout covers a whole request, also while bytes flow.
+        if std::env::var_os("AWS_TIMEOUT").is_none() {
+            builder = builder.with_config(Client(ClientConfigKey::Timeout), "7 days");
+        }
+        let is_signed = builder.get_config_value(&SkipSignature).is_none_or(|it| it != "true");
+        let region = builder.get_config_value(&Region).unwrap_or_else(|| "us-east-1".to_owned());
+        let signing_region = is_signed.then_some(region);
         let retry =
-            RetryConfig { max_retries: 4, retry_timeout: PATIENCE, ..RetryConfig::default() };
+            RetryConfig { max_retries: 4, retry_timeout: STALL_TIMEOUT, ..RetryConfig::default() };
+        let client = SharedClient::default();
         let builder = builder
             .with_bucket_name(bucket)
             .with_retry(retry)
-            .with_config(AmazonS3ConfigKey::Client(ClientConfigKey::ConnectTimeout), "5 seconds")
-            .with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), "300 seconds");
+            .with_http_connector(client.clone())
+            .with_config(Client(ClientConfigKey::ConnectTimeout), "5 seconds");
         let store = builder.build().map_err(|error| failed(text(&error)))?;
-        Ok(Self { store, prefix })
+        Ok(Self { store, prefix, client, signing_region, deletes_singly: AtomicBool::new(false) })
     }
 
     fn path(&self, name: &str) -> Result<Path, String> {
@@ -46,23 +95,82 @@ impl Bucket {
 
     pub fn put(&self, name: &str, bytes: Bytes) -> Result<(), String> {
         let (store, path) = (self.store.clone(), self.path(name)?);
-        wait(async move { store.put(&path, bytes.into()).await.map(drop) })
+        let time = STALL_TIMEOUT + Duration::from_secs(bytes.len() as u64 / MIN_UPLOAD_RATE);
+        wait(async move { within(time, store.put(&path, bytes.into())).await.map(drop) })
     }
 
     pub fn get(&self, name: &str) -> Result<Bytes, String> {
         let (store, path) = (self.store.clone(), self.path(name)?);
-        wait(async move { store.get(&path).await?.bytes().await })
+        wait(async move {
+            let (mut pieces, mut bytes) =
+                (within(STALL_TIMEOUT, store.get(&path)).await?.into_stream(), Vec::new());
+            while let Some(piece) = within(STALL_TIMEOUT, pieces.try_next()).await? {
+                bytes.extend_from_slice(&piece);
+            }
+            Ok(bytes.into())
+        })
+    }
+
+    pub fn list(&self, folder: &str) -> Result<Vec<(String, u64)>, String> {
+        let (store, path) = (self.store.clone(), self.path(folder)?);
+        wait(async move {
+            let (mut objects, mut all) = (store.list(Some(&path)), Vec::new());
+            while let Some(object) = within(STALL_TIMEOUT, objects.try_next()).await? {
+                all.extend(object.location.filename().map(|name| (name.to_owned(), object.size)));
+            }
+            Ok(all)
+        })
     }
 
     pub fn remove(&self, name: &str) -> Result<(), String> {
+        if self.deletes_singly.load(Ordering::Relaxed) {
+            return self.delete_object(name);
+        }
         let (store, path) = (self.store.clone(), self.path(name)?);
+        match wait(async move { within(STALL_TIMEOUT, store.delete(&path)).await }) {
+            Err(what) if what == NOT_THERE => self.delete_object(name),
+            Err(what) if what != SILENT && self.delete_object(name).is_ok() => {
+                self.deletes_singly.store(true, Ordering::Relaxed);
+                Ok(())
+            }
+            other => other,
+        }
+    }
+
+    fn delete_object(&self, name: &str) -> Result<(), String> {
+        let (store, path, region) =
+            (self.store.clone(), self.path(name)?, self.signing_region.clone());
+        let client = self.client.0.lock().clone().ok_or("there is no connection")?;
         wait(async move {
-            match store.delete(&path).await {
-                Err(Error::NotFound { .. }) => Ok(()),
-                other => other,
+            // The library tells the URL of an object only with a signature in its query.
+            let mut url =
+                within(STALL_TIMEOUT, store.signed_url(Method::DELETE, &path, STALL_TIMEOUT))
+                    .await?;
+            url.set_query(None);
+            let request = Request::delete(url.as_str()).body(HttpRequestBody::empty());
+            let mut request = request.map_err(|error| error.to_string())?;
+            if let Some(region) = region {
+                let credential =
+                    within(STALL_TIMEOUT, store.credentials().get_credential()).await?;
+                AwsAuthorizer::new(&credential, "s3", &region).authorize(&mut request, None);
+            }
+            let sent = client.execute(request);
+            let response = tokio::time::timeout(STALL_TIMEOUT, sent).await.map_err(|_| SILENT)?;
+            match response.map_err(|_| "the store cannot be reached")?.status() {
+                status if status.is_success() || status == StatusCode::NOT_FOUND => Ok(()),
+                status => Err(format!("the store answers {status}")),
             }
         })
     }
+}
+
+const SILENT: &str = "the store does not answer";
+
+async fn within<T>(
+    time: Duration,
+    work: impl Future<Output = Result<T, Error>>,
+) -> Result<T, String> {
+    tokio::time::timeout(time, work).await.map_err(|_| SILENT)?.map_err(|error| text(&error))
 }
 
 /// What the environment says, if it says who asks. Else the library would look for a server of credentials in the network.
@@ -97,7 +205,7 @@ fn allowed(builder: AmazonS3Builder, address: &str) -> Result<AmazonS3Builder, T
 
 /// Who asks may be on a thread that must not wait for futures.
 fn wait<T: Send + 'static>(
-    work: impl Future<Output = Result<T, Error>> + Send + 'static,
+    work: impl Future<Output = Result<T, String>> + Send + 'static,
 ) -> Result<T, String> {
     static RUNTIME: OnceLock<Option<Runtime>> = OnceLock::new();
     let start = || {
@@ -105,14 +213,19 @@ fn wait<T: Send + 'static>(
     };
     let runtime = RUNTIME.get_or_init(start).as_ref().ok_or("the system has no threads left")?;
     let (tell, told) = sync_channel(1);
-    runtime.spawn(async move {
+    let task = runtime.spawn(async move {
         // Nobody waits any more if the process ends.
         let _ = tell.send(work.await);
     });
-    match told.recv() {
-        Ok(done) => done.map_err(|error| text(&error)),
-        Err(_) => Err("it was given up".to_owned()),
+    while !CANCELLED.with_borrow(|flag| flag.load(Ordering::Relaxed)) {
+        match told.recv_timeout(POLL_INTERVAL) {
+            Ok(done) => return done,
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => break,
+        }
     }
+    task.abort();
+    Err("it was cancelled".to_owned())
 }
 
 /// The innermost reason: the others repeat the address.
@@ -121,7 +234,10 @@ fn text(error: &Error) -> String {
         _ if error.to_string().contains("NoSuchBucket") => {
             return "there is no such bucket".to_owned();
         }
-        Error::NotFound { .. } => return "it is not there".to_owned(),
+        _ if error.to_string().contains("InvalidObjectState") => {
+            return "the store has archived it: restore it there first".to_owned();
+        }
+        Error::NotFound { .. } => return NOT_THERE.to_owned(),
         Error::Unauthenticated { .. } => {
             return "the store does not know these credentials".to_owned();
         }

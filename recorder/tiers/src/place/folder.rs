@@ -22,7 +22,22 @@ impl Folder {
     }
 
     pub fn get(&self, name: &str) -> Result<Bytes, String> {
-        fs::read(self.0.join(name)).map(Bytes::from).map_err(text)
+        fs::read(self.0.join(name)).map(Bytes::from).map_err(|error| match error.kind() {
+            ErrorKind::NotFound => super::NOT_THERE.to_owned(),
+            _ => text(error),
+        })
+    }
+
+    pub fn list(&self, folder: &str) -> Result<Vec<(String, u64)>, String> {
+        let files = match fs::read_dir(self.0.join(folder)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+            files => files.map_err(text)?,
+        };
+        let object = |file: std::io::Result<fs::DirEntry>| {
+            let file = file?;
+            Ok((file.file_name().to_string_lossy().into_owned(), file.metadata()?.len()))
+        };
+        files.map(object).collect::<Result<_, _>>().map_err(text)
     }
 
     /// Takes folders along that are empty then.

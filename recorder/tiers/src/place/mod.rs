@@ -12,6 +12,11 @@ use crate::TierError;
 use bucket::Bucket;
 use folder::Folder;
 
+pub(crate) use bucket::cancel_on;
+
+/// The reason of an error if the place says that it has no such object.
+pub(crate) const NOT_THERE: &str = "it is not there";
+
 /// A folder or a bucket for objects.
 ///
 /// ```
@@ -119,6 +124,18 @@ impl Place {
             Kind::Bucket(bucket) => bucket.get(name),
         };
         got.map_err(self.failed("read", name))
+    }
+
+    /// The objects in a folder that has no subfolders: their names in it, and their lengths.
+    ///
+    /// # Errors
+    /// The disk or the store refuses, or does not answer.
+    pub fn list(&self, folder: &str) -> Result<Vec<(String, u64)>, TierError> {
+        let listed = match &self.kind {
+            Kind::Folder(place) => place.list(folder),
+            Kind::Bucket(bucket) => bucket.list(folder),
+        };
+        listed.map_err(self.failed("list", folder))
     }
 
     /// Removes an object. It is no error if it is not there.
