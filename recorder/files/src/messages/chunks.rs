@@ -4,7 +4,7 @@
 
 use std::collections::HashSet;
 use std::fs::File;
-use std::io;
+use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::thread;
@@ -196,6 +196,11 @@ fn unpack(body: Vec<u8>) -> Option<Packed> {
         "zstd" if header.uncompressed_size <= MOST && packed.starts_with(&ZSTD) => {
             let plain = zstd::bulk::decompress(&packed, size).ok().filter(|it| it.len() == size)?;
             Some(Packed { is_sound: is_sound(&plain), packed: Some(packed), plain: plain.into() })
+        }
+        "lz4" if header.uncompressed_size <= MOST => {
+            let mut plain = vec![0; size];
+            lz4_flex::frame::FrameDecoder::new(&packed[..]).read_exact(&mut plain).ok()?;
+            Some(Packed { is_sound: is_sound(&plain), packed: None, plain: plain.into() })
         }
         _ => None,
     }

@@ -1,5 +1,6 @@
 //! Topics of a recording into an MCAP file.
 
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 use std::io::BufWriter;
@@ -74,10 +75,11 @@ pub fn export(
     let options = WriteOptions::new().profile(profile);
     let out = draft.file().try_clone().map_err(FilesError::io("write", path))?;
     let mut writer = options.create(BufWriter::with_capacity(1 << 20, out)).map_err(failed)?;
-    let mut channels: HashMap<(usize, Arc<str>), u16> = HashMap::new();
+    let mut channels: HashMap<(*const TopicMeta, Arc<str>), u16> = HashMap::new();
     let mut written = Exported::default();
     let mut left: BTreeMap<(String, &str), u64> = BTreeMap::new();
-    for item in reader.merged_at(&topics, None, what.start, what.end)? {
+    let mut merged = reader.merged_at(&topics, None, what.start, what.end)?;
+    while let Some(item) = merged.next() {
         let (at, sample) = item?;
         let times = [sample.info.reception_time, sample.info.source_time].map(u64::try_from);
         let why = match (sample.info.state, &times) {
@@ -89,13 +91,15 @@ pub fn export(
             *left.entry((topics[at].clone(), why)).or_default() += 1;
             continue;
         }
-        let channel = match channels.get(&(at, sample.info.point.clone())) {
-            Some(channel) => *channel,
-            None => {
-                let Some(meta) = &metas[at] else { continue };
-                let channel = add(&mut writer, meta, &sample.info.point).map_err(failed)?;
-                channels.insert((at, sample.info.point.clone()), channel);
-                channel
+        let (Some(recorded), Some(newest)) = (merged.last_type(), &metas[at]) else { continue };
+        // A channel has one schema. What was recorded before the definition was known takes the newest.
+        let is_newest = recorded.type_name == newest.type_name
+            && (recorded.descriptor.is_none() || Arc::ptr_eq(recorded, newest));
+        let meta = if is_newest { newest } else { recorded };
+        let channel = match channels.entry((Arc::as_ptr(meta), sample.info.point.clone())) {
+            Entry::Occupied(channel) => *channel.get(),
+            Entry::Vacant(place) => {
+                *place.insert(add(&mut writer, meta, &sample.info.point).map_err(failed)?)
             }
         };
         let [log_time, publish_time] = times.map(Result::unwrap_or_default);

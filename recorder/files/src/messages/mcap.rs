@@ -42,7 +42,9 @@ pub fn read(path: &Path, head: &[u8], intake: &mut Intake<'_>) -> Result<(), Fil
         Box::new(Cursor::new(rest.before).chain(file))
     };
     let longest = usize::try_from(length.max(RECORD)).unwrap_or(usize::MAX);
-    let options = LinearReaderOptions::default().with_record_length_limit(longest);
+    let options = LinearReaderOptions::default()
+        .with_record_length_limit(longest)
+        .with_validate_chunk_crcs(true);
     let source = BufReader::with_capacity(1 << 20, source);
     for message in MessageReader::new_with_options(source, options) {
         let message = match message {
