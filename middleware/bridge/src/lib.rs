@@ -37,6 +37,7 @@
 
 #[doc(hidden)]
 pub mod bare;
+mod connect;
 pub mod durable;
 mod error;
 pub mod filter;

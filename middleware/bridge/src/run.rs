@@ -10,6 +10,7 @@ use tidewire_qos::Profile;
 use zenoh::Wait;
 use zenoh::sample::{Locality, SampleKind};
 
+use crate::connect::Connecting;
 use crate::lanes::{Here, Lanes};
 use crate::outbound::Outbound;
 use crate::serve::Shelf;
@@ -21,6 +22,9 @@ pub const BRIDGE_NAME: &str = "tidewire-bridge:";
 
 /// How long the end waits for samples that are on their way, there and here.
 const LAST_SAMPLES: Duration = Duration::from_secs(2);
+
+/// After this a client is ready although no router answers: nodes that need it start during an outage, too.
+const READY_WITHOUT_ROUTER: Duration = Duration::from_secs(2);
 
 /// What the bridge has done so far; readable while it runs. Clones share their counts.
 #[derive(Clone, Debug, Default)]
@@ -93,7 +97,19 @@ pub fn run(
     let filter = options.filter()?;
     let bus = Arc::new(Bus::join(options, types)?);
     let participant = &bus.participant;
-    let session = zenoh::open(options.zenoh()?).wait()?;
+    let (connecting, begun) = (Connecting::start(options, options.zenoh()?)?, Instant::now());
+    let mut ready = Some(ready);
+    let session = loop {
+        if let Some(session) = connecting.poll(Duration::from_millis(20))? {
+            break session;
+        }
+        if stop.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        if let Some(ready) = ready.take_if(|_| begun.elapsed() > READY_WITHOUT_ROUTER) {
+            ready();
+        }
+    };
 
     let run = session.zid().to_string();
     let here = Here::new((&options.site, &run), &bus, &session, stats);
@@ -166,7 +182,9 @@ pub fn run(
         .wait()?;
     let _token = session.liveliness().declare_token(here_key(&options.site, &run)).wait()?;
 
-    ready();
+    if let Some(ready) = ready {
+        ready();
+    }
     while !stop.load(Ordering::Relaxed) {
         outbound.discover()?;
         let is_more = outbound.drain()?;

@@ -13,6 +13,7 @@ use super::here::Here;
 use super::link::post::Post;
 use super::status::Watch;
 use super::{Error, Options, Past, Recording, Status, record, spawn, trim};
+use crate::connect::Connecting;
 use crate::run::Bus;
 use crate::{BridgeError, BridgeOptions};
 
@@ -75,7 +76,11 @@ pub fn run(
     let mut outlets = Outlets { here: &here, bus: &bus, known: 0, threads: Vec::new() };
     // IMPORTANT: before anything comes. Each looks at where its log ends.
     outlets.open()?;
-    let post = Post::open(&here, config)?;
+    let connecting = Connecting::start(bridge, config)?;
+    let link = |here: &Arc<Here>| -> Result<Option<Post>, Error> {
+        connecting.poll(Duration::ZERO)?.map(|session| Post::open(here, session)).transpose()
+    };
+    let mut post = link(&here)?;
     let (is_recording, is_closing) = (recording.is_some(), AtomicBool::new(false));
     let outcome = std::thread::scope(|scope| {
         let syncer = scope.spawn(|| every(SYNC, &is_closing, || here.sync()));
@@ -94,6 +99,9 @@ pub fn run(
                 if let Some(past) = past.take_if(|_| begun.elapsed() > OVERLAP) {
                     intake.make_up(past, stop)?;
                     intake.holds = stop.load(Ordering::Relaxed);
+                }
+                if post.is_none() {
+                    post = link(here)?;
                 }
                 intake.discover(&bus);
                 let is_more = intake.drain(&bus);
@@ -121,7 +129,7 @@ pub fn run(
         drop(recorder.map(|recorder| recorder.join()));
         outcome.and(synced)
     });
-    let closed = post.close();
+    let closed = post.map_or(Ok(()), Post::close);
     outlets.close();
     review(&here, &mut Watch::default(), is_recording, told);
     outcome.and(closed).and_then(|()| here.depot.save_books())

@@ -59,6 +59,7 @@ struct State {
 
 impl Log {
     /// Opens one of which all before the place `sure` was on disk. `found` gets what is behind that. A torn end is cut off.
+    /// Damage stays in its file, where cursors count the entries that it costs.
     pub fn open(
         dir: &Path,
         segment: u64,
@@ -84,11 +85,22 @@ impl Log {
         segments.sort_by_key(|segment| segment.first);
         let unsure = segments.partition_point(|segment| segment.first <= sure).saturating_sub(1);
         let mut next = sure;
-        for segment in &segments[unsure..] {
+        for (at, segment) in segments.iter().enumerate().skip(unsure) {
+            let mut read = segment.first;
             let whole = Cursor::walk(segment, &mut |Stored { place, entry, .. }| {
-                next = next.max(place + 1);
+                read = read.max(place + 1);
+                next = next.max(read);
                 found(&entry);
             })?;
+            let (path, rest) = (segment.path.display(), segment.size() - whole);
+            // Only a write that was not synced can be torn.
+            if rest > 0 && (at + 1 < segments.len() || read < sure) {
+                tracing::warn!(%path, "its last {rest} bytes are damaged: their entries are skipped");
+                continue;
+            }
+            if rest > 0 {
+                tracing::warn!(%path, "cut off {rest} bytes that are no complete batch");
+            }
             let file = OpenOptions::new().write(true).open(&segment.path);
             let cut = file.and_then(|file| file.set_len(whole).and_then(|()| file.sync_data()));
             cut.map_err(Error::io("write", &segment.path))?;

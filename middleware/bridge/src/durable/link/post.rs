@@ -90,8 +90,7 @@ pub struct Post {
 }
 
 impl Post {
-    pub fn open(here: &Arc<Here>, config: zenoh::Config) -> Result<Self, Error> {
-        let session = zenoh::open(config).wait()?;
+    pub fn open(here: &Arc<Here>, session: zenoh::Session) -> Result<Self, Error> {
         let (site, run) = (here.depot.site.clone(), session.zid().to_string());
         let (desks, (events, heard)) = (Desks::default(), crossbeam_channel::bounded(WAITING));
         let take = {

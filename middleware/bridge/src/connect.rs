@@ -1,0 +1,68 @@
+//! Opens a zenoh session in the background. Zenoh blocks a client until a router answers, and tries only its first endpoint.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use crossbeam_channel::Receiver;
+use zenoh::{Config, Session, Wait};
+
+use crate::{BridgeError, BridgeOptions, Mode};
+
+/// How long a client tries each endpoint, in ms. It doubles with each round, for links with slow handshakes.
+const FIRST_TIMEOUT_MS: u64 = 1_000;
+const MAX_TIMEOUT_MS: u64 = 8_000;
+
+/// A session that is being opened. Dropping it ends the attempts.
+pub(crate) struct Connecting {
+    opened: Receiver<zenoh::Result<Session>>,
+    _wanted: Arc<()>,
+}
+
+impl Connecting {
+    /// A peer's session is open when this returns.
+    pub fn start(options: &BridgeOptions, config: Config) -> Result<Self, BridgeError> {
+        let ((sender, opened), wanted) = (crossbeam_channel::bounded(1), Arc::new(()));
+        if options.mode == Mode::Client && !options.connect.is_empty() {
+            let (routers, wanted) = (options.connect.clone(), Arc::downgrade(&wanted));
+            let work = move || drop(sender.send(connect(config, routers, &wanted)));
+            std::thread::Builder::new().name("bridge-connect".into()).spawn(work)?;
+        } else {
+            let _ = sender.send(Ok(zenoh::open(config).wait()?));
+        }
+        Ok(Self { opened, _wanted: wanted })
+    }
+
+    /// The session, if it opens within `timeout`.
+    pub fn poll(&self, timeout: Duration) -> zenoh::Result<Option<Session>> {
+        self.opened.recv_timeout(timeout).ok().transpose()
+    }
+}
+
+/// Tries the routers in turn. The session keeps all of them: after a lost connection zenoh tries each itself.
+fn connect(
+    mut config: Config,
+    mut routers: Vec<String>,
+    wanted: &Weak<()>,
+) -> zenoh::Result<Session> {
+    let mut attempts = 0;
+    loop {
+        let round = (attempts / routers.len()).min(8);
+        let timeout = (FIRST_TIMEOUT_MS << round).min(MAX_TIMEOUT_MS);
+        config.insert_json5("connect/timeout_ms", &timeout.to_string())?;
+        config.insert_json5("connect/endpoints", &serde_json::to_string(&routers)?)?;
+        match zenoh::open(config.clone()).wait() {
+            Err(error) if is_unreachable(&error) && wanted.strong_count() > 0 => {}
+            outcome => return outcome,
+        }
+        attempts += 1;
+        if attempts == routers.len() {
+            tracing::warn!("no router answers; the bridge keeps trying");
+        }
+        routers.rotate_left(1);
+    }
+}
+
+/// Zenoh's errors have no kinds.
+fn is_unreachable(error: &zenoh::Error) -> bool {
+    error.to_string().contains("Unable to connect to any of")
+}
