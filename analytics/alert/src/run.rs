@@ -84,7 +84,6 @@ pub fn run(
         Some((file, saved)) => (Some(file), saved),
         None => (None, Saved::default()),
     };
-    let receivers = Receivers::start(&rules, options.pauses, saved.waiting)?;
     let mut watch = Watch::new(rules.clone(), options.dir.as_deref());
     let mut changed = Vec::new();
     let is_known = |name: &str| rules.rules.iter().any(|rule| rule.name == name);
@@ -92,6 +91,7 @@ pub fn run(
     // Whoever reads the topic has lost what the last process wrote.
     let standing: Vec<Alert> = watch.book.firing().collect();
     topic.iter_mut().for_each(|topic| topic.tell(&standing));
+    let receivers = Receivers::start(&rules, options.pauses, saved.waiting, &standing)?;
 
     let mut kept = None;
     while !stop.load(Relaxed) {

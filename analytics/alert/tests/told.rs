@@ -188,9 +188,11 @@ send:
     // Nobody is told anew of what still fires.
     let running = Running::start(options, None);
     recorder.write("p1", 30.0);
-    assert_eq!(hook.next(), ("resolved".into(), vec!["p1".into()], "p1 is at 95.0 °C".into()));
+    // The group fires until its last alert is resolved.
+    assert_eq!(hook.next(), ("firing".into(), vec!["p1".into()], "p1 is at 95.0 °C".into()));
     recorder.write("<b>p\n2", 30.0);
-    assert_eq!(hook.next().1, [odd]);
+    let (status, points, _) = hook.next();
+    assert_eq!((&*status, points), ("resolved", vec![odd]));
     assert_eq!(running.end().firing, 0);
     assert!(hook.requests.try_recv().is_err());
 }

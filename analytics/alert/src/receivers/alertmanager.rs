@@ -26,6 +26,8 @@ pub(super) struct Standing {
     /// Those on their way, and whether they fired when they were sent.
     sending: Vec<(Labels, bool)>,
     dropped: u64,
+    /// A request with other names was refused: before 0.27, names of annotations have only letters, digits and `_`.
+    needs_classic_names: bool,
 }
 
 struct Told {
@@ -52,13 +54,27 @@ impl Standing {
     }
 }
 
+/// `runbook-url` becomes `runbook_url`.
+fn classic(name: &str) -> String {
+    let name = name.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+    if name.starts_with(|c: char| !c.is_ascii_digit()) { name } else { format!("_{name}") }
+}
+
+fn with_classic_names(alert: &Alert) -> Alert {
+    let annotations = alert.annotations.iter().map(|(name, text)| (classic(name), text.clone()));
+    Alert { annotations: annotations.collect(), ..alert.clone() }
+}
+
 impl Outbox for Standing {
     fn next(&mut self, now: Instant) -> Option<Vec<u8>> {
         let due = self.alerts.iter().filter(|(_, told)| told.next.is_none_or(|next| next <= now));
         let due: Vec<_> = due.take(BATCH).collect();
         let until = tidewire_bus::now_ns().saturating_add(LASTS);
-        let body: Vec<Value> =
-            due.iter().map(|(_, told)| told.alert.to_alertmanager(until)).collect();
+        let encode = |alert: &Alert| match self.needs_classic_names {
+            true => with_classic_names(alert).to_alertmanager(until),
+            false => alert.to_alertmanager(until),
+        };
+        let body: Vec<Value> = due.iter().map(|(_, told)| encode(&told.alert)).collect();
         self.sending =
             due.into_iter().map(|(labels, told)| (labels.clone(), told.alert.fires())).collect();
         (!body.is_empty()).then(|| Value::Array(body).to_string().into_bytes())
@@ -69,7 +85,18 @@ impl Outbox for Standing {
     }
 
     fn settle(&mut self, taken: bool, now: Instant) {
-        for (labels, fired) in std::mem::take(&mut self.sending) {
+        let sent = std::mem::take(&mut self.sending);
+        let has_other_names = |(labels, _): &(Labels, bool)| {
+            let mut names =
+                self.alerts.get(labels).into_iter().flat_map(|told| told.alert.annotations.keys());
+            names.any(|name| classic(name) != *name)
+        };
+        if !taken && !self.needs_classic_names && sent.iter().any(has_other_names) {
+            // They stay due.
+            self.needs_classic_names = true;
+            return;
+        }
+        for (labels, fired) in sent {
             self.dropped += u64::from(!taken);
             let Some(told) = self.alerts.get_mut(&labels) else { continue };
             match (fired, told.alert.fires()) {

@@ -33,9 +33,10 @@ impl Receivers {
         rules: &Rules,
         pauses: Pauses,
         mut waiting: BTreeMap<String, Vec<Alert>>,
+        firing: &[Alert],
     ) -> Result<Self, AlertError> {
         let webhook = |endpoint: &Endpoint| {
-            let queue = Queue::new(waiting.remove(&name(endpoint)).unwrap_or_default());
+            let queue = Queue::new(waiting.remove(&name(endpoint)).unwrap_or_default(), firing);
             Ok((name(endpoint), Courier::start(queue, Post::to(endpoint, ""), pauses)?))
         };
         let webhooks = rules.webhooks.iter().map(webhook).collect::<Result<_, AlertError>>()?;

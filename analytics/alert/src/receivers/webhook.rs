@@ -1,6 +1,6 @@
 //! What a webhook is told: each change once, in order, as Alertmanager would tell it.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Instant;
 
 use serde_json::{Value, json};
@@ -22,17 +22,44 @@ pub(super) struct Queue {
     dropped: u64,
     /// Those dropped since the last request that was taken.
     untold: u64,
+    /// The alerts of each rule that fire, as far as they have left the queue.
+    firing: BTreeMap<String, BTreeSet<Labels>>,
     /// Counts what came and went.
     pub changes: u64,
 }
 
 impl Queue {
-    pub fn new(alerts: Vec<Alert>) -> Self {
-        Self { alerts: alerts.into(), ..Self::default() }
+    /// `firing` is what fired when `alerts` were saved.
+    pub fn new(alerts: Vec<Alert>, firing: &[Alert]) -> Self {
+        let mut queue = Self::default();
+        firing.iter().for_each(|alert| queue.note(alert, true));
+        // Back to the state before the first that waits.
+        alerts.iter().rev().for_each(|alert| queue.note(alert, !alert.fires()));
+        Self { alerts: alerts.into(), ..queue }
+    }
+
+    fn note(&mut self, alert: &Alert, fires: bool) {
+        let group = self.firing.entry(alert.rule().to_owned()).or_default();
+        if fires {
+            group.insert(alert.labels.clone());
+        } else {
+            group.remove(&alert.labels);
+        }
+    }
+
+    /// A group fires while any of its alerts does, as in Alertmanager.
+    fn status_after(&self, batch: &[&Alert]) -> &'static str {
+        let is_in_batch = |labels: &Labels| batch.iter().any(|alert| alert.labels == *labels);
+        let group = batch.first().and_then(|alert| self.firing.get(alert.rule()));
+        let others_fire = group.is_some_and(|group| !group.iter().all(is_in_batch));
+        if others_fire || batch.iter().any(|alert| alert.fires()) { "firing" } else { "resolved" }
     }
 
     pub fn push(&mut self, alert: Alert) {
-        if self.alerts.len() >= MOST && self.alerts.remove(self.sending).is_some() {
+        if self.alerts.len() >= MOST
+            && let Some(oldest) = self.alerts.remove(self.sending)
+        {
+            self.note(&oldest, oldest.fires());
             self.lose(1);
         }
         self.alerts.push_back(alert);
@@ -55,7 +82,7 @@ impl Outbox for Queue {
         let first = self.alerts.front()?;
         let alike = |alert: &&Alert| alert.rule() == first.rule() && alert.fires() == first.fires();
         let batch: Vec<&Alert> = self.alerts.iter().take(BATCH).take_while(alike).collect();
-        let body = message(&batch, self.untold).to_string().into_bytes();
+        let body = message(&batch, self.status_after(&batch), self.untold).to_string().into_bytes();
         self.sending = batch.len();
         Some(body)
     }
@@ -66,7 +93,9 @@ impl Outbox for Queue {
 
     fn settle(&mut self, taken: bool, _: Instant) {
         let sent = std::mem::take(&mut self.sending);
-        self.alerts.drain(..sent);
+        for alert in self.alerts.drain(..sent).collect::<Vec<_>>() {
+            self.note(&alert, alert.fires());
+        }
         self.changes += 1;
         if taken {
             self.untold = 0;
@@ -81,7 +110,7 @@ impl Outbox for Queue {
 }
 
 /// Version 4 of what Alertmanager sends to webhooks, with `values` besides.
-fn message(alerts: &[&Alert], dropped: u64) -> Value {
+fn message(alerts: &[&Alert], status: &str, dropped: u64) -> Value {
     let common = |texts: fn(&Alert) -> &Labels| -> Labels {
         let first = alerts.first().map(|alert| texts(alert)).into_iter().flatten();
         let everywhere = |(name, text): &(&String, &String)| {
@@ -94,7 +123,7 @@ fn message(alerts: &[&Alert], dropped: u64) -> Value {
         "version": "4",
         "groupKey": format!("{{}}:{{alertname={}}}", Value::from(rule)),
         "truncatedAlerts": dropped,
-        "status": alerts.first().map_or("", |alert| alert.state()),
+        "status": status,
         "receiver": "tidewire",
         "groupLabels": { "alertname": rule },
         "commonLabels": common(|alert| &alert.labels),
@@ -137,8 +166,9 @@ mod tests {
         assert_eq!(next(&mut queue), first);
         queue.settle(true, Instant::now());
         let second = next(&mut queue);
+        assert_eq!(second["status"], "firing", "p2 still does");
         assert_eq!(
-            (&second["status"], &second["alerts"][0]["endsAt"]),
+            (&second["alerts"][0]["status"], &second["alerts"][0]["endsAt"]),
             (&json!("resolved"), &json!("1970-01-01T00:00:01.5Z"))
         );
         queue.settle(true, Instant::now());
