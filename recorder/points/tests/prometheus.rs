@@ -20,11 +20,12 @@ fn samples_become_rows_of_their_metric() {
         rows,
         [
             "Up,Zone=a,instance=127.0.0.1:19999,job=rooms 1798020375426000000 value=Float(3.0)",
+            "level,instance=127.0.0.1:19999,job=rooms 1798020375426000000 non_finite=Text(\"+Inf\")",
+            "temp,instance=127.0.0.1:19999,job=rooms,room=cellar 1798020375426000000 non_finite=Text(\"NaN\")",
             "up,instance=127.0.0.1:19999,job=rooms 1798020375426000000 value=Float(1.0)",
         ]
     );
-    // One NaN and one infinity.
-    assert_eq!((report.taken, report.refused, report.left_out), (2, 1, 2));
+    assert_eq!((report.taken, report.refused, report.left_out), (4, 1, 0));
     let told = "point 0, `tags.time`: each point has a time of its own";
     assert!(report.to_string().starts_with(told), "{report}");
     let (heads, registry) = (Heads::default(), Arc::default());

@@ -5,6 +5,7 @@
 //! knows no bus and no server. `rule` has a file for each kind of rule; `docs/rules.md` is what a user reads.
 
 mod books;
+mod bundle;
 mod error;
 mod keeper;
 mod read;
@@ -15,6 +16,7 @@ mod samples;
 mod unit;
 
 pub use books::Count;
+pub use bundle::Bundle;
 pub use error::RulesError;
 pub use keeper::{Keeper, QUARANTINE, Trial};
 pub use rules::Rules;

@@ -1,11 +1,11 @@
 //! From YAML to rules, collecting every problem on the way.
 
-use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use tidewire_yaml::{Content, Fields, Node, Problem, Problems, Source, read, suggest};
 
+use crate::bundle::Folder;
 use crate::rule::{FAILS, Fails, Given, KINDS, LOOKS, Names, Of, Rule};
 
 /// Keys that every rule may have.
@@ -31,7 +31,7 @@ const SYNONYMS: [(&str, &str); 15] = [
 ];
 
 /// Reads a whole file. Files that it names are looked for in a folder.
-pub(crate) fn file(source: &Arc<Source>, folder: &Path) -> Result<Vec<Rule>, Vec<Problem>> {
+pub(crate) fn file(source: &Arc<Source>, folder: &Folder<'_>) -> Result<Vec<Rule>, Vec<Problem>> {
     let root = read(source, Content::Settings("write at least `rules:` with one rule in it"))?;
     let mut problems = Problems::default();
     let rules = top(&root, folder, &mut problems);
@@ -45,7 +45,7 @@ pub(crate) fn has_rules(source: &Arc<Source>) -> bool {
     fields.is_some_and(|fields| fields.get("rules").is_some() && fields.get("nodes").is_none())
 }
 
-fn top(root: &Node, folder: &Path, problems: &mut Problems) -> Vec<Rule> {
+fn top(root: &Node, folder: &Folder<'_>, problems: &mut Problems) -> Vec<Rule> {
     let Some(mut fields) = problems.map(root, "a file of rules") else { return Vec::new() };
     // Keys that start with `x-` are free, to hang anchors on.
     fields.entries.retain(|(key, _)| !key.text.starts_with("x-"));
@@ -73,7 +73,7 @@ fn top(root: &Node, folder: &Path, problems: &mut Problems) -> Vec<Rule> {
     rules
 }
 
-fn rule(node: &Rc<Node>, folder: &Path, problems: &mut Problems) -> Option<Rule> {
+fn rule(node: &Rc<Node>, folder: &Folder<'_>, problems: &mut Problems) -> Option<Rule> {
     let fields = problems.map(node, "a rule")?;
     let kinds: Vec<&str> = KINDS.iter().map(|(name, ..)| *name).collect();
     known(&fields, &kinds, problems);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tidewire_yaml::{Source, Unreadable};
 
+use crate::bundle::Folder;
 use crate::error::RulesError;
 use crate::read;
 use crate::rule::Rule;
@@ -27,11 +28,14 @@ impl Rules {
     /// [`RulesError::Read`], or [`RulesError::Invalid`] with every problem found.
     pub fn load(path: impl AsRef<Path>) -> Result<Self, RulesError> {
         let path = path.as_ref();
-        let source = Source::read(path).map_err(|error| match error {
+        Self::of(&Self::source(path)?, &Folder::beside(path.parent().unwrap_or(path)))
+    }
+
+    pub(crate) fn source(path: &Path) -> Result<Arc<Source>, RulesError> {
+        Source::read(path).map_err(|error| match error {
             Unreadable::System(source) => RulesError::Read { path: path.to_owned(), source },
             Unreadable::Text(problem) => RulesError::Invalid { problems: vec![*problem] },
-        })?;
-        Self::of(&source, path.parent().unwrap_or(path))
+        })
     }
 
     /// Reads the text of a file; `name` stands for it in errors, and files that it names are looked for in `folder`.
@@ -39,7 +43,7 @@ impl Rules {
     /// # Errors
     /// [`RulesError::Invalid`] with every problem found.
     pub fn parse(name: &str, text: &str, folder: &Path) -> Result<Self, RulesError> {
-        Self::of(&Source::new(name, text), folder)
+        Self::of(&Source::new(name, text), &Folder::beside(folder))
     }
 
     /// Whether a file has rules for rows in it, right or wrong, and is no launch file.
@@ -52,7 +56,7 @@ impl Rules {
         self.0.len()
     }
 
-    fn of(source: &Arc<Source>, folder: &Path) -> Result<Self, RulesError> {
+    pub(crate) fn of(source: &Arc<Source>, folder: &Folder<'_>) -> Result<Self, RulesError> {
         let rules = read::file(source, folder).map_err(|mut problems| {
             problems.sort_by_key(|problem| (problem.span.line, problem.span.column));
             RulesError::Invalid { problems }

@@ -139,10 +139,7 @@ impl Answered {
 
     /// The keys of the last hours, from the recording.
     fn read(&self) -> Result<Keys, Problem> {
-        let is_new = !self.store.catalog().databases.contains_key(OWN);
-        if is_new {
-            let duration = AGE.as_nanos() as i64;
-            self.store.set_policy(OWN, POLICY, Policy { duration }, true)?;
+        if !self.store.catalog().databases.contains_key(OWN) {
             return Ok(Keys::default());
         }
         let text =
@@ -183,6 +180,9 @@ impl Keyed<'_> {
         mut batch: Batch,
         sum: Option<i64>,
     ) -> Result<(), Problem> {
+        if !store.catalog().databases.contains_key(OWN) {
+            store.set_policy(OWN, POLICY, Policy { duration: AGE.as_nanos() as i64 }, true)?;
+        }
         // The recorders of a cluster know each other's keys.
         let key = Key { text: self.key.clone(), body: sum };
         if let Some(told) = store.write_once(&mut batch, key)? {

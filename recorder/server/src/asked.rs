@@ -90,6 +90,10 @@ impl Rows {
         self.running.notes()
     }
 
+    pub fn tags(&self) -> &[String] {
+        self.running.tags()
+    }
+
     pub async fn next(&mut self) -> Result<Option<RecordBatch>, Problem> {
         in_time(self.until, self.running.next()).await
     }

@@ -32,6 +32,15 @@ pub struct Board {
     pub charts: Vec<Vec<Pick>>,
 }
 
+impl Board {
+    /// Leaves out the tables that a caller may not read. Whether anything is left.
+    pub fn narrow(&mut self, may_read: impl Fn(&str) -> bool) -> bool {
+        self.charts.iter_mut().for_each(|chart| chart.retain(|pick| may_read(&pick.table)));
+        self.charts.retain(|chart| !chart.is_empty());
+        !self.charts.is_empty()
+    }
+}
+
 #[derive(Debug, PartialEq, Serialize)]
 #[serde(untagged)]
 pub enum Time {

@@ -12,12 +12,15 @@ use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use rustix::net::sockopt::set_tcp_user_timeout;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use crate::paths::Door;
+use crate::slots::Slot;
 use crate::stopping::Stopping;
+use crate::streaming::STALL_TIMEOUT;
 use crate::tls::Tls;
 
 /// How long a connection may be without a request.
@@ -32,9 +35,26 @@ const PREFACE: &[u8] = b"PRI ";
 /// The first byte of TLS.
 const HANDSHAKE: u8 = 0x16;
 
-/// Answers the requests of a connection until it ends or the server stops.
-pub async fn serve(stream: TcpStream, peer: SocketAddr, door: Arc<Door>, tls: Option<Arc<Tls>>) {
+/// Answers the requests of a connection until it ends, has to make room, or the server stops.
+pub async fn serve(
+    stream: TcpStream,
+    peer: SocketAddr,
+    slot: Slot,
+    door: Arc<Door>,
+    tls: Option<Arc<Tls>>,
+) {
     let _ = stream.set_nodelay(true);
+    // A client that takes nothing holds its response in memory.
+    let _ = set_tcp_user_timeout(&stream, 2 * STALL_TIMEOUT.as_millis() as u32);
+    tokio::select! {
+        () = negotiate(stream, (peer, &slot), door, tls) => {}
+        () = slot.evicted() => {}
+    }
+}
+
+type Client<'a> = (SocketAddr, &'a Slot);
+
+async fn negotiate(stream: TcpStream, peer: Client<'_>, door: Arc<Door>, tls: Option<Arc<Tls>>) {
     let stopping = door.stopping().clone();
     let first = tokio::select! {
         first = first(&stream) => first,
@@ -57,7 +77,7 @@ pub async fn serve(stream: TcpStream, peer: SocketAddr, door: Arc<Door>, tls: Op
         (Err(error), _) => Err(error.into()),
     };
     if let Err(error) = ended {
-        tracing::debug!(%peer, %error, "a connection ended early");
+        tracing::debug!(peer = %peer.0, %error, "a connection ended early");
     }
 }
 
@@ -82,7 +102,7 @@ async fn first(stream: &TcpStream) -> io::Result<Option<Vec<u8>>> {
 async fn speak<S>(
     stream: S,
     second: bool,
-    peer: SocketAddr,
+    (peer, slot): Client<'_>,
     door: Arc<Door>,
     stopping: Stopping,
 ) -> Ended
@@ -91,8 +111,8 @@ where
 {
     let stream = TokioIo::new(stream);
     let service = service_fn(|request: Request<hyper::body::Incoming>| {
-        let door = door.clone();
-        async move { Ok::<_, Infallible>(door.answer(peer, request.map(Body::new)).await) }
+        let (door, busy) = (door.clone(), slot.begin_request());
+        async move { Ok::<_, Infallible>(door.answer(peer, request.map(Body::new), busy).await) }
     });
     // Both say the same in other words.
     macro_rules! until_it_ends {

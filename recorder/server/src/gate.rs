@@ -89,6 +89,16 @@ impl Share {
         }
         Ok(())
     }
+
+    /// Takes more, or gives some back.
+    pub fn resize(&mut self, bytes: usize) -> Result<(), Problem> {
+        if bytes > self.bytes {
+            return self.grow(bytes - self.bytes);
+        }
+        self.room.taken.fetch_sub(self.bytes - bytes, Ordering::Relaxed);
+        self.bytes = bytes;
+        Ok(())
+    }
 }
 
 impl Drop for Share {

@@ -27,7 +27,7 @@ pub struct ServerOptions {
     pub max_writes: usize,
     /// The same for questions.
     pub max_queries: usize,
-    /// Connections. Further ones wait to be accepted.
+    /// Connections. For a further one, the one that has been idle longest is closed.
     pub max_connections: usize,
     /// Rows of an answer, and of what is held in memory for it.
     pub max_answer_rows: usize,
@@ -39,7 +39,7 @@ pub struct ServerOptions {
     pub max_live_rows: usize,
     /// How long a question may take.
     pub max_query_time: Duration,
-    /// Requests of one token or machine in a second; 0 is any number. Further ones are refused with status 429.
+    /// Requests of one token or machine in a second; 0 is any number. Further ones are refused with status 429 or 503.
     pub max_rate: u32,
     /// Whether other machines need no token.
     pub open: bool,

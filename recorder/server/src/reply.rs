@@ -6,13 +6,16 @@ use std::task::{Context, Poll};
 
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use hyper::StatusCode;
 use hyper::body::{Frame, SizeHint};
 use hyper::header::{
     ALLOW, CONTENT_ENCODING, CONTENT_TYPE, HeaderName, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE,
 };
+use hyper::{HeaderMap, StatusCode};
 use tidewire_store::StoreError;
 use tokio::sync::mpsc::Receiver;
+
+use crate::asked::Patience;
+use crate::grpc;
 
 /// What clients of InfluxDB take for its version: the API that is spoken, and who speaks.
 pub const VERSION: (HeaderName, HeaderValue) = (
@@ -26,7 +29,11 @@ pub enum Body {
     /// All of it.
     Whole(Option<Bytes>),
     /// Pieces that are still being written.
-    Pieces(Receiver<io::Result<Bytes>>),
+    Pieces {
+        pieces: Receiver<io::Result<Bytes>>,
+        /// Cancels the query that writes them when the body is dropped.
+        _query: Option<Patience>,
+    },
 }
 
 impl hyper::body::Body for Body {
@@ -39,7 +46,7 @@ impl hyper::body::Body for Body {
     ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
         let next = match self.get_mut() {
             Self::Whole(bytes) => Poll::Ready(bytes.take().map(Ok)),
-            Self::Pieces(pieces) => pieces.poll_recv(context),
+            Self::Pieces { pieces, .. } => pieces.poll_recv(context),
         };
         next.map(|bytes| bytes.map(|bytes| bytes.map(Frame::data)))
     }
@@ -51,7 +58,7 @@ impl hyper::body::Body for Body {
     fn size_hint(&self) -> SizeHint {
         match self {
             Self::Whole(bytes) => SizeHint::with_exact(bytes.as_ref().map_or(0, Bytes::len) as u64),
-            Self::Pieces(_) => SizeHint::default(),
+            Self::Pieces { .. } => SizeHint::default(),
         }
     }
 }
@@ -87,6 +94,16 @@ pub fn typed(body: Body, kind: &'static str) -> Response {
     let mut reply = body.into_response();
     reply.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
     reply
+}
+
+/// Prometheus and Telegraf's `outputs.influxdb` drop a batch after any status 4xx. On their paths, what is worth repeating gets 503.
+pub fn keep_retryable(path: &str, reply: &mut Response) {
+    let is_transient =
+        matches!(reply.status(), StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS);
+    if is_transient && matches!(path, "/write" | "/api/v1/prom/write") {
+        *reply.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+        reply.headers_mut().entry(RETRY_AFTER).or_insert(1.into());
+    }
 }
 
 /// Why a request was not done. It goes out as `{"error": "…"}`, as InfluxDB does it.
@@ -155,12 +172,24 @@ impl Problem {
             403 => "forbidden",
             404 => "not found",
             413 => "request too large",
+            422 => "unprocessable entity",
             429 => "too many requests",
             503 => "unavailable",
             _ => "internal error",
         };
         let text = self.text.clone();
         self.with("code", code).with("message", text)
+    }
+
+    /// The response in the form that the senders to a path expect.
+    pub fn refuse(self, path: &str, headers: &HeaderMap) -> Response {
+        match path {
+            _ if grpc::is_call(headers) => grpc::refuse(&self),
+            "/api/v2/write" | "/api/v2/query" | "/api/v3/write_lp" => {
+                self.of_influxdb_2().into_response()
+            }
+            _ => self.into_response(),
+        }
     }
 
     pub fn status(&self) -> u16 {

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use tidewire_store::Store;
 use tokio::runtime::{Builder, Runtime};
-use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use crate::paths::Door;
+use crate::slots::Slots;
 use crate::stopping::{Stop, Stopping};
 use crate::tls::Tls;
 use crate::{ServerError, ServerOptions, connection};
@@ -74,6 +74,8 @@ impl Listener {
             .worker_threads(THREADS)
             .max_blocking_threads(threads)
             .thread_name("http")
+            // InfluxQL and Flux recurse over trees of limited depth.
+            .thread_stack_size(16 << 20)
             .enable_all()
             .build()
             .map_err(&failed)?;
@@ -133,8 +135,8 @@ fn serve(
     tls: Option<Arc<Tls>>,
     stopping: Stopping,
 ) {
-    let places = Arc::new(Semaphore::new(most));
-    let all = most as u32;
+    let (slots, tokens) = (Slots::new(most), door.clone());
+    runtime.spawn(async move { tokens.watch_tokens().await });
     runtime.block_on(async {
         let listener = match tokio::net::TcpListener::from_std(listener) {
             Ok(listener) => listener,
@@ -144,27 +146,24 @@ fn serve(
             let accepted = tokio::select! {
                 () = stopping.begun() => break,
                 accepted = async {
-                    let place = places.clone().acquire_owned().await;
-                    listener.accept().await.map(|(stream, peer)| (stream, peer, place))
+                    let (stream, peer) = listener.accept().await?;
+                    Ok::<_, std::io::Error>((stream, peer, slots.take().await))
                 } => accepted,
             };
             match accepted {
-                Ok((stream, peer, place)) => {
-                    let connection = connection::serve(stream, peer, door.clone(), tls.clone());
-                    tokio::spawn(async move {
-                        let _place = place;
-                        connection.await;
-                    });
+                Ok((stream, peer, slot)) => {
+                    tokio::spawn(connection::serve(stream, peer, slot, door.clone(), tls.clone()));
                 }
                 Err(error) => {
-                    // Too many open files, most often: those of others may be closed soon.
+                    // Too many open files, most often.
+                    slots.evict();
                     tracing::warn!(%error, "a connection could not be accepted");
                     sleep(Duration::from_millis(100)).await;
                 }
             }
         }
         drop(listener);
-        let _ = timeout(LAST, places.acquire_many(all)).await;
+        let _ = timeout(LAST, slots.drained()).await;
     });
     runtime.shutdown_timeout(Duration::from_secs(1));
 }

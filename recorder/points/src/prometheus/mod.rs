@@ -1,4 +1,4 @@
-//! What Prometheus sends and asks: remote write 1.0 and remote read.
+//! What Prometheus sends and asks: remote write 1.0 and 2.0, and remote read.
 //!
 //! Samples come through a [`Reader`](crate::Reader) for
 //! [`Format::Prometheus`](crate::Format::Prometheus). Questions are read and answered here:
@@ -20,7 +20,11 @@
 //! # Ok::<(), tidewire_points::prometheus::ReadError>(())
 //! ```
 
+mod non_finite;
 mod read;
+mod v2;
 pub(crate) mod write;
 
+pub use non_finite::{NON_FINITE, non_finite_value};
 pub use read::{Comparison, Matcher, Query, ReadError, ReadResponse, read_request};
+pub use v2::{V2Error, v2_to_v1};

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use tidewire_table::{Kind, Value};
 
+use super::non_finite::{self, NON_FINITE};
 use crate::heads::Known;
 use crate::intake::Intake;
 use crate::protobuf::wire::{Broken, Value as Plain, Wire, put_bytes};
@@ -59,9 +60,8 @@ pub fn read(into: &mut Intake<'_>, known: &Known, message: &[u8]) -> Result<(), 
                 return read(into, known, &sorted);
             }
             Ok(Some((2, Plain::Bytes(message)))) => {
-                let is_row = |(value, time): (f64, Option<i64>)| {
-                    value.is_finite() && time.is_some_and(|time| time >= into.target.since)
-                };
+                let is_row =
+                    |(_, time): (f64, Option<i64>)| time.is_some_and(|it| it >= into.target.since);
                 has_rows |= sample(message).is_ok_and(is_row);
             }
             Ok(Some(_)) => {}
@@ -89,17 +89,20 @@ fn put(
         None => row.field(&VALUE[..5], || Some("value".into())).unwrap_or(0),
     };
     let place = series.map(|series| (series, row.column(field, Kind::Float)));
-    let (mut taken, mut left_out, mut refused, mut wrong) = (0, 0, 0, None);
+    let (mut taken, mut refused, mut wrong) = (0, 0, None);
     while let Ok(Some(field)) = wire.next() {
         let reason = match field {
             (2, Plain::Bytes(message)) => match sample(message) {
-                Ok((value, _)) if !value.is_finite() => {
-                    left_out += 1;
-                    continue;
-                }
                 Ok((value, Some(time))) if time >= since => {
                     if let Some((series, column)) = place {
-                        row.rows.set(column, Value::Float(value));
+                        if value.is_finite() {
+                            row.rows.set(column, Value::Float(value));
+                        } else {
+                            let name = NON_FINITE.as_bytes();
+                            let field = row.field(name, || Some(NON_FINITE.into())).unwrap_or(0);
+                            let column = row.column(field, Kind::Text);
+                            row.rows.set(column, Value::Text(non_finite::name(value)));
+                        }
                         row.rows.end(series, time);
                         taken += 1;
                     }
@@ -116,7 +119,6 @@ fn put(
         wrong = wrong.or(Some(Wrong::new("", reason)));
     }
     into.count_rows(form, taken);
-    into.report.left_out += left_out;
     wrong.map_or(Ok(()), |wrong| Err((wrong, refused)))
 }
 

@@ -9,13 +9,13 @@ mod rename;
 mod schema;
 mod script;
 
-use std::path::Path;
 use std::rc::Rc;
 
 use tidewire_qos::fnmatch::fnmatch;
 use tidewire_store::{DATABASE, TableName};
 use tidewire_yaml::{Node, Problems, suggest};
 
+use crate::bundle::Folder;
 use crate::rows::{At, Rows};
 use crate::samples::Seen;
 
@@ -163,7 +163,7 @@ pub(crate) struct Given<'a> {
     /// Whether it is for samples of topics.
     pub of_topic: bool,
     /// Where files are looked for.
-    pub folder: &'a Path,
+    pub folder: &'a Folder<'a>,
 }
 
 /// Reads the value of one key into a kind of rule.

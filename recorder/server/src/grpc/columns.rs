@@ -1,5 +1,6 @@
 //! Arrow's columns as messages.
 
+use prost::Message;
 use tidewire_query::arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use tidewire_query::arrow::compute::cast;
 use tidewire_query::arrow::datatypes::{
@@ -9,7 +10,25 @@ use tidewire_query::arrow::util::display::array_value_to_string;
 
 use super::proto::{Table, TableColumn};
 
+/// gRPC clients take messages of 4 MiB unless told otherwise.
+const MAX_MESSAGE_BYTES: usize = 2 << 20;
+
 impl Table {
+    /// As many messages as it takes. One row is never split.
+    pub fn split(batch: &RecordBatch) -> Vec<Self> {
+        let (whole, rows) = (Self::of(batch), batch.num_rows());
+        let parts = whole.encoded_len().div_ceil(MAX_MESSAGE_BYTES);
+        if parts <= 1 || rows <= 1 {
+            return vec![whole];
+        }
+        drop(whole);
+        let step = rows.div_ceil(parts + 1);
+        (0..rows)
+            .step_by(step)
+            .flat_map(|at| Self::split(&batch.slice(at, step.min(rows - at))))
+            .collect()
+    }
+
     pub fn of(batch: &RecordBatch) -> Self {
         let schema = batch.schema_ref();
         let columns = schema.fields().iter().zip(batch.columns());

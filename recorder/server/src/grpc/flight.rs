@@ -24,14 +24,16 @@ use prost::Message;
 use serde::Deserialize;
 use tidewire_query::Sight;
 use tidewire_query::arrow::array::{AsArray, RecordBatch};
-use tidewire_query::arrow::datatypes::{Schema, SchemaRef};
+use tidewire_query::arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
 use tidewire_query::arrow::ipc::writer::IpcWriteOptions;
+use tidewire_query::influx::DAMAGE;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::asked::Rows;
+use crate::asked::{Patience, Rows};
 use crate::paths::Shared;
 use crate::reply::Problem;
-use crate::who::Caller;
+use crate::request::Parameters;
+use crate::who::{Caller, credential};
 
 type Answer = Result<Response<<Sql as FlightService>::DoGetStream>, Status>;
 type Info = Result<Response<FlightInfo>, Status>;
@@ -41,6 +43,7 @@ pub struct Door(Sql);
 
 pub struct Sql {
     shared: Arc<Shared>,
+    caller: Caller,
 }
 
 impl Sql {
@@ -49,15 +52,7 @@ impl Sql {
         let names = ["database", "bucket-name", "iox-namespace-name"];
         let mut named =
             names.iter().filter_map(|name| request.metadata().get(*name)?.to_str().ok());
-        self.within(request, named.next())
-    }
-
-    fn within<T>(&self, request: &Request<T>, database: Option<&str>) -> Result<Sight, Status> {
-        let caller = request.extensions().get::<Caller>();
-        let caller =
-            caller.ok_or_else(|| Status::unauthenticated("nobody is known to send this"))?;
-        caller.reads()?;
-        Ok(self.shared.sight(caller, database)?)
+        Ok(self.shared.sight(&self.caller, named.next())?)
     }
 }
 
@@ -72,8 +67,8 @@ struct InfluxTicket {
 }
 
 impl Door {
-    pub fn new(shared: Arc<Shared>) -> Self {
-        Self(Sql { shared })
+    pub fn new(shared: Arc<Shared>, caller: Caller) -> Self {
+        Self(Sql { shared, caller })
     }
 }
 
@@ -98,6 +93,17 @@ impl Sql {
     async fn answer(&self, sql: &str, sight: &Sight) -> Answer {
         let rows = self.start(sql, sight).await?;
         let schema = rows.schema().clone();
+        Self::send(rows, schema)
+    }
+
+    /// For InfluxDB 3's clients, which tell tags from fields by the metadata of a column.
+    async fn answer_with_kinds(&self, sql: &str, sight: &Sight) -> Answer {
+        let rows = self.start(sql, sight).await?;
+        let schema = with_kinds(rows.schema(), rows.tags());
+        Self::send(rows, schema)
+    }
+
+    fn send(rows: Rows, schema: SchemaRef) -> Answer {
         let batches = stream::try_unfold(rows, async |mut rows| {
             let next = rows.next().await.map_err(Status::from)?;
             if next.is_none() {
@@ -122,9 +128,15 @@ impl Sql {
     async fn influxql(&self, text: String, sight: Sight) -> Answer {
         let here = self.shared.clone();
         let turn = self.shared.queries.turn().await?;
+        let patience = Patience::new(self.shared.options.max_query_time);
+        let wanted = patience.wanted();
         let ask = move || {
             here.store.show()?;
-            here.engine.influxql_for(&text, &sight).map_err(Problem::from)
+            let table = here.engine.influxql_until(&text, &sight, &|| wanted.is_over())?;
+            match table.damaged() {
+                [] => Ok(table),
+                damaged => Err(Problem::new(500, format!("{DAMAGE}{}", damaged.join("; ")))),
+            }
         };
         let table = turn.work(ask).await?;
         let table = table?;
@@ -136,6 +148,25 @@ impl Sql {
             .collect();
         encoded(schema, stream::iter(batches))
     }
+}
+
+fn with_kinds(schema: &Schema, tags: &[String]) -> SchemaRef {
+    let field = |field: &FieldRef| {
+        let kind = match field.data_type() {
+            DataType::Timestamp(..) if field.name() == "time" => "timestamp",
+            DataType::Utf8 if tags.contains(field.name()) => "tag",
+            DataType::Utf8 => "field::string",
+            DataType::Boolean => "field::boolean",
+            DataType::Int64 => "field::integer",
+            DataType::UInt64 => "field::uinteger",
+            DataType::Float64 => "field::float",
+            _ => return field.clone(),
+        };
+        let mut metadata = field.metadata().clone();
+        metadata.insert("iox::column::type".into(), format!("iox::column_type::{kind}"));
+        Arc::new(field.as_ref().clone().with_metadata(metadata))
+    };
+    Arc::new(Schema::new(schema.fields().iter().map(field).collect::<Vec<_>>()))
 }
 
 /// The way to an answer that a client fetches with a second call.
@@ -170,7 +201,7 @@ static FACTS: LazyLock<SqlInfoData> = LazyLock::new(|| {
 impl FlightSqlService for Sql {
     type FlightService = Self;
 
-    /// Old clients log in first, and send what they are given here with each call. Their password is that already.
+    /// Some clients log in first, and send the bearer token that they get with each call. Their password is one already.
     async fn do_handshake(
         &self,
         request: Request<Streaming<HandshakeRequest>>,
@@ -178,7 +209,8 @@ impl FlightSqlService for Sql {
         Response<Pin<Box<dyn Stream<Item = Result<HandshakeResponse, Status>> + Send>>>,
         Status,
     > {
-        let way = request.metadata().get("authorization").cloned();
+        let secret = credential::secret(request.metadata().as_ref(), &Parameters::default());
+        let way = secret.and_then(|secret| format!("Bearer {secret}").parse().ok());
         let reply = HandshakeResponse { protocol_version: 0, payload: Default::default() };
         let mut response: Response<
             Pin<Box<dyn Stream<Item = Result<HandshakeResponse, Status>> + Send>>,
@@ -362,10 +394,10 @@ impl FlightService for Door {
         }
         let ticket: InfluxTicket = serde_json::from_slice(ticket)
             .map_err(|error| Status::invalid_argument(format!("the ticket is wrong: {error}")))?;
-        let sight = self.0.within(&request, Some(&ticket.database))?;
+        let sight = self.0.shared.sight(&self.0.caller, Some(&ticket.database))?;
         match ticket.query_type.as_str() {
             "influxql" => self.0.influxql(ticket.sql_query, sight).await,
-            _ => self.0.answer(&ticket.sql_query, &sight).await,
+            _ => self.0.answer_with_kinds(&ticket.sql_query, &sight).await,
         }
     }
 

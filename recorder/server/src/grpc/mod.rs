@@ -5,31 +5,35 @@ mod flight;
 pub mod proto;
 mod service;
 
-use std::sync::Arc;
-
 use arrow_flight::flight_service_server::FlightServiceServer;
 use axum::Router;
-use axum::response::Response;
-use axum::routing::{any_service, post};
+use axum::extract::Request;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{any, post};
 use hyper::HeaderMap;
 use hyper::header::CONTENT_TYPE;
 use tonic::{Code, Status};
+use tower::ServiceExt;
 
-use crate::paths::Shared;
 use crate::reply::Problem;
+use crate::who::{Authorized, Read};
 
 /// Paths of all methods.
-pub fn router(shared: &Arc<Shared>) -> Router {
-    let most = shared.options.max_request_bytes;
-    let flight = FlightServiceServer::new(flight::Door::new(shared.clone()))
-        .max_decoding_message_size(most)
-        .max_encoding_message_size(usize::MAX);
+pub fn router() -> Router {
     Router::new()
         .route("/tidewire.v1.Tidewire/Write", post(service::write))
         .route("/tidewire.v1.Tidewire/Query", post(service::query))
         .route("/tidewire.v1.Tidewire/Subscribe", post(service::subscribe))
-        .with_state(shared.clone())
-        .route("/arrow.flight.protocol.FlightService/{*method}", any_service(flight))
+        .route("/arrow.flight.protocol.FlightService/{*method}", any(flight))
+}
+
+/// Flight SQL only reads.
+async fn flight(Authorized { shared, caller, .. }: Authorized<Read>, request: Request) -> Response {
+    let max_bytes = shared.options.max_request_bytes;
+    let service = FlightServiceServer::new(flight::Door::new(shared, caller))
+        .max_decoding_message_size(max_bytes)
+        .max_encoding_message_size(usize::MAX);
+    service.oneshot(request).await.into_response()
 }
 
 /// Whether a request is a call of gRPC, whose answers have statuses of their own.

@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::response::Response;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
-use futures::{Stream, StreamExt};
+use futures::{Stream, StreamExt, TryStreamExt};
 use prost::Message as _;
 use tidewire_points::Format;
+use tidewire_store::Store;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::server::Grpc;
 use tonic::{Status, Streaming};
@@ -18,27 +19,25 @@ use tonic_prost::ProstCodec;
 use tower::service_fn;
 
 use super::proto::{News, QueryRequest, SubscribeRequest, Table, WriteReply, WriteRequest};
-use crate::live::{Changes, Form, Message};
+use crate::live::{Changes, Form, Message, check_patterns};
 use crate::paths::Shared;
 use crate::paths::intake::Intake;
 use crate::paths::target::Place;
 use crate::reply::Problem;
-use crate::who::Caller;
+use crate::who::{Authorized, Caller, Read, Write};
 
 type Replies<T> = BoxStream<'static, Result<T, Status>>;
 type Answer<T> = Result<tonic::Response<Replies<T>>, Status>;
 
 /// Writes each request, and answers it when its points are on disk. Requests wait in the connection meanwhile.
 pub async fn write(
-    State(shared): State<Arc<Shared>>,
-    caller: Caller,
+    Authorized { shared, caller, .. }: Authorized<Write>,
     request: Request,
 ) -> Response {
     let most = shared.options.max_request_bytes;
     let service = service_fn(move |requests: tonic::Request<Streaming<WriteRequest>>| {
         let (shared, caller) = (shared.clone(), caller.clone());
         async move {
-            caller.writes()?;
             let replies = requests.into_inner().then(move |request| {
                 let (shared, caller) = (shared.clone(), caller.clone());
                 async move { Ok(store(&shared, caller, request?).await?) }
@@ -58,8 +57,8 @@ async fn store(
 ) -> Result<WriteReply, Problem> {
     let WriteRequest { points, lines, database, key } = request;
     let intake = Intake::of(caller, (!key.is_empty()).then_some(key));
-    let place = move |shared: &Shared| {
-        Place::bucket(&shared.store, Some(database.as_str()).filter(|name| !name.is_empty()))
+    let place = move |store: &Store, caller: &Caller| {
+        Place::bucket(store, caller, Some(database.as_str()).filter(|name| !name.is_empty()))
     };
     if !points.is_empty() && !lines.is_empty() {
         return Err(Problem::new(400, "give either `points` or `lines`"));
@@ -76,14 +75,12 @@ async fn store(
 
 /// Answers SQL, some rows in each message.
 pub async fn query(
-    State(shared): State<Arc<Shared>>,
-    caller: Caller,
+    Authorized { shared, caller, .. }: Authorized<Read>,
     request: Request,
 ) -> Response {
     let service = service_fn(move |request: tonic::Request<QueryRequest>| {
         let (shared, caller) = (shared.clone(), caller.clone());
         async move {
-            caller.reads()?;
             let sql = request.into_inner().sql;
             let rows = shared.start(&sql, &caller.sight()).await?;
             let tables = stream::try_unfold(rows, async |mut rows| {
@@ -91,8 +88,11 @@ pub async fn query(
                 if next.is_none() {
                     rows.check()?;
                 }
-                Ok(next.map(|batch| (Table::of(&batch), rows)))
+                Ok::<_, Status>(
+                    next.map(|batch| (stream::iter(Table::split(&batch)).map(Ok), rows)),
+                )
             });
+            let tables = tables.try_flatten();
             Ok(tonic::Response::new(tables.boxed())) as Answer<Table>
         }
     });
@@ -102,20 +102,19 @@ pub async fn query(
 
 /// Tells what comes in, until the client goes.
 pub async fn subscribe(
-    State(shared): State<Arc<Shared>>,
-    caller: Caller,
+    Authorized { shared, caller, .. }: Authorized<Read>,
     request: Request,
 ) -> Response {
     let service = service_fn(move |request: tonic::Request<SubscribeRequest>| {
         let (shared, caller) = (shared.clone(), caller.clone());
         async move {
-            caller.reads()?;
             let SubscribeRequest { tables, sql, every_ms } = request.into_inner();
             let place = shared.watchers.clone().try_acquire_owned();
             let place = place.map_err(|_| Status::resource_exhausted("too many subscribe"))?;
             let stopping = shared.stopping.clone();
             let news: Replies<Bytes> = match (tables.is_empty(), sql.is_empty()) {
                 (false, true) => {
+                    check_patterns(&tables)?;
                     let messages = shared.hub.subscribe(tables, caller.sight(), Form::Proto);
                     stream::unfold(messages, async |mut messages| {
                         let bytes = match messages.recv().await? {

@@ -15,6 +15,7 @@ const LEAST: Duration = Duration::from_millis(50);
 
 /// Rows of an answer that is sent again and again.
 const MOST: usize = 100_000;
+const MAX_BYTES: usize = 16 << 20;
 
 /// Asks again when something has come in, but not more often than it should.
 pub struct Changes {
@@ -45,16 +46,22 @@ impl Changes {
                 continue;
             }
             let mut rows = self.shared.start(&self.sql, &self.sight).await?;
-            let (mut answer, mut count) = (Vec::new(), 0);
+            let (mut answer, mut count, mut bytes) = (Vec::new(), 0, 0);
             while let Some(batch) = rows.next().await? {
                 count += batch.num_rows();
-                if count > MOST {
-                    let text =
-                        format!("an answer that is followed may have {MOST} rows: set a LIMIT");
+                let columns =
+                    batch.columns().iter().map(|column| column.to_data().get_slice_memory_size());
+                bytes += columns.flatten().sum::<usize>();
+                if count > MOST || bytes > MAX_BYTES {
+                    let text = format!(
+                        "an answer that is followed may have {MOST} rows and {} MiB: set a LIMIT",
+                        MAX_BYTES >> 20
+                    );
                     return Err(Problem::new(400, text));
                 }
                 answer.push(batch);
             }
+            rows.check()?;
             if answer.is_empty() {
                 answer.push(RecordBatch::new_empty(rows.schema().clone()));
             }

@@ -10,6 +10,7 @@ use tidewire_store::{Feed, Store};
 use tokio::sync::mpsc::{Receiver, Sender, channel, error::TrySendError};
 
 use super::frames::{Form, Frames, names, thin};
+use crate::reply::Problem;
 
 /// How often subscribers get what has come. Fewer and larger messages leave more time to the recorder.
 const TICK: Duration = Duration::from_millis(100);
@@ -29,6 +30,20 @@ const ROW: f64 = 300.0;
 
 /// Messages that wait for a subscriber.
 const AHEAD: usize = 32;
+
+/// Bytes of the names and patterns of one subscription. One thread matches them for all subscribers.
+const MAX_PATTERN_BYTES: usize = 64 << 10;
+
+/// Status 400 if there are too many.
+pub fn check_patterns(patterns: &[String]) -> Result<(), Problem> {
+    match patterns.iter().map(|pattern| pattern.len() + 1).sum::<usize>() > MAX_PATTERN_BYTES {
+        true => Err(Problem::new(
+            400,
+            format!("the names of tables may have {MAX_PATTERN_BYTES} bytes together: use `*`"),
+        )),
+        false => Ok(()),
+    }
+}
 
 /// Hands news to subscribers. Its thread runs while there are some.
 #[derive(Debug)]

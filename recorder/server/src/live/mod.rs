@@ -6,4 +6,4 @@ mod hub;
 
 pub use changes::Changes;
 pub use frames::Form;
-pub use hub::{Hub, Message};
+pub use hub::{Hub, Message, check_patterns};

@@ -1,19 +1,17 @@
 //! Points in JSON, CSV, Protobuf or line protocol.
 
-use std::sync::Arc;
-
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::response::Response;
 use hyper::header::CONTENT_TYPE;
 use tidewire_points::{CsvOptions, Format};
+use tidewire_store::Store;
 
-use super::Shared;
 use super::intake::Intake;
 use super::target::Place;
 use super::write::unit;
 use crate::reply::Problem;
 use crate::request::Parameters;
-use crate::who::Caller;
+use crate::who::{Authorized, Caller, Write};
 
 /// Parameters that are none of CSV's.
 const KNOWN: [&str; 7] = ["format", "db", "rp", "precision", "stream", "u", "p"];
@@ -54,8 +52,7 @@ const KNOWN: [&str; 7] = ["format", "db", "rp", "precision", "stream", "u", "p"]
     )
 )]
 pub async fn post(
-    State(shared): State<Arc<Shared>>,
-    caller: Caller,
+    Authorized { shared, caller, .. }: Authorized<Write>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, Problem> {
@@ -68,7 +65,7 @@ pub async fn post(
         _ => 1,
     };
     let intake = Intake::new(caller, &parameters, &request)?;
-    let place = move |shared: &Shared| Place::find(&shared.store, &parameters);
+    let place = move |store: &Store, caller: &Caller| Place::find(store, caller, &parameters);
     let outcome = intake.take(&shared, request, place, format, unit).await?;
     let is_none = !is_told && outcome.report.taken == 0;
     outcome.reply().map_err(|problem| match is_none {

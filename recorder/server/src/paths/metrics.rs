@@ -1,10 +1,8 @@
 //! Figures for Prometheus.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use axum::extract::State;
 use axum::response::Response;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
@@ -15,7 +13,7 @@ use prometheus_client::registry::Registry;
 use super::Shared;
 use crate::counts::Figure;
 use crate::reply::{Body, Problem, typed};
-use crate::who::Caller;
+use crate::who::{Authorized, Caller, Read};
 
 /// Topics that are told one by one; those beyond are in the sums alone.
 const TOPICS: usize = 1000;
@@ -33,8 +31,7 @@ type Labels = Vec<(String, String)>;
         (status = "4XX", description = "`error` says what is wrong.", content_type = "application/json"),
     )
 )]
-pub async fn get(State(shared): State<Arc<Shared>>, caller: Caller) -> Result<Response, Problem> {
-    caller.reads()?;
+pub async fn get(Authorized { shared, caller, .. }: Authorized<Read>) -> Result<Response, Problem> {
     let here = shared.clone();
     let text = tokio::task::spawn_blocking(move || write(&here, &caller));
     let text = text.await.map_err(|error| Problem::new(500, error.to_string()))??;
@@ -53,8 +50,8 @@ fn write(shared: &Shared, caller: &Caller) -> Result<String, Problem> {
     let mut figures = own(shared);
     figures.extend(shared.options.figures.get());
     // Who sees some tables learns nothing of the others.
-    let seen = |(name, value): &(String, String)| name != TOPIC || caller.may_read(value);
-    figures.retain(|figure| figure.labels.iter().all(seen));
+    let seen = |(name, value): &(String, String)| name == TOPIC && caller.may_read(value);
+    figures.retain(|it| caller.reads_all() || it.labels.is_empty() || it.labels.iter().any(seen));
     let mut names: BTreeMap<&str, Vec<Figure>> = BTreeMap::new();
     for figure in figures {
         names.entry(figure.name).or_default().push(figure);
@@ -98,6 +95,11 @@ fn own(shared: &Shared) -> Vec<Figure> {
             "waiting_bytes",
             "Samples in memory until there are enough for a block",
             stats.unsealed_bytes as f64,
+        ),
+        one(
+            "damaged_files",
+            "Files in which the scrub has found damage",
+            shared.store.damage().len() as f64,
         ),
         one("disk_bytes", "Size of the recording", stats.bytes_on_disk as f64),
         one(

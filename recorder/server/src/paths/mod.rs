@@ -37,12 +37,14 @@ use crate::gate::{Gate, Room};
 use crate::grpc;
 use crate::live::Hub;
 use crate::others::among;
-use crate::reply::{Problem, VERSION};
+use crate::reply::{self, Problem, VERSION};
 use crate::request::{Parameters, Received};
+use crate::slots::Busy;
 use crate::stopping::Stopping;
 use crate::tokens::Tokens;
+use crate::who::permission::Authenticated;
 use crate::who::{Caller, Guard};
-use crate::{ServerError, ServerOptions};
+use crate::{ServerError, ServerOptions, streaming};
 
 /// What all requests share.
 #[derive(Debug)]
@@ -68,7 +70,7 @@ impl Shared {
     /// What somebody sees from within a database.
     pub fn sight(&self, caller: &Caller, database: Option<&str>) -> Result<Sight, Problem> {
         let Some(name) = database else { return Ok(caller.sight()) };
-        if name != DATABASE && !self.store.catalog().databases.contains_key(name) {
+        if name != DATABASE && !caller.sight().sees_database(&self.store.catalog(), name) {
             return Err(Problem::new(404, format!("database not found: {name:?}")));
         }
         Ok(caller.sight().within(name))
@@ -133,8 +135,7 @@ impl Door {
             .merge(openapi::router(&api))
             .fallback(nothing)
             .method_not_allowed_fallback(other_method)
-            .with_state(shared.clone())
-            .merge(grpc::router(&shared));
+            .merge(grpc::router());
         Ok(Self { shared, guard, router })
     }
 
@@ -142,8 +143,13 @@ impl Door {
         &self.shared.stopping
     }
 
-    /// Answers a request.
-    pub async fn answer(&self, peer: SocketAddr, mut request: Request) -> Response {
+    /// Notices revoked tokens. It never returns.
+    pub async fn watch_tokens(&self) {
+        self.guard.watch().await;
+    }
+
+    /// Answers a request. Its connection is busy until the response is complete.
+    pub async fn answer(&self, peer: SocketAddr, mut request: Request, busy: Busy) -> Response {
         if let Some(file) = page::find(&request, self.shared.options.viewer.as_deref()) {
             return file;
         }
@@ -151,21 +157,30 @@ impl Door {
         let is_grpc = grpc::is_call(request.headers());
         let admitted = match self.admit(peer, &request) {
             // Whoever watches over machines has no token.
-            Err(problem) if problem.status() == 401 && path == "/health" => {
+            Err(problem) if matches!(problem.status(), 401 | 503) && path == "/health" => {
                 Ok((Caller::nobody(), Parameters::default()))
             }
             admitted => admitted,
         };
         let mut reply = match admitted {
             Ok((caller, parameters)) => {
-                request.extensions_mut().insert(caller);
+                request
+                    .extensions_mut()
+                    .insert(Authenticated::new(self.shared.clone(), caller.clone()));
                 request.extensions_mut().insert(parameters);
-                let Ok(reply) = self.router.clone().oneshot(request).await;
-                reply
+                let reply = tokio::select! {
+                    biased;
+                    Ok(reply) = self.router.clone().oneshot(request) => reply,
+                    problem = caller.revoked() => match is_grpc {
+                        true => grpc::refuse(&problem),
+                        false => problem.into_response(),
+                    },
+                };
+                streaming::supervise(reply, caller, busy, is_grpc)
             }
-            Err(problem) if is_grpc => grpc::refuse(&problem),
-            Err(problem) => problem.into_response(),
+            Err(problem) => problem.refuse(path, request.headers()),
         };
+        reply::keep_retryable(path, &mut reply);
         self.shared.counts.request(path, reply.status(), since.elapsed());
         let (name, version) = VERSION;
         reply.headers_mut().insert(name, version);
@@ -181,7 +196,9 @@ impl Door {
         let host = headers.get(HOST).and_then(|host| host.to_str().ok());
         let host = host.or(request.uri().authority().map(|authority| authority.as_str()));
         let parameters = Parameters::new(request.uri().query());
-        let caller = self.guard.admit(peer.ip(), host, headers, &parameters)?;
+        let is_synced =
+            || self.shared.store.others().is_none_or(|others| others.trouble().is_none());
+        let caller = self.guard.admit(peer.ip(), host, headers, &parameters, is_synced)?;
         Ok((caller, parameters))
     }
 }
@@ -198,17 +215,7 @@ fn is_from_elsewhere(headers: &HeaderMap) -> bool {
         || of(ORIGIN.as_str()).is_some_and(|origin| !own(origin))
 }
 
-/// The door has put it there.
-impl<S: Sync> FromRequestParts<S> for Caller {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
-        let caller = parts.extensions.get::<Self>().cloned();
-        caller.ok_or_else(|| Problem::unknown("nobody is known to send this"))
-    }
-}
-
-/// The same.
+/// [`Door::answer`] has put them there.
 impl<S: Sync> FromRequestParts<S> for Parameters {
     type Rejection = Problem;
 

@@ -1,13 +1,10 @@
 //! The description of all paths, made from the code that serves them.
 
-use std::sync::Arc;
-
 use axum::Router;
 use axum::routing::get;
 use bytes::Bytes;
 use utoipa::OpenApi;
 
-use super::Shared;
 use crate::reply::{Body, typed};
 
 #[derive(OpenApi)]
@@ -30,7 +27,7 @@ pub fn head() -> utoipa::openapi::OpenApi {
 }
 
 /// Serves the description.
-pub fn router(api: &utoipa::openapi::OpenApi) -> Router<Arc<Shared>> {
+pub fn router(api: &utoipa::openapi::OpenApi) -> Router {
     // What comes from attributes is always JSON.
     let json = Bytes::from(api.to_pretty_json().unwrap_or_default());
     let proto = |text: &'static str| {

@@ -1,10 +1,12 @@
 //! Which database and retention policy points go to.
 
 use tidewire_points::Target;
+use tidewire_store::tables::Database;
 use tidewire_store::{DATABASE, Store, TableName};
 
 use crate::reply::Problem;
 use crate::request::Parameters;
+use crate::who::{Caller, Permission};
 
 /// Where the points of a request go.
 #[derive(Debug)]
@@ -17,8 +19,9 @@ pub struct Place {
 
 impl Place {
     /// As `db` and `rp` say.
-    pub fn find(store: &Store, parameters: &Parameters) -> Result<Self, Problem> {
+    pub fn find(store: &Store, caller: &Caller, parameters: &Parameters) -> Result<Self, Problem> {
         let name = parameters.get("db").unwrap_or(DATABASE);
+        caller.authorize(Permission::WriteInto(name))?;
         let catalog = store.catalog();
         let Some(database) = catalog.databases.get(name) else {
             // Clients look for these words, and then make the database.
@@ -38,7 +41,7 @@ impl Place {
     }
 
     /// As a bucket of InfluxDB 2 says, `DATABASE` or `DATABASE/POLICY`. Writing makes it.
-    pub fn bucket(store: &Store, bucket: Option<&str>) -> Result<Self, Problem> {
+    pub fn bucket(store: &Store, caller: &Caller, bucket: Option<&str>) -> Result<Self, Problem> {
         let (name, policy) = match bucket.unwrap_or(DATABASE).split_once('/') {
             Some((name, policy)) => (name, Some(policy)),
             None => (bucket.unwrap_or(DATABASE), None),
@@ -46,8 +49,13 @@ impl Place {
         if name.is_empty() || name.chars().any(char::is_control) {
             return Err(Problem::new(400, format!("{name:?} is no name for a database")));
         }
-        let catalog = store.catalog();
-        let known = catalog.databases.get(name).cloned().unwrap_or_default();
+        caller.authorize(Permission::WriteInto(name))?;
+        let known = match store.catalog().databases.get(name) {
+            Some(known) => known.clone(),
+            None => {
+                caller.authorize(Permission::CreateDatabase(name)).map(|()| Database::default())?
+            }
+        };
         let policy = policy.unwrap_or(&known.default);
         let Some(found) = known.policies.get(policy) else {
             let text = format!("bucket not found: {name:?} has no retention policy {policy:?}");

@@ -1,17 +1,15 @@
 //! Line protocol, as InfluxDB 1 takes it.
 
-use std::sync::Arc;
-
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::response::Response;
 use tidewire_points::Format;
+use tidewire_store::Store;
 
-use super::Shared;
 use super::intake::Intake;
 use super::target::Place;
 use crate::reply::Problem;
 use crate::request::Parameters;
-use crate::who::Caller;
+use crate::who::{Authorized, Caller, Write};
 
 /// Takes line protocol.
 ///
@@ -33,15 +31,14 @@ use crate::who::Caller;
     )
 )]
 pub async fn post(
-    State(shared): State<Arc<Shared>>,
-    caller: Caller,
+    Authorized { shared, caller, .. }: Authorized<Write>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, Problem> {
     let unit = unit(parameters.get("precision").unwrap_or("ns"))?;
     check_consistency(&parameters)?;
     let intake = Intake::new(caller, &parameters, &request)?;
-    let place = move |shared: &Shared| Place::find(&shared.store, &parameters);
+    let place = move |store: &Store, caller: &Caller| Place::find(store, caller, &parameters);
     intake.take(&shared, request, place, Format::Lines, unit).await?.reply()
 }
 

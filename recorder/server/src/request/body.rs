@@ -18,7 +18,6 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::gate::Share;
 use crate::reply::Problem;
-use crate::stopping::Stopping;
 
 /// How long the next bytes of a body may take.
 const PAUSE: Duration = Duration::from_secs(30);
@@ -47,10 +46,11 @@ const PIECE: usize = 256 << 10;
 pub struct Received {
     pieces: Pieces,
     packed: Packed,
-    /// Bytes that it may have when it is unpacked.
+    /// Bytes that it may have when it is unpacked; of a stream, bytes of one point.
     most: usize,
+    is_stream: bool,
     /// Its place in memory.
-    _share: Share,
+    share: Share,
 }
 
 /// How a body is packed.
@@ -84,7 +84,7 @@ impl Received {
             let Some(piece) = next_in_time(&mut body, PAUSE).await? else {
                 join(&mut small, &mut pieces);
                 let pieces = Pieces { here: pieces, coming: None, problem: None };
-                return Ok(Self { pieces, packed, most, _share: share });
+                return Ok(Self { pieces, packed, most, is_stream: false, share });
             };
             len += piece.len();
             let refused = match len > most {
@@ -106,16 +106,24 @@ impl Received {
     }
 
     /// A body without an end that is known: its pieces are read while others come. A slow reader slows the sender
-    /// down.
-    pub fn stream(request: Request, share: Share, stopping: Stopping) -> Result<Self, Problem> {
+    /// down. It breaks off when `ended` returns.
+    pub fn stream(
+        request: Request,
+        most: usize,
+        share: Share,
+        ended: impl Future<Output = Problem> + Send + 'static,
+    ) -> Result<Self, Problem> {
         let (head, mut body) = request.into_parts();
         let packed = Packed::of(&head.headers)?;
         let (sender, coming) = channel(AHEAD);
         tokio::spawn(async move {
+            let mut ended = std::pin::pin!(ended);
             loop {
                 let next = tokio::select! {
+                    biased;
+                    problem = &mut ended => Err(problem),
+                    () = sender.closed() => return,
                     next = next_in_time(&mut body, SILENCE) => next,
-                    () = stopping.begun() => Err(Problem::busy("the server stops")),
                 };
                 let last = !matches!(next, Ok(Some(_)));
                 if sender.send(next.transpose()).await.is_err() || last {
@@ -124,13 +132,13 @@ impl Received {
             }
         });
         let pieces = Pieces { here: VecDeque::new(), coming: Some(coming), problem: None };
-        Ok(Self { pieces, packed, most: usize::MAX, _share: share })
+        Ok(Self { pieces, packed, most, is_stream: true, share })
     }
 
     /// Bytes that are here already.
     pub fn of(bytes: Bytes, share: Share) -> Self {
         let pieces = Pieces { here: [bytes].into(), coming: None, problem: None };
-        Self { pieces, packed: Packed::No, most: usize::MAX, _share: share }
+        Self { pieces, packed: Packed::No, most: usize::MAX, is_stream: false, share }
     }
 
     /// All of it in one piece, unpacked.
@@ -158,6 +166,18 @@ impl Received {
             rest.next(&bytes, &mut take)?;
             return rest.last(&mut take);
         }
+        let Self { most, is_stream, .. } = self;
+        // The unfinished point of a stream is all of it that stays in memory.
+        let mut hold = |rest: &Rest| match rest.bytes.len() {
+            _ if !is_stream => Ok(()),
+            bytes if bytes <= most => self.share.resize(bytes),
+            _ => Err(Problem::new(
+                413,
+                format!(
+                    "a point of a stream may have {most} bytes: does each line end with a line feed?"
+                ),
+            )),
+        };
         // Some clients say it of every request.
         let empty = self.pieces.fill_buf().map_or(true, <[u8]>::is_empty);
         let mut unpacked: Box<dyn Read + '_> = match self.packed {
@@ -170,7 +190,7 @@ impl Received {
             }
             _ => {
                 while let Some(piece) = self.pieces.next() {
-                    rest.next(&piece, &mut take)?;
+                    rest.next(&piece, &mut take).and_then(|()| hold(&rest))?;
                 }
                 self.pieces.problem.map_or(Ok(()), Err)?;
                 return rest.last(&mut take);
@@ -182,10 +202,10 @@ impl Received {
                 Ok(0) => break None,
                 Ok(read) => {
                     len += read;
-                    if len > self.most {
-                        return Err(Problem::too_large(self.most));
+                    if len > most && !is_stream {
+                        return Err(Problem::too_large(most));
                     }
-                    rest.next(&piece[..read], &mut take)?;
+                    rest.next(&piece[..read], &mut take).and_then(|()| hold(&rest))?;
                 }
                 Err(error) => break Some(error),
             }
@@ -210,6 +230,12 @@ impl Received {
         let mut packed = Vec::new();
         while let Some(piece) = self.pieces.next() {
             packed.extend_from_slice(&piece);
+            if packed.len() > self.most {
+                return Err(Problem::too_large(self.most));
+            }
+            if self.is_stream {
+                self.share.resize(packed.len())?;
+            }
         }
         let wrong = |error: snap::Error| {
             Problem::new(400, format!("the body is not packed with snappy: {error}"))
@@ -252,6 +278,7 @@ impl Rest {
             }
         }
         let used = take(piece, false)?;
+        self.bytes.shrink_to(PIECE);
         self.bytes.extend_from_slice(&piece[used..]);
         self.enough = 0;
         Ok(())

@@ -4,20 +4,24 @@ use std::collections::HashMap;
 use std::fmt::Display;
 use std::fs;
 use std::net::IpAddr;
+use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use hyper::HeaderMap;
 use parking_lot::Mutex;
 use tidewire_query::Sight;
+use tidewire_store::{Batch, Store};
+use tokio::sync::watch;
 
+use super::Permission;
 use super::credential::secret;
-use super::tokens::{PREFIX, Scope, Token, Tokens, find};
+use super::tokens::{List, PREFIX, Scope, Token, Tokens};
 use crate::reply::Problem;
 use crate::request::Parameters;
 
-/// How often the file of tokens is looked at, if there are requests.
-const LOOK: Duration = Duration::from_secs(1);
+/// How often the file of tokens is checked for changes.
+const RELOAD_INTERVAL: Duration = Duration::from_millis(250);
 
 /// So many callers are remembered to limit their rates.
 const MOST: usize = 10_000;
@@ -26,53 +30,62 @@ const MOST: usize = 10_000;
 #[derive(Clone, Debug)]
 pub struct Caller {
     scope: Arc<Scope>,
+    /// Its token, and all that are valid.
+    token: Option<(Arc<Token>, watch::Receiver<Known>)>,
 }
 
 impl Caller {
-    /// Somebody who may do nothing.
+    /// One that may do nothing.
     pub fn nobody() -> Self {
-        Self { scope: Arc::default() }
+        Self { scope: Arc::default(), token: None }
     }
 
-    /// What its questions see.
+    /// Status 403 unless it may do this.
+    pub fn authorize(&self, permission: Permission<'_>) -> Result<(), Problem> {
+        self.scope.check(permission)
+    }
+
+    /// What its queries see.
     pub fn sight(&self) -> Sight {
-        if self.scope.admin { Sight::all() } else { Sight::only(self.scope.read.clone()) }
+        if self.reads_all() { Sight::all() } else { Sight::only(self.scope.read.clone()) }
     }
 
     pub fn may_read(&self, table: &str) -> bool {
         self.scope.may_read(table)
     }
 
-    pub fn may_write(&self, table: &str) -> bool {
-        self.scope.may_write(table)
+    /// Whether no name is hidden from it.
+    pub fn reads_all(&self) -> bool {
+        self.scope.admin || self.scope.read.iter().any(|pattern| pattern == "*")
     }
 
-    /// Whether it may write anything at all.
-    pub fn writes(&self) -> Result<(), Problem> {
-        match self.scope.admin || !self.scope.write.is_empty() {
-            true => Ok(()),
-            false => Err(Problem::new(403, "this token may only read")),
+    /// A batch that takes rows of the tables that it may write.
+    pub fn batch(&self, store: &Store) -> Batch {
+        if self.scope.admin || self.scope.write.iter().any(|pattern| pattern == "*") {
+            return store.batch();
         }
+        let (scope, catalog) = (self.scope.clone(), store.catalog());
+        store.batch().restrict(move |table| scope.may_write(&catalog.title(table)))
     }
 
-    /// Whether it may ask anything at all.
-    pub fn reads(&self) -> Result<(), Problem> {
-        match self.scope.admin || !self.scope.read.is_empty() {
-            true => Ok(()),
-            false => Err(Problem::new(403, "this token may only write")),
+    /// Returns when its token is revoked or changed.
+    pub async fn revoked(&self) -> Problem {
+        if let Some((token, mut known)) = self.token.clone()
+            && known.wait_for(|known| !known.list.tokens.contains(&token)).await.is_ok()
+        {
+            return Problem::unknown("this token was revoked");
         }
-    }
-
-    pub fn is_admin(&self) -> bool {
-        self.scope.admin
+        std::future::pending().await
     }
 }
 
-/// Lets requests in.
+/// Authenticates requests.
 #[derive(Debug)]
 pub struct Guard {
     tokens: Tokens,
-    known: Mutex<Known>,
+    known: watch::Sender<Known>,
+    /// The version of the file that was read last.
+    stamp: Mutex<Stamp>,
     /// Whether everybody may do everything.
     open: bool,
     /// Requests of one caller in a second; 0 is any number.
@@ -81,41 +94,48 @@ pub struct Guard {
     everything: Arc<Scope>,
 }
 
+/// Inode, length, and time of the last change.
+type Stamp = Option<(u64, u64, i64, i64)>;
+
 #[derive(Debug, Default)]
 struct Known {
-    looked: Option<Instant>,
-    changed: Option<SystemTime>,
-    tokens: Arc<Vec<Token>>,
+    list: List,
+    /// The file cannot be read: the list is an earlier one.
+    is_stale: bool,
 }
 
 impl Guard {
     pub fn new(tokens: Tokens, open: bool, rate: u32) -> Self {
-        let everything = Arc::new(Scope::all());
-        Self { tokens, known: Mutex::default(), open, rate, rates: Mutex::default(), everything }
+        let (known, stamp, rates) = Default::default();
+        Self { tokens, known, stamp, open, rate, rates, everything: Arc::new(Scope::all()) }
     }
 
-    /// Who this is; a problem if it may not come in.
+    /// Who this is; a problem if it may not come in. `is_synced` says whether the cluster's tokens have all arrived here.
     pub fn admit(
         &self,
         peer: IpAddr,
         host: Option<&str>,
         headers: &HeaderMap,
         parameters: &Parameters,
+        is_synced: impl Fn() -> bool,
     ) -> Result<Caller, Problem> {
         let secret = secret(headers, parameters);
-        let known = secret.as_deref().and_then(|secret| {
-            let tokens = self.known();
-            find(&tokens, secret).map(|token| (token.name.clone(), Arc::new(token.scope.clone())))
-        });
-        if let Some((name, scope)) = known {
-            self.limit(name)?;
-            return Ok(Caller { scope });
-        }
         // Programs on this machine often send a password because they must have one.
-        if secret.as_ref().is_some_and(|secret| secret.starts_with(PREFIX)) {
-            return Err(Problem::unknown(
-                "this token is not known here: it was revoked, or is another recording's",
-            ));
+        if let Some(secret) = secret.as_ref().filter(|secret| secret.starts_with(PREFIX)) {
+            self.reload();
+            let known = self.known.borrow();
+            let Some(token) = known.list.find(secret).cloned().map(Arc::new) else {
+                // After 401 a sender drops its points.
+                if (known.is_stale || !is_synced()) && !known.list.is_revoked(secret) {
+                    return Err(Problem::busy("this server cannot check tokens now"));
+                }
+                return Err(Problem::unknown(
+                    "this token is not known here: it was revoked, or is another recording's",
+                ));
+            };
+            self.limit(&token.name)?;
+            let scope = Arc::new(token.scope.clone());
+            return Ok(Caller { scope, token: Some((token, self.known.subscribe())) });
         }
         let is_here = peer.to_canonical().is_loopback() && !is_passed_on(headers);
         if !self.open && !is_here {
@@ -135,23 +155,36 @@ impl Guard {
             ));
         }
         self.limit(peer)?;
-        Ok(Caller { scope: self.everything.clone() })
+        Ok(Caller { scope: self.everything.clone(), token: None })
     }
 
-    /// The tokens as they are in the file now.
-    fn known(&self) -> Arc<Vec<Token>> {
-        let mut known = self.known.lock();
-        if known.looked.is_none_or(|looked| looked.elapsed() >= LOOK) {
-            known.looked = Some(Instant::now());
-            let changed = fs::metadata(self.tokens.file()).and_then(|meta| meta.modified()).ok();
-            if changed != known.changed {
-                match self.tokens.list() {
-                    Ok(tokens) => (known.tokens, known.changed) = (Arc::new(tokens), changed),
-                    Err(error) => tracing::error!(%error, "the tokens from before count"),
-                }
+    /// Notices revocations while requests with a token are open. It never returns.
+    pub async fn watch(&self) {
+        loop {
+            tokio::time::sleep(RELOAD_INTERVAL).await;
+            if self.known.receiver_count() > 0 {
+                self.reload();
             }
         }
-        known.tokens.clone()
+    }
+
+    /// Reads the file of tokens if it has changed.
+    fn reload(&self) {
+        let mut stamp = self.stamp.lock();
+        let file = fs::metadata(self.tokens.file()).ok();
+        let now = file.map(|file| (file.ino(), file.len(), file.ctime(), file.ctime_nsec()));
+        if now == *stamp && !self.known.borrow().is_stale {
+            return;
+        }
+        match self.tokens.read() {
+            Ok(list) => drop(self.known.send_replace(Known { list, is_stale: false })),
+            Err(error) if now != *stamp => {
+                tracing::error!(%error, "the tokens from before count");
+                self.known.send_modify(|known| known.is_stale = true);
+            }
+            Err(_) => {}
+        }
+        *stamp = now;
     }
 
     /// A caller may save up the requests of one second.

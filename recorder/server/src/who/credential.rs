@@ -1,7 +1,7 @@
 //! What a request says of who sends it.
 
 use base64::Engine;
-use base64::prelude::BASE64_STANDARD;
+use base64::prelude::BASE64_STANDARD_NO_PAD;
 use form_urlencoded::parse;
 use hyper::HeaderMap;
 use hyper::header::{AUTHORIZATION, COOKIE};
@@ -15,7 +15,8 @@ pub fn secret(headers: &HeaderMap, parameters: &Parameters) -> Option<String> {
     let header = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
     let secret = match header.and_then(|value| value.trim().split_once(' ')) {
         Some((way, text)) if way.eq_ignore_ascii_case("basic") => {
-            let pair = BASE64_STANDARD.decode(text.trim()).ok()?;
+            // Arrow's Go library sends no padding.
+            let pair = BASE64_STANDARD_NO_PAD.decode(text.trim().trim_end_matches('=')).ok()?;
             password(&String::from_utf8(pair).ok()?).to_owned()
         }
         Some((way, text)) if way.eq_ignore_ascii_case("bearer") => text.trim().to_owned(),
@@ -53,7 +54,7 @@ mod tests {
 
     #[test]
     fn clients_have_many_ways_to_send_one_text() {
-        let basic = |pair: &str| format!("Basic {}", BASE64_STANDARD.encode(pair));
+        let basic = |pair: &str| format!("Basic {}", base64::prelude::BASE64_STANDARD.encode(pair));
         for (header, query, expected) in [
             (Some("Token abc".to_owned()), "", Some("abc")),
             (Some("Token telegraf:abc".to_owned()), "", Some("abc")),

@@ -20,15 +20,18 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use tidewire_store::json;
+use tidewire_store::manifest::MANIFEST;
 use tidewire_store::tables::fits;
 
 /// What the texts of all tokens begin with.
@@ -122,9 +125,25 @@ pub enum TokenError {
     Useless(String),
 }
 
-#[derive(Default, Serialize, Deserialize)]
-struct List {
-    tokens: Vec<Token>,
+/// The content of the file.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct List {
+    pub tokens: Vec<Token>,
+    /// Hashes of revoked tokens, so that another recorder does not bring them back.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    revoked: BTreeSet<String>,
+}
+
+impl List {
+    /// The token that a text belongs to. Hashes are compared, so the time that it takes reveals nothing.
+    pub fn find(&self, text: &str) -> Option<&Token> {
+        let hash = hash(text);
+        self.tokens.iter().find(|token| token.hash == hash)
+    }
+
+    pub fn is_revoked(&self, text: &str) -> bool {
+        self.revoked.contains(&hash(text))
+    }
 }
 
 impl Tokens {
@@ -143,16 +162,46 @@ impl Tokens {
     /// # Errors
     /// The file cannot be read, or is not one of tokens.
     pub fn list(&self) -> Result<Vec<Token>, TokenError> {
-        let file = self.file();
-        let text = match fs::read(&file) {
-            Ok(text) => text,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-            Err(source) => return Err(TokenError::Io { file, source }),
-        };
-        match serde_json::from_slice::<List>(&text) {
-            Ok(list) => Ok(list.tokens),
-            Err(error) => Err(TokenError::Damaged { file, what: error.to_string() }),
+        Ok(self.read()?.tokens)
+    }
+
+    pub(super) fn read(&self) -> Result<List, TokenError> {
+        match fs::read(self.file()) {
+            Ok(text) => self.parse(&text),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(List::default()),
+            Err(source) => Err(TokenError::Io { file: self.file(), source }),
         }
+    }
+
+    fn parse(&self, text: &[u8]) -> Result<List, TokenError> {
+        json::decode(text).map_err(|what| TokenError::Damaged { file: self.file(), what })
+    }
+
+    /// All tokens and revocations, for [`Self::merge`] on another recorder. Equal contents give equal bytes.
+    ///
+    /// # Errors
+    /// As [`Self::list`].
+    pub fn export(&self) -> Result<Vec<u8>, TokenError> {
+        let mut list = self.read()?;
+        list.tokens.sort_by(|a, b| a.hash.cmp(&b.hash));
+        Ok(serde_json::to_vec(&list).unwrap_or_default())
+    }
+
+    /// Adds the tokens and revocations of another recorder. A revocation wins.
+    ///
+    /// # Errors
+    /// The file cannot be changed, or the bytes are no [export](Self::export).
+    pub fn merge(&self, export: &[u8]) -> Result<(), TokenError> {
+        let (other, _lock) = (self.parse(export)?, self.lock()?);
+        let before = self.read()?;
+        let List { mut tokens, mut revoked } = before.clone();
+        revoked.extend(other.revoked);
+        let known: BTreeSet<String> = tokens.iter().map(|token| token.hash.clone()).collect();
+        tokens.extend(other.tokens.into_iter().filter(|token| !known.contains(&token.hash)));
+        tokens.retain(|token| !revoked.contains(&token.hash));
+        tokens.sort_by_key(|token| token.created);
+        let merged = List { tokens, revoked };
+        if merged == before { Ok(()) } else { self.replace(&merged) }
     }
 
     /// Makes a token and returns its text, which is kept nowhere.
@@ -167,14 +216,14 @@ impl Tokens {
             return Err(TokenError::Useless(name.to_owned()));
         }
         let _lock = self.lock()?;
-        let mut tokens = self.list()?;
-        if tokens.iter().any(|token| token.name == name) {
+        let mut list = self.read()?;
+        if list.tokens.iter().any(|token| token.name == name) {
             return Err(TokenError::Taken(name.to_owned()));
         }
         let text = format!("{PREFIX}{}", hexadecimal(&rand::random::<[u8; BYTES]>()));
         let created = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        tokens.push(Token { name: name.to_owned(), created, scope, hash: hash(&text) });
-        self.replace(tokens)?;
+        list.tokens.push(Token { name: name.to_owned(), created, scope, hash: hash(&text) });
+        self.replace(&list)?;
         Ok(text)
     }
 
@@ -184,13 +233,13 @@ impl Tokens {
     /// The file cannot be changed.
     pub fn revoke(&self, name: &str) -> Result<bool, TokenError> {
         let _lock = self.lock()?;
-        let mut tokens = self.list()?;
-        let before = tokens.len();
-        tokens.retain(|token| token.name != name);
-        if tokens.len() == before {
+        let mut list = self.read()?;
+        let gone: Vec<Token> = list.tokens.extract_if(.., |token| token.name == name).collect();
+        if gone.is_empty() {
             return Ok(false);
         }
-        self.replace(tokens)?;
+        list.revoked.extend(gone.into_iter().map(|token| token.hash));
+        self.replace(&list)?;
         Ok(true)
     }
 
@@ -202,7 +251,7 @@ impl Tokens {
         Ok(dir)
     }
 
-    fn replace(&self, tokens: Vec<Token>) -> Result<(), TokenError> {
+    fn replace(&self, list: &List) -> Result<(), TokenError> {
         let (file, new) = (self.file(), self.dir.join(format!("{FILE}.new")));
         let write = || {
             let mut out = OpenOptions::new()
@@ -211,20 +260,19 @@ impl Tokens {
                 .truncate(true)
                 .mode(0o600)
                 .open(&new)?;
-            serde_json::to_writer_pretty(&mut out, &List { tokens })?;
-            out.write_all(b"\n")?;
+            // The server runs as the owner of its recording, also if root adds the token.
+            let owner =
+                fs::metadata(self.dir.join(MANIFEST)).or_else(|_| fs::metadata(&self.dir))?;
+            if out.metadata()?.uid() != owner.uid() && rustix::process::geteuid().is_root() {
+                fchown(&out, Some(owner.uid()), Some(owner.gid()))?;
+            }
+            out.write_all(&json::encode(list))?;
             out.sync_all()?;
             fs::rename(&new, &file)?;
             File::open(&self.dir)?.sync_all()
         };
         write().map_err(|source| TokenError::Io { file: file.clone(), source })
     }
-}
-
-/// The token that a text belongs to. Who guesses learns nothing from how long it takes: hashes are compared.
-pub(crate) fn find<'t>(tokens: &'t [Token], text: &str) -> Option<&'t Token> {
-    let hash = hash(text);
-    tokens.iter().find(|token| token.hash == hash)
 }
 
 fn hash(text: &str) -> String {

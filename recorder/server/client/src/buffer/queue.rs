@@ -118,7 +118,9 @@ impl Queue {
         let path = path(&self.dir, number);
         let bytes = fs::read(&path).map_err(BufferError::io(&path, "read it"))?;
         let mut records = Records::new(bytes.strip_prefix(&MAGIC).unwrap_or_default());
-        let place = records.next().and_then(|place| std::str::from_utf8(place).ok());
+        // Behind a damaged first record comes a line, which is no place.
+        let place = records.next().filter(|_| records.damaged == 0);
+        let place = place.and_then(|place| std::str::from_utf8(place).ok());
         let Some(place) = place.map(Arc::<str>::from) else {
             // The power failed before the first line was on disk, or it is not ours to judge.
             if bytes.iter().any(|byte| *byte != 0) && !MAGIC.starts_with(&bytes) {
@@ -135,7 +137,11 @@ impl Queue {
         let end = MAGIC.len() + records.at;
         if end < bytes.len() {
             let torn = bytes.len() - end;
-            tracing::warn!(path = %path.display(), "cut off {torn} bytes that were being written when the program ended");
+            if records.ends_damaged() {
+                records.damaged += torn;
+            } else {
+                tracing::warn!(path = %path.display(), "cut off {torn} bytes that were being written when the program ended");
+            }
             let cut = File::options().write(true).open(&path).and_then(|file| {
                 file.set_len(end as u64)?;
                 file.sync_all()
@@ -322,7 +328,9 @@ impl Front {
         loop {
             let mut bytes = vec![0; some as usize];
             file.read_exact_at(&mut bytes, self.from)?;
-            let (mut batch, mut records) = (Batch::default(), Records::new(&bytes));
+            let mut batch = Batch::default();
+            let mut records =
+                if some == all { Records::new(&bytes) } else { Records::in_part(&bytes) };
             for line in records.by_ref().take(most) {
                 batch.text.extend_from_slice(line);
                 batch.text.push(b'\n');
@@ -336,7 +344,7 @@ impl Front {
                 // Nothing of it can be read, now or later.
                 return Ok(Batch { to: self.end, ..batch });
             }
-            // The first line alone is longer than it should be.
+            // The first line is damaged, or alone longer than it should be.
             (some, most) = (all, 1);
         }
     }

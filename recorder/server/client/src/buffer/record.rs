@@ -25,11 +25,23 @@ pub struct Records<'a> {
     pub at: usize,
     /// Bytes of records that are damaged: their text is gone.
     pub damaged: usize,
+    /// The bytes may end within a record, so nothing in them is taken for damage.
+    is_part: bool,
 }
 
 impl<'a> Records<'a> {
     pub fn new(bytes: &'a [u8]) -> Self {
-        Self { bytes, at: 0, damaged: 0 }
+        Self { bytes, at: 0, damaged: 0, is_part: false }
+    }
+
+    /// Walks up to the first record that is damaged or incomplete.
+    pub fn in_part(bytes: &'a [u8]) -> Self {
+        Self { is_part: true, ..Self::new(bytes) }
+    }
+
+    /// Whether the rest begins with a complete record whose checksum is wrong. A torn write ends early, or in zeros.
+    pub fn ends_damaged(&self) -> bool {
+        self.step(self.at).is_some_and(|(_, end)| self.bytes[end - 1] != 0)
     }
 
     /// The record at `at`, if its length can be one: its text, unless that is damaged, and its end.
@@ -51,15 +63,20 @@ impl<'a> Iterator for Records<'a> {
     type Item = &'a [u8];
 
     fn next(&mut self) -> Option<&'a [u8]> {
-        let (text, end) = self.step(self.at)?;
-        if let Some(text) = text {
+        let first = self.step(self.at);
+        if let Some((Some(text), end)) = first {
             self.at = end;
             return Some(text);
         }
-        // Damage in the middle costs one record; at the end it is what was being written.
-        let (Some(text), next) = self.step(end)? else { return None };
-        self.damaged += end - self.at;
-        self.at = next;
+        if self.is_part {
+            return None;
+        }
+        // The length may be what is damaged: a record begins wherever a checksum is right. With none behind it, this is the end.
+        let whole = |at| self.step(at).and_then(|(text, end)| Some((at, text?, end)));
+        let behind = first.and_then(|(_, end)| whole(end));
+        let (at, text, end) = behind.or_else(|| (self.at + 1..self.bytes.len()).find_map(whole))?;
+        self.damaged += at - self.at;
+        self.at = end;
         Some(text)
     }
 }
@@ -94,12 +111,29 @@ mod tests {
     }
 
     #[test]
-    fn damage_costs_one_line() {
+    fn any_flipped_bit_costs_one_line() {
+        let (bytes, ends) = three();
+        for (at, bit) in (ends[0]..ends[1]).flat_map(|at| (0..8).map(move |bit| (at, bit))) {
+            let mut bytes = bytes.clone();
+            bytes[at] ^= 1 << bit;
+            let mut records = Records::new(&bytes);
+            let lines: Vec<_> = records.by_ref().collect();
+            assert_eq!(lines, [b"a f=1", b"c f=3"], "byte {at}, bit {bit}");
+            assert_eq!((records.at, records.damaged), (bytes.len(), ends[1] - ends[0]));
+        }
+    }
+
+    #[test]
+    fn a_damaged_last_line_is_told_from_a_torn_one() {
+        let ends_damaged = |bytes: &[u8]| {
+            let mut records = Records::new(bytes);
+            assert_eq!(records.by_ref().count(), 2);
+            records.ends_damaged()
+        };
         let (mut bytes, ends) = three();
-        bytes[ends[0] + PREFIX] ^= 1;
-        let mut records = Records::new(&bytes);
-        let lines: Vec<_> = records.by_ref().collect();
-        assert_eq!(lines, [b"a f=1", b"c f=3"]);
-        assert_eq!((records.at, records.damaged), (bytes.len(), ends[1] - ends[0]));
+        assert!(!ends_damaged(&bytes[..ends[2] - 1]));
+        assert!(!ends_damaged(&[&bytes[..ends[2] - 2], &[0; 9]].concat()));
+        bytes[ends[1] + PREFIX] ^= 1;
+        assert!(ends_damaged(&bytes));
     }
 }

@@ -4,14 +4,10 @@ mod v1;
 mod v2;
 mod v3;
 
-use std::sync::Arc;
-
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::Shared;
-
-pub fn router() -> OpenApiRouter<Arc<Shared>> {
+pub fn router() -> OpenApiRouter {
     OpenApiRouter::new()
         .routes(routes!(v1::sql::get, v1::sql::post))
         .routes(routes!(v1::collectd::post))

@@ -1,22 +1,27 @@
 //! InfluxQL: as InfluxDB 1 takes it, or in a JSON object.
 
+mod budget;
 mod output;
 mod policy;
 
 use std::sync::Arc;
 
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::response::Response;
 use hyper::header::{ACCEPT_ENCODING, CONTENT_TYPE};
 use hyper::{HeaderMap, Method};
 use serde::Deserialize;
-use tidewire_influxql::{Options, Statement, parse_with};
+use tidewire_influxql::answer::Answer;
+use tidewire_influxql::statement::Effect;
+use tidewire_influxql::{QueryError, Statement, parse_with};
+use tidewire_query::influx::Stopped;
 
 use super::Shared;
 use crate::asked::Patience;
 use crate::reply::Problem;
 use crate::request::Parameters;
-use crate::who::Caller;
+use crate::who::{Authorized, Caller, PerRequest, Permission};
+use budget::Budget;
 use output::{Output, Take};
 
 /// The question as a JSON object.
@@ -49,8 +54,7 @@ pub struct Question {
     )
 )]
 pub async fn get(
-    State(shared): State<Arc<Shared>>,
-    caller: Caller,
+    Authorized { shared, caller, .. }: Authorized<PerRequest>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, Problem> {
@@ -68,8 +72,7 @@ pub async fn get(
     )
 )]
 pub async fn post(
-    State(shared): State<Arc<Shared>>,
-    caller: Caller,
+    Authorized { shared, caller, .. }: Authorized<PerRequest>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, Problem> {
@@ -113,44 +116,53 @@ async fn answer(
         }
     }
     let statements = read(&parameters)?;
-    if let Some(change) = statements.iter().find(|statement| statement.is_change()) {
-        if reads_only {
-            let text = format!("a GET changes nothing: send `{}` with POST", name(change));
-            return Err(Problem::method("POST", text));
+    let mut runs = Vec::with_capacity(statements.len());
+    for statement in &statements {
+        let keywords = match statement.effect() {
+            Effect::Read => None,
+            Effect::CreateDatabase(_) => Some("CREATE DATABASE"),
+            Effect::Alter(keywords) => Some(keywords),
+        };
+        if let Some(keywords) = keywords.filter(|_| reads_only) {
+            return Err(Problem::method(
+                "POST",
+                format!("a GET changes nothing: send `{keywords}` with POST"),
+            ));
         }
-        if let Some(change) = statements.iter().find(|change| !may(&shared, &caller, change)) {
-            let text = format!("this token may not {}: that takes one with admin", name(change));
-            return Err(Problem::new(403, text));
-        }
-    } else {
-        caller.reads()?;
+        runs.push(authorize(&shared, &caller, statement.effect())?);
     }
     let output = Output::new(&parameters, packed)?;
     let turn = shared.queries.turn().await?;
     let patience = Patience::new(shared.options.max_query_time);
     let (here, wanted, sight) = (shared.clone(), patience.wanted(), caller.sight());
+    let is_chunked = output.chunk.is_some();
     let ask = move |take: &mut Take<'_>| {
-        let options = Options {
-            most_rows: here.options.max_answer_rows,
-            most_bytes: here.options.max_answer_bytes,
-            ..Options::default()
-        };
-        for statement in &statements {
-            let database = parameters.get("db");
+        let mut budget = Budget::new(&here.options);
+        for (statement, runs) in statements.iter().zip(runs) {
             let stop = || wanted.is_over();
-            let answer = here.influx.run_for(statement, database, &options, &sight, &stop);
-            if !take(answer) {
+            let answer = match runs {
+                false => Ok(Answer::default()),
+                true if stop() => Err(QueryError::Read(Stopped.into())),
+                true => here.influx.run_for(
+                    statement,
+                    parameters.get("db"),
+                    &budget.options(),
+                    &sight,
+                    &stop,
+                ),
+            };
+            if !take(answer.and_then(|answer| budget.spend(answer))) {
                 break;
+            }
+            // What has gone out takes no memory any more.
+            if is_chunked {
+                budget = Budget::new(&here.options);
             }
         }
     };
     if let Some(rows) = output.chunk {
-        let (reply, documents) = output.stream(rows);
-        drop(turn.work(move || {
-            // It ends when nobody takes its documents.
-            let _patience = patience;
-            documents.send(ask)
-        }));
+        let (reply, documents) = output.stream(rows, patience);
+        drop(turn.work(move || documents.send(ask)));
         return Ok(reply);
     }
     let reply = turn.work(move || output.whole(ask)).await?;
@@ -158,16 +170,24 @@ async fn answer(
     reply
 }
 
-/// Whether a caller may have a statement carried out. Programs make the database that they write to, though it is
-/// there.
-fn may(shared: &Shared, caller: &Caller, statement: &Statement) -> bool {
-    match statement {
-        _ if caller.is_admin() || !statement.is_change() => true,
-        Statement::CreateDatabase { name, .. } => {
-            shared.store.catalog().databases.contains_key(name)
-        }
-        _ => false,
-    }
+/// Status 403 unless the caller may send a statement; else whether there is anything to do.
+fn authorize(shared: &Shared, caller: &Caller, effect: Effect<'_>) -> Result<bool, Problem> {
+    let permission = match effect {
+        Effect::Read => Permission::Read,
+        Effect::Alter(keywords) => Permission::Admin(keywords),
+        Effect::CreateDatabase(name) => match caller.authorize(Permission::CreateDatabase(name)) {
+            Ok(()) => return Ok(true),
+            // Programs create the database that they use, though it is there.
+            Err(refusal) => {
+                let catalog = shared.store.catalog();
+                let writes = caller.authorize(Permission::WriteInto(name)).is_ok();
+                let knows = writes && catalog.databases.contains_key(name)
+                    || caller.sight().sees_database(&catalog, name);
+                return if knows { Ok(false) } else { Err(refusal) };
+            }
+        },
+    };
+    caller.authorize(permission).map(|()| true)
 }
 
 /// The statements, with what the parameters say about them.
@@ -184,19 +204,6 @@ fn read(parameters: &Parameters) -> Result<Vec<Statement>, Problem> {
         statements.iter_mut().for_each(|statement| policy::set(statement, policy));
     }
     Ok(statements)
-}
-
-/// What a statement begins with.
-fn name(statement: &Statement) -> &'static str {
-    match statement {
-        Statement::CreateDatabase { .. } => "CREATE DATABASE",
-        Statement::DropDatabase(_) => "DROP DATABASE",
-        Statement::CreatePolicy { .. } => "CREATE RETENTION POLICY",
-        Statement::DropPolicy { .. } => "DROP RETENTION POLICY",
-        Statement::DropMeasurement(_) => "DROP MEASUREMENT",
-        Statement::DropSeries(_) => "DROP SERIES",
-        _ => "DELETE",
-    }
 }
 
 /// Without what follows it, such as `; charset=utf-8`.

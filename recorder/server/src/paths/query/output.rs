@@ -10,11 +10,15 @@ use tidewire_influxql::QueryError;
 use tidewire_influxql::answer::{Answer, Epoch, chunks, json};
 use tokio::sync::mpsc::{Sender, channel};
 
+use crate::asked::Patience;
 use crate::reply::{self, Body, Problem};
 use crate::request::Parameters;
 
 /// Shorter answers are not packed: they fit into one packet anyway.
 const SHORT: usize = 1400;
+
+/// Longer documents are not indented: that takes ten times their memory.
+const MAX_PRETTY_BYTES: usize = 16 << 20;
 
 /// Rows of a document, if the request does not say.
 const CHUNK: usize = 10_000;
@@ -68,15 +72,15 @@ impl Output {
     }
 
     /// A reply whose documents go out while others are being written by [`Documents::send`].
-    pub fn stream(&self, most: usize) -> (Response, Documents) {
+    pub fn stream(&self, most: usize, query: Patience) -> (Response, Documents) {
         let (pieces, body) = channel(4);
-        let reply = reply::json(Body::Pieces(body), self.packed);
+        let reply = reply::json(Body::Pieces { pieces: body, _query: Some(query) }, self.packed);
         (reply, Documents { output: self.clone(), most, pieces })
     }
 
     /// A document as it goes out, with a line feed.
     fn text(&self, mut json: Vec<u8>) -> Vec<u8> {
-        if self.pretty {
+        if self.pretty && json.len() <= MAX_PRETTY_BYTES {
             let tidy = serde_json::from_slice::<serde_json::Value>(&json)
                 .and_then(|value| serde_json::to_vec_pretty(&value));
             json = tidy.unwrap_or(json);

@@ -1,15 +1,12 @@
 //! The boards of the page.
 
-use std::sync::Arc;
-
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::response::Response;
 use tidewire_yaml::Source;
 
 use crate::boards;
-use crate::paths::Shared;
 use crate::reply::{self, Problem};
-use crate::who::Caller;
+use crate::who::{Authorized, Read};
 
 /// Lists the boards of the folder that the server was given.
 #[utoipa::path(
@@ -20,15 +17,19 @@ use crate::who::Caller;
         (status = "5XX", description = "The folder cannot be read.", content_type = "application/json"),
     )
 )]
-pub async fn get(State(shared): State<Arc<Shared>>, caller: Caller) -> Result<Response, Problem> {
-    caller.reads()?;
+pub async fn get(Authorized { shared, caller, .. }: Authorized<Read>) -> Result<Response, Problem> {
     let Some(folder) = shared.options.boards.clone() else { return Ok(reply::value(&[(); 0])) };
     let read = tokio::task::spawn_blocking(move || {
         let failed =
             |error| Problem::new(500, format!("cannot read {}: {error}", folder.display()));
         boards::all(&folder).map_err(failed)
     });
-    let all = read.await.map_err(|error| Problem::new(500, error.to_string()))??;
+    let mut all = read.await.map_err(|error| Problem::new(500, error.to_string()))??;
+    if !caller.reads_all() {
+        all.retain_mut(|entry| {
+            entry.board.as_mut().is_some_and(|it| it.narrow(|table| caller.may_read(table)))
+        });
+    }
     Ok(reply::value(&all))
 }
 
@@ -43,11 +44,9 @@ pub async fn get(State(shared): State<Arc<Shared>>, caller: Caller) -> Result<Re
     )
 )]
 pub async fn post(
-    State(shared): State<Arc<Shared>>,
-    caller: Caller,
+    Authorized { shared, .. }: Authorized<Read>,
     request: Request,
 ) -> Result<Response, Problem> {
-    caller.reads()?;
     let received = shared.receive(request).await?;
     let read = move || {
         let body = received.whole()?;

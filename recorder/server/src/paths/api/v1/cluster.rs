@@ -2,15 +2,14 @@
 
 use std::sync::Arc;
 
-use axum::extract::State;
 use axum::response::Response;
 use serde_json::json;
-use tidewire_store::agree::{Agree, Arrange, Shares, StaysError};
+use tidewire_store::agree::{Agree, Arrange, Member, Shares, StaysError};
 
 use crate::paths::Shared;
 use crate::reply::{self, Problem, done};
 use crate::request::Parameters;
-use crate::who::Caller;
+use crate::who::{Authorized, ClusterAdmin, Read};
 
 /// Says who is in the cluster, and how each is.
 #[utoipa::path(
@@ -21,12 +20,18 @@ use crate::who::Caller;
         (status = "5XX", description = "Ask again later.", content_type = "application/json"),
     )
 )]
-pub async fn get(State(shared): State<Arc<Shared>>, caller: Caller) -> Result<Response, Problem> {
-    caller.reads()?;
+pub async fn get(Authorized { shared, .. }: Authorized<Read>) -> Result<Response, Problem> {
     let Some(others) = shared.store.others() else {
         return Ok(reply::value(&json!({ "recorders": [] })));
     };
-    let (members, shares) = asked(others, |others| (others.members(), others.shares())).await?;
+    let (members, shares) =
+        asked(others, |others| (others.members_with_damage(), others.shares())).await?;
+    let recorder = |(member, damaged): (Member, u64)| {
+        let mut member = json!(member);
+        member["damaged_files"] = damaged.into();
+        member
+    };
+    let members: Vec<_> = members.into_iter().map(recorder).collect();
     let Shares { copies, after_s, volumes } = shares;
     let all =
         json!({ "recorders": members, "copies": copies, "after_s": after_s, "volumes": volumes });
@@ -53,11 +58,10 @@ pub async fn get(State(shared): State<Arc<Shared>>, caller: Caller) -> Result<Re
     )
 )]
 pub async fn post(
-    State(shared): State<Arc<Shared>>,
-    caller: Caller,
+    Authorized { shared, .. }: Authorized<ClusterAdmin>,
     parameters: Parameters,
 ) -> Result<Response, Problem> {
-    let others = changed(&shared, &caller)?;
+    let others = cluster(&shared)?;
     let change = arrange(&parameters).map_err(|what| Problem::new(400, what))?;
     settle(asked(others, move |others| others.arrange(change)).await?)
 }
@@ -94,22 +98,17 @@ fn arrange(parameters: &Parameters) -> Result<Arrange, String> {
     )
 )]
 pub async fn delete(
-    State(shared): State<Arc<Shared>>,
-    caller: Caller,
+    Authorized { shared, .. }: Authorized<ClusterAdmin>,
     parameters: Parameters,
 ) -> Result<Response, Problem> {
-    let others = changed(&shared, &caller)?;
+    let others = cluster(&shared)?;
     let Some(address) = parameters.get("address").map(str::to_owned) else {
         return Err(Problem::new(400, "say which recorder: ?address=127.0.0.1:9003"));
     };
     settle(asked(others, move |others| others.remove(&address)).await?)
 }
 
-/// Those that agree, for somebody who may change the cluster.
-fn changed(shared: &Shared, caller: &Caller) -> Result<Arc<dyn Agree>, Problem> {
-    if !caller.is_admin() {
-        return Err(Problem::new(403, "this takes a token with --admin"));
-    }
+fn cluster(shared: &Shared) -> Result<Arc<dyn Agree>, Problem> {
     shared.store.others().ok_or_else(|| Problem::new(409, "this server is in no cluster"))
 }
 

@@ -1,18 +1,15 @@
 //! What collectd's plugin `write_http` sends.
 
-use std::sync::Arc;
-
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::response::Response;
 use serde::Deserialize;
-use tidewire_store::{Batch, Kind, Value};
+use tidewire_store::{Batch, Kind, Store, Value};
 
-use crate::paths::Shared;
 use crate::paths::intake::Intake;
 use crate::paths::target::Place;
 use crate::reply::Problem;
 use crate::request::Parameters;
-use crate::who::Caller;
+use crate::who::{Authorized, Caller, Write};
 
 /// Values that a plugin of collectd has read together.
 #[derive(Deserialize, utoipa::ToSchema)]
@@ -44,8 +41,7 @@ pub struct ValueList {
     )
 )]
 pub async fn post(
-    State(shared): State<Arc<Shared>>,
-    caller: Caller,
+    Authorized { shared, caller, .. }: Authorized<Write>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, Problem> {
@@ -59,7 +55,8 @@ pub async fn post(
         let text = format!("`[{at}].time`: expected seconds since 1970, within 292 years of it");
         return Err(Problem::new(400, text));
     }
-    let place = move |shared: &Shared| Place::bucket(&shared.store, parameters.get("db"));
+    let place =
+        move |store: &Store, caller: &Caller| Place::bucket(store, caller, parameters.get("db"));
     let fill = move |batch: &mut Batch, place: &Place| {
         lists.iter().map(|list| list.add(batch, place)).sum()
     };

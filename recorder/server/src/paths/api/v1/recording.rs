@@ -1,15 +1,11 @@
 //! A stretch of the recording for Rerun.
 
-use std::sync::Arc;
-
-use axum::extract::State;
 use axum::response::Response;
 
 use crate::asked::Patience;
-use crate::paths::Shared;
 use crate::reply::{Body, Problem, typed};
 use crate::request::Parameters;
-use crate::who::Caller;
+use crate::who::{Authorized, Read};
 
 /// Memory of a point while the file is made.
 const POINT_BYTES: usize = 50;
@@ -28,11 +24,9 @@ const POINT_BYTES: usize = 50;
     )
 )]
 pub async fn get(
-    State(shared): State<Arc<Shared>>,
-    caller: Caller,
+    Authorized { shared, caller, .. }: Authorized<Read>,
     parameters: Parameters,
 ) -> Result<Response, Problem> {
-    caller.reads()?;
     let Some(viewer) = shared.options.viewer.clone() else {
         return Err(Problem::new(404, "this server was built without Rerun"));
     };

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::response::Response;
 use bytes::Bytes;
 use hyper::header::{ACCEPT, CONTENT_DISPOSITION, HeaderName, HeaderValue};
@@ -15,7 +15,7 @@ use crate::paths::Shared;
 use crate::paths::query::content_type;
 use crate::reply::{self, Body, Problem};
 use crate::request::Parameters;
-use crate::who::Caller;
+use crate::who::{Authorized, Caller, Read};
 
 /// Shorter answers go out whole, so that an error in the middle still has a status of its own.
 const WHOLE: usize = 1 << 20;
@@ -55,8 +55,7 @@ pub struct Question {
     )
 )]
 pub async fn get(
-    State(shared): State<Arc<Shared>>,
-    caller: Caller,
+    Authorized { shared, caller, .. }: Authorized<Read>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, Problem> {
@@ -74,8 +73,7 @@ pub async fn get(
     )
 )]
 pub async fn post(
-    State(shared): State<Arc<Shared>>,
-    caller: Caller,
+    Authorized { shared, caller, .. }: Authorized<Read>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, Problem> {
@@ -88,7 +86,6 @@ async fn answer(
     mut parameters: Parameters,
     request: Request,
 ) -> Result<Response, Problem> {
-    caller.reads()?;
     let accepted = accepted(request.headers());
     if request.method() == Method::POST {
         let kind = content_type(request.headers());
@@ -178,13 +175,19 @@ async fn write(mut rows: Rows, encoding: Encoding) -> Result<Response, Problem> 
             send(encoder.end()?).await;
             rows.check()
         };
-        if let Err(problem) = problem.await {
+        let ended = tokio::select! {
+            ended = problem => ended,
+            () = pieces.closed() => Ok(()),
+        };
+        // Its turn is free before the client has read the rest.
+        drop(rows);
+        if let Err(problem) = ended {
             // The status is gone: a body that ends too early is what is left to say it with.
             tracing::warn!(error = problem.text(), "an answer was cut off");
             let _ = pieces.send(Err(std::io::Error::other(problem.text().to_owned()))).await;
         }
     });
-    Ok(reply::typed(Body::Pieces(body), encoding.media_type()))
+    Ok(reply::typed(Body::Pieces { pieces: body, _query: None }, encoding.media_type()))
 }
 
 /// Notes hold users' texts, and a header may have neither line feeds nor letters beyond ASCII.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::ws::{CloseFrame, Message as Frame, WebSocket, WebSocketUpgrade};
-use axum::extract::{FromRequestParts, Request, State};
+use axum::extract::{FromRequestParts, Request};
 use axum::response::Response;
 use serde_json::json;
 use tidewire_query::arrow::array::RecordBatch;
@@ -13,17 +13,20 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::mpsc::channel;
 use tokio::time::{interval, timeout};
 
-use crate::live::{Changes, Form, Message};
+use crate::live::{Changes, Form, Message, check_patterns};
 use crate::paths::Shared;
 use crate::reply::Problem;
 use crate::request::Parameters;
-use crate::who::Caller;
+use crate::who::{Authorized, Caller, Read};
 
 /// How often a silent connection is tried.
 const PING: Duration = Duration::from_secs(20);
 
 /// How long a client may take for a message.
 const PATIENCE: Duration = Duration::from_secs(30);
+
+/// A client has nothing to send but pings.
+const MAX_MESSAGE_BYTES: usize = 64 << 10;
 
 /// What a client follows.
 enum Wish {
@@ -49,12 +52,10 @@ enum Wish {
     )
 )]
 pub async fn get(
-    State(shared): State<Arc<Shared>>,
-    caller: Caller,
+    Authorized { shared, caller, .. }: Authorized<Read>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, Problem> {
-    caller.reads()?;
     let wish = wish(&parameters)?;
     let (mut parts, _) = request.into_parts();
     let upgrade = WebSocketUpgrade::from_request_parts(&mut parts, &()).await;
@@ -63,6 +64,7 @@ pub async fn get(
     })?;
     let place = shared.watchers.clone().try_acquire_owned();
     let place = place.map_err(|_| Problem::busy("too many subscribe"))?;
+    let upgrade = upgrade.max_message_size(MAX_MESSAGE_BYTES).max_frame_size(MAX_MESSAGE_BYTES);
     Ok(upgrade.on_upgrade(move |socket| follow(shared, caller, wish, socket, place)))
 }
 
@@ -70,7 +72,8 @@ fn wish(parameters: &Parameters) -> Result<Wish, Problem> {
     match (parameters.get("tables"), parameters.get("sql")) {
         (Some(tables), None) => {
             let names = tables.split(',').map(|name| name.trim().to_owned());
-            Ok(Wish::Tables(names.filter(|name| !name.is_empty()).collect()))
+            let names: Vec<String> = names.filter(|name| !name.is_empty()).collect();
+            check_patterns(&names).map(|()| Wish::Tables(names))
         }
         (None, Some(sql)) => {
             let every = parameters.get("every").unwrap_or("1");
@@ -93,7 +96,8 @@ async fn follow(
 ) {
     let stopping = shared.stopping.clone();
     let problem = tokio::select! {
-        problem = talk(shared, caller, wish, &mut socket) => problem,
+        problem = talk(shared, caller.clone(), wish, &mut socket) => problem,
+        problem = caller.revoked() => Some(problem),
         () = stopping.begun() => Some(Problem::busy("the server stops")),
     };
     if let Some(problem) = problem {

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 use std::sync::Arc;
 
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::response::Response;
 use bytes::Bytes;
 use flate2::Compression;
@@ -12,14 +12,14 @@ use hyper::header::{CONTENT_ENCODING, HeaderValue};
 use tidewire_flux::{FluxError, Options, Question};
 use tidewire_influxql::QueryError;
 use tidewire_influxql::statement::Statement;
-use tidewire_query::influx::Stopped;
+use tidewire_query::influx::{DAMAGE, Stopped};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::asked::Patience;
 use crate::paths::Shared;
 use crate::paths::query::{accepts_gzip, content_type};
 use crate::reply::{Body, Problem, typed};
-use crate::who::Caller;
+use crate::who::{Authorized, Caller, Read};
 
 /// Shorter answers go out whole, so that an error in the middle still has a status of its own.
 const WHOLE: usize = 1 << 20;
@@ -44,8 +44,7 @@ const CSV: &str = "text/csv; charset=utf-8";
     )
 )]
 pub async fn post(
-    State(shared): State<Arc<Shared>>,
-    caller: Caller,
+    Authorized { shared, caller, .. }: Authorized<Read>,
     request: Request,
 ) -> Result<Response, Problem> {
     answer(shared, caller, request).await.map_err(Problem::of_influxdb_2)
@@ -56,7 +55,6 @@ async fn answer(
     caller: Caller,
     request: Request,
 ) -> Result<Response, Problem> {
-    caller.reads()?;
     let packed = accepts_gzip(request.headers());
     let kind = content_type(request.headers());
     let body = shared.receive(request).await?.whole()?;
@@ -80,6 +78,9 @@ async fn answer(
         let mut ask = |statement: &Statement, database: &str| {
             let database = Some(database).filter(|database| !database.is_empty());
             let answer = shared.influx.run_for(statement, database, &options, &sight, &stop)?;
+            if let Some(damage) = answer.warnings.iter().find(|it| it.starts_with(DAMAGE)) {
+                return Err(QueryError::Read(damage.as_str().into()));
+            }
             // CSV has no place for them.
             answer.warnings.iter().for_each(|warning| tracing::warn!("Flux: {warning}"));
             Ok(answer)
@@ -92,13 +93,11 @@ async fn answer(
         whole = &mut done => Ok(reply(Body::Whole(Some(whole??.into())), packed)),
         Ok(()) = is_long => {
             tokio::spawn(async move {
-                // It ends when nobody takes the answer any more.
-                let _patience = patience;
                 if let Ok(Err(error)) = done.await {
                     tracing::info!(%error, "an answer in Flux was cut off");
                 }
             });
-            Ok(reply(Body::Pieces(body), packed))
+            Ok(reply(Body::Pieces { pieces: body, _query: Some(patience) }, packed))
         }
     }
 }

@@ -1,18 +1,16 @@
 //! Line protocol, as InfluxDB 2 takes it.
 
-use std::sync::Arc;
-
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::response::Response;
 use tidewire_points::Format;
+use tidewire_store::Store;
 
-use crate::paths::Shared;
 use crate::paths::intake::Intake;
 use crate::paths::target::Place;
 use crate::paths::write::unit;
 use crate::reply::Problem;
 use crate::request::Parameters;
-use crate::who::Caller;
+use crate::who::{Authorized, Caller, Write};
 
 /// Takes line protocol into a bucket, which is a database with or without a retention policy.
 #[utoipa::path(
@@ -30,16 +28,17 @@ use crate::who::Caller;
     )
 )]
 pub async fn post(
-    State(shared): State<Arc<Shared>>,
-    caller: Caller,
+    Authorized { shared, caller, .. }: Authorized<Write>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, Problem> {
     let take = async {
         let unit = unit(parameters.get("precision").unwrap_or("ns"))?;
         let intake = Intake::new(caller, &parameters, &request)?;
-        let place = move |shared: &Shared| Place::bucket(&shared.store, parameters.get("bucket"));
-        intake.take(&shared, request, place, Format::Lines, unit).await?.reply()
+        let place = move |store: &Store, caller: &Caller| {
+            Place::bucket(store, caller, parameters.get("bucket"))
+        };
+        intake.take(&shared, request, place, Format::Lines, unit).await?.reply_to_influxdb_2()
     };
     take.await.map_err(Problem::of_influxdb_2)
 }

@@ -1,18 +1,16 @@
 //! Line protocol, as InfluxDB 3 takes it.
 
-use std::sync::Arc;
-
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::response::Response;
 use tidewire_points::Format;
+use tidewire_store::Store;
 
-use crate::paths::Shared;
 use crate::paths::intake::Intake;
 use crate::paths::target::Place;
 use crate::paths::write::unit;
 use crate::reply::Problem;
 use crate::request::Parameters;
-use crate::who::Caller;
+use crate::who::{Authorized, Caller, Write};
 
 /// Takes line protocol into a database, which is made if it is not there.
 #[utoipa::path(
@@ -20,6 +18,7 @@ use crate::who::Caller;
     params(
         ("db" = Option<String>, Query, description = "Database; without it `tidewire`."),
         ("precision" = Option<String>, Query, description = "What times count: auto, nanosecond, microsecond, millisecond or second. Without it the size of each time tells it."),
+        ("accept_partial" = Option<bool>, Query, description = "With false, one wrong line refuses all."),
     ),
     request_body(content = String, content_type = "text/plain", description = "A line for each point."),
     responses(
@@ -29,8 +28,7 @@ use crate::who::Caller;
     )
 )]
 pub async fn post(
-    State(shared): State<Arc<Shared>>,
-    caller: Caller,
+    Authorized { shared, caller, .. }: Authorized<Write>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, Problem> {
@@ -40,9 +38,15 @@ pub async fn post(
             None | Some("auto") => 0,
             Some(precision) => unit(precision)?,
         };
-        let intake = Intake::new(caller, &parameters, &request)?;
-        let place = move |shared: &Shared| Place::bucket(&shared.store, parameters.get("db"));
-        intake.take(&shared, request, place, Format::Lines, unit).await?.reply()
+        let mut intake = Intake::new(caller, &parameters, &request)?;
+        if parameters.get("accept_partial").is_some_and(|value| value.eq_ignore_ascii_case("false"))
+        {
+            intake = intake.atomic()?;
+        }
+        let place = move |store: &Store, caller: &Caller| {
+            Place::bucket(store, caller, parameters.get("db"))
+        };
+        intake.take(&shared, request, place, Format::Lines, unit).await?.reply_to_influxdb_2()
     };
     take.await.map_err(Problem::of_influxdb_2)
 }

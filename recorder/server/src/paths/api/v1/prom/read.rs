@@ -1,13 +1,14 @@
 //! What Prometheus asks for.
 
-use std::ops::ControlFlow;
-use std::sync::Arc;
-
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::response::Response;
-use hyper::header::{CONTENT_ENCODING, HeaderValue};
-use regex::Regex;
-use tidewire_points::prometheus::{Comparison, Matcher, Query, ReadResponse, read_request};
+use hyper::header::{CONTENT_ENCODING, HeaderValue, USER_AGENT};
+use regex::{Regex, RegexBuilder};
+use std::collections::HashSet;
+use std::ops::ControlFlow;
+use tidewire_points::prometheus::{
+    Comparison, Matcher, NON_FINITE, Query, ReadResponse, non_finite_value, read_request,
+};
 use tidewire_store::{DATABASE, TableName, TableView, Value, Want};
 
 use super::packed;
@@ -15,7 +16,7 @@ use crate::asked::{Patience, Wanted};
 use crate::paths::Shared;
 use crate::reply::{Body, Problem, typed};
 use crate::request::Parameters;
-use crate::who::Caller;
+use crate::who::{Authorized, Caller, Read};
 
 /// The label that has the name of a metric.
 const NAME: &str = "__name__";
@@ -24,6 +25,12 @@ const NAME: &str = "__name__";
 const VALUE: &str = "value";
 
 const MILLISECOND: i64 = 1_000_000;
+
+const MAX_REQUEST_BYTES: usize = 1 << 20;
+
+/// Matchers of one query. Each may be a regular expression of [`MAX_PATTERN_BYTES`], compiled.
+const MAX_MATCHERS: usize = 64;
+const MAX_PATTERN_BYTES: usize = 4 << 20;
 
 /// Answers Prometheus (remote read). Each table with a field `value` is a metric.
 #[utoipa::path(
@@ -37,13 +44,19 @@ const MILLISECOND: i64 = 1_000_000;
     )
 )]
 pub async fn post(
-    State(shared): State<Arc<Shared>>,
-    caller: Caller,
+    Authorized { shared, caller, .. }: Authorized<Read>,
     parameters: Parameters,
     request: Request,
 ) -> Result<Response, Problem> {
-    caller.reads()?;
+    let agent = request.headers().get(USER_AGENT).map_or(&b""[..], HeaderValue::as_bytes);
+    let has_classic_names = agent.starts_with(b"Prometheus/2.");
     let bytes = shared.receive(packed(request)).await?.whole()?;
+    if bytes.len() > MAX_REQUEST_BYTES {
+        return Err(Problem::new(
+            413,
+            format!("a read request may have {MAX_REQUEST_BYTES} bytes"),
+        ));
+    }
     let queries = read_request(&bytes).map_err(|error| Problem::new(400, error.to_string()))?;
     let turn = shared.queries.turn().await?;
     let patience = Patience::new(shared.options.max_query_time);
@@ -54,6 +67,7 @@ pub async fn post(
             shared: &here,
             caller: &caller,
             wanted: &wanted,
+            has_classic_names,
             response: ReadResponse::default(),
             left: here.options.max_answer_rows,
         };
@@ -74,6 +88,8 @@ struct Answer<'a> {
     shared: &'a Shared,
     caller: &'a Caller,
     wanted: &'a Wanted,
+    /// Prometheus 2 refuses a whole response for one name with a dot.
+    has_classic_names: bool,
     response: ReadResponse,
     /// Samples that it may still have.
     left: usize,
@@ -92,7 +108,9 @@ impl<'q> Test<'q> {
         let pattern = match matcher.how {
             Comparison::Equal | Comparison::NotEqual => None,
             Comparison::Matches | Comparison::MatchesNot => {
-                let pattern = Regex::new(&format!("^(?:{})$", matcher.value));
+                let pattern = RegexBuilder::new(&format!("^(?:{})$", matcher.value))
+                    .size_limit(MAX_PATTERN_BYTES)
+                    .build();
                 Some(pattern.map_err(|error| Problem::new(400, error.to_string()))?)
             }
         };
@@ -112,6 +130,12 @@ impl<'q> Test<'q> {
 
 impl Answer<'_> {
     fn add(&mut self, database: &str, query: &Query) -> Result<(), Problem> {
+        if query.matchers.len() > MAX_MATCHERS {
+            return Err(Problem::new(400, format!("a query may have {MAX_MATCHERS} matchers")));
+        }
+        if self.wanted.is_over() {
+            return Err(Problem::new(408, "the query was stopped since it took too long"));
+        }
         let tests = query.matchers.iter().map(Test::new).collect::<Result<Vec<_>, _>>()?;
         let (names, labels): (Vec<_>, Vec<_>) =
             tests.into_iter().partition(|test| test.label == NAME);
@@ -120,15 +144,19 @@ impl Answer<'_> {
         let tables = self.shared.store.tables();
         let catalog = tables.catalog();
         let policy = catalog.databases.get(database).map(|database| &database.default);
+        let is_classic = self.has_classic_names;
+        let metric = |table: &TableName| {
+            if is_classic { classic(&table.name, ":") } else { table.name.clone() }
+        };
         let here = |table: &&TableName| {
             table.database == database
                 && Some(&table.policy) == policy
                 && self.caller.may_read(&catalog.title(table))
-                && names.iter().all(|test| test.passes(&table.name))
+                && names.iter().all(|test| test.passes(&metric(table)))
         };
         for table in catalog.tables.iter().filter(here) {
             if let Some(view) = tables.view(table, &(first..=last))? {
-                self.read(&table.name, &view, &labels, first, last)?;
+                self.read(&metric(table), &view, &labels, first, last)?;
             }
         }
         self.response.end();
@@ -143,11 +171,16 @@ impl Answer<'_> {
         first: i64,
         last: i64,
     ) -> Result<(), Problem> {
-        let Some(field) = view.fields().iter().position(|field| *field.name == *VALUE) else {
+        let field = |name: &str| view.fields().iter().position(|field| *field.name == *name);
+        let fields: Vec<usize> = [VALUE, NON_FINITE].into_iter().filter_map(field).collect();
+        if fields.is_empty() {
             return Ok(());
-        };
+        }
         let all = view.all_series();
-        let tags: Vec<Option<usize>> = labels.iter().map(|test| all.tag(test.label)).collect();
+        let names = label_names(all.tags().map(|tag| &**tag).collect(), self.has_classic_names);
+        let tags: Vec<_> =
+            labels.iter().map(|test| names.iter().position(|it| it == test.label)).collect();
+        let (has_value, has_others) = (field(VALUE).is_some(), field(NON_FINITE).is_some());
         let mut series = view.series_in(&(first..=last));
         series.retain(|series| {
             labels
@@ -155,14 +188,13 @@ impl Answer<'_> {
                 .zip(&tags)
                 .all(|(test, tag)| test.passes(tag.map_or("", |tag| all.value(*series, tag))))
         });
-        let fields = [field];
         let want = Want { times: first..=last, ..Want::new(&series, &fields) };
         let (mut latest, mut samples) = (None, Vec::new());
         let Self { response, left, wanted, .. } = self;
         let mut end = |series: Option<u32>, samples: &mut Vec<(i64, f64)>| {
             if let Some(series) = series.filter(|_| !samples.is_empty()) {
-                let tags = all.tags().enumerate();
-                let labels = tags.map(|(at, tag)| (&**tag, all.value(series, at)));
+                let labels =
+                    names.iter().enumerate().map(|(at, tag)| (&**tag, all.value(series, at)));
                 response.add(labels.chain([(NAME, name)]), samples.drain(..));
             }
         };
@@ -175,12 +207,18 @@ impl Answer<'_> {
                 end(latest.replace(series), &mut samples);
             }
             for (time, row) in piece.times.iter().zip(piece.rows.clone()) {
-                let value = match piece.cells[0].and_then(|cells| cells.get(row)) {
+                let cell = |at: usize| piece.cells[at].and_then(|cells| cells.get(row));
+                let value = match cell(0).filter(|_| has_value) {
                     Some(Value::Float(value)) => value,
                     Some(Value::Integer(value)) => value as f64,
                     Some(Value::Unsigned(value)) => value as f64,
                     Some(Value::Boolean(value)) => f64::from(u8::from(value)),
-                    _ => continue,
+                    _ => match cell(fields.len() - 1).filter(|_| has_others) {
+                        Some(Value::Text(text)) if let Some(value) = non_finite_value(text) => {
+                            value
+                        }
+                        _ => continue,
+                    },
                 };
                 let time = time.div_euclid(MILLISECOND);
                 match samples.last_mut() {
@@ -201,4 +239,28 @@ impl Answer<'_> {
         end(latest, &mut samples);
         over.map_or(Ok(()), Err)
     }
+}
+
+/// The label of each tag. Tags that need no other name keep theirs; the others get underscores until they are unique.
+fn label_names(tags: Vec<&str>, is_classic: bool) -> Vec<String> {
+    let name = |tag: &str| if is_classic { classic(tag, "") } else { tag.to_owned() };
+    let mut taken: HashSet<String> =
+        tags.iter().chain([&NAME]).map(|tag| (*tag).to_owned()).collect();
+    let unique = |tag: &str| {
+        let mut own = name(tag);
+        if own != tag || tag == NAME {
+            while !taken.insert(own.clone()) {
+                own.push('_');
+            }
+        }
+        own
+    };
+    tags.into_iter().map(unique).collect()
+}
+
+/// A name of letters, digits, `_` and `also`, which does not begin with a digit.
+fn classic(name: &str, also: &str) -> String {
+    let plain =
+        name.chars().map(|c| if c.is_ascii_alphanumeric() || also.contains(c) { c } else { '_' });
+    name.starts_with(|c: char| c.is_ascii_digit()).then_some('_').into_iter().chain(plain).collect()
 }

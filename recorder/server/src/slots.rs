@@ -1,0 +1,115 @@
+//! The limit on connections. When it is reached, the connection that has been idle longest makes room.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
+
+/// A connection that has been idle for less may be about to send a request.
+const MIN_IDLE: Duration = Duration::from_secs(1);
+
+/// How often a new connection looks for an idle one.
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+
+/// All connections of a server.
+#[derive(Debug)]
+pub struct Slots {
+    free: Arc<Semaphore>,
+    count: u32,
+    open: Mutex<(u64, HashMap<u64, Arc<Activity>>)>,
+}
+
+#[derive(Debug)]
+struct Activity {
+    /// Open requests, and when the last one ended.
+    requests: Mutex<(usize, Instant)>,
+    evicted: Notify,
+}
+
+/// One connection, until it is dropped.
+#[derive(Debug)]
+pub struct Slot {
+    slots: Arc<Slots>,
+    id: u64,
+    activity: Arc<Activity>,
+    _permit: Option<OwnedSemaphorePermit>,
+}
+
+/// A request of a connection, until it is dropped.
+#[derive(Debug)]
+pub struct Busy(Arc<Activity>);
+
+impl Slots {
+    pub fn new(count: usize) -> Arc<Self> {
+        Arc::new(Self {
+            free: Arc::new(Semaphore::new(count)),
+            count: count as u32,
+            open: Mutex::default(),
+        })
+    }
+
+    /// Waits for a slot.
+    pub async fn take(self: &Arc<Self>) -> Slot {
+        let permit = loop {
+            if self.free.available_permits() == 0 {
+                self.evict();
+            }
+            if let Ok(permit) = timeout(RETRY_INTERVAL, self.free.clone().acquire_owned()).await {
+                break permit.ok();
+            }
+        };
+        let activity = Arc::new(Activity {
+            requests: Mutex::new((0, Instant::now())),
+            evicted: Notify::new(),
+        });
+        let (last, open) = &mut *self.open.lock();
+        *last += 1;
+        open.insert(*last, activity.clone());
+        Slot { slots: self.clone(), id: *last, activity, _permit: permit }
+    }
+
+    /// Closes the connection that has been idle longest, if there is one.
+    pub fn evict(&self) {
+        let open = &mut self.open.lock().1;
+        let idle = open.iter().filter_map(|(id, activity)| {
+            let (requests, since) = *activity.requests.lock();
+            (requests == 0 && since.elapsed() >= MIN_IDLE).then_some((since, *id))
+        });
+        if let Some(activity) = idle.min().and_then(|(_, id)| open.remove(&id)) {
+            activity.evicted.notify_one();
+        }
+    }
+
+    /// Returns when all connections have ended.
+    pub async fn drained(&self) {
+        let _all = self.free.acquire_many(self.count).await;
+    }
+}
+
+impl Slot {
+    pub fn begin_request(&self) -> Busy {
+        self.activity.requests.lock().0 += 1;
+        Busy(self.activity.clone())
+    }
+
+    /// Returns when the connection has to make room.
+    pub async fn evicted(&self) {
+        self.activity.evicted.notified().await;
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        self.slots.open.lock().1.remove(&self.id);
+    }
+}
+
+impl Drop for Busy {
+    fn drop(&mut self) {
+        let mut requests = self.0.requests.lock();
+        *requests = (requests.0 - 1, Instant::now());
+    }
+}
