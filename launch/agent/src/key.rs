@@ -9,8 +9,9 @@ use std::sync::Arc;
 use rustls::crypto::ring;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use rustls::sign::CertifiedKey;
+use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use crate::Error;
+use crate::{Error, tls};
 
 /// What stands before the 32 bytes of an Ed25519 key in PKCS #8 (RFC 8410, 7).
 const PKCS8: [u8; 16] = [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20];
@@ -62,6 +63,19 @@ impl Key {
         };
         write().map_err(|why| Error::KeyFile { path: path.to_owned(), why })?;
         Self::read(path)
+    }
+
+    /// The key of 32 secret bytes.
+    pub fn from_seed(seed: &[u8; 32]) -> Option<Self> {
+        Self::of(seed)
+    }
+
+    /// Both ends of TLS between holders of this key, for connections of the caller's own.
+    ///
+    /// # Errors
+    /// The TLS library refuses the configuration.
+    pub fn tls(&self) -> Result<(TlsConnector, TlsAcceptor), rustls::Error> {
+        Ok((Arc::new(tls::client(self)?).into(), Arc::new(tls::server(self)?).into()))
     }
 
     fn of(secret: &[u8]) -> Option<Self> {

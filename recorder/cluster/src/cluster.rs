@@ -10,8 +10,8 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use openraft::BasicNode;
 use openraft::error::Fatal;
+use openraft::{BasicNode, Config};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tidewire_store::Store;
@@ -23,16 +23,19 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::desk::Desk;
-use crate::link::{Call, Greeter, Peer, listen};
+use crate::link::{Call, Greeter, Peer, Tls, listen};
 use crate::packed::Packs;
 use crate::raft::keys::Keys;
 use crate::raft::log::Log;
 use crate::raft::machine::Machine;
 use crate::raft::network::Network;
-use crate::raft::{Raft, config, files};
+use crate::raft::{Raft, config, files, repair};
 use crate::room::Room;
 use crate::voice::{Agreed, Ended, SOON, Voice};
-use crate::{ClusterError, ClusterOptions, company, keeper, packed, snapshot, volumes};
+use crate::{
+    ClusterError, ClusterOptions, Extensions, company, gossip, heal, keeper, packed, snapshot,
+    volumes,
+};
 
 /// Threads that talk to the others and write the log.
 const THREADS: usize = 4;
@@ -89,7 +92,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    const FILE: &str = "node.json";
+    pub const FILE: &str = "node.json";
 
     pub fn write(&self, dir: &Path) -> std::io::Result<()> {
         files::write(&dir.join(Self::FILE), self)
@@ -110,6 +113,21 @@ impl Cluster {
     /// # Errors
     /// The address cannot be used, the store has rows of its own and joins others, or the log is damaged.
     pub fn start(store: &Arc<Store>, options: ClusterOptions) -> Result<Self, ClusterError> {
+        Self::start_with(store, options, Extensions::default())
+    }
+
+    /// The same with encryption, or with more state to keep alike.
+    ///
+    /// # Errors
+    /// As [`Self::start`], and encryption without a secret.
+    pub fn start_with(
+        store: &Arc<Store>,
+        options: ClusterOptions,
+        extensions: Extensions,
+    ) -> Result<Self, ClusterError> {
+        if extensions.encrypt && options.secret.as_deref().unwrap_or("").is_empty() {
+            return Err(ClusterError::NoKey);
+        }
         let address = options.address;
         if address.ip().is_unspecified() {
             return Err(ClusterError::Nowhere(address));
@@ -124,7 +142,7 @@ impl Cluster {
             .build()
             .map_err(|source| ClusterError::Listen { address, source })?;
         let replaced = Arc::new(AtomicBool::new(false));
-        let begun = runtime.block_on(begin(store, options, replaced.clone()));
+        let begun = runtime.block_on(begin(store, options, extensions, replaced.clone()));
         let (voice, address) = match begun {
             Ok(begun) => begun,
             Err(error) => {
@@ -220,6 +238,7 @@ impl Drop for Cluster {
 async fn begin(
     store: &Arc<Store>,
     options: ClusterOptions,
+    extensions: Extensions,
     replaced: Arc<AtomicBool>,
 ) -> Result<(Arc<Voice>, SocketAddr), ClusterError> {
     let dir: PathBuf = store.dir().join(snapshot::DIR);
@@ -274,6 +293,7 @@ async fn begin(
         name: name.clone(),
         http: options.http.clone(),
         cluster,
+        tls: Tls::new(&secret, extensions.encrypt),
         secret,
         moved: Mutex::default(),
         strangers: Mutex::default(),
@@ -286,8 +306,10 @@ async fn begin(
         }
     }
     let (reach, reached) = watch::channel(0);
+    let repair = repair::prepare(&dir, me)?;
     let log = Log::open(&dir, options.keep_log_bytes)?;
-    let last = log.last().map_or(0, |last| last.index);
+    let last =
+        log.last().map_or(0, |last| last.index).max(repair.as_ref().map_or(0, |it| it.ahead));
     let machine = Machine::open(store.clone(), dir.clone(), last, reach)?;
     let heard = (machine.writers(), machine.held(), Packs::new(machine.marks()));
     let network = Network {
@@ -297,12 +319,16 @@ async fn begin(
         peers: HashMap::new(),
     };
     let start = |error: &dyn std::fmt::Display| ClusterError::Start(error.to_string());
-    let raft = Raft::new(me, Arc::new(config()), network, log.clone(), machine).await;
+    let config = Config { enable_elect: repair.is_none(), ..config() };
+    let raft = Raft::new(me, Arc::new(config), network, log.clone(), machine).await;
     let raft = raft.map_err(|error| start(&error))?;
     let desk = Desk::open(raft.clone());
     let voice = Voice::new(raft.clone(), desk, greeter.clone(), reached, heard, store);
-    let room =
-        Arc::new(Room::new(voice.clone(), store.clone(), log.clone(), dir.clone(), replaced));
+    *voice.repair.lock() = repair;
+    voice.unsynced.store(extensions.gossip.len(), Ordering::Release);
+    let states = extensions.gossip.clone();
+    let room = Room::new(voice.clone(), store.clone(), log.clone(), dir.clone(), replaced, states);
+    let room = Arc::new(room);
     tokio::spawn(listen(listener, greeter, room));
     let begun = raft.is_initialized().await.map_err(|error| start(&error))?;
     if !begun && options.join.is_empty() {
@@ -315,6 +341,10 @@ async fn begin(
         let members = BTreeMap::from([(me, BasicNode::new(&name))]);
         raft.initialize(members).await.map_err(|error| start(&error))?;
     }
+    for (name, state) in extensions.gossip {
+        tokio::spawn(gossip::pull(voice.clone(), name, state));
+    }
+    tokio::spawn(heal::watch(voice.clone(), store.clone(), log.clone()));
     tokio::spawn(keeper::keep(
         voice.clone(),
         store.clone(),

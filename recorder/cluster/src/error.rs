@@ -26,6 +26,25 @@ pub enum ClusterError {
          TIDEWIRE_CLUSTER_SECRET, or use 127.0.0.1"
     )]
     NoSecret(SocketAddr),
+    /// There is nothing to derive a key from.
+    #[error(
+        "encryption needs a secret: give all recorders of the cluster the same in TIDEWIRE_CLUSTER_SECRET"
+    )]
+    NoKey,
+    /// Its log is damaged, and it is the only recorder.
+    #[error(
+        "{}, offset {offset}: {what}, and no other recorder can repair it; restore a backup, or move the folder `cluster` \
+         away to begin a new cluster with the rows that the recording has",
+        path.display()
+    )]
+    Unrepairable {
+        /// The file.
+        path: PathBuf,
+        /// Where in it, in bytes.
+        offset: u64,
+        /// What is wrong there.
+        what: String,
+    },
     /// The others would not find it.
     #[error("{0} is no address under which others reach this machine: give the one that they use")]
     Nowhere(SocketAddr),

@@ -16,6 +16,7 @@ use crate::cluster::Identity;
 use crate::link::{Answer, Call, STRANGER};
 use crate::raft::files;
 use crate::raft::log::{Log, NEAR};
+use crate::raft::repair::Repair;
 use crate::voice::Voice;
 
 const TICK: Duration = Duration::from_millis(500);
@@ -63,6 +64,7 @@ pub async fn keep(voice: Arc<Voice>, store: Arc<Store>, log: Log, keep: u64, dir
             return;
         }
         store.expect_packed(now.current_leader.is_some_and(|leader| leader != voice.me));
+        finish_repair(&voice, &log, &dir);
         step_aside(&voice, &store).await;
         {
             let members = now.membership_config.membership();
@@ -93,6 +95,14 @@ pub async fn keep(voice: Arc<Voice>, store: Arc<Store>, log: Log, keep: u64, dir
     }
 }
 
+fn finish_repair(voice: &Voice, log: &Log, dir: &Path) {
+    let mut repair = voice.repair.lock();
+    if repair.as_ref().is_some_and(|it| it.is_done(log.last())) && Repair::finish(dir).is_ok() {
+        *repair = None;
+        tracing::warn!("the log of this recorder is repaired");
+    }
+}
+
 /// A recorder whose disk is full lets another one lead, if that one has room.
 async fn step_aside(voice: &Voice, store: &Store) {
     let is_full = block_in_place(|| store.refusal().is_some());
@@ -105,7 +115,7 @@ async fn step_aside(voice: &Voice, store: &Store) {
     voice.desk.close(aside);
     voice.raft.runtime_config().heartbeat(!aside);
     // Who has more than all others has to be able to lead.
-    voice.raft.runtime_config().elect(!able(0));
+    voice.raft.runtime_config().elect(!able(0) && voice.repair.lock().is_none());
 }
 
 /// Asks another recorder to let this one in.

@@ -1,6 +1,6 @@
 //! Recorders that keep the same rows and survive each other.
 //!
-//! It may use `tidewire-store` and `tidewire-idl` only. Each recorder of a cluster has a whole [`Store`](tidewire_store::Store). A
+//! Each recorder of a cluster has a whole [`Store`](tidewire_store::Store). A
 //! [`Cluster`] carries what is written to one of them to all, in one order, and answers when most have it on disk.
 //! `order` is what they agree on. `raft` agrees, by way of openraft. `link` talks to the others. `volumes` has old data kept by
 //! some of them only.
@@ -30,6 +30,9 @@ mod cluster;
 mod company;
 mod desk;
 mod error;
+mod gossip;
+mod guest;
+mod heal;
 mod keeper;
 mod link;
 mod options;
@@ -44,4 +47,7 @@ mod volumes;
 
 pub use cluster::{Cluster, Status, View};
 pub use error::ClusterError;
-pub use options::ClusterOptions;
+pub use gossip::Gossip;
+pub use guest::Guest;
+pub use options::{ClusterOptions, Extensions};
+pub use raft::repair::verify;

@@ -1,6 +1,10 @@
 //! Where a recorder meets the others.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
+
+use crate::Gossip;
 
 /// Settings of [`Cluster::start`](crate::Cluster::start).
 ///
@@ -30,6 +34,22 @@ pub struct ClusterOptions {
     pub secret: Option<String>,
     /// Bytes of the log that are kept for recorders that come back. One that missed more gets all files anew.
     pub keep_log_bytes: u64,
+}
+
+/// Further settings, for [`Cluster::start_with`](crate::Cluster::start_with).
+#[derive(Clone, Default)]
+#[non_exhaustive]
+pub struct Extensions {
+    /// Talk to other recorders over TLS only. The key is derived from the secret.
+    pub encrypt: bool,
+    /// State beside the rows that is kept the same on all recorders, by name.
+    pub gossip: BTreeMap<String, Arc<dyn Gossip>>,
+}
+
+impl std::fmt::Debug for Extensions {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Extensions {{ encrypt: {}, gossip: {:?} }}", self.encrypt, self.gossip.keys())
+    }
 }
 
 impl ClusterOptions {

@@ -94,7 +94,7 @@ impl Pieces {
                 written => IoSlice::advance_slices(&mut left, written),
             }
         }
-        Ok(())
+        to.flush().await
     }
 }
 

@@ -16,12 +16,14 @@ use tokio::sync::Mutex;
 use tokio::task::block_in_place;
 use tokio::time::timeout;
 
+use crate::gossip::{self, States};
+use crate::heal::Transfers;
 use crate::keeper;
 use crate::link::{Answer, Call, Peer, Serve};
 use crate::raft::log::{Log, NEAR};
 use crate::raft::saved::Saved;
 use crate::raft::{Vote, entry};
-use crate::snapshot::Incoming;
+use crate::snapshot::{Incoming, Purpose};
 use crate::voice::{PATIENCE, SOON, Voice};
 use crate::volumes::lend::Shelf;
 
@@ -44,6 +46,8 @@ pub struct Room {
     replaced: Arc<AtomicBool>,
     /// Files that others read.
     shelf: Shelf,
+    transfers: Transfers,
+    gossip: States,
 }
 
 impl Room {
@@ -53,18 +57,36 @@ impl Room {
         log: Log,
         dir: PathBuf,
         replaced: Arc<AtomicBool>,
+        gossip: States,
     ) -> Self {
-        let (writing, incoming, closed, shelf) = Default::default();
-        Self { voice, store, log, dir, writing, incoming, closed, replaced, shelf }
+        let (writing, incoming, closed, shelf, transfers) = Default::default();
+        Self {
+            voice,
+            store,
+            log,
+            dir,
+            writing,
+            incoming,
+            closed,
+            replaced,
+            shelf,
+            transfers,
+            gossip,
+        }
     }
 
     /// An answer with the bytes behind it.
     async fn give(&self, call: Call, body: Bytes) -> Result<(Answer, Bytes), String> {
-        let Call::Read { volume, file, offset, length } = call else {
-            return self.take(call, body).await.map(|answer| (answer, Bytes::new()));
+        let bytes = match call {
+            Call::Read { volume, file, offset, length } => {
+                block_in_place(|| self.shelf.read(&self.store, volume, file, offset, length))
+            }
+            Call::Gossip { name, known } => {
+                block_in_place(|| gossip::serve(&self.gossip, &name, &known))
+            }
+            call => return self.take(call, body).await.map(|answer| (answer, Bytes::new())),
         };
-        let read = || self.shelf.read(&self.store, volume, file, offset, length);
-        Ok((Answer::Bytes, block_in_place(read)?))
+        Ok((Answer::Bytes, bytes?))
     }
 
     async fn take(&self, call: Call, body: Bytes) -> Result<Answer, String> {
@@ -91,6 +113,15 @@ impl Room {
                 raft.append_entries(request).await.map(Answer::Append).map_err(|error| text(&error))
             }
             Call::Vote(request) => {
+                if self
+                    .voice
+                    .repair
+                    .lock()
+                    .as_ref()
+                    .is_some_and(|it| !it.admits(request.last_log_id))
+                {
+                    return Err("this recorder does not vote until its log is repaired".into());
+                }
                 raft.vote(request).await.map(Answer::Vote).map_err(|error| text(&error))
             }
             Call::Order => {
@@ -128,6 +159,7 @@ impl Room {
                     free,
                     volumes: Some(volumes),
                     moving,
+                    damaged: block_in_place(|| self.store.damage()).len() as u64,
                 })
             }
             Call::Live => {
@@ -150,7 +182,18 @@ impl Room {
             Call::Packed(offer) => {
                 self.voice.packs.take(&self.voice, &self.store, *offer, body).await
             }
-            Call::Read { .. } => Err("its answer has bytes".into()),
+            Call::Heal { node, address } => {
+                self.transfers.poll(&self.voice, &self.store, &self.log, node, address).await?;
+                Ok(Answer::Bytes)
+            }
+            Call::Flush => {
+                let last = self.voice.leaders_last().await.ok_or("the cluster has no leader")?;
+                let mut now = self.voice.reached.clone();
+                let there = timeout(CATCH_UP, now.wait_for(|now| *now >= last)).await.is_ok();
+                block_in_place(|| self.store.sync()).map_err(|error| text(&error))?;
+                there.then_some(Answer::Bytes).ok_or_else(|| "it is behind the others".into())
+            }
+            Call::Read { .. } | Call::Gossip { .. } => Err("its answer has bytes".into()),
             Call::Visit => Err("only a new connection can be for something else".into()),
             Call::Begin { vote, number, bytes } => {
                 let own = raft.with_raft_state(|state| *state.vote_ref()).await;
@@ -187,14 +230,19 @@ impl Room {
                 taken.map_err(|error| text(&error))?;
                 Ok(Answer::Taken { vote })
             }
-            Call::End { vote, number, saved } => {
+            Call::End { vote, number, saved, purpose } => {
+                if purpose == Purpose::Heal {
+                    let (mut now, last) =
+                        (self.voice.reached.clone(), saved.applied.map_or(0, |id| id.index));
+                    let _ = timeout(CATCH_UP, now.wait_for(|now| *now >= last)).await;
+                }
                 let mut incoming = self.incoming.lock().await;
                 let incoming = incoming.take_if(|incoming| incoming.number == number);
                 let incoming = incoming.ok_or("another recording comes")?;
                 self.closed.store(true, Ordering::Release);
                 // Entries that were let in before that.
                 let _turn = self.writing.lock().await;
-                let taken = self.take_over(vote, incoming, *saved).await;
+                let taken = self.take_over(vote, incoming, *saved, purpose).await;
                 if !matches!(taken, Ok(None)) {
                     self.closed.store(false, Ordering::Release);
                 }
@@ -210,6 +258,7 @@ impl Room {
         vote: Vote,
         incoming: Incoming,
         saved: Saved,
+        purpose: Purpose,
     ) -> Result<Option<Vote>, String> {
         let text = |error: &dyn std::fmt::Display| error.to_string();
         let raft = &self.voice.raft;
@@ -219,10 +268,18 @@ impl Room {
         let applied = raft.metrics().borrow().last_applied;
         // Of the same leader it has more than it gets.
         let more = self.log.last().filter(|last| last.leader_id == CommittedLeaderId::from(vote));
-        if own > vote || applied.max(more) >= saved.applied {
+        let fits = match purpose {
+            Purpose::CatchUp => own <= vote && applied.max(more) < saved.applied,
+            // The own log brings it up to date.
+            Purpose::Heal => {
+                (self.log.purged()..=self.log.last()).contains(&saved.applied)
+                    && saved.applied.map_or(0, |id| id.index) <= *self.voice.reached.borrow()
+            }
+        };
+        if !fits {
             return Ok(Some(own));
         }
-        block_in_place(|| incoming.end(saved)).map_err(|error| text(&error))?;
+        block_in_place(|| incoming.end(saved, purpose)).map_err(|error| text(&error))?;
         self.replaced.store(true, Ordering::Release);
         let raft = raft.clone();
         tokio::spawn(async move { raft.shutdown().await });

@@ -10,9 +10,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use tidewire_store::Store;
 use tidewire_store::agree::while_closed;
 use tidewire_store::volumes::has_more;
+use tidewire_store::{Problem, Store, StoreError};
 use tokio::task::{block_in_place, spawn_blocking};
 
 use crate::ClusterError;
@@ -41,14 +41,36 @@ const RECORDING: &str = "recording";
 const READY: &str = "ready.json";
 
 /// What a recording consists of, as far as the cluster keeps it alike.
-const PARTS: [&str; 6] =
-    ["journal", "catalog.twl", "parts", "index", "volumes.json", "tidewire.json"];
+const PARTS: [&str; 7] =
+    ["journal", "catalog.twl", "parts", "index", "volumes.json", ROLLUPS, "tidewire.json"];
+
+/// Older releases refuse this file, and never ask to be healed.
+const ROLLUPS: &str = "rollups.json";
 
 /// A recording that has come whole.
 #[derive(Serialize, Deserialize)]
 struct Ready {
     vote: Vote,
     saved: Saved,
+    #[serde(default)]
+    purpose: Purpose,
+}
+
+/// Why a recording is sent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Purpose {
+    /// The receiver has missed too much of the log. Its own log goes.
+    #[default]
+    CatchUp,
+    /// The receiver's files are damaged. Its log stays, since it has acknowledged those entries.
+    Heal,
+}
+
+/// Known damage in the files that recorders send each other.
+pub fn damage(store: &Store) -> Option<Problem> {
+    let is_sent =
+        |it: &Problem| PARTS.iter().any(|part| it.file.starts_with(store.dir().join(part)));
+    store.damage().into_iter().find(is_sent)
 }
 
 /// Removes a folder in the end.
@@ -67,7 +89,13 @@ pub async fn send(
     log: &Log,
     vote: Vote,
     mut saved: Saved,
+    purpose: Purpose,
 ) -> io::Result<Vote> {
+    let check = || match block_in_place(|| damage(store)) {
+        Some(problem) => Err(io::Error::other(format!("its own files are damaged: {problem}"))),
+        None => Ok(()),
+    };
+    check()?;
     let (own, number) = (vote, rand::random::<u64>() >> 11);
     let ask = async |call, body| match peer.call(call, body).await? {
         Answer::Taken { vote } => Ok(vote),
@@ -81,9 +109,13 @@ pub async fn send(
     }
     let dir = store.dir().join(DIR).join(format!("{COPY}{:016x}", rand::random::<u64>()));
     let copy = Gone(dir.clone());
-    let store = store.clone();
-    let copied = spawn_blocking(move || store.copy_to(&dir)).await?;
+    // Before the rows that it speaks of.
+    let rollups = fs::read(store.dir().join(ROLLUPS)).ok().filter(|_| purpose == Purpose::Heal);
+    let source = store.clone();
+    let copied = spawn_blocking(move || source.copy_to(&dir).map(|()| source.scrub())).await?;
     copied.map_err(|error| io::Error::other(error.to_string()))?;
+    check()?;
+    rollups.map_or(Ok(()), |rollups| fs::write(copy.0.join(ROLLUPS), rollups))?;
     saved.ahead = log.last().map_or(0, |last| last.index);
     for path in list(&copy.0)? {
         let name = path.strip_prefix(&copy.0).unwrap_or(&path).to_string_lossy().into_owned();
@@ -97,7 +129,7 @@ pub async fn send(
             ask(Call::Piece { vote: own, number, file: name.clone() }, piece.into()).await?;
         }
     }
-    ask(Call::End { vote: own, number, saved: Box::new(saved) }, Bytes::new()).await
+    ask(Call::End { vote: own, number, saved: Box::new(saved), purpose }, Bytes::new()).await
 }
 
 /// All files in a folder and those in it.
@@ -183,7 +215,7 @@ impl Incoming {
     }
 
     /// All is there: it takes the place of the old one when the recorder opens its recording the next time.
-    pub fn end(mut self, saved: Saved) -> io::Result<()> {
+    pub fn end(mut self, saved: Saved, purpose: Purpose) -> io::Result<()> {
         self.settle()?;
         let recording = self.dir.join(RECORDING);
         for part in fs::read_dir(&recording)? {
@@ -193,7 +225,7 @@ impl Incoming {
             }
         }
         files::sync_dir(&recording)?;
-        files::write(&self.dir.join(READY), &Ready { vote: self.vote, saved })?;
+        files::write(&self.dir.join(READY), &Ready { vote: self.vote, saved, purpose })?;
         files::sync_dir(self.dir.parent().unwrap_or(Path::new(".")))?;
         self.whole = true;
         Ok(())
@@ -230,7 +262,11 @@ fn take_over(recording: &Path, cluster: &Path, incoming: &Path) -> Result<(), Cl
     let Some(ready) = files::read::<Ready>(&incoming.join(READY))? else { return Ok(()) };
     let before = cluster.join(BEFORE);
     // After a crash in between, it is known by then.
-    if !before.exists() && has_more(recording, &incoming.join(RECORDING))? {
+    let has_more = match has_more(recording, &incoming.join(RECORDING)) {
+        Err(StoreError::Damaged { .. }) if ready.purpose == Purpose::Heal => false,
+        has_more => has_more?,
+    };
+    if !before.exists() && has_more {
         fs::create_dir(&before).map_err(ClusterError::io(&before))?;
     }
     let replace = || {
@@ -250,18 +286,21 @@ fn take_over(recording: &Path, cluster: &Path, incoming: &Path) -> Result<(), Cl
             }
         }
         files::sync_dir(recording)?;
-        // The log goes on behind it.
-        let log = cluster.join("log");
-        if log.exists() {
-            fs::remove_dir_all(&log)?;
-        }
-        if let Some(applied) = ready.saved.applied {
-            files::write(&cluster.join("purged.json"), &applied)?;
+        if ready.purpose == Purpose::CatchUp {
+            // The log goes on behind it.
+            let log = cluster.join("log");
+            if log.exists() {
+                fs::remove_dir_all(&log)?;
+            }
+            fs::write(cluster.join("committed"), "")?;
+            if let Some(applied) = ready.saved.applied {
+                files::write(&cluster.join("purged.json"), &applied)?;
+            }
         }
         files::write(&cluster.join("applied.json"), &ready.saved)?;
         let vote = cluster.join("vote.json");
         let known = files::read::<Vote>(&vote).ok().flatten();
-        if known.is_none_or(|known| known < ready.vote) {
+        if ready.purpose == Purpose::CatchUp && known.is_none_or(|known| known < ready.vote) {
             files::write(&vote, &ready.vote)?;
         }
         fs::remove_file(incoming.join(READY))?;

@@ -6,7 +6,7 @@ use std::fs;
 use std::io;
 use std::net::TcpStream;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -29,6 +29,7 @@ use crate::desk::Desk;
 use crate::link::{Answer, Call, Greeter, Peer, visit};
 use crate::order::{Done, Head, Order};
 use crate::packed::Packs;
+use crate::raft::repair::Repair;
 use crate::raft::writers::Writers;
 use crate::raft::{ELECTION, Raft};
 use crate::snapshot::DIR;
@@ -85,6 +86,10 @@ pub struct Voice {
     pub refused: Mutex<Option<String>>,
     /// Why this recorder had better stop, if so.
     pub wrong: Mutex<Option<String>>,
+    /// The repair of its log, while that goes on.
+    pub repair: Mutex<Option<Repair>>,
+    /// Gossiped states that it has not pulled since its start.
+    pub unsynced: AtomicUsize,
     sender: u64,
     numbers: Mutex<Numbers>,
     peers: Mutex<HashMap<String, Arc<Peer>>>,
@@ -140,6 +145,8 @@ impl Voice {
             is_mourned: AtomicBool::default(),
             refused: Mutex::default(),
             wrong: Mutex::default(),
+            repair: Mutex::default(),
+            unsynced: AtomicUsize::default(),
             sender: rand::random::<u64>() >> 11,
             numbers: Mutex::default(),
             peers: Mutex::default(),
@@ -186,7 +193,23 @@ impl Voice {
         let silent = known.millis_since_quorum_ack.is_some_and(|silent| silent > SILENT);
         let lacks =
             known.current_leader.is_none() || silent && members.voter_ids().nth(1).is_some();
-        lacks.then(|| format!("{TOO_FEW}{}", why()))
+        if lacks {
+            return Some(format!("{TOO_FEW}{}", why()));
+        }
+        let is_synced = self.unsynced.load(Ordering::Acquire) == 0;
+        (!is_synced).then(|| "this recorder waits for the cluster's tokens and settings".to_owned())
+    }
+
+    /// The last entry of the leader's log.
+    pub async fn leaders_last(&self) -> Option<u64> {
+        let (leader, address) = self.leader()?;
+        if leader == self.me {
+            return self.raft.metrics().borrow().last_log_index;
+        }
+        match timeout(SOON, self.peer(&address).call(Call::Tell, Bytes::new())).await {
+            Ok(Ok(Answer::Told { last, .. })) => Some(last),
+            _ => None,
+        }
     }
 
     async fn attempt(&self, order: &Bytes) -> Option<Done> {
@@ -262,6 +285,11 @@ impl Voice {
 
     /// Asks all recorders, also this one, how they are.
     pub async fn members(&self) -> Vec<Member> {
+        self.members_with_damage().await.into_iter().map(|(member, _)| member).collect()
+    }
+
+    /// The same, each with the number of its damaged files.
+    pub async fn members_with_damage(&self) -> Vec<(Member, u64)> {
         let known = self.raft.metrics().borrow().clone();
         let members = known.membership_config.membership();
         let voters: BTreeSet<u64> = members.voter_ids().collect();
@@ -280,11 +308,14 @@ impl Voice {
             .collect();
         if asked.is_empty() {
             let (address, http) = (self.greeter.name.clone(), self.greeter.http.clone());
-            return vec![Member { address, http, here: true, answers: true, ..Member::default() }];
+            return vec![(
+                Member { address, http, here: true, answers: true, ..Member::default() },
+                0,
+            )];
         }
         let (mut all, mut last) = (Vec::new(), known.last_log_index.unwrap_or(0));
         for (mut member, answer) in asked {
-            let mut reached = 0;
+            let (mut reached, mut damaged_files) = (0, 0);
             if let Ok(Ok(Ok(Answer::Told {
                 applied,
                 full,
@@ -293,19 +324,20 @@ impl Voice {
                 free: free_bytes,
                 volumes,
                 moving,
+                damaged,
                 ..
             }))) = answer.await
             {
                 let told = Member { answers: true, full, http, bytes_on_disk, ..member };
                 member = Member { free_bytes, volumes, moving, ..told };
-                reached = applied;
+                (reached, damaged_files) = (applied, damaged);
             }
             last = last.max(reached);
-            all.push((member, reached));
+            all.push((member, reached, damaged_files));
         }
-        let behind = |(member, reached): (Member, u64)| match member.answers {
-            true => Member { behind: last - reached, ..member },
-            false => member,
+        let behind = |(member, reached, damaged): (Member, u64, u64)| match member.answers {
+            true => (Member { behind: last - reached, ..member }, damaged),
+            false => (member, damaged),
         };
         all.into_iter().map(behind).collect()
     }
@@ -435,16 +467,7 @@ impl Agree for Agreed {
 
     fn catch_up(&self) {
         let voice = self.0.clone();
-        let last = self.0.wait(async move {
-            let (leader, address) = voice.leader()?;
-            if leader == voice.me {
-                return voice.raft.metrics().borrow().last_log_index;
-            }
-            match timeout(SOON, voice.peer(&address).call(Call::Tell, Bytes::new())).await {
-                Ok(Ok(Answer::Told { last, .. })) => Some(last),
-                _ => None,
-            }
-        });
+        let last = self.0.wait(async move { voice.leaders_last().await });
         if let Some(last) = last.flatten() {
             self.wait_for(last);
         }
@@ -479,6 +502,11 @@ impl Agree for Agreed {
     fn members(&self) -> Vec<Member> {
         let voice = self.0.clone();
         self.0.wait(async move { voice.members().await }).unwrap_or_default()
+    }
+
+    fn members_with_damage(&self) -> Vec<(Member, u64)> {
+        let voice = self.0.clone();
+        self.0.wait(async move { voice.members_with_damage().await }).unwrap_or_default()
     }
 
     fn remove(&self, address: &str) -> Result<(), StaysError> {

@@ -7,7 +7,7 @@ use hmac::{Hmac, Mac};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::pieces::Pieces;
 
@@ -30,6 +30,7 @@ pub struct Greeter {
     /// The cluster's name; a recorder that joins learns it from the first answer.
     pub cluster: Mutex<Option<String>>,
     pub secret: String,
+    pub tls: Option<super::Tls>,
     /// Recorders that have started again at another address than the one that all have agreed on: this one, and the
     /// new one.
     pub moved: Mutex<HashMap<u64, (String, String)>>,
@@ -39,6 +40,11 @@ pub struct Greeter {
 
 /// Why somebody is not spoken to.
 pub const STRANGER: &str = "it belongs to another cluster";
+
+pub const TLS_ONLY: &str = "it accepts only TLS, which needs the cluster's secret";
+
+pub const WRONG_SECRET: &str =
+    "the secret is another one: give all recorders of a cluster the same";
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -87,9 +93,7 @@ impl Greeter {
             |at: usize| proof.get(at..at + 2).and_then(|two| u8::from_str_radix(two, 16).ok());
         let bytes: Option<Vec<u8>> = (0..proof.len()).step_by(2).map(digit).collect();
         let known = self.mac(side, caller, other).verify_slice(&bytes.unwrap_or_default());
-        known.map_err(|_| {
-            "the secret is another one: give all recorders of a cluster the same".into()
-        })
+        known.map_err(|_| WRONG_SECRET.into())
     }
 
     fn agrees(&self, other: &Hello) -> Result<(), String> {
@@ -131,6 +135,18 @@ impl Greeter {
         Ok(())
     }
 
+    /// Answers a greeting with a reason, and nothing else.
+    pub async fn refuse(
+        &self,
+        to: &mut (impl AsyncRead + AsyncWrite + Unpin),
+        reason: &str,
+    ) -> io::Error {
+        if hear(to).await.is_ok() {
+            let _ = say(to, &Hello { error: Some(reason.to_owned()), ..Hello::default() }).await;
+        }
+        io::Error::other(reason)
+    }
+
     /// Answers the greeting of somebody who calls.
     pub async fn answer(&self, to: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Result<()> {
         let other = hear(to).await?;
@@ -162,8 +178,7 @@ impl Greeter {
 }
 
 async fn say(to: &mut (impl AsyncWrite + Unpin), hello: &Hello) -> io::Result<()> {
-    super::frame(0, hello, Pieces::default()).send(to).await?;
-    to.flush().await
+    super::frame(0, hello, Pieces::default()).send(to).await
 }
 
 async fn hear(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Hello> {
@@ -206,6 +221,7 @@ mod tests {
             http: String::new(),
             cluster: Mutex::new(cluster.map(str::to_owned)),
             secret: secret.to_owned(),
+            tls: None,
             moved: Mutex::default(),
             strangers: Mutex::default(),
         }

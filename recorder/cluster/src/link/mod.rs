@@ -6,6 +6,7 @@
 mod greet;
 mod peer;
 mod serve;
+mod stream;
 
 use std::io;
 
@@ -20,10 +21,12 @@ use crate::packed::Offer;
 use crate::pieces::Pieces;
 use crate::raft::saved::Saved;
 use crate::raft::{LogId, Vote};
+use crate::snapshot::Purpose;
 
 pub use greet::{Greeter, STRANGER};
 pub use peer::{Peer, visit};
 pub use serve::{Serve, listen};
+pub use stream::Tls;
 
 /// Bytes that are made room for before they are there.
 const ROOM: usize = 4 << 20;
@@ -55,7 +58,19 @@ pub enum Call {
     /// Bytes of one of its files, in order.
     Piece { vote: Vote, number: u64, file: String },
     /// That was all, and it has everything up to some entry of the log.
-    End { vote: Vote, number: u64, saved: Box<Saved> },
+    End {
+        vote: Vote,
+        number: u64,
+        saved: Box<Saved>,
+        #[serde(default)]
+        purpose: Purpose,
+    },
+    /// The caller's files are damaged: it wants a whole recording, and repeats this until that has come.
+    Heal { node: u64, address: String },
+    /// A state beside the rows, unless it has this digest. It comes as bytes.
+    Gossip { name: String, known: String },
+    /// Returns when the recording's files have everything that the cluster has acknowledged.
+    Flush,
     /// Which files does it have of a volume, once it has come so far in the log?
     Lend { volume: u64, reached: u64 },
     /// Bytes of one of them.
@@ -90,6 +105,9 @@ pub enum Answer {
         /// Volumes on their way to it, or about to go.
         #[serde(default)]
         moving: u64,
+        /// Files in which its scrub has found damage.
+        #[serde(default)]
+        damaged: u64,
     },
     /// What it is called elsewhere, and those that it took for dead lately, by what they were called.
     Lives {

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tokio::net::TcpStream;
 use tokio::sync::{Mutex as Turn, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use super::stream::Stream;
 use super::{Answer, Call, Greeter, Head, MOST, frame, read};
 use crate::pieces::Pieces;
 
@@ -113,21 +113,16 @@ impl Peer {
 /// Connects to another recorder for something else than calls.
 pub async fn visit(address: &str, greeter: &Greeter) -> io::Result<std::net::TcpStream> {
     let connect = async {
-        let mut stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
-        greeter.call(&mut stream, None).await?;
-        frame(0, Call::Visit, Bytes::new()).send(&mut stream).await?;
-        stream.into_std()
+        let mut stream = Stream::connect(address, None, greeter).await?;
+        frame(0, Call::Visit, Bytes::new()).send(&mut stream.writer()).await?;
+        stream.into_std().await
     };
     timeout(CONNECT, connect).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
 }
 
 impl Connection {
     async fn new(address: &str, node: Option<u64>, greeter: &Greeter) -> io::Result<Self> {
-        let mut stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
-        greeter.call(&mut stream, node).await?;
-        let (mut from, mut to) = stream.into_split();
+        let (mut from, mut to) = Stream::connect(address, node, greeter).await?.split();
         let (frames, mut next) = mpsc::channel::<Pieces>(4);
         let waiting = Arc::new(Mutex::new(Some(Waiting::new())));
         let writing = tokio::spawn(async move {

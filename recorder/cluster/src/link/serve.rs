@@ -9,6 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
+use super::stream::Stream;
 use super::{Answer, Call, Greeter, Head, MOST, frame, read};
 use crate::pieces::Pieces;
 
@@ -43,15 +44,14 @@ pub async fn listen(listener: TcpListener, greeter: Arc<Greeter>, serve: Arc<imp
     }
 }
 
-async fn talk(mut stream: TcpStream, greeter: &Greeter, serve: Arc<impl Serve>) -> io::Result<()> {
-    stream.set_nodelay(true)?;
-    timeout(PATIENCE, greeter.answer(&mut stream)).await??;
-    let mut next = read(&mut stream, MOST).await?;
+async fn talk(stream: TcpStream, greeter: &Greeter, serve: Arc<impl Serve>) -> io::Result<()> {
+    let mut stream = timeout(PATIENCE, Stream::accept(stream, greeter)).await??;
+    let mut next = read(&mut stream.reader(), MOST).await?;
     if let Ok(Head { say: Call::Visit, .. }) = serde_json::from_slice(&next.0) {
-        serve.receive(stream.into_std()?);
+        serve.receive(stream.into_std().await?);
         return Ok(());
     }
-    let (mut from, mut to) = stream.into_split();
+    let (mut from, mut to) = stream.split();
     let (answers, mut frames) = mpsc::channel::<Pieces>(64);
     tokio::spawn(async move {
         while let Some(frame) = frames.recv().await {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tidewire_store::json;
 
 use crate::ClusterError;
 
@@ -18,18 +19,15 @@ pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, ClusterError>
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(ClusterError::io(path)(error)),
     };
-    let damaged = |error: serde_json::Error| ClusterError::Damaged {
-        path: path.to_owned(),
-        what: error.to_string(),
-    };
-    serde_json::from_slice(&text).map(Some).map_err(damaged)
+    let damaged = |what| ClusterError::Damaged { path: path.to_owned(), what };
+    json::decode(&text).map(Some).map_err(damaged)
 }
 
 /// Writes one. After a crash there is the old or the new one.
 pub fn write<T: Serialize>(path: &Path, content: &T) -> io::Result<()> {
     let new = path.with_extension("new");
     let mut file = File::create(&new)?;
-    file.write_all(&serde_json::to_vec(content)?)?;
+    file.write_all(&json::encode(content))?;
     file.sync_data()?;
     fs::rename(&new, path)?;
     sync_dir(path.parent().unwrap_or(Path::new(".")))

@@ -157,10 +157,20 @@ impl Log {
         inner.places.back().map(|place| place.id).max(inner.purged)
     }
 
+    /// The last entry that is gone from the log.
+    pub fn purged(&self) -> Option<LogId> {
+        self.0.lock().purged
+    }
+
     /// Keeps what follows on an entry for a recorder that gets everything up to there.
     pub fn hold(&self, node: u64, from: u64) -> Hold {
         self.0.lock().held.insert(node, Held { from, sent: None });
         Hold { log: self.clone(), node, from }
+    }
+
+    /// Ends a hold at once.
+    pub fn release(&self, hold: Hold) {
+        self.0.lock().held.remove(&hold.node);
     }
 
     /// The last entry that may go before others have passed it. `reached` tells how far a recorder has come.
@@ -234,7 +244,7 @@ impl Inner {
             if !is_last {
                 return Err(damaged(format!("damaged at byte {offset}")));
             }
-            // Nobody was told that it is on disk.
+            // A torn write, which was never acknowledged: `repair` has ruled out damage.
             file.set_len(offset).map_err(ClusterError::io(&path))?;
         }
         file.sync_data().map_err(ClusterError::io(&path))?;

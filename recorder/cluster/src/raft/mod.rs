@@ -7,6 +7,7 @@ pub mod keys;
 pub mod log;
 pub mod machine;
 pub mod network;
+pub mod repair;
 pub mod saved;
 pub mod writers;
 

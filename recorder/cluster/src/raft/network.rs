@@ -163,7 +163,8 @@ impl RaftNetwork<Types> for Way {
         // It goes on from there.
         let from = snapshot.meta.last_log_id.map_or(0, |id| id.index);
         let _hold = self.log.hold(self.node, from);
-        let sent = snapshot::send(&peer, &self.store, &self.log, vote, *snapshot.snapshot);
+        let (saved, purpose) = (*snapshot.snapshot, snapshot::Purpose::CatchUp);
+        let sent = snapshot::send(&peer, &self.store, &self.log, vote, saved, purpose);
         let (mut cancel, mut sent) = (pin!(cancel), pin!(sent));
         tokio::select! {
             closed = &mut cancel => Err(closed.into()),

@@ -25,6 +25,14 @@ impl Shelf {
     /// The files of a volume; `None` if it is not here.
     pub fn lend(&self, store: &Store, volume: u64) -> Result<Option<Vec<Item>>, String> {
         let lent = store.lend(volume).map_err(|error| error.to_string())?;
+        // The other keepers have it whole.
+        let is_lent = |file: &std::path::Path| {
+            let stem = file.file_stem().unwrap_or_default().to_string_lossy();
+            lent.iter().flatten().any(|(item, _)| stem.ends_with(&format!("-{}", item.number)))
+        };
+        if let Some(problem) = store.damage().into_iter().find(|problem| is_lent(&problem.file)) {
+            return Err(problem.to_string());
+        }
         let mut files = self.0.lock();
         let put = |(item, file): (Item, File)| {
             files.entry(item.number).or_insert_with(|| (file.into(), Instant::now())).1 =

@@ -1,0 +1,250 @@
+//! Damage in the log: telling it from a torn write, and getting the lost entries back.
+//!
+//! Raft relies on a node never forgetting an entry that it has acknowledged. A node that has forgotten some cuts its log at the
+//! damage and enters a new term, so that no leader counts on them any more. It does not campaign, and does not vote for a candidate
+//! that may lack them, until a leader of a later term has filled its log.
+
+use std::fs::{self, OpenOptions};
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use bytes::{Buf, Bytes};
+use openraft::EntryPayload;
+use serde::{Deserialize, Serialize};
+use tidewire_store::Problem;
+
+use super::entry::{self, PREFIX};
+use super::saved::Saved;
+use super::{LogId, Vote, files};
+use crate::ClusterError;
+use crate::snapshot::DIR;
+
+/// Exists while the log lacks entries that it had.
+const FILE: &str = "repair.json";
+
+/// The files of the log as they were when damage was last found.
+const ASIDE: &str = "log.damaged";
+
+/// What the head of every entry begins with.
+const HEAD: &[u8] = b"{\"log_id\"";
+
+/// A power cut leaves whole sectors unwritten.
+const SECTOR: usize = 512;
+
+/// More entries than can be lost at the end of a log without a trace.
+const MAX_UNSEEN_ENTRIES: u64 = 1000;
+
+/// A repair in progress.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Repair {
+    /// It ends with the first entry of this term or a later one.
+    term: u64,
+    /// The last entry before the damage was found, if that is known.
+    had: Option<LogId>,
+    /// Whether a quorum takes all nodes. Then the others have every committed entry.
+    is_unanimous: bool,
+    /// The recording may have something of the entries up to this one.
+    pub ahead: u64,
+}
+
+impl Repair {
+    /// Whether a candidate with this last entry may be considered.
+    pub fn admits(&self, candidate: Option<LogId>) -> bool {
+        self.is_unanimous || self.had.is_some() && candidate >= self.had
+    }
+
+    /// Whether a log with this last entry is whole again.
+    pub fn is_done(&self, last: Option<LogId>) -> bool {
+        last.is_some_and(|last| last.leader_id.term >= self.term)
+    }
+
+    pub fn finish(dir: &Path) -> std::io::Result<()> {
+        fs::remove_file(dir.join(FILE))?;
+        files::sync_dir(dir)
+    }
+}
+
+/// What reading the whole log has found.
+#[derive(Default)]
+struct Scan {
+    /// The first damage.
+    damage: Option<Problem>,
+    /// The last entry that can be read, also behind damage.
+    last: Option<LogId>,
+    /// Whether there may have been entries behind it.
+    is_end_lost: bool,
+    /// Whether entries follow the damage.
+    is_followed: bool,
+    /// Members of the cluster, by the last entry that names them.
+    nodes: usize,
+    /// The highest index that the log is known to have had.
+    reached: u64,
+}
+
+/// Reads the Raft log of a recording, if it belongs to a cluster, and returns the first damage. A recorder may run meanwhile.
+///
+/// ```
+/// assert_eq!(tidewire_cluster::verify(tempfile::tempdir()?.path())?, None);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+///
+/// # Errors
+/// A file cannot be read.
+pub fn verify(recording: impl AsRef<Path>) -> Result<Option<Problem>, ClusterError> {
+    let dir = recording.as_ref().join(DIR);
+    // A recorder that runs may have removed or cut a file in between.
+    let first = scan(&dir)?.damage;
+    Ok(if first.is_some() { scan(&dir)?.damage } else { None })
+}
+
+/// To be called before the log is opened: cuts a damaged one, and returns the repair that is in progress.
+pub fn prepare(dir: &Path, me: u64) -> Result<Option<Repair>, ClusterError> {
+    let before: Option<Repair> = files::read(&dir.join(FILE))?;
+    let scan = scan(dir)?;
+    let Some(Problem { file, offset, what, .. }) = scan.damage else { return Ok(before) };
+    if scan.nodes == 1 && before.is_none() {
+        if scan.is_followed {
+            return Err(ClusterError::Unrepairable { path: file, offset, what });
+        }
+        tracing::error!("{}, offset {offset}: {what}; the last writes may be lost", file.display());
+        cut(dir, &file, offset).map_err(ClusterError::io(&file))?;
+        return Ok(None);
+    }
+    tracing::error!(
+        "{}, offset {offset}: {what}; this recorder gets the entries from the others, and does not lead before",
+        file.display()
+    );
+    let vote: Option<Vote> = files::read(&dir.join("vote.json"))?;
+    let terms = [vote.map(|vote| vote.leader_id.term), scan.last.map(|id| id.leader_id.term)];
+    let repair = Repair {
+        term: terms.into_iter().flatten().max().unwrap_or(0) + 1,
+        had: scan.last.filter(|_| !scan.is_end_lost && before.is_none()),
+        is_unanimous: scan.nodes == 2,
+        ahead: before.map_or(0, |it| it.ahead).max(scan.reached + MAX_UNSEEN_ENTRIES),
+    };
+    // IMPORTANT: both are on disk before the evidence goes.
+    files::write(&dir.join(FILE), &repair)
+        .and_then(|()| files::write(&dir.join("vote.json"), &Vote::new(repair.term, me)))
+        .and_then(|()| cut(dir, &file, offset))
+        .map_err(ClusterError::io(dir))?;
+    Ok(Some(repair))
+}
+
+/// Ends the log at an offset of one of its files, and keeps what it had from that file on.
+fn cut(dir: &Path, file: &Path, offset: u64) -> std::io::Result<()> {
+    let aside = dir.join(ASIDE);
+    let _ = fs::remove_dir_all(&aside);
+    fs::create_dir(&aside)?;
+    for path in segments(dir)?.into_iter().rev().filter(|path| path.as_path() >= file) {
+        let kept = aside.join(path.file_name().unwrap_or_default());
+        if path == file && offset > 0 {
+            fs::copy(&path, kept)?;
+            let file = OpenOptions::new().write(true).open(&path)?;
+            file.set_len(offset).and_then(|()| file.sync_data())?;
+        } else {
+            fs::rename(&path, kept)?;
+        }
+    }
+    fs::write(dir.join("committed"), "")?;
+    files::sync_dir(&dir.join("log")).or_else(|_| files::sync_dir(dir))
+}
+
+fn segments(dir: &Path) -> std::io::Result<Vec<PathBuf>> {
+    let mut paths: Vec<PathBuf> = match fs::read_dir(dir.join("log")) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+        list => list?.flatten().map(|file| file.path()).collect(),
+    };
+    paths.sort();
+    Ok(paths)
+}
+
+fn scan(dir: &Path) -> Result<Scan, ClusterError> {
+    // Before the log, which only grows. Their own damage is reported where they are used.
+    let saved = files::read::<Saved>(&dir.join("applied.json")).ok().flatten().unwrap_or_default();
+    let committed = files::read::<Option<LogId>>(&dir.join("committed")).ok().flatten().flatten();
+    let paths = segments(dir).map_err(ClusterError::io(dir))?;
+    let purged = files::read::<LogId>(&dir.join("purged.json")).ok().flatten();
+    let mut scan = Scan { nodes: saved.members.nodes().count(), ..Scan::default() };
+    let mut end = (dir.join("log").join("~"), 0);
+    for (number, path) in paths.iter().enumerate() {
+        let bytes = match fs::read(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => continue,
+            bytes => Bytes::from(bytes.map_err(ClusterError::io(path))?),
+        };
+        let mut at = 0;
+        while at < bytes.len() {
+            let mut rest = bytes.slice(at..);
+            match entry::get(&mut rest) {
+                Some(Ok(entry)) => {
+                    let next = scan.last.map(|id| id.index + 1);
+                    let first = purged.map_or(0, |id| id.index + 1);
+                    if next.map_or(entry.log_id.index > first, |next| entry.log_id.index != next) {
+                        let what =
+                            format!("entries before number {} are missing", entry.log_id.index);
+                        scan.note(path, at, &what);
+                    }
+                    if let EntryPayload::Membership(members) = &entry.payload
+                        && Some(entry.log_id) > saved.applied
+                    {
+                        scan.nodes = members.nodes().count();
+                    }
+                    (scan.last, scan.is_end_lost) = (Some(entry.log_id), false);
+                    scan.is_followed = scan.damage.is_some();
+                    at = bytes.len() - rest.len();
+                }
+                // Opening the log refuses an entry of a newer release.
+                Some(Err(_)) => return Ok(Scan::default()),
+                None => {
+                    let next = next_entry(&bytes, at + 1);
+                    if next.is_some() || number + 1 < paths.len() || !is_torn(&bytes, at) {
+                        scan.note(path, at, "an entry of the Raft log is damaged");
+                        scan.is_end_lost = true;
+                    }
+                    let Some(next) = next else { break };
+                    at = next;
+                }
+            }
+        }
+        end = (path.clone(), at);
+    }
+    let known = committed.max(saved.applied);
+    scan.reached = known.max(scan.last).map_or(0, |id| id.index);
+    if known > scan.last.max(purged) {
+        scan.note(
+            &end.0,
+            end.1,
+            &format!("the Raft log ends before the committed entry {}", scan.reached),
+        );
+        scan.is_end_lost = true;
+    }
+    Ok(scan)
+}
+
+impl Scan {
+    fn note(&mut self, file: &Path, offset: usize, what: &str) {
+        let remedy = "restart this recorder: it repairs its log from the others".to_owned();
+        let (file, offset, what) = (file.to_owned(), offset as u64, what.to_owned());
+        self.damage.get_or_insert(Problem { file, offset, what, remedy });
+    }
+}
+
+/// Where the next whole entry begins.
+fn next_entry(bytes: &Bytes, from: usize) -> Option<usize> {
+    let has_head = |at: &usize| bytes.get(at + PREFIX + 4..).is_some_and(|it| it.starts_with(HEAD));
+    (from..bytes.len()).filter(has_head).find(|at| entry::get(&mut bytes.slice(*at..)).is_some())
+}
+
+/// Whether the end of a file looks like a write that did not finish: too short, or with a sector of zeros.
+fn is_torn(bytes: &[u8], at: usize) -> bool {
+    let Some((mut prefix, body)) = bytes[at..].split_at_checked(PREFIX) else { return true };
+    let (len, crc) = (prefix.get_u32_le() as usize, prefix.get_u32_le());
+    if len > body.len() {
+        // Unless only the length is wrong.
+        return body.is_empty() || crc32fast::hash(body) != crc;
+    }
+    let (first, rest) =
+        bytes[at..].split_at((at.next_multiple_of(SECTOR) - at).min(bytes.len() - at));
+    let is_unwritten =
+        |sector: &[u8]| sector.len() >= PREFIX && sector.iter().all(|byte| *byte == 0);
+    is_unwritten(first) || rest.chunks(SECTOR).any(is_unwritten)
+}
