@@ -9,11 +9,11 @@ use toml::Table;
 const LAYERS: &str = "
     tidewire-skip tidewire-text tidewire-csv tidewire-yaml tidewire-line tidewire-idl tidewire-types
     tidewire-qos tidewire-filter tidewire-transport tidewire-dds tidewire-cyclone tidewire-shm tidewire-bus
-    tidewire-bridge tidewire-ingress tidewire-table tidewire-store tidewire-cluster tidewire-points
-    tidewire-files tidewire-tiers tidewire-capture tidewire-replay tidewire-influxql tidewire-flux
+    tidewire-bridge tidewire-ingress tidewire-table tidewire-store tidewire-agent tidewire-cluster tidewire-points
+    tidewire-files tidewire-tiers tidewire-backup tidewire-capture tidewire-replay tidewire-influxql tidewire-flux
     tidewire-rules tidewire-novelty tidewire-forecast tidewire-query tidewire-client tidewire-server
     tidewire-stream tidewire-models tidewire-detect tidewire-alert tidewire-standing tidewire-graph
-    tidewire-resources tidewire-agent tidewire-sim tidewire-viewer tidewire-bench tidewire-unify tidewire
+    tidewire-resources tidewire-sim tidewire-viewer tidewire-bench tidewire-unify tidewire
     tidewire-python tidewire-tests tidewire-fuzz tidewire-soak";
 
 fn manifest(folder: &str) -> Table {

@@ -129,9 +129,23 @@ pub struct Remove {
 /// What the server says.
 #[derive(Deserialize)]
 struct Cluster {
-    recorders: Vec<Member>,
+    recorders: Vec<Recorder>,
     #[serde(flatten)]
     shares: Option<Shares>,
+}
+
+#[derive(Deserialize, serde::Serialize)]
+struct Recorder {
+    #[serde(flatten)]
+    member: Member,
+    #[serde(default)]
+    damaged_files: u64,
+}
+
+impl Cluster {
+    fn members(&self) -> Vec<Member> {
+        self.recorders.iter().map(|recorder| recorder.member.clone()).collect()
+    }
 }
 
 /// A number of copies as people type it.
@@ -238,10 +252,11 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
 }
 
 fn status(server: &Server, json: bool) -> anyhow::Result<()> {
-    let Cluster { recorders, shares } = server.ask()?;
-    let has_volumes = shares.is_some_and(|shares| !shares.volumes.is_empty());
+    let cluster = server.ask()?;
+    let recorders = cluster.members();
+    let has_volumes = cluster.shares.is_some_and(|shares| !shares.volumes.is_empty());
     if json {
-        output::json(&json!({ "recorders": recorders }))?;
+        output::json(&json!({ "recorders": cluster.recorders }))?;
     } else if recorders.is_empty() {
         output::say("this server is in no cluster");
     } else {
@@ -278,12 +293,21 @@ fn status(server: &Server, json: bool) -> anyhow::Result<()> {
              tidewire cluster drain {address} --stop{at}"
         ));
     }
-    if here == recorders.len() { Ok(()) } else { Err(Told.into()) }
+    let damaged: Vec<&Recorder> =
+        cluster.recorders.iter().filter(|it| it.damaged_files > 0).collect();
+    for Recorder { member, damaged_files } in &damaged {
+        output::note(&format!(
+            "{} has {}: its log names them. Data files are replaced from a replica",
+            output::plain(&member.address),
+            output::number(*damaged_files, "damaged file")
+        ));
+    }
+    if here == recorders.len() && damaged.is_empty() { Ok(()) } else { Err(Told.into()) }
 }
 
 /// Says how one more recorder is started. Nobody can do that for another machine.
 fn add(dir: &str, server: &Server, json: bool) -> anyhow::Result<()> {
-    let recorders = server.ask()?.recorders;
+    let recorders = server.ask()?.members();
     let there: Vec<&str> =
         recorders.iter().filter(|it| it.answers).map(|it| &*it.address).take(3).collect();
     if there.is_empty() {

@@ -3,6 +3,7 @@
 pub mod access;
 pub mod agent;
 pub mod alert;
+pub mod backup;
 pub mod bench;
 pub mod bridge;
 pub mod bus;
@@ -140,6 +141,10 @@ pub enum Command {
     Verify(verify::Args),
     /// Make a damaged recording whole again with all that can be read
     Repair(repair::Args),
+    /// Back up a recording, also while it is written
+    Backup(backup::BackupArgs),
+    /// Restore a recording from a backup
+    Restore(backup::RestoreArgs),
     /// Make a recording as small as it gets
     Compact(compact::Args),
     /// Remove rows of a table or samples of a topic from a recording
@@ -205,6 +210,8 @@ impl Command {
             | Self::Info(_)
             | Self::Verify(_)
             | Self::Repair(_)
+            | Self::Backup(_)
+            | Self::Restore(_)
             | Self::Doctor(_) => true,
             Self::Cluster(command) => matches!(command, cluster::Command::Status(_)),
             Self::Alert(args) => args.once,
@@ -240,6 +247,8 @@ impl Cli {
             Command::Rules(command) => rules::run(&command, json),
             Command::Info(args) => info::run(&args, json),
             Command::Verify(args) => verify::run(&args, json),
+            Command::Backup(args) => backup::backup(&args, json),
+            Command::Restore(args) => backup::restore(&args, json),
             Command::Repair(args) => repair::run(&args, json),
             Command::Compact(args) => compact::run(&args, json),
             Command::Delete(args) => delete::run(&args, json),

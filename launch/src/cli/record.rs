@@ -118,6 +118,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             "cluster": args.meeting.cluster,
             "join": args.meeting.join,
             "keep_log": args.meeting.keep_log,
+            "cluster_tls": args.meeting.cluster_tls,
         }))?,
     );
     let stop = Stop::at_keyboard()?;

@@ -60,6 +60,9 @@ pub struct Meeting {
     /// Log kept for recorders that come back; one that missed more gets all files anew
     #[arg(long, value_name = "SIZE", default_value = "256MiB")]
     pub keep_log: String,
+    /// Encrypt all traffic with other recorders, with a key derived from TIDEWIRE_CLUSTER_SECRET
+    #[arg(long)]
+    pub cluster_tls: bool,
 }
 
 /// Serves until the time is up or Ctrl-C.
@@ -80,6 +83,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             "cluster": args.meeting.cluster,
             "join": args.meeting.join,
             "keep_log": args.meeting.keep_log,
+            "cluster_tls": args.meeting.cluster_tls,
         }))?,
         ..NodeSpec::default()
     };

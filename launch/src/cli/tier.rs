@@ -41,6 +41,9 @@ pub struct Args {
     /// Go on without the objects that are missing or damaged there
     #[arg(long, conflicts_with_all = ["to", "back"])]
     pub give_up: bool,
+    /// Own the objects again after the recording was moved to another disk; a copy deletes none
+    #[arg(long, conflicts_with_all = ["to", "back", "give_up"])]
+    pub adopt: bool,
 }
 
 /// What a recording has in one place.
@@ -59,7 +62,14 @@ pub struct Held {
 
 /// Moves, brings back, or tells what is where.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let Args { dir, to, older, back, give_up } = args;
+    let Args { dir, to, older, back, give_up, adopt } = args;
+    if *adopt {
+        tidewire_tiers::adopt(dir)?;
+        output::note(&format!(
+            "{} owns its objects: no other copy of it may be used any more",
+            dir.display()
+        ));
+    }
     if *give_up {
         return without_lost(dir, json);
     }
@@ -124,7 +134,7 @@ fn without_lost(dir: &Path, json: bool) -> anyhow::Result<()> {
         line.show(|| format!("{} read", number(read, "object")))
     });
     line.clear();
-    let lost = lost.context("nothing is given up while its place does not answer")?;
+    let lost = lost.context("nothing is given up while its place does not answer for it")?;
     store.close()?;
     if json {
         let each = lost

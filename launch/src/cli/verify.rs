@@ -29,7 +29,13 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     });
     let failed = || format!("cannot verify {}", args.dir.display());
     let mut report = outcome.with_context(failed)?;
-    report.problems.extend(moved(&args.dir, &mut line).with_context(failed)?);
+    report.problems.extend(tidewire_cluster::verify(&args.dir).with_context(failed)?);
+    match moved(&args.dir, &mut line) {
+        Ok(problems) => report.problems.extend(problems),
+        // A damaged list of objects is among the problems.
+        Err(_) if report.problems.iter().any(|it| it.file.starts_with(args.dir.join("tiers"))) => {}
+        Err(error) => return Err(error.context(failed())),
+    }
     let rows = rows(&args.dir);
     if json {
         let problems: Vec<_> = report.problems.iter().map(object).collect();
@@ -79,7 +85,10 @@ pub fn moved(dir: &Path, line: &mut Progress) -> anyhow::Result<Vec<Problem>> {
         file: wrong.object.into(),
         offset: 0,
         what: wrong.error.to_string(),
-        remedy: remedy.clone(),
+        remedy: match wrong.error.is_loss() {
+            true => remedy.clone(),
+            false => "nothing is known to be lost: verify again when that is resolved".to_owned(),
+        },
     };
     Ok(wrong?.into_iter().map(problem).collect())
 }

@@ -3,6 +3,8 @@
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
@@ -19,6 +21,9 @@ const REPORT_EVERY: Duration = Duration::from_millis(200);
 /// How often what was timed does.
 const TIMES_EVERY: Duration = Duration::from_millis(500);
 
+/// Signals to the launcher and to a node within this time are one.
+const SAME_SIGNAL: Duration = Duration::from_secs(1);
+
 /// Runs the node of a JSON spec.
 pub fn run(spec: &str) -> anyhow::Result<()> {
     let spec: NodeSpec =
@@ -30,7 +35,7 @@ pub fn run(spec: &str) -> anyhow::Result<()> {
     if spec.resources.deadline.is_some() {
         memory::lock();
     }
-    let stop = Stop::on_signals()?;
+    let signalled = Stop::on_signals()?;
     let counts = Counts::default();
     let launcher = match std::env::var_os(SOCKET_ENV) {
         Some(path) => Some(
@@ -40,12 +45,14 @@ pub fn run(spec: &str) -> anyhow::Result<()> {
         None => None,
     };
     let Some(launcher) = launcher else {
-        return kinds::run(&spec, &stop, &counts);
+        return kinds::run(&spec, &signalled, &counts);
     };
     let name = std::env::var(NODE_ENV).unwrap_or_else(|_| spec.name.clone());
     control::send(&launcher, &FromNode::Hello { node: name, pid: std::process::id() })?;
     latency::watch();
-    listen(launcher.try_clone()?, stop.clone(), counts.clone())?;
+    let (stop, stopping) = (Stop::default(), Arc::new(OnceLock::new()));
+    listen(launcher.try_clone()?, stop.clone(), stopping.clone(), counts.clone())?;
+    stop_on_own_signal(signalled, stopping, stop.clone())?;
     let done = Stop::default();
     let reporter = {
         let (launcher, counts, done) = (launcher.try_clone()?, counts.clone(), done.clone());
@@ -83,7 +90,12 @@ fn await_share() -> anyhow::Result<()> {
 }
 
 /// Stops the node when the launcher says so, or is gone.
-fn listen(launcher: UnixStream, stop: Stop, counts: Counts) -> std::io::Result<()> {
+fn listen(
+    launcher: UnixStream,
+    stop: Stop,
+    stopping: Arc<OnceLock<Instant>>,
+    counts: Counts,
+) -> std::io::Result<()> {
     std::thread::Builder::new()
         .name("control".into())
         .spawn(move || {
@@ -92,6 +104,7 @@ fn listen(launcher: UnixStream, stop: Stop, counts: Counts) -> std::io::Result<(
                     Ok(ToNode::Nodes(nodes)) => counts.meet(nodes),
                     Ok(ToNode::Tune(tuning)) => counts.tune(tuning),
                     Ok(ToNode::Tidy) => memory::tidy(),
+                    Ok(ToNode::Stopping) => _ = stopping.set(Instant::now()),
                     // An unknown message ends it, too.
                     Ok(ToNode::Stop(_)) | Err(_) => break,
                 }
@@ -99,6 +112,28 @@ fn listen(launcher: UnixStream, stop: Stop, counts: Counts) -> std::io::Result<(
             stop.set();
         })
         .map(drop)
+}
+
+/// Stops the node on a signal, unless the launcher began `stopping` at about the same time. Then a service manager has signalled
+/// every process, and the launcher keeps the order in which recorders stop last.
+fn stop_on_own_signal(
+    signalled: Stop,
+    stopping: Arc<OnceLock<Instant>>,
+    stop: Stop,
+) -> std::io::Result<()> {
+    let watch = move || {
+        while !stop.is_set() {
+            std::thread::sleep(REPORT_EVERY);
+            if signalled.flag().swap(false, Ordering::AcqRel) {
+                let at = Instant::now();
+                stop.wait_or(|| stopping.get().is_some() || at.elapsed() >= SAME_SIGNAL);
+                if stopping.get().is_none_or(|since| at.duration_since(*since) > SAME_SIGNAL) {
+                    stop.set();
+                }
+            }
+        }
+    };
+    std::thread::Builder::new().name("signals".into()).spawn(watch).map(drop)
 }
 
 fn send_times(launcher: &UnixStream) -> std::io::Result<()> {

@@ -8,11 +8,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
 use serde::{Deserialize, Serialize};
-use tidewire_cluster::{Cluster, ClusterOptions, Status, View};
+use tidewire_cluster::{Cluster, ClusterOptions, Extensions, Gossip, Status, View};
 use tidewire_graph::{ParamSpec, ParamType};
+use tidewire_server::tokens::Tokens;
 use tidewire_store::{Store, StoreOptions};
 
 use super::retention::Size;
+use super::settings::Settings;
 use crate::cli::output;
 
 /// The environment variable with what all recorders of a cluster know, and nobody else.
@@ -117,11 +119,12 @@ pub struct Meeting {
     pub cluster: Option<Place>,
     pub join: Vec<Place>,
     pub keep_log: Option<Size>,
+    pub cluster_tls: bool,
 }
 
 impl Meeting {
     /// The parameters.
-    pub fn params() -> [ParamSpec; 3] {
+    pub fn params() -> [ParamSpec; 4] {
         let optional = ParamSpec::optional;
         [
             optional(
@@ -139,6 +142,7 @@ impl Meeting {
                 ParamType::String,
                 "log kept for recorders that come back: 256MiB",
             ),
+            optional("cluster_tls", ParamType::Bool, "encrypt all traffic with other recorders"),
         ]
     }
 
@@ -166,7 +170,12 @@ impl Meeting {
     }
 
     /// Takes part, if there is a cluster.
-    pub fn begin(self, store: &Arc<Store>, http: String) -> anyhow::Result<Option<Cluster>> {
+    pub fn begin(
+        self,
+        store: &Arc<Store>,
+        http: String,
+        settings: &Settings,
+    ) -> anyhow::Result<Option<Cluster>> {
         if self.is_alone() {
             let dir = store.dir().display();
             anyhow::ensure!(
@@ -187,7 +196,23 @@ impl Meeting {
         (options.join, options.http) = (join, http);
         options.secret = std::env::var(SECRET).ok().filter(|secret| !secret.is_empty());
         options.keep_log_bytes = self.keep_log.map_or(options.keep_log_bytes, Size::bytes);
-        Ok(Some(Cluster::start(store, options)?))
+        let mut extensions = Extensions::default();
+        extensions.encrypt = self.cluster_tls;
+        extensions.gossip.insert("tokens".into(), Arc::new(SharedTokens(Tokens::of(store.dir()))));
+        extensions.gossip.extend(settings.gossip().map(|shared| ("settings".into(), shared)));
+        Ok(Some(Cluster::start_with(store, options, extensions)?))
+    }
+}
+
+struct SharedTokens(Tokens);
+
+impl Gossip for SharedTokens {
+    fn state(&self) -> Result<Vec<u8>, String> {
+        self.0.export().map_err(|error| error.to_string())
+    }
+
+    fn merge(&self, other: &[u8]) -> Result<(), String> {
+        self.0.merge(other).map_err(|error| error.to_string())
     }
 }
 
@@ -219,7 +244,7 @@ mod tests {
         }
         // Variables that say nothing.
         let empty = || "".parse::<Place>().unwrap();
-        let meeting = Meeting { cluster: Some(empty()), join: vec![empty()], keep_log: None };
+        let meeting = Meeting { cluster: Some(empty()), join: vec![empty()], ..Meeting::default() };
         assert!(meeting.is_alone() && !meeting.joins());
         for wrong in ["9001", "recorder", "http://recorder:9001", "recorder:0", ":9001", "a b:1"] {
             assert!(wrong.parse::<Place>().unwrap_err().contains("127.0.0.1:9001"), "{wrong}");

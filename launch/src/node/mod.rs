@@ -25,6 +25,7 @@ pub mod rollup;
 pub mod rules;
 pub mod schema;
 pub mod serve;
+mod settings;
 pub mod sites;
 pub mod snapshot;
 pub mod stream;

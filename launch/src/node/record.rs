@@ -13,17 +13,18 @@ use tidewire_capture::{
 };
 use tidewire_cluster::Cluster;
 use tidewire_server::{Figure, Figures};
-use tidewire_store::Store;
 use tidewire_store::store::disk_bytes;
+use tidewire_store::{Scrub, Store};
 
 use super::cluster::{self, Meeting, Place};
 use super::door::{self, Door, Doorway, Http};
 use super::retention::{self, Ages, Room, Size};
 use super::rollup::Rollups;
 use super::rules::Watch;
+use super::settings::Settings;
 use super::snapshot::Snapshots;
 use super::tier::{self, Tier};
-use super::{Counts, Stop, demand, kinds, neighbour};
+use super::{Counts, Stop, demand, kinds, neighbour, serve};
 use crate::cli::access::Access;
 use crate::cli::bus;
 use crate::up::control::{Report, SOCKET_ENV, TopicReport};
@@ -73,6 +74,7 @@ pub struct Params {
     pub cluster: Option<Place>,
     pub join: Vec<Place>,
     pub keep_log: Option<Size>,
+    pub cluster_tls: bool,
 }
 
 /// Whether the parameters of a node go together.
@@ -81,8 +83,8 @@ pub fn check(params: &Value) -> Result<(), String> {
 }
 
 fn fit(params: &Params) -> Result<(), String> {
-    let Params { cluster, join, keep_log, .. } = params.clone();
-    let is_alone = Meeting { cluster, join, keep_log }.is_alone();
+    let Params { cluster, join, keep_log, cluster_tls, .. } = params.clone();
+    let is_alone = Meeting { cluster, join, keep_log, cluster_tls }.is_alone();
     let waits = params.snapshots.options().is_some();
     let wrong = match (is_alone, params.durable, waits) {
         (false, true, _) => {
@@ -106,11 +108,11 @@ pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Returns whether to begin again, since another recorder of the cluster has sent all it has, or the bus was told that
+/// Returns whether to begin again, since another recorder of the cluster has sent all it has or other settings, or the bus was told that
 /// this one is dead.
 fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyhow::Result<bool> {
-    let Params { cluster, join, keep_log, .. } = params.clone();
-    let meeting = Meeting { cluster, join, keep_log };
+    let Params { cluster, join, keep_log, cluster_tls, .. } = params.clone();
+    let meeting = Meeting { cluster, join, keep_log, cluster_tls };
     let mut options = demand::fit(meeting.store(), spec.resources.memory);
     if let Some(ms) = params.commit_ms {
         options.commit_interval = Duration::from_millis(ms);
@@ -126,12 +128,21 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
     Cluster::prepare(&params.dir)?;
     let store = Store::open(&params.dir, options)
         .with_context(|| format!("cannot record into {}", params.dir.display()))?;
+    let (keep, rollups) = (params.keep.clone(), params.rollup.clone());
+    let settings =
+        Settings::resolve(&params.dir, &meeting, keep, rollups, (params.rules.as_ref(), rules))?;
+    let rules = settings.rules.clone();
     rules.guard(&store);
+    let scrub = Scrub::start(&store).context("cannot start the scrub")?;
     let store = Arc::new(store);
     let url = doorway.as_ref().map(Doorway::url).unwrap_or_default();
-    let cluster = meeting.begin(&store, url)?;
-    let keep = retention::keep(params.keep, params.max_size, params.min_free);
-    let rollups = params.rollup.begin(&store, keep)?;
+    let cluster = meeting.begin(&store, url, &settings)?;
+    if let Some(cluster) = cluster.as_ref().filter(|_| settings.keep() != Ages::default()) {
+        // The retention may have changed while this recorder was away.
+        cluster.catch_up(serve::CATCH_UP);
+    }
+    let keep = retention::keep(settings.keep(), params.max_size, params.min_free);
+    let rollups = settings.rollups.begin(&store, keep)?;
     let moving = tier::begin(params.tier, &store)?;
     let known: Arc<OnceLock<StatsHandle>> = Arc::default();
     let figures = {
@@ -186,7 +197,7 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
         move || report(&handle.get(), details())
     });
     let is_new = |cluster: &Cluster| cluster.is_replaced() || cluster.is_mourned();
-    let is_new = || cluster.as_ref().is_some_and(is_new);
+    let is_new = || cluster.as_ref().is_some_and(is_new) || settings.are_outdated();
     let failure = || cluster.as_ref().and_then(Cluster::failure);
     stop.wait_or(|| {
         counts.pace(&store);
@@ -207,7 +218,7 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
     let drain =
         if again { Duration::ZERO } else { params.drain_ms.map_or(DRAIN, Duration::from_millis) };
     let books = recorder.stop(drain)?;
-    drop((rollups, moving));
+    drop((rollups, moving, scrub));
     drop(cluster);
     let dir = store.dir().to_owned();
     let told = books.clone();

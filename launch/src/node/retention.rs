@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde::Deserialize;
+use serde_json::{Value, json};
 use tidewire_graph::{ParamSpec, ParamType, parse_duration};
 use tidewire_store::tables::{Free, Keep, Rule};
 
@@ -12,6 +13,19 @@ use tidewire_graph::parse_size;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "Vec<String>")]
 pub struct Ages(Vec<Rule>);
+
+impl Ages {
+    /// For other recorders; null if everything is kept.
+    pub fn export(&self) -> Value {
+        let all: Vec<_> = self.0.iter().map(|rule| (&rule.tables, rule.age)).collect();
+        if all.is_empty() { Value::Null } else { json!(all) }
+    }
+
+    pub fn import(value: &Value) -> serde_json::Result<Self> {
+        let all = Option::<Vec<(String, Duration)>>::deserialize(value)?.into_iter().flatten();
+        Ok(Self(all.map(|(tables, age)| Rule { tables, age }).collect()))
+    }
+}
 
 /// Bytes on disk: `100GB`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]

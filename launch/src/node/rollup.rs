@@ -42,6 +42,19 @@ pub fn param() -> ParamSpec {
 }
 
 impl Rollups {
+    /// For other recorders; null if there are none.
+    pub fn export(&self) -> Value {
+        let all: Vec<_> = self.0.iter().map(|it| (&it.tables, it.every, it.keep)).collect();
+        if all.is_empty() { Value::Null } else { serde_json::json!(all) }
+    }
+
+    pub fn import(value: &Value) -> serde_json::Result<Self> {
+        let all = Option::<Vec<(String, Duration, Option<Duration>)>>::deserialize(value)?
+            .into_iter()
+            .flatten();
+        Ok(Self(all.map(|(tables, every, keep)| Wanted { tables, every, keep }).collect()))
+    }
+
     /// Makes them until what this returns is dropped, and says what the store keeps. No row goes for its age before they have it.
     pub fn begin(&self, store: &Arc<Store>, keep: Keep) -> anyhow::Result<Option<Making>> {
         if self.0.is_empty() {

@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
 use tidewire_graph::{ParamSpec, ParamType};
 use tidewire_rules::{Count, Keeper, Rules};
@@ -19,7 +21,27 @@ pub fn param() -> ParamSpec {
     ParamSpec::optional("rules", ParamType::InputFile, help)
 }
 
+/// A file of rules with the files that it names, for other recorders; null without one.
+pub fn export(file: Option<&PathBuf>) -> anyhow::Result<Value> {
+    let Some(file) = file else { return Ok(Value::Null) };
+    Ok(Rules::bundle(file)?
+        .into_iter()
+        .map(|(name, bytes)| (name, BASE64_STANDARD.encode(bytes)))
+        .collect())
+}
+
 impl Watch {
+    /// The rules of an [`export`]. Their files are written into a folder.
+    pub fn import(value: &Value, folder: &Path) -> anyhow::Result<Self> {
+        let Some(files) = value.as_object() else { return Ok(Self::default()) };
+        let file = |(name, text): (&String, &Value)| {
+            Ok((name.clone(), BASE64_STANDARD.decode(text.as_str().unwrap_or_default())?))
+        };
+        let rules =
+            Rules::unbundle(&files.iter().map(file).collect::<anyhow::Result<_>>()?, folder)?;
+        Ok(Self(Some(Arc::new(Keeper::new(&rules)))))
+    }
+
     /// Reads a file of rules.
     pub fn load(file: Option<&PathBuf>) -> anyhow::Result<Self> {
         let rules = file.map(Path::new).map(Rules::load).transpose()?;

@@ -11,14 +11,15 @@ use serde_json::json;
 use tidewire_cluster::Cluster;
 use tidewire_graph::{KindSchema, ParamSpec, ParamType};
 use tidewire_server::Figures;
-use tidewire_store::Store;
 use tidewire_store::store::disk_bytes;
+use tidewire_store::{Scrub, Store};
 
 use super::cluster::{self, Meeting, Place};
 use super::door::{self, Held, Http, Meter};
 use super::retention::{self, Ages, Room, Size};
 use super::rollup::{self, Rollups};
 use super::rules::{self, Watch};
+use super::settings::Settings;
 use super::tier::{self, Tier};
 use super::{Counts, Stop, demand, kinds, neighbour};
 use crate::cli::access::Access;
@@ -60,6 +61,8 @@ pub struct Params {
     pub join: Vec<Place>,
     #[serde(default)]
     pub keep_log: Option<Size>,
+    #[serde(default)]
+    pub cluster_tls: bool,
 }
 
 /// Where it listens unless told. Recorders that join others may share a machine with them.
@@ -104,17 +107,17 @@ pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> 
 }
 
 /// How long programs wait for a recorder that starts in a cluster.
-const CATCH_UP: Duration = Duration::from_secs(2);
+pub const CATCH_UP: Duration = Duration::from_secs(2);
 
-/// Returns whether to begin again, since another recorder of the cluster has sent all it has.
+/// Returns whether to begin again, since another recorder of the cluster has sent all it has, or other settings.
 fn serve(
     params: &mut Params,
     spec: &NodeSpec,
     stop: &Stop,
     counts: &Counts,
 ) -> anyhow::Result<bool> {
-    let Params { cluster, join, keep_log, .. } = params.clone();
-    let meeting = Meeting { cluster, join, keep_log };
+    let Params { cluster, join, keep_log, cluster_tls, .. } = params.clone();
+    let meeting = Meeting { cluster, join, keep_log, cluster_tls };
     let http = params.http.unwrap_or_else(|| usual(meeting.joins()));
     tier::check(params.tier.as_ref(), &params.dir, meeting.is_alone())?;
     let rules = Watch::load(params.rules.as_ref())?;
@@ -122,14 +125,19 @@ fn serve(
     Cluster::prepare(&params.dir)?;
     let store = Store::open(&params.dir, demand::fit(meeting.store(), spec.resources.memory))
         .with_context(|| format!("cannot serve {}", params.dir.display()))?;
+    let (keep, rollups) = (params.keep.clone(), params.rollup.clone());
+    let settings =
+        Settings::resolve(&params.dir, &meeting, keep, rollups, (params.rules.as_ref(), rules))?;
+    let rules = settings.rules.clone();
     rules.guard(&store);
+    let scrub = Scrub::start(&store).context("cannot start the scrub")?;
     let (store, dir) = (Arc::new(store), params.dir.clone());
-    let cluster = meeting.begin(&store, doorway.url())?;
+    let cluster = meeting.begin(&store, doorway.url(), &settings)?;
     if let Some(cluster) = &cluster {
         cluster.catch_up(CATCH_UP);
     }
-    let keep = retention::keep(params.keep.clone(), params.max_size, params.min_free);
-    let rollups = params.rollup.begin(&store, keep)?;
+    let keep = retention::keep(settings.keep(), params.max_size, params.min_free);
+    let rollups = settings.rollups.begin(&store, keep)?;
     let moving = tier::begin(params.tier.clone(), &store)?;
     let figures = {
         let (counts, rules) = (counts.clone(), rules.clone());
@@ -171,7 +179,8 @@ fn serve(
         let report = report.clone();
         move || report(&meter.get())
     });
-    let is_replaced = || cluster.as_ref().is_some_and(Cluster::is_replaced);
+    let is_replaced =
+        || cluster.as_ref().is_some_and(Cluster::is_replaced) || settings.are_outdated();
     let failure = || cluster.as_ref().and_then(Cluster::failure);
     stop.wait_or(|| {
         counts.pace(&store);
@@ -180,7 +189,7 @@ fn serve(
     let failure = failure();
     let again = is_replaced() && !stop.is_set();
     door.server.stop();
-    drop((rollups, moving));
+    drop((rollups, moving, scrub));
     drop(cluster);
     let mut held = Held::of(&store);
     // The meter lets go of the store.

@@ -63,6 +63,8 @@ pub enum ToNode {
     Tune(Tuning),
     /// Give back memory that is not needed. Built-in nodes alone are told.
     Tidy,
+    /// The launcher has begun to stop the graph, and will say when. Built-in nodes alone are told.
+    Stopping,
 }
 
 /// How to stop.

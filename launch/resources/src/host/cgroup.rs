@@ -85,9 +85,31 @@ impl Tree {
             Some("it may not write to its control group")
         } else if self.is_v2 && !self.is_root() && !is_alone() {
             Some("it shares its control group with other programs")
+        } else if self.is_withheld_by_systemd() {
+            Some("its systemd unit lacks `Delegate=yes`")
         } else {
             None
         }
+    }
+
+    /// Root may write to every group, but systemd undoes changes to those that it has not delegated.
+    fn is_withheld_by_systemd(&self) -> bool {
+        let unit = self.dir.file_name().and_then(|name| name.to_str());
+        let Some(unit) = unit.filter(|it| it.ends_with(".service") || it.ends_with(".scope"))
+        else {
+            return false;
+        };
+        // A unit of a user's own manager is unknown to the system's.
+        let ask = ["show", "--property=Delegate,LoadState", "--", unit];
+        let is_withheld = |said: &str| {
+            ["LoadState=loaded", "Delegate=no"]
+                .iter()
+                .all(|it| said.lines().any(|line| line == *it))
+        };
+        rustix::process::geteuid().is_root()
+            && std::path::Path::new("/run/systemd/system").exists()
+            && (std::process::Command::new("systemctl").args(ask).output())
+                .is_ok_and(|said| is_withheld(&String::from_utf8_lossy(&said.stdout)))
     }
 
     /// The top of a container's hierarchy is not.

@@ -16,7 +16,7 @@ use super::lines::Lines;
 /// A kind of file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// For pandas, DuckDB, Spark
+    /// For pandas, Polars, DuckDB
     Parquet,
     /// Arrow IPC, also known as Feather
     Arrow,

@@ -3,13 +3,19 @@
 use std::time::{Duration, Instant};
 
 use super::{Node, State, Supervisor};
+use crate::up::control::ToNode;
 use crate::up::orders::Order;
-use crate::up::plan::Phase;
+use crate::up::plan::{Phase, Program};
 
 impl Supervisor {
     /// Stops all nodes, phase by phase, within a bounded time. A second interrupt kills what is left.
     pub fn stop(&mut self) {
         self.hosts.iter().for_each(|host| host.order(Order::Rest));
+        for node in self.nodes.iter().filter(|node| node.alive) {
+            if matches!(&node.plan.program, Program::Builtin(spec) if spec.kind != "python") {
+                self.order(node, |name| Order::Tell(name, ToNode::Stopping));
+            }
+        }
         for node in &mut self.nodes {
             let rests = matches!(node.state, State::Resting(_));
             let is_homeless = rests && node.host.is_some_and(|at| self.hosts[at].lost.is_some());

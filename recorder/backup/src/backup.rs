@@ -1,0 +1,227 @@
+//! Making a backup.
+
+use std::collections::{HashMap, HashSet};
+use std::fs;
+use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use tidewire_store::checkpoint::{Checkpoint, DataFile, data_files};
+use tidewire_store::volumes::{Item, Lend, ReadAt};
+
+use crate::manifest::{CHUNK_BYTES, FORMAT, File, Volume};
+use crate::repository::{CHUNKS, digest};
+use crate::{Backup, BackupError, Progress, Repository};
+
+/// The checkpoint holds open the files that are not copied yet. Copying goes on before it until they are this few.
+const MAX_OPEN_FILES: usize = 32;
+
+/// The same if the recording grows faster than it is copied.
+const MAX_ROUNDS: usize = 8;
+
+/// A backup that was made.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Made {
+    /// The backup.
+    pub backup: Backup,
+    /// Bytes that the repository did not have before.
+    pub new_bytes: u64,
+}
+
+struct Upload<'a> {
+    repository: &'a Repository,
+    dir: &'a Path,
+    /// The chunks that the repository has, with their lengths.
+    stored: HashMap<String, u64>,
+    /// Those of them that were read back: now, or for the latest backup.
+    verified: HashSet<String>,
+    /// Immutable files that are in the repository, by name and version.
+    known: HashMap<(String, String), File>,
+    /// Files of blocks that are done, by name, with their damage.
+    copied: HashMap<String, (File, Vec<String>)>,
+    new_bytes: u64,
+    progress: Progress,
+    report: &'a mut dyn FnMut(Progress),
+}
+
+impl Repository {
+    /// Backs up everything that the recording in a folder has acknowledged so far. It takes no lock and writes nothing there, apart
+    /// from a tier's cache. `lender` has the volumes that other recorders of a cluster keep.
+    ///
+    /// # Errors
+    /// The recording or the repository cannot be used. What was copied is used by the next attempt.
+    pub fn back_up(
+        &self,
+        dir: &Path,
+        lender: Option<&dyn Lend>,
+        progress: &mut dyn FnMut(Progress),
+    ) -> Result<Made, BackupError> {
+        let id = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%S%.3fZ").to_string();
+        let source = std::path::absolute(dir).map_err(BackupError::io(dir))?;
+        data_files(dir)?;
+        if Path::new(self.address()).starts_with(&source) && !self.address().contains("..") {
+            return Err(BackupError::Inside(self.address().to_owned()));
+        }
+        let mut upload = Upload::begin(self, dir, progress)?;
+        for _ in 0..MAX_ROUNDS {
+            if upload.data_files()? <= MAX_OPEN_FILES {
+                break;
+            }
+        }
+        let scratch = tempfile::tempdir().map_err(BackupError::io(&std::env::temp_dir()))?;
+        let checkpoint =
+            Checkpoint::take(dir, scratch.path(), &|file| upload.copied.contains_key(&file.name))?;
+        let open = checkpoint.data.iter().flat_map(|(_, open)| open).chain(&checkpoint.files);
+        upload.progress.total += open.map(|file| file.len).sum::<u64>();
+        let (mut files, mut damage) = (Vec::new(), Vec::new());
+        for (file, open) in checkpoint.data {
+            if let Some(open) = open {
+                upload.data_file(&file, &open.file)?;
+            }
+            if let Some((file, problems)) = upload.copied.remove(&file.name) {
+                files.push(file);
+                damage.extend(problems);
+            }
+        }
+        for open in checkpoint.files {
+            files.push(upload.file(open.name, String::new(), &open.file, open.len)?);
+        }
+        let tiers = tidewire_tiers::lender(dir);
+        let away =
+            checkpoint.away.iter().filter(|it| it.away.is_some_and(|it| it.rows + it.samples > 0));
+        let volumes = away.map(|volume| upload.volume(volume.id, lender.or(tiers.as_deref())));
+        let volumes = volumes.collect::<Result<_, _>>()?;
+        let backup = Backup {
+            format: FORMAT,
+            id,
+            source: source.display().to_string(),
+            damage,
+            files,
+            volumes,
+        };
+        self.commit(&backup)?;
+        Ok(Made { backup, new_bytes: upload.new_bytes })
+    }
+}
+
+impl<'a> Upload<'a> {
+    fn begin(
+        repository: &'a Repository,
+        dir: &'a Path,
+        report: &'a mut dyn FnMut(Progress),
+    ) -> Result<Self, BackupError> {
+        let stored: HashMap<String, u64> = repository.place.list(CHUNKS)?.into_iter().collect();
+        let latest = match repository.find(None) {
+            Err(BackupError::NotFound { .. } | BackupError::Damaged { .. }) => None,
+            latest => Some(latest?),
+        };
+        let is_stored =
+            |file: &&File| file.pieces().all(|(name, bytes)| stored.get(name) == Some(&bytes));
+        let files: Vec<&File> =
+            latest.iter().flat_map(Backup::all_files).filter(is_stored).collect();
+        let verified = files.iter().flat_map(|file| file.chunks.iter().cloned()).collect();
+        let immutable = files.into_iter().filter(|file| !file.version.is_empty());
+        let known = immutable
+            .map(|file| ((file.name.clone(), file.version.clone()), file.clone()))
+            .collect();
+        let (copied, progress) = Default::default();
+        Ok(Self {
+            repository,
+            dir,
+            stored,
+            verified,
+            known,
+            copied,
+            new_bytes: 0,
+            progress,
+            report,
+        })
+    }
+
+    fn advance(&mut self, bytes: u64) {
+        self.progress.done += bytes;
+        self.progress.total = self.progress.total.max(self.progress.done);
+        (self.report)(self.progress);
+    }
+
+    /// Copies the files of blocks that there are now, and returns how many were new.
+    fn data_files(&mut self) -> Result<usize, BackupError> {
+        let mut new = data_files(self.dir)?;
+        new.retain(|file| !self.copied.contains_key(&file.name));
+        let lengths = new.iter().flat_map(|file| fs::metadata(self.dir.join(&file.name)));
+        self.progress.total += lengths.map(|file| file.len()).sum::<u64>();
+        for file in &new {
+            let path = self.dir.join(&file.name);
+            match fs::File::open(&path) {
+                // Compaction has replaced it.
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                open => self.data_file(file, &open.map_err(BackupError::io(&path))?)?,
+            }
+        }
+        Ok(new.len())
+    }
+
+    fn data_file(&mut self, file: &DataFile, open: &fs::File) -> Result<(), BackupError> {
+        let meta = open.metadata().map_err(BackupError::io(&self.dir.join(&file.name)))?;
+        let mut version = format!("{}-{}.{}", meta.len(), meta.mtime(), meta.mtime_nsec());
+        let mut damage = Vec::new();
+        if !self.known.contains_key(&(file.name.clone(), version.clone())) {
+            damage.extend(file.verify(self.dir).first().map(ToString::to_string));
+        }
+        if !damage.is_empty() {
+            // The next backup checks it again.
+            version.clear();
+        }
+        let copy = self.file(file.name.clone(), version, open, meta.len())?;
+        self.copied.insert(file.name.clone(), (copy, damage));
+        Ok(())
+    }
+
+    fn volume(&mut self, id: u64, lender: Option<&dyn Lend>) -> Result<Volume, BackupError> {
+        let loans =
+            lender.map_or_else(|| Err("nothing says where it is".to_owned()), |it| it.borrow(id));
+        let loans = loans.map_err(|what| BackupError::Volume { volume: id, what })?;
+        let mut files = Vec::new();
+        for (number, loan) in loans.iter().enumerate() {
+            let Item { first, last, rows, bytes, .. } = loan.item;
+            let version = format!("{} {first} {last} {rows} {bytes}", loan.path.display());
+            let len = loan.file.size().map_err(BackupError::io(&loan.path))?;
+            let file = self.file(format!("volumes/{id}-{number}"), version, &*loan.file, len)?;
+            files.push((loan.item.clone(), file));
+        }
+        Ok(Volume { id, files })
+    }
+
+    /// Copies the first `len` bytes of a file, unless the repository has this version.
+    fn file(
+        &mut self,
+        name: String,
+        version: String,
+        source: &dyn ReadAt,
+        len: u64,
+    ) -> Result<File, BackupError> {
+        if let Some(known) = self.known.get(&(name.clone(), version.clone())).cloned() {
+            self.advance(len);
+            return Ok(known);
+        }
+        let mut chunks = Vec::new();
+        for offset in (0..len).step_by(CHUNK_BYTES as usize) {
+            let length = CHUNK_BYTES.min(len - offset);
+            let mut bytes = vec![0; length as usize];
+            source.read_at(&mut bytes, offset).map_err(BackupError::io(&self.dir.join(&name)))?;
+            let chunk = digest(&bytes);
+            // An interrupted backup may have left it.
+            let is_there =
+                || self.stored.contains_key(&chunk) && self.repository.chunk(&chunk).is_ok();
+            if !self.verified.contains(&chunk) && !is_there() {
+                self.repository.put_chunk(&chunk, bytes)?;
+                self.new_bytes += length;
+            }
+            self.verified.insert(chunk.clone());
+            chunks.push(chunk);
+            self.advance(length);
+        }
+        Ok(File { name, bytes: len, version, chunks })
+    }
+}

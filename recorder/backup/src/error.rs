@@ -1,0 +1,66 @@
+//! What can go wrong.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use tidewire_store::StoreError;
+use tidewire_tiers::TierError;
+
+/// Why a backup was not made, or not restored.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum BackupError {
+    /// The recording cannot be read or written.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The repository cannot be read or written.
+    #[error(transparent)]
+    Place(#[from] TierError),
+    /// A file cannot be read or written.
+    #[error("{}: {source}", path.display())]
+    Io {
+        /// The file.
+        path: PathBuf,
+        /// Why not.
+        source: io::Error,
+    },
+    /// An object of the repository is not as it was written.
+    #[error(
+        "{object} is damaged: {what}; restore an earlier backup, and remove this object before the next one"
+    )]
+    Damaged {
+        /// Its address.
+        object: String,
+        /// What is wrong.
+        what: String,
+    },
+    /// Old data that is not in the recording's folder cannot be read.
+    #[error("cannot read volume {volume}, which is in a tier or on other recorders: {what}")]
+    Volume {
+        /// Its number.
+        volume: u64,
+        /// Why not.
+        what: String,
+    },
+    /// There is no such backup.
+    #[error("{place} has no backup{}", id.as_ref().map(|id| format!(" {id}: `tidewire restore --from {place} --list` shows them")).unwrap_or_default())]
+    NotFound {
+        /// The repository.
+        place: String,
+        /// The backup that was asked for, unless that was the latest.
+        id: Option<String>,
+    },
+    /// A restore would mix with other files.
+    #[error("{}: the folder is not empty; restore into a new or empty one", .0.display())]
+    NotEmpty(PathBuf),
+    /// A backup would be lost with its recording.
+    #[error("{0} is inside the recording: choose a place outside of it, best on another disk")]
+    Inside(String),
+}
+
+impl BackupError {
+    pub(crate) fn io(path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
+        let path = path.to_owned();
+        move |source| Self::Io { path, source }
+    }
+}

@@ -1,0 +1,62 @@
+//! What one backup consists of.
+
+use serde::{Deserialize, Serialize};
+use tidewire_store::volumes::Item;
+
+/// The version of manifests and chunks.
+pub const FORMAT: u32 = 1;
+
+/// Bytes of each chunk of a file but the last.
+pub const CHUNK_BYTES: u64 = 8 << 20;
+
+/// One backup.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Backup {
+    pub(crate) format: u32,
+    /// When it began, in UTC: `20261226T183000.123Z`.
+    pub id: String,
+    /// The folder of the recording.
+    pub source: String,
+    /// The damage that the recording had. Those files are backed up as they were.
+    pub damage: Vec<String>,
+    pub(crate) files: Vec<File>,
+    /// Volumes that were in a tier or on other recorders.
+    pub(crate) volumes: Vec<Volume>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Volume {
+    pub id: u64,
+    pub files: Vec<(Item, File)>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct File {
+    /// Its path inside the recording.
+    pub name: String,
+    pub bytes: u64,
+    /// What tells an immutable file from others of its name, so that the next backup need not read it. Empty for other files.
+    pub version: String,
+    /// The SHA-256 of each chunk, in hexadecimal.
+    pub chunks: Vec<String>,
+}
+
+impl Backup {
+    /// Bytes of all its files.
+    pub fn bytes(&self) -> u64 {
+        self.all_files().map(|file| file.bytes).sum()
+    }
+
+    pub(crate) fn all_files(&self) -> impl Iterator<Item = &File> {
+        let lent = self.volumes.iter().flat_map(|volume| &volume.files);
+        self.files.iter().chain(lent.map(|(_, file)| file))
+    }
+}
+
+impl File {
+    /// Its chunks with their lengths.
+    pub fn pieces(&self) -> impl Iterator<Item = (&str, u64)> {
+        let lengths = (0..).map(|at| self.bytes.saturating_sub(at * CHUNK_BYTES).min(CHUNK_BYTES));
+        self.chunks.iter().map(String::as_str).zip(lengths)
+    }
+}

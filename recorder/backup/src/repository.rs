@@ -1,0 +1,113 @@
+//! The place that holds backups.
+
+use sha2::{Digest, Sha256};
+use tidewire_store::json;
+use tidewire_tiers::Place;
+
+use crate::manifest::FORMAT;
+use crate::{Backup, BackupError};
+
+const BACKUPS: &str = "backups";
+pub const CHUNKS: &str = "chunks";
+
+/// A folder or a bucket with backups.
+#[derive(Debug)]
+pub struct Repository {
+    pub(crate) place: Place,
+}
+
+/// How far a backup or a restore has come.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Progress {
+    /// Bytes that are done.
+    pub done: u64,
+    /// Bytes in all, as far as they are known.
+    pub total: u64,
+}
+
+pub fn digest(bytes: &[u8]) -> String {
+    format!("{:x}", Sha256::digest(bytes))
+}
+
+impl Repository {
+    /// A folder, or `s3://bucket/prefix` with the credentials of the environment.
+    ///
+    /// # Errors
+    /// The address is neither, or there are no credentials.
+    pub fn open(address: &str) -> Result<Self, BackupError> {
+        Ok(Self { place: Place::open(address)? })
+    }
+
+    /// Its address.
+    pub fn address(&self) -> &str {
+        self.place.address()
+    }
+
+    /// The names of its backups, the oldest first.
+    ///
+    /// # Errors
+    /// The place cannot be read.
+    pub fn ids(&self) -> Result<Vec<String>, BackupError> {
+        let objects = self.place.list(BACKUPS)?;
+        let mut ids: Vec<_> = objects
+            .iter()
+            .filter_map(|(name, _)| name.strip_suffix(".json"))
+            .map(str::to_owned)
+            .collect();
+        ids.sort();
+        Ok(ids)
+    }
+
+    /// One backup by its name, or the latest.
+    ///
+    /// # Errors
+    /// There is none, or its manifest is damaged.
+    pub fn find(&self, id: Option<&str>) -> Result<Backup, BackupError> {
+        let found = self.ids()?.into_iter().rfind(|known| id.is_none_or(|id| id == known));
+        let not_found = || BackupError::NotFound {
+            place: self.address().to_owned(),
+            id: id.map(str::to_owned),
+        };
+        self.read(&found.ok_or_else(not_found)?)
+    }
+
+    /// The same for a name that [`Self::ids`] has given.
+    ///
+    /// # Errors
+    /// Its manifest is damaged.
+    pub fn read(&self, id: &str) -> Result<Backup, BackupError> {
+        let name = format!("{BACKUPS}/{id}.json");
+        let damaged = |what| BackupError::Damaged { object: self.place.of(&name), what };
+        match json::decode::<Backup>(&self.place.get(&name)?).map_err(damaged)? {
+            backup if backup.format == FORMAT => Ok(backup),
+            backup => {
+                Err(damaged(format!("a newer Tidewire has written its version {}", backup.format)))
+            }
+        }
+    }
+
+    /// Writes the manifest, and reads it back.
+    pub(crate) fn commit(&self, backup: &Backup) -> Result<(), BackupError> {
+        self.place.put(&format!("{BACKUPS}/{}.json", backup.id), json::encode(backup).into())?;
+        self.read(&backup.id).map(drop)
+    }
+
+    /// Writes a chunk, and reads it back.
+    pub(crate) fn put_chunk(&self, name: &str, bytes: Vec<u8>) -> Result<(), BackupError> {
+        self.place.put(&format!("{CHUNKS}/{name}"), bytes.into())?;
+        self.chunk(name).map(drop)
+    }
+
+    /// A chunk, if it is what its name says.
+    pub(crate) fn chunk(&self, name: &str) -> Result<impl AsRef<[u8]> + use<>, BackupError> {
+        let object = format!("{CHUNKS}/{name}");
+        let bytes = self.place.get(&object)?;
+        if digest(&bytes) != name {
+            return Err(BackupError::Damaged {
+                object: self.place.of(&object),
+                what: "its SHA-256 is wrong".into(),
+            });
+        }
+        Ok(bytes)
+    }
+}

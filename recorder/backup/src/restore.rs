@@ -1,0 +1,151 @@
+//! Restoring a backup, and checking one.
+
+use std::fs::{self, OpenOptions};
+use std::io::{ErrorKind, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Component, Path};
+use std::sync::Arc;
+
+use tidewire_store::files::{Files, OsFiles, make_root};
+use tidewire_store::manifest::MANIFEST;
+use tidewire_store::volumes::Loan;
+use tidewire_store::{Problem, Store, StoreOptions};
+
+use crate::manifest::File;
+use crate::{Backup, BackupError, Progress, Repository};
+
+/// The recording is put together in this subfolder, so that half of one is never taken for a recording.
+const STAGING: &str = ".restoring";
+
+impl Repository {
+    /// Reads every chunk of a backup, and compares its checksum.
+    ///
+    /// # Errors
+    /// The first chunk that is missing or damaged.
+    pub fn check(
+        &self,
+        backup: &Backup,
+        report: &mut dyn FnMut(Progress),
+    ) -> Result<(), BackupError> {
+        let mut progress = Progress { done: 0, total: backup.bytes() };
+        backup
+            .all_files()
+            .try_for_each(|file| self.fetch(file, &mut progress, report, &mut |_| Ok(())))
+    }
+
+    /// Makes a recording of a backup in a new or empty folder, with all its data on the local disk. It belongs to no cluster.
+    /// Returns what [`verify`](tidewire_store::verify) finds in it.
+    ///
+    /// # Errors
+    /// The folder is not empty, the disk refuses, or a chunk is missing or damaged. It can be started again.
+    pub fn restore(
+        &self,
+        backup: &Backup,
+        dir: &Path,
+        report: &mut dyn FnMut(Progress),
+    ) -> Result<Vec<Problem>, BackupError> {
+        make_root(&OsFiles, dir).map_err(BackupError::io(dir))?;
+        let mut there = fs::read_dir(dir).map_err(BackupError::io(dir))?.flatten();
+        if there.any(|file| file.file_name() != STAGING && file.file_name() != "lost+found") {
+            return Err(BackupError::NotEmpty(dir.to_owned()));
+        }
+        let staging = dir.join(STAGING);
+        remove(&staging)?;
+        let staged = self.stage(backup, &staging, report).and_then(|()| publish(&staging, dir));
+        let _ = fs::remove_dir_all(&staging);
+        staged?;
+        let verified =
+            tidewire_store::verify(dir, |it| report(Progress { done: it.done, total: it.total }))?;
+        Ok(verified.problems)
+    }
+
+    fn stage(
+        &self,
+        backup: &Backup,
+        dir: &Path,
+        report: &mut dyn FnMut(Progress),
+    ) -> Result<(), BackupError> {
+        let mut progress = Progress { done: 0, total: backup.bytes() };
+        for file in &backup.files {
+            self.write(file, dir, &mut progress, report)?;
+        }
+        // It takes the journal into files.
+        let store = Store::open(dir, StoreOptions::default())?;
+        for volume in &backup.volumes {
+            let mut loans = Vec::new();
+            for (item, file) in &volume.files {
+                self.write(file, dir, &mut progress, report)?;
+                let path = dir.join(&file.name);
+                let open = fs::File::open(&path).map_err(BackupError::io(&path))?;
+                loans.push(Loan { item: item.clone(), path, file: Arc::new(open) });
+            }
+            let loans = Arc::new(loans);
+            while !store.take_back(volume.id, &loans, store.changed())? {}
+            remove(&dir.join("volumes"))?;
+        }
+        store.close()?;
+        // All volumes are here. Their numbers were entries of the old cluster's log.
+        remove(&dir.join("volumes.json"))
+    }
+
+    fn write(
+        &self,
+        file: &File,
+        dir: &Path,
+        progress: &mut Progress,
+        report: &mut dyn FnMut(Progress),
+    ) -> Result<(), BackupError> {
+        if !Path::new(&file.name).components().all(|part| matches!(part, Component::Normal(_))) {
+            let what = format!("{:?} is no file of a recording", file.name);
+            return Err(BackupError::Damaged { object: self.address().to_owned(), what });
+        }
+        let path = dir.join(&file.name);
+        let folder = path.parent().unwrap_or(dir);
+        let mode = if file.name == "tokens.json" { 0o600 } else { 0o666 };
+        let create = || OpenOptions::new().write(true).create_new(true).mode(mode).open(&path);
+        let mut out =
+            make_root(&OsFiles, folder).and_then(|()| create()).map_err(BackupError::io(&path))?;
+        self.fetch(file, progress, report, &mut |bytes| {
+            out.write_all(bytes).map_err(BackupError::io(&path))
+        })?;
+        out.sync_all().and_then(|()| OsFiles.sync_dir(folder)).map_err(BackupError::io(&path))
+    }
+
+    fn fetch(
+        &self,
+        file: &File,
+        progress: &mut Progress,
+        report: &mut dyn FnMut(Progress),
+        take: &mut dyn FnMut(&[u8]) -> Result<(), BackupError>,
+    ) -> Result<(), BackupError> {
+        for (name, bytes) in file.pieces() {
+            take(self.chunk(name)?.as_ref())?;
+            progress.done += bytes;
+            report(*progress);
+        }
+        Ok(())
+    }
+}
+
+/// Moves everything up. The manifest makes it a recording, and comes last.
+fn publish(staging: &Path, dir: &Path) -> Result<(), BackupError> {
+    let moved = || {
+        for file in fs::read_dir(staging)?.collect::<Result<Vec<_>, _>>()? {
+            if file.file_name() != MANIFEST {
+                fs::rename(file.path(), dir.join(file.file_name()))?;
+            }
+        }
+        OsFiles.sync_dir(dir)?;
+        fs::rename(staging.join(MANIFEST), dir.join(MANIFEST))?;
+        OsFiles.sync_dir(dir)
+    };
+    moved().map_err(BackupError::io(dir))
+}
+
+/// Removes a file or a folder, if it is there.
+fn remove(path: &Path) -> Result<(), BackupError> {
+    match if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) } {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(BackupError::io(path)(error)),
+        _ => Ok(()),
+    }
+}
