@@ -40,6 +40,13 @@ def test_an_answer_is_arrow_for_pandas_polars_and_duckdb_without_a_copy(recordin
         recording.topics()
 
 
+def test_a_long_condition_is_answered_and_a_deep_one_refused(recording):
+    select = 'SELECT celsius FROM "plant/""heat""" WHERE '
+    assert recording.sql(select + " OR ".join(f"celsius - {n} = 0" for n in range(500, 2500))).num_rows == 500
+    with pytest.raises(tidewire.Error, match="operators above each other"):
+        recording.sql(select + "celsius" + " - 1" * 5000 + " = 0")
+
+
 def test_topics_are_tables_in_order_and_cut_by_time(recording):
     (name,) = recording
     assert recording[name]["celsius"].to_pylist() == list(range(1000))

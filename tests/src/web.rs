@@ -1,3 +1,5 @@
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 
@@ -57,6 +59,46 @@ impl Web {
     /// It is no address.
     pub fn client(http: &str) -> Client {
         Client::new(http.parse().expect("an address and a port"))
+    }
+
+    /// Sends one request, such as `POST /write`, and returns status and body. Of a stream that stays open, the head alone is read.
+    ///
+    /// # Panics
+    /// The server is not there, or does not answer.
+    pub fn call(&self, request: &str, headers: &[&str], body: impl AsRef<[u8]>) -> (u16, String) {
+        let (mut stream, body) =
+            (TcpStream::connect(&self.http).expect("it listens"), body.as_ref());
+        stream.set_read_timeout(Some(4 * PATIENCE)).expect("a timeout");
+        let headers: String = headers.iter().map(|header| format!("{header}\r\n")).collect();
+        let head = format!(
+            "{request} HTTP/1.0\r\nhost: {}\r\n{headers}content-length: {}\r\n\r\n",
+            self.http,
+            body.len()
+        );
+        // It may refuse before it has read all.
+        let _ = stream.write_all(&[head.as_bytes(), body].concat());
+        let (mut answer, mut part) = (Vec::new(), vec![0; 64 << 10]);
+        while let Ok(length @ 1..) = stream.read(&mut part) {
+            answer.extend(&part[..length]);
+            if answer.len() == length
+                && String::from_utf8_lossy(&answer).contains("text/event-stream\r\n")
+            {
+                break;
+            }
+        }
+        let answer = String::from_utf8_lossy(&answer);
+        let (head, body) =
+            answer.split_once("\r\n\r\n").unwrap_or_else(|| panic!("no answer to {request:.200}"));
+        (head[9..12].parse().expect("a status"), body.to_owned())
+    }
+
+    /// The result of an SQL query as CSV, without its header.
+    ///
+    /// # Panics
+    /// As [`Self::call`].
+    pub fn sql(&self, query: &str) -> String {
+        let (_, csv) = self.call("POST /api/v1/sql?format=csv", &[], query);
+        csv.split_once('\n').map_or(&*csv, |(_, rows)| rows).trim().to_owned()
     }
 
     /// Writes lines; whether they were taken.

@@ -1,0 +1,193 @@
+//! Every route and every kind of statement against every scope: what is not allowed changes nothing.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+use tidewire_tests::{Web, say, text, until};
+
+/// What a request would do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Needs {
+    Nothing,
+    Read,
+    /// Writes to the table `secret`, or into a new database.
+    Write,
+    Admin,
+}
+
+/// Options of `token add`, and what they allow of [`Needs`].
+const SCOPES: [(&[&str], &[Needs]); 6] = [
+    (&["--read", "*"], &[Needs::Read]),
+    (&["--write", "*"], &[Needs::Write]),
+    (&["--read", "*", "--write", "*"], &[Needs::Read, Needs::Write]),
+    (&["--read", "cpu"], &[]),
+    (&["--write", "cpu"], &[]),
+    (&["--read", "cpu", "--write", "cpu"], &[]),
+];
+
+const JSON: &str = "content-type: application/json";
+const LINE: &str = "secret,added=tag added_field=1 5";
+
+/// Every kind of statement of InfluxQL.
+const STATEMENTS: [(Needs, &str); 18] = [
+    (Needs::Read, "SELECT * FROM /.*/"),
+    (Needs::Read, "SHOW DATABASES"),
+    (Needs::Read, "SHOW MEASUREMENTS"),
+    (Needs::Read, "SHOW SERIES"),
+    (Needs::Read, "SHOW TAG KEYS"),
+    (Needs::Read, "SHOW TAG VALUES WITH KEY = host"),
+    (Needs::Read, "SHOW FIELD KEYS"),
+    (Needs::Read, "SHOW RETENTION POLICIES"),
+    (Needs::Write, "CREATE DATABASE other"),
+    (Needs::Admin, "CREATE DATABASE brief WITH DURATION 1h"),
+    (Needs::Admin, "CREATE RETENTION POLICY autogen ON tidewire DURATION 1h REPLICATION 1 DEFAULT"),
+    (Needs::Admin, "ALTER RETENTION POLICY autogen ON tidewire DURATION 1h"),
+    (Needs::Admin, "DROP RETENTION POLICY autogen ON vault"),
+    (Needs::Admin, "DROP DATABASE vault"),
+    (Needs::Admin, "DROP MEASUREMENT secret"),
+    (Needs::Admin, "DROP SERIES FROM secret"),
+    (Needs::Admin, "DELETE FROM secret"),
+    (Needs::Admin, "SHOW MEASUREMENTS; DELETE FROM secret"),
+];
+
+/// A field of Protobuf with a length.
+fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
+    [&[number << 3 | 2, bytes.len() as u8], bytes].concat()
+}
+
+/// One literal of Snappy.
+fn snappy(bytes: &[u8]) -> Vec<u8> {
+    [&[bytes.len() as u8, (bytes.len() as u8 - 1) << 2], bytes].concat()
+}
+
+fn requests() -> Vec<(Needs, String, &'static str, Vec<u8>)> {
+    let name = [field(1, b"__name__"), field(2, b"secret")].concat();
+    let sample = [&[9][..], &1f64.to_le_bytes(), &[16, 5]].concat();
+    let remote_write = snappy(&field(1, &[field(1, &name), field(2, &sample)].concat()));
+    let matcher = [&[8, 2][..], &field(2, b"__name__"), &field(3, b".+")].concat();
+    let remote_read = snappy(&field(1, &[&[16, 100][..], &field(3, &matcher)].concat()));
+    let point = r#"{"measurement": "secret", "value": 1, "tags": {"added": "tag"}}"#;
+    let collectd = r#"[{"values": [1], "dstypes": ["gauge"], "dsnames": ["value"], "time": 1, "host": "a", "plugin": "secret", "type": "t"}]"#;
+    let flux = r#"from(bucket: "tidewire") |> range(start: 0)"#;
+    let (plain, protobuf) = ("accept: */*", "content-type: application/x-protobuf");
+    let routes: [(Needs, &str, &str, &[u8]); 30] = [
+        (Needs::Nothing, "GET /ping", plain, b""),
+        (Needs::Nothing, "GET /health", plain, b""),
+        (Needs::Read, "GET /metrics", plain, b""),
+        (Needs::Read, "GET /api/v1/boards", plain, b""),
+        (Needs::Read, "POST /api/v1/boards", plain, b"title: a"),
+        (Needs::Read, "GET /api/v1/cluster", plain, b""),
+        (Needs::Read, "GET /api/v1/recording.rrd", plain, b""),
+        (Needs::Read, "GET /api/v1/subscribe?table=*", plain, b""),
+        (Needs::Read, "GET /api/v1/sql?q=SHOW+TABLES", plain, b""),
+        (Needs::Read, "POST /api/v1/sql", plain, b"SELECT * FROM information_schema.columns"),
+        (Needs::Read, "POST /api/v1/sql", plain, b"SELECT * FROM secre"),
+        (Needs::Read, "POST /api/v1/prom/read", protobuf, &remote_read),
+        (Needs::Read, "POST /api/v2/query", "content-type: application/vnd.flux", flux.as_bytes()),
+        (Needs::Read, "POST /api/v2/query", "content-type: application/vnd.flux", b"buckets()"),
+        (Needs::Write, "POST /write", plain, LINE.as_bytes()),
+        (Needs::Write, "POST /write?db=vault", plain, LINE.as_bytes()),
+        (Needs::Write, "POST /api/v2/write?bucket=tidewire", plain, LINE.as_bytes()),
+        (Needs::Write, "POST /api/v2/write?bucket=second", plain, b"cpu v=1 1"),
+        (Needs::Write, "POST /api/v3/write_lp?db=third", plain, b"cpu v=1 1"),
+        (Needs::Write, "POST /ingest", JSON, point.as_bytes()),
+        (
+            Needs::Write,
+            "POST /ingest?measurement=secret",
+            "content-type: text/csv",
+            b"time,more\n2026-01-01T00:00:00Z,2\n",
+        ),
+        (Needs::Write, "POST /api/v1/collectd", JSON, collectd.as_bytes()),
+        (Needs::Write, "POST /api/v1/prom/write", protobuf, &remote_write),
+        (Needs::Admin, "POST /api/v1/cluster?copies=1&after=1", plain, b""),
+        (Needs::Admin, "DELETE /api/v1/cluster?recorder=a", plain, b""),
+        (Needs::Admin, "POST /api/v1/sql", plain, b"DELETE FROM secret"),
+        (Needs::Admin, "POST /api/v1/sql", plain, b"DROP TABLE secret"),
+        (Needs::Admin, "POST /api/v1/sql", plain, b"INSERT INTO secret (v) VALUES (1)"),
+        (Needs::Admin, "POST /api/v1/sql", plain, b"CREATE TABLE made AS SELECT 1"),
+        (Needs::Admin, "POST /api/v1/sql", plain, b"CREATE VIEW made AS SELECT 1"),
+    ];
+    let mut all: Vec<_> = routes
+        .map(|(needs, request, header, body)| (needs, request.to_owned(), header, body.to_vec()))
+        .into();
+    for (needs, statement) in STATEMENTS {
+        let encoded = statement.replace(';', "%3B").replace('=', "%3D").replace(' ', "+");
+        for method in ["GET", "POST"] {
+            all.push((
+                needs,
+                format!("{method} /query?db=tidewire&q={encoded}"),
+                plain,
+                Vec::new(),
+            ));
+        }
+        let body = serde_json::json!({ "query": statement }).to_string();
+        all.push((needs, "POST /query".to_owned(), JSON, body.into_bytes()));
+    }
+    all
+}
+
+/// Databases, retention, schemas, series and rows.
+fn state(web: &Web) -> String {
+    let queries = "SHOW+DATABASES%3BSHOW+RETENTION+POLICIES%3BSHOW+FIELD+KEYS%3BSHOW+TAG+KEYS%3BSHOW+SERIES%3BSELECT+*+FROM+/.*/";
+    let of = |database| web.call(&format!("GET /query?db={database}&q={queries}"), &[], "").1;
+    of("tidewire") + &of("vault") + &web.sql("SHOW TABLES")
+}
+
+#[test]
+fn what_a_scope_does_not_allow_changes_nothing_and_shows_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let web = Web::serve(dir.path());
+    assert_eq!(web.call("POST /write", &[], "cpu,host=a v=1 1\nsecret,host=hidden v=2 1").0, 204);
+    assert_eq!(web.call("POST /api/v2/write?bucket=vault", &[], "gold v=1 1").0, 204);
+    let mut tokens = vec![("authorization: Bearer tw_unknown".to_owned(), &[][..])];
+    for (at, (options, allowed)) in SCOPES.into_iter().enumerate() {
+        let add = ["token", "add", &format!("t{at}"), "-d", text(dir.path()), "--json"];
+        let added = say(&[&add, options].concat()).fine().json();
+        let header = format!("authorization: Bearer {}", added["token"].as_str().unwrap());
+        until("the token is known", || web.call("GET /metrics", &[&header], "").0 != 401);
+        tokens.push((header, allowed));
+    }
+
+    let (requests, before) = (requests(), state(&web));
+    assert!(before.contains("hidden") && before.contains("gold"), "{before}");
+    for (token, allowed) in &tokens {
+        for (needs, request, header, body) in &requests {
+            if *needs == Needs::Write && allowed.contains(needs) {
+                continue;
+            }
+            let (status, answer) = web.call(request, &[token, header], body);
+            let case = format!(
+                "{request} {} with {allowed:?}: {status} {answer}",
+                String::from_utf8_lossy(body)
+            );
+            assert_eq!(state(&web), before, "{case}");
+            let is_refused = status >= 400 || answer.contains("\"error\"");
+            assert!(is_refused || matches!(needs, Needs::Nothing | Needs::Read), "{case}");
+            if !allowed.contains(&Needs::Read) {
+                let sent = format!("{request} {}", String::from_utf8_lossy(body));
+                let is_learnt = |name: &&str| answer.contains(name) && !sent.contains(name);
+                assert_eq!(
+                    ["secret", "hidden", "vault", "gold"].into_iter().find(is_learnt),
+                    None,
+                    "{case}"
+                );
+            }
+        }
+    }
+    // The writes are right ones: a token that may write gets them through.
+    for (_, request, header, body) in requests.iter().filter(|it| it.0 == Needs::Write) {
+        let (status, answer) = web.call(request, &[&tokens[2].0, header], body);
+        let is_taken = status < 300 && !answer.contains("\"error\"");
+        assert!(is_taken || request.starts_with("GET"), "{request}: {status} {answer}");
+    }
+    assert_ne!(state(&web), before);
+
+    let described: Value = serde_json::from_str(&web.call("GET /openapi.json", &[], "").1).unwrap();
+    let tried: BTreeSet<&str> = requests.iter().filter_map(|it| it.1.split('?').next()).collect();
+    for (path, methods) in described["paths"].as_object().unwrap() {
+        for method in methods.as_object().unwrap().keys() {
+            let route = format!("{} {path}", method.to_uppercase());
+            assert!(tried.contains(&*route), "add {route} to this test");
+        }
+    }
+}

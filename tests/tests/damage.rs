@@ -1,0 +1,147 @@
+//! A flipped bit in each kind of file of a recording.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::Value;
+use tidewire_tests::{
+    EPOCH, PATIENCE, Recording, Said, Web, copy, files, free_port, say, text, until,
+};
+use tidewire_types::sensor::Vibration;
+
+const DAY: i64 = 86_400_000_000_000;
+
+/// Flips a bit of a byte in the first half that is neither zero nor white space.
+pub fn flip(file: &Path) {
+    let mut bytes = std::fs::read(file).unwrap();
+    let used = bytes.iter().rposition(|byte| *byte != 0).unwrap();
+    let at = bytes[..=used / 2].iter().rposition(|byte| !b"\0 \n".contains(byte)).unwrap();
+    bytes[at] ^= 1;
+    std::fs::write(file, bytes).unwrap();
+}
+
+/// Flips a bit in the last value of each page of LMDB but its two headers: some pages are free.
+fn flip_each_page(file: &Path) {
+    let mut bytes = std::fs::read(file).unwrap();
+    bytes.chunks_exact_mut(4096).skip(2).for_each(|page| page[4090] ^= 1);
+    std::fs::write(file, bytes).unwrap();
+}
+
+fn write(web: &Web, day: i64) {
+    for part in 0..5 {
+        let line = |row| {
+            format!("pump v={} {}\n", rand::random::<f64>(), EPOCH + day * DAY + part * 1000 + row)
+        };
+        assert_eq!(web.call("POST /write", &[], (0..1000).map(line).collect::<String>()).0, 204);
+    }
+}
+
+fn stop(mut web: Web) {
+    web.server.signal(libc::SIGTERM);
+    assert!(web.server.wait(PATIENCE).success());
+}
+
+/// Samples, rows in files and in the journal, and tokens. Then either a tier, or what a member of a cluster keeps.
+fn record(dir: &Path, archive: Option<&Path>) {
+    let store = Recording::open(dir);
+    Recording::append(&store, "vibration", 1000, 1_000_000, |i| Vibration {
+        x: i as f32,
+        ..Default::default()
+    });
+    store.close().unwrap();
+    let web = Web::serve(dir);
+    write(&web, 0);
+    stop(web);
+    say(&["token", "add", "grafana", "--read", "*", "-d", text(dir)]).fine();
+    let web = match archive {
+        Some(archive) => {
+            say(&["tier", "-d", text(dir), "--to", text(archive), "--older", "1d"]).fine();
+            Web::serve(dir)
+        }
+        None => {
+            let cluster = format!("127.0.0.1:{}", free_port());
+            Web::serve_with(dir, &["--http", "127.0.0.1:0", "--cluster", &cluster])
+        }
+    };
+    until("it takes rows", || web.call("POST /write", &[], "first v=1").0 == 204);
+    write(&web, 1);
+}
+
+#[test]
+fn verify_finds_a_flipped_bit_in_each_file_of_a_recording_with_a_tier() {
+    flip_each_file(
+        true,
+        &["catalog.twl", "index", "journal", "tiers", "tokens.json", "volumes.json"],
+    );
+}
+
+#[test]
+fn verify_finds_a_flipped_bit_in_each_file_of_a_cluster_member() {
+    flip_each_file(false, &["cluster", "parts"]);
+}
+
+fn flip_each_file(has_tier: bool, expected_kinds: &[&str]) {
+    let scratch = tempfile::tempdir().unwrap();
+    let [whole, archive, damaged] =
+        ["whole", "archive", "damaged"].map(|it| scratch.path().join(it));
+    record(&whole, has_tier.then_some(&archive));
+    say(&["verify", text(&whole)]).fine();
+    let (mut kinds, mut missed) = (BTreeSet::new(), Vec::new());
+    for file in files(&whole) {
+        let name = file.strip_prefix(&whole).unwrap();
+        // These hold no data: a lock, a hint that is dropped when its checksum is wrong, and a list of a tier's columns.
+        let is_derived =
+            ["lock", "cluster/committed", ".columns"].iter().any(|it| text(name).contains(it));
+        if is_derived || file.metadata().unwrap().len() == 0 {
+            continue;
+        }
+        copy(&whole, &damaged);
+        if name.starts_with("index") {
+            flip_each_page(&damaged.join(name));
+        } else {
+            flip(&damaged.join(name));
+        }
+        let said = tidewire_tests::tidewire(&["verify", text(&damaged)]).output().unwrap();
+        if said.status.code() != Some(1) {
+            missed.push(name.to_owned());
+        }
+        kinds.insert(text(name).split('/').next().unwrap().to_owned());
+        std::fs::remove_dir_all(&damaged).unwrap();
+    }
+    assert!(missed.is_empty(), "{missed:?} of {kinds:?}");
+    for &kind in expected_kinds {
+        assert!(kinds.contains(kind), "{kind} is not among {kinds:?}");
+    }
+}
+
+#[test]
+fn the_scrub_shows_damage_and_every_language_reports_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let web = Web::serve(dir.path());
+    write(&web, 0);
+    stop(web);
+    flip(&files(&dir.path().join("parts"))[0]);
+    let web = Web::serve(dir.path());
+    let health = || serde_json::from_str::<Value>(&web.call("GET /health", &[], "").1).unwrap();
+    until("the scrub finds it", || health()["status"] == "warn");
+    assert!(
+        web.call("GET /metrics", &[], "").1.replace("{}", "").contains("tidewire_damaged_files 1")
+    );
+    let flux = r#"from(bucket: "tidewire") |> range(start: 0) |> map(fn: (r) => ({r with _value: r._value * 2.0}))"#;
+    // SQL answers with what is whole, and names the damage in a header.
+    let sql = format!("http://{}/api/v1/sql", web.http);
+    let answers = [
+        (
+            200,
+            Said::of(Command::new("curl").args(["-si", &sql, "-d", "SELECT sum(v * v) FROM pump"]))
+                .fine()
+                .out,
+        ),
+        web.call("GET /query?q=SELECT+median(v)+FROM+pump", &[], ""),
+        web.call("POST /api/v2/query", &["content-type: application/vnd.flux"], flux),
+    ];
+    for (status, answer) in answers {
+        assert!(answer.contains("damage"), "{status} {answer:.500}");
+    }
+}

@@ -1,0 +1,307 @@
+//! The limits of `docs/server.md`, and statements that are deep and long, against a server whose memory is capped.
+
+use std::io::Write;
+use std::net::TcpStream;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit};
+use tidewire_tests::{End, Web, say, text};
+
+/// The server is killed when it has more.
+const MAX_RESIDENT_KIB: u64 = 1 << 20;
+
+/// Runs `work` against a server with one row in `m`, which must survive it.
+fn capped(work: impl FnOnce(&Web)) {
+    let dir = tempfile::tempdir().unwrap();
+    let web = Web::serve(dir.path());
+    assert_eq!(web.call("POST /write", &[], "m,host=h9999 v=1 1").0, 204);
+    let (pid, done) = (web.server.pid(), AtomicBool::new(false));
+    let peak = || -> Option<u64> {
+        let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+        status.split("VmHWM:").nth(1)?.split_whitespace().next()?.parse().ok()
+    };
+    std::thread::scope(|scope| {
+        let _end = End(&done);
+        scope.spawn(|| {
+            while !done.load(Ordering::Relaxed) {
+                if let Some(kib) = peak().filter(|kib| *kib > MAX_RESIDENT_KIB) {
+                    kill_process(Pid::from_raw(pid).unwrap(), Signal::KILL).unwrap();
+                    panic!("the server took {kib} KiB");
+                }
+                std::thread::sleep(Duration::from_millis(20));
+            }
+        });
+        work(&web);
+    });
+    assert_eq!(web.sql("SELECT count(*) FROM m"), "1");
+    assert!(peak().unwrap() <= MAX_RESIDENT_KIB);
+}
+
+fn sql(web: &Web, query: &str) -> (u16, String) {
+    web.call("POST /api/v1/sql", &[], query)
+}
+
+fn influxql(web: &Web, query: &str) -> (u16, String) {
+    let body = serde_json::json!({ "query": query }).to_string();
+    web.call("POST /query", &["content-type: application/json"], body)
+}
+
+fn flux(web: &Web, query: &str) -> (u16, String) {
+    web.call("POST /api/v2/query", &["content-type: application/vnd.flux"], query)
+}
+
+const FROM: &str = r#"from(bucket: "tidewire") |> range(start: 0)"#;
+
+fn joined(count: usize, separator: &str, item: impl Fn(usize) -> String) -> String {
+    (0..count).map(item).collect::<Vec<_>>().join(separator)
+}
+
+fn nested(depth: usize, open: &str, core: &str, close: &str) -> String {
+    format!("{}{core}{}", open.repeat(depth), close.repeat(depth))
+}
+
+#[test]
+fn ten_thousand_ors_are_answered_in_every_language() {
+    let ors = joined(10_000, " OR ", |at| format!("host = 'h{at}'"));
+    capped(|web| {
+        let flux_ors = joined(10_000, " or ", |at| format!("r.host == \"h{at}\""));
+        let pairs = joined(10_000, " OR ", |at| format!("(host = 'h{at}' AND v > 0)"));
+        let answers = [
+            sql(web, &format!("SELECT * FROM m WHERE {ors}")),
+            sql(web, &format!("SELECT * FROM m WHERE {pairs}")),
+            influxql(web, &format!("SELECT * FROM m WHERE {ors}")),
+            flux(web, &format!("{FROM} |> filter(fn: (r) => {flux_ors})")),
+        ];
+        for (at, (status, answer)) in answers.iter().enumerate() {
+            assert!(*status == 200 && answer.contains("h9999"), "{at}: {status} {answer:.300}");
+        }
+    });
+    let dir = tempfile::tempdir().unwrap();
+    let web = Web::serve(dir.path());
+    assert_eq!(web.call("POST /write", &[], "m,host=h999 v=1 1").0, 204);
+    let query =
+        format!("SELECT * FROM m WHERE {}", joined(5_000, " OR ", |at| format!("host = 'h{at}'")));
+    assert!(say(&["query", "-d", text(dir.path()), &query]).fine().out.contains("h999"));
+}
+
+#[test]
+fn past_each_limit_of_a_query_comes_an_error() {
+    let long = " ".repeat(1 << 20);
+    type Ask = fn(&Web, &str) -> (u16, String);
+    let cases: Vec<(Ask, String)> = vec![
+        (sql, format!("SELECT{long}1")),
+        (sql, format!("SELECT {}", nested(5_000, "(", "1", ")"))),
+        (sql, format!("SELECT v{} FROM m", " - v".repeat(5_000))),
+        (sql, format!("SELECT 1{}", "::int".repeat(5_000))),
+        (sql, format!("SELECT {}", nested(40, "CAST(", "1 1", " AS INT)"))),
+        (sql, format!("SELECT * FROM {}", nested(45, "((SELECT * FROM ", ",", "))"))),
+        (sql, format!("SELECT [1]{}", "[1]".repeat(100))),
+        (sql, joined(5_000, " UNION ", |_| "SELECT 1".into())),
+        (sql, format!("SELECT 1 FROM {}", joined(5_000, ",", |at| format!("m t{at}")))),
+        (
+            sql,
+            format!(
+                "WITH t0 AS (SELECT * FROM m), {} SELECT * FROM t40",
+                joined(40, ",", |at| format!(
+                    "t{} AS (SELECT * FROM t{at} UNION ALL SELECT * FROM t{at})",
+                    at + 1
+                ))
+            ),
+        ),
+        (sql, "SELECT length(repeat('x', 2000000000))".into()),
+        (sql, "SELECT length(lpad(host, 2000000000, 'x')) FROM m".into()),
+        (sql, "SELECT length(replace(repeat('x', 100000), 'x', repeat('y', 100000)))".into()),
+        (sql, "SELECT cardinality(range(0, 2000000000))".into()),
+        (sql, "SELECT cardinality(array_repeat(v, 2000000000)) FROM m".into()),
+        (influxql, format!("SELECT{long}v FROM m")),
+        (influxql, format!("SELECT {} FROM m", nested(100, "(", "v", ")"))),
+        (influxql, format!("SELECT v{} FROM m", " - v".repeat(5_000))),
+        (influxql, nested(100, "SELECT v FROM (", "SELECT v FROM m", ")")),
+        (
+            influxql,
+            format!(
+                "SELECT v FROM m WHERE {}",
+                joined(2_000, " OR ", |at| format!("host =~ /\\pL{{20}}{at}/"))
+            ),
+        ),
+        (
+            influxql,
+            "SELECT mean(v) FROM m WHERE time >= 0 AND time < 1000000000000 GROUP BY time(1ns)"
+                .into(),
+        ),
+        (flux, format!("{FROM}{long}|> count()")),
+        (flux, format!("x = {}", nested(5_000, "(", "1", ")"))),
+        (flux, format!("{FROM}{}", " |> limit(n: 1)".repeat(5_000))),
+        (
+            flux,
+            format!(
+                "s0 = \"x\"\n{}\n{FROM} |> filter(fn: (r) => r.host == s60)",
+                joined(60, "\n", |at| format!("s{} = s{at} + s{at}", at + 1))
+            ),
+        ),
+        (
+            flux,
+            format!(
+                "f0 = (x) => x + x\n{}\n{FROM} |> map(fn: (r) => ({{r with _value: f40(x: r._value)}}))",
+                joined(40, "\n", |at| format!("f{} = (x) => f{at}(x: x) + f{at}(x: x)", at + 1))
+            ),
+        ),
+    ];
+    capped(|web| {
+        for (ask, query) in &cases {
+            println!("{query:.80}");
+            let (status, answer) = ask(web, query);
+            let is_refused =
+                (400..500).contains(&status) || status == 200 && answer.contains("\"error\"");
+            assert!(is_refused, "{query:.80}: {status} {answer:.300}");
+        }
+    });
+}
+
+#[test]
+fn past_each_limit_of_a_request_comes_an_error() {
+    capped(|web| {
+        let large = vec![b'a'; 80 << 20];
+        for request in
+            ["POST /write", "POST /ingest", "POST /api/v1/sql", "POST /api/v1/prom/write"]
+        {
+            let (status, answer) = web.call(request, &["content-type: application/json"], &large);
+            assert!(matches!(status, 400 | 413 | 415), "{request}: {status} {answer:.300}");
+        }
+        // Snappy that announces 4 GiB, and a remote read of 2 MiB.
+        assert_eq!(web.call("POST /api/v1/prom/write", &[], [255, 255, 255, 255, 15, 0]).0, 413);
+        let literal = [&[128, 128, 128, 1, 252, 255, 255, 31, 0], &large[..2 << 20]].concat();
+        assert_eq!(web.call("POST /api/v1/prom/read", &[], literal).0, 413);
+        assert_eq!(web.call("POST /api/v1/boards", &[], &large[..8 << 20]).0, 413);
+        let patterns = joined(20_000, "&", |at| format!("table=t{at}"));
+        assert!(
+            (400..500).contains(&web.call(&format!("GET /api/v1/subscribe?{patterns}"), &[], "").0)
+        );
+    });
+}
+
+#[test]
+fn idle_connections_do_not_shut_out_health() {
+    let files = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files }).unwrap();
+    capped(|web| {
+        let idle = |_| {
+            let mut stream = TcpStream::connect(&web.http).unwrap();
+            let _ = stream.write_all(b"GET /he");
+            stream
+        };
+        let _idle: Vec<TcpStream> = (0..1100).map(idle).collect();
+        tidewire_tests::until("/health answers", || {
+            Web::client(&web.http)
+                .get("/health", &[("", "")])
+                .is_ok_and(|(status, _)| status == 200)
+        });
+    });
+}
+
+/// What is put before and behind an expression, again and again.
+type Wrappers = &'static [(&'static str, &'static str)];
+
+const SQL: Wrappers = &[
+    ("(", ")"),
+    ("NOT ", ""),
+    ("- ", ""),
+    ("", " + v"),
+    ("", " OR v > 1"),
+    ("", " AND v < 1"),
+    ("", " || 'a'"),
+    ("", " IS NULL"),
+    ("", "::text"),
+    ("", "[1]"),
+    ("", ".a"),
+    ("abs(", ")"),
+    ("[", "]"),
+    ("CAST(", " AS DOUBLE)"),
+    ("(SELECT ", ")"),
+    ("CASE WHEN true THEN ", " END"),
+    ("", " BETWEEN 0 AND 1"),
+    ("", " IN (1, 2)"),
+    ("coalesce(", ", 1)"),
+    ("repeat(", ", 9)"),
+    ("", " AT TIME ZONE 'UTC'"),
+    ("struct(", ")"),
+    ("INTERVAL ", ""),
+];
+const INFLUXQL: Wrappers = &[
+    ("(", ")"),
+    ("- ", ""),
+    ("", " + v"),
+    ("", " * 2"),
+    ("", " OR v > 1"),
+    ("", " AND v < 1"),
+    ("abs(", ")"),
+    ("pow(", ", 2)"),
+    ("", " =~ /a/"),
+    ("derivative(", ")"),
+    ("", ", v"),
+    ("", " FROM m; SELECT v"),
+];
+const FLUX: Wrappers = &[
+    ("(", ")"),
+    ("not ", ""),
+    ("- ", ""),
+    ("", " + r._value"),
+    ("", " or r._value > 1"),
+    ("", " and true"),
+    ("float(v: ", ")"),
+    ("[", "]"),
+    ("{a: ", "}"),
+    ("", ".a"),
+    ("", "[0]"),
+    ("if true then ", " else 1"),
+    ("((x) => ", ")(x: 1)"),
+    ("\"${", "}\""),
+    ("", " |> f()"),
+    ("exists ", ""),
+];
+
+/// `TIDEWIRE_FUZZ_STATEMENTS` makes it last longer, and `TIDEWIRE_FUZZ_SEED` makes other statements.
+#[test]
+fn deep_and_long_statements_leave_the_server_up() {
+    let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
+    let mut random = StdRng::seed_from_u64(number("TIDEWIRE_FUZZ_SEED").unwrap_or(1));
+    let rounds = number("TIDEWIRE_FUZZ_STATEMENTS").unwrap_or(300) / 3;
+    let mut expression = |wrappers: Wrappers, core: &str| {
+        let mut text = core.to_owned();
+        for _ in 0..random.random_range(1..4) {
+            let (open, close) = wrappers[random.random_range(0..wrappers.len())];
+            text = nested(2f64.powf(random.random_range(0.0..14.0)) as usize, open, &text, close);
+        }
+        (text, random.random_bool(0.5))
+    };
+    capped(|web| {
+        for round in 0..rounds {
+            let select = |(text, is_condition)| match is_condition {
+                true => format!("SELECT v FROM m WHERE {text}"),
+                false => format!("SELECT {text} FROM m"),
+            };
+            let pipe = |(text, is_condition)| match is_condition {
+                true => format!("{FROM} |> filter(fn: (r) => {text})"),
+                false => format!("{FROM} |> map(fn: (r) => ({{r with _value: {text}}}))"),
+            };
+            type Ask = fn(&Web, &str) -> (u16, String);
+            let queries: [(Ask, String); 3] = [
+                (sql, select(expression(SQL, "v"))),
+                (influxql, select(expression(INFLUXQL, "v"))),
+                (flux, pipe(expression(FLUX, "r._value"))),
+            ];
+            for (ask, query) in queries {
+                println!(
+                    "round {round}, {} bytes: {query:.90} … {}",
+                    query.len(),
+                    &query[query.len().saturating_sub(60)..]
+                );
+                let (status, answer) = ask(web, &query);
+                assert!(status < 500, "{status} {answer:.300}");
+            }
+        }
+    });
+}

@@ -1,0 +1,138 @@
+//! What a cluster does for its members: it repairs their logs and files, and shares tokens and settings.
+
+use std::io::{Read, Write};
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::Value;
+use tempfile::TempDir;
+use tidewire_tests::{
+    EPOCH, Node, PATIENCE, SECRET, Said, Web, cluster, files, say, text, tidewire, until,
+};
+
+use crate::damage::flip;
+
+fn start(options: &[&str]) -> ([TempDir; 3], Vec<Node<'static>>) {
+    let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let nodes = cluster(None, &dirs, options);
+    await_members(&nodes[0], 3);
+    (dirs, nodes)
+}
+
+fn members(node: &Node<'_>) -> Vec<Value> {
+    let (_, status) =
+        Web::client(&node.http).get("/api/v1/cluster", &[("", "")]).unwrap_or_default();
+    let status: Value = serde_json::from_slice(&status).unwrap_or_default();
+    status["recorders"].as_array().cloned().unwrap_or_default()
+}
+
+fn await_members(node: &Node<'_>, count: usize) {
+    let is_in = |member: &&Value| member["votes"] == true && member["answers"] == true;
+    until("all vote", || members(node).iter().filter(is_in).count() == count);
+}
+
+fn write(node: &Node<'_>, rows: std::ops::Range<i64>) {
+    let lines: String =
+        rows.map(|row| format!("pump v={} {}\n", rand::random::<f64>(), EPOCH + row)).collect();
+    until("rows are taken", || node.place().write(&format!("{}", rand::random::<u64>()), &lines));
+}
+
+fn await_rows(nodes: &[Node<'_>], rows: u64) {
+    let sql = "SELECT count(*) FROM pump WHERE v * v < 2";
+    for node in nodes {
+        until(&format!("{} has {rows} rows", node.http), || {
+            let answer =
+                Web::client(&node.http).get("/api/v1/sql", &[("q", sql), ("format", "csv")]);
+            answer.is_ok_and(|(_, csv)| {
+                String::from_utf8_lossy(&csv).lines().nth(1) == Some(&rows.to_string())
+            })
+        });
+    }
+}
+
+fn with_secret(args: &[&str]) -> Said {
+    Said::of(tidewire(args).env("TIDEWIRE_CLUSTER_SECRET", SECRET))
+}
+
+#[test]
+fn a_leader_with_a_flipped_bit_in_its_log_loses_no_acknowledged_row() {
+    let (_dirs, mut nodes) = start(&[]);
+    (0..20).for_each(|row| write(&nodes[0], row..row + 1));
+    nodes.iter().for_each(|node| node.signal(libc::SIGKILL));
+    nodes.iter_mut().for_each(Node::kill);
+    flip(&files(&nodes[0].dir.join("cluster/log"))[0]);
+    nodes.iter_mut().for_each(Node::start);
+    (20..40).for_each(|row| write(&nodes[1], row..row + 1));
+    await_rows(&nodes, 40);
+}
+
+#[test]
+fn a_damaged_file_is_replaced_from_a_replica() {
+    let (_dirs, mut nodes) = start(&[]);
+    write(&nodes[0], 0..5000);
+    await_rows(&nodes, 5000);
+    nodes[2].signal(libc::SIGTERM);
+    assert!(nodes[2].web.as_mut().unwrap().server.wait(PATIENCE).success());
+    flip(&files(&nodes[2].dir.join("parts"))[0]);
+    say(&["verify", text(&nodes[2].dir)]).fails(1);
+    nodes[2].start();
+    await_rows(&nodes, 5000);
+}
+
+#[test]
+fn tokens_and_retention_reach_every_member_and_a_new_disk() {
+    let (_dirs, mut nodes) = start(&[]);
+    let add = ["token", "add", "plc", "--write", "*", "-d", text(&nodes[1].dir), "--json"];
+    let header =
+        format!("authorization: Bearer {}", say(&add).fine().json()["token"].as_str().unwrap());
+    // A member that takes over settings is away for a moment.
+    let status = |node: &Node<'_>| {
+        let url = format!("http://{}/write", node.http);
+        let curl = ["-so", "/dev/null", "-w", "%{http_code}", "-H", &header, "-d", "cpu v=1", &url];
+        String::from_utf8(Command::new("curl").args(curl).output().unwrap().stdout).unwrap()
+    };
+    nodes.iter().for_each(|node| until("the token is known", || status(node) == "204"));
+
+    nodes[0].kill();
+    nodes[0].options.extend(["--keep".to_owned(), "400d".to_owned()]);
+    nodes[0].start();
+    await_members(&nodes[0], 3);
+    nodes[2].kill();
+    std::fs::remove_dir_all(&nodes[2].dir).unwrap();
+    nodes[2].start();
+    until("the new disk has the retention", || {
+        let settings =
+            std::fs::read(nodes[2].dir.join("cluster/settings.json")).unwrap_or_default();
+        let settings: Value = serde_json::from_slice(&settings).unwrap_or_default();
+        settings["cluster"]["keep"]["value"].to_string().contains("34560000")
+    });
+    until("the token is known", || status(&nodes[2]) == "204");
+
+    say(&["token", "revoke", "plc", "-d", text(&nodes[2].dir)]).fine();
+    nodes.iter().for_each(|node| until("the token is revoked", || status(node) == "401"));
+}
+
+#[test]
+fn a_cluster_with_tls_is_restored_from_one_backup() {
+    let (dirs, nodes) = start(&["--cluster-tls"]);
+    write(&nodes[0], 0..1000);
+    // It speaks TLS: the answer to the beginning of a handshake that makes no sense is an alert.
+    let address = &nodes[0].options[3];
+    let mut stream = std::net::TcpStream::connect(address).unwrap();
+    stream.write_all(&[22, 3, 1, 0, 4, 1, 0, 0, 0]).unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    let mut answer = Vec::new();
+    let _ = stream.read_to_end(&mut answer);
+    assert!(answer.windows(3).any(|record| record == [21, 3, 3]), "{answer:?}");
+
+    let place = dirs[0].path().join("backups");
+    with_secret(&["backup", "-d", text(&nodes[2].dir), "--to", text(&place)]).fine();
+    drop(nodes);
+    let new = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let first: &Path = &new[0].path().join("recording");
+    say(&["restore", "--from", text(&place), "-d", text(first)]).fine();
+    let nodes = cluster(None, &new, &["--cluster-tls"]);
+    await_members(&nodes[0], 3);
+    write(&nodes[1], 1000..1001);
+    await_rows(&nodes, 1001);
+}
