@@ -105,8 +105,10 @@ fn config(options: &DdsOptions, theirs: &str) -> String {
     if !options.interfaces.is_empty() {
         general.push_str("<Interfaces>");
         for address in &options.interfaces {
-            // Cyclone DDS sends to peers from the interface of highest priority, by default loopback.
-            let priority = if address.is_loopback() { " priority=\"-1\"" } else { "" };
+            // Cyclone DDS sends to peers from the interface of highest priority, by default loopback. Other hosts cannot be reached
+            // from there. But RustDDS on loopback alone answers only participants that it has first heard from there.
+            let is_last = address.is_loopback() && !options.peers.is_empty();
+            let priority = if is_last { " priority=\"-1\"" } else { "" };
             let _ = write!(general, "<NetworkInterface address=\"{address}\"{priority}/>");
         }
         general.push_str("</Interfaces>");

@@ -72,6 +72,9 @@ impl DdsParticipant {
             Sockets::of(options.domain, || Threads::of(|| builder.build()));
         drop(starting);
         let rust = rust.map_err(|error| fail(error.to_string()))?;
+        if !options.interfaces.is_empty() && options.interfaces.iter().all(|it| it.is_loopback()) {
+            sockets.ignore_foreign_multicast();
+        }
         sockets.widen();
         let guard = Guard::new(sockets, guid(rust.guid()).prefix());
         let none = QosPolicies::qos_none();

@@ -39,6 +39,15 @@ impl Sockets {
         }
     }
 
+    /// Keeps off them the multicast that other programs of this host have joined. RustDDS would answer it by multicast, also
+    /// where it has no interface to send that on, and never by unicast afterwards.
+    pub fn ignore_foreign_multicast(&self) {
+        for socket in &self.0 {
+            // SAFETY: the option takes a number.
+            let _ = unsafe { set(socket, libc::IPPROTO_IP, libc::IP_MULTICAST_ALL, &0) };
+        }
+    }
+
     /// Gives all of them this filter in place of the one they have.
     pub(super) fn attach(&self, program: &[Instruction]) -> io::Result<()> {
         if self.0.is_empty() {
@@ -52,7 +61,7 @@ impl Sockets {
             libc::sock_fprog { len: lines.len() as libc::c_ushort, filter: lines.as_mut_ptr() };
         self.0.iter().try_for_each(|socket| {
             // SAFETY: `program` says where `lines` are and how many, and they outlive the call.
-            unsafe { set(socket, libc::SO_ATTACH_FILTER, &program) }
+            unsafe { set(socket, libc::SOL_SOCKET, libc::SO_ATTACH_FILTER, &program) }
         })
     }
 
@@ -61,7 +70,7 @@ impl Sockets {
         for socket in &self.0 {
             // SAFETY: the option takes a number and does not look at it.
             // That fails where there is no filter, which is what is wanted.
-            let _ = unsafe { set(socket, libc::SO_DETACH_FILTER, &0) };
+            let _ = unsafe { set(socket, libc::SOL_SOCKET, libc::SO_DETACH_FILTER, &0) };
         }
     }
 }
@@ -128,13 +137,18 @@ fn asks_for_interface(socket: &OwnedFd) -> io::Result<bool> {
 
 /// # Safety
 /// `value` is what `option` takes, and what it points to is there.
-unsafe fn set<T>(socket: &OwnedFd, option: libc::c_int, value: &T) -> io::Result<()> {
+unsafe fn set<T>(
+    socket: &OwnedFd,
+    level: libc::c_int,
+    option: libc::c_int,
+    value: &T,
+) -> io::Result<()> {
     // SAFETY: the kernel reads `size_of::<T>()` bytes of `value` and, as the caller promises, what it
     // points to.
     let result = unsafe {
         libc::setsockopt(
             socket.as_raw_fd(),
-            libc::SOL_SOCKET,
+            level,
             option,
             std::ptr::from_ref(value).cast(),
             size_of::<T>() as libc::socklen_t,
