@@ -90,6 +90,25 @@ fn shuffled_late_and_killed_it_tells_what_the_recording_has() {
 }
 
 #[test]
+fn a_late_row_before_the_first_one_is_told() {
+    let dir = tempfile::tempdir().unwrap();
+    let web = tidewire_tests::Web::serve(dir.path());
+    let write = |second: i64| {
+        let line = format!("level v={second} {}", START + second * SECOND);
+        assert_eq!(web.call("POST /write", &[], line).0, 204);
+    };
+    write(50);
+    write(60);
+    let sql =
+        "SELECT date_bin(INTERVAL '2 seconds', time) AS time, max(v) AS v FROM level GROUP BY 1";
+    let args = ["stream", sql, "-d", text(dir.path()), "--late", "40s", "--json"];
+    let stream = Child::spawn(&mut tidewire(&args));
+    stream.line_where(PATIENCE, |line| line.contains("\"v\":50"));
+    write(30);
+    stream.line_where(PATIENCE, |line| line.contains("\"v\":30"));
+}
+
+#[test]
 fn a_topic_is_answered_without_a_recording_and_mistakes_are_told() {
     let domain = free_domain();
     let sql = "SELECT time, point, celsius FROM temperature WHERE celsius > 40";

@@ -245,7 +245,8 @@ impl Work {
             (None, Some(from)) => from,
             (None, None) => {
                 let first = self.one(&format!("SELECT min(time) FROM {table}"))?.unwrap_or(newest);
-                if self.begins { first } else { first.saturating_sub(window) }
+                // Rows that are late may still come before the first one.
+                if self.begins { first } else { first.saturating_sub(before) }
             }
         };
         // A long recording is read piece by piece.
