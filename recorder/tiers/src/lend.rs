@@ -23,6 +23,8 @@ pub struct Tiers {
     pub(crate) dir: PathBuf,
     reach: Arc<Reach>,
     known: Mutex<HashMap<u64, (Stamp, Loans)>>,
+    /// Held while objects of a volume are replaced: a sweep would take the new ones for leftovers.
+    pub(crate) replacing: Mutex<()>,
 }
 
 /// Tells versions of a manifest and its heads apart.
@@ -50,7 +52,12 @@ impl Tiers {
             return own;
         }
         let reach = Reach::of(dir).into();
-        let own = Arc::new(Self { dir: dir.to_owned(), reach, known: Mutex::default() });
+        let own = Arc::new(Self {
+            dir: dir.to_owned(),
+            reach,
+            known: Mutex::default(),
+            replacing: Mutex::default(),
+        });
         known.push(Arc::downgrade(&own));
         own
     }

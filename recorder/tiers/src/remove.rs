@@ -57,6 +57,7 @@ fn change(
     fate: impl Fn(&Object) -> Fate,
     mut shrink: impl FnMut(&mut Load<'_>, &Object, &Manifest) -> Result<(), TierError>,
 ) -> Result<Content, TierError> {
+    let _replacing = tiers.replacing.lock();
     let before = tiers.manifest(volume)?;
     let (mut stays, mut shrinks, mut is_same) = (Vec::new(), Vec::new(), true);
     for object in &before.objects {

@@ -91,6 +91,7 @@ pub fn sweep(store: &Store) -> Result<(), TierError> {
         let all = store.volumes();
         all.iter().filter(|own| own.volume.away.is_some()).map(|own| own.volume.id).collect()
     };
+    let _replacing = tiers.replacing.lock();
     for volume in Notes::volumes(store.dir())? {
         let manifest = Manifest::read(store.dir(), volume)?.filter(|_| away.contains(&volume));
         Notes::of(store.dir(), volume).settle(&tiers, manifest.as_ref());

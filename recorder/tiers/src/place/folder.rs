@@ -17,7 +17,10 @@ fn text(error: Error) -> String {
 impl Folder {
     pub fn put(&self, name: &str, bytes: &[u8]) -> Result<(), String> {
         let path = self.0.join(name);
-        make_root(&OsFiles, path.parent().unwrap_or(&self.0)).map_err(text)?;
+        let folder = path.parent().unwrap_or(&self.0);
+        make_root(&OsFiles, folder).map_err(text)?;
+        // Two that write one object share its temporary file. Some network file systems have no such lock.
+        let _lock = fs::File::open(folder).inspect(|folder| _ = folder.lock());
         replace(&OsFiles, &path, bytes).map_err(text)
     }
 

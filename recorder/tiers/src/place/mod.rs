@@ -56,6 +56,9 @@ impl Place {
             if address.trim().is_empty() {
                 return Err(wrong(address, "it is empty"));
             }
+            if address.starts_with("s3:") {
+                return Err(wrong(address, "a slash is missing"));
+            }
             let path =
                 std::path::absolute(address).map_err(|error| wrong(address, &error.to_string()))?;
             if path.ancestors().any(|part| part.is_file()) {
