@@ -88,7 +88,26 @@ pub async fn send(
     store: &Arc<Store>,
     log: &Log,
     vote: Vote,
-    mut saved: Saved,
+    saved: Saved,
+    purpose: Purpose,
+) -> io::Result<Vote> {
+    // Without it the other would build rollups again, also those whose rows have expired. It is read before the rows.
+    let rollups = fs::read(store.dir().join(ROLLUPS)).ok();
+    match send_files(peer, store, log, vote, (saved.clone(), rollups), purpose).await {
+        // An earlier release refuses that file.
+        Err(error) if error.to_string().contains(&format!("{ROLLUPS:?} is no file")) => {
+            send_files(peer, store, log, vote, (saved, None), purpose).await
+        }
+        sent => sent,
+    }
+}
+
+async fn send_files(
+    peer: &Peer,
+    store: &Arc<Store>,
+    log: &Log,
+    vote: Vote,
+    (mut saved, rollups): (Saved, Option<Vec<u8>>),
     purpose: Purpose,
 ) -> io::Result<Vote> {
     let check = || match block_in_place(|| damage(store)) {
@@ -109,8 +128,6 @@ pub async fn send(
     }
     let dir = store.dir().join(DIR).join(format!("{COPY}{:016x}", rand::random::<u64>()));
     let copy = Gone(dir.clone());
-    // Before the rows that it speaks of.
-    let rollups = fs::read(store.dir().join(ROLLUPS)).ok().filter(|_| purpose == Purpose::Heal);
     let source = store.clone();
     let copied = spawn_blocking(move || source.copy_to(&dir).map(|()| source.scrub())).await?;
     copied.map_err(|error| io::Error::other(error.to_string()))?;
