@@ -115,6 +115,10 @@ fn a_damaged_backup_is_refused_and_no_recording_is_overwritten() {
     record(&live);
     backup(&live, &place);
     say(&["restore", "--from", text(&place), "-d", text(&live)]).fails(1).tells(&[text(&live)]);
+    let link = scratch.path().join("link");
+    std::os::unix::fs::symlink(&live, &link).unwrap();
+    say(&["backup", "-d", text(&live), "--to", text(&link.join("inner"))]).fails(1);
+    assert!(!live.join("inner").exists());
     for file in files(&place) {
         let whole = std::fs::read(&file).unwrap();
         let mut damaged = whole.clone();
@@ -127,4 +131,17 @@ fn a_damaged_backup_is_refused_and_no_recording_is_overwritten() {
     }
     say(&["restore", "--from", text(&place), "-d", text(&restored)]).fine();
     assert_eq!(query(&restored, "SELECT count(*) FROM load"), "5000");
+}
+
+#[test]
+fn a_backup_names_a_damaged_journal() {
+    let scratch = tempfile::tempdir().unwrap();
+    let [live, place] = ["live", "backups"].map(|it| scratch.path().join(it));
+    let web = Web::serve(&live);
+    (0..10)
+        .for_each(|row| assert_eq!(web.call("POST /write", &[], format!("load v=1 {row}")).0, 204));
+    drop(web);
+    crate::damage::flip(&files(&live.join("journal"))[0]);
+    say(&["backup", "-d", text(&live), "--to", text(&place)]).fails(1).tells(&["journal"]);
+    say(&["restore", "--from", text(&place), "--dry-run"]).fails(1).tells(&["journal"]);
 }

@@ -99,6 +99,9 @@ pub fn backup(args: &BackupArgs, json: bool) -> anyhow::Result<()> {
 fn catch_up(guest: &Guest, dir: &Path) -> anyhow::Result<Option<String>> {
     let why = match guest.flush() {
         Ok(()) => return Ok(None),
+        Err(error) if error.to_string().contains("unknown variant") => {
+            "its recorder is of an earlier release".to_owned()
+        }
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
             "its recorder does not run".to_owned()
         }
@@ -136,8 +139,14 @@ pub fn restore(args: &RestoreArgs, json: bool) -> anyhow::Result<()> {
             dir.map_or_else(|| "whole".to_owned(), |dir| format!("restored in {}", dir.display()));
         output::say(&format!("backup {} is {place}: {}", backup.id, bytes(backup.bytes())));
         problems.iter().for_each(|problem| output::note(&problem.to_string()));
+        if problems.is_empty() {
+            backup
+                .damage
+                .iter()
+                .for_each(|it| output::note(&format!("damaged before the backup: {it}")));
+        }
     }
-    if problems.is_empty() { Ok(()) } else { Err(Told.into()) }
+    if problems.is_empty() && backup.damage.is_empty() { Ok(()) } else { Err(Told.into()) }
 }
 
 fn list(repository: &Repository, json: bool) -> anyhow::Result<()> {

@@ -3,10 +3,10 @@
 use std::collections::{HashMap, HashSet};
 use std::fs;
 use std::io::ErrorKind;
-use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::path::{Component, Path, PathBuf};
 
-use tidewire_store::checkpoint::{Checkpoint, DataFile, data_files};
+use tidewire_store::checkpoint::{Checkpoint, DataFile, data_files, verify_other_files};
 use tidewire_store::volumes::{Item, Lend, ReadAt};
 
 use crate::manifest::{CHUNK_BYTES, FORMAT, File, Volume};
@@ -60,8 +60,14 @@ impl Repository {
         let id = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%S%.3fZ").to_string();
         let source = std::path::absolute(dir).map_err(BackupError::io(dir))?;
         data_files(dir)?;
-        if Path::new(self.address()).starts_with(&source) && !self.address().contains("..") {
-            return Err(BackupError::Inside(self.address().to_owned()));
+        let place = Path::new(self.address());
+        if place.is_absolute() {
+            if resolved(place).starts_with(resolved(&source)) {
+                return Err(BackupError::Inside(self.address().to_owned()));
+            }
+            // It will have every row, and the hashes of the tokens.
+            let mut folder = fs::DirBuilder::new();
+            folder.recursive(true).mode(0o700).create(place).map_err(BackupError::io(place))?;
         }
         let mut upload = Upload::begin(self, dir, progress)?;
         for _ in 0..MAX_ROUNDS {
@@ -84,6 +90,7 @@ impl Repository {
                 damage.extend(problems);
             }
         }
+        damage.extend(verify_other_files(dir)?.iter().map(ToString::to_string));
         for open in checkpoint.files {
             files.push(upload.file(open.name, String::new(), &open.file, open.len)?);
         }
@@ -103,6 +110,17 @@ impl Repository {
         self.commit(&backup)?;
         Ok(Made { backup, new_bytes: upload.new_bytes })
     }
+}
+
+/// An absolute path without links and `..`, also if its end does not exist yet.
+fn resolved(path: &Path) -> PathBuf {
+    path.components().fold(PathBuf::new(), |mut path, part| {
+        match part {
+            Component::ParentDir => _ = path.pop(),
+            part => path.push(part),
+        }
+        fs::canonicalize(&path).unwrap_or(path)
+    })
 }
 
 impl<'a> Upload<'a> {

@@ -149,6 +149,17 @@ impl Checkpoint {
     }
 }
 
+/// Damage in the files of a checkpoint that are no [`DataFile`].
+///
+/// # Errors
+/// It is no recording.
+pub fn verify_other_files(dir: &Path) -> Result<Vec<Problem>, StoreError> {
+    let mut problems = crate::verify::logs_and_metadata(dir)?;
+    problems
+        .retain(|it| ["cluster", "tiers"].iter().all(|own| !it.file.starts_with(dir.join(own))));
+    Ok(problems)
+}
+
 /// `None` if the file is not there.
 fn open(dir: &Path, name: &str) -> Result<Option<OpenFile>, StoreError> {
     let path = dir.join(name);

@@ -318,6 +318,7 @@ fn closing_on_a_dead_disk_says_so_and_the_next_opening_goes_on() {
 fn a_file_that_cannot_be_made_leaves_its_samples_in_the_journal() {
     let mut bench = Bench::new(fast());
     // A file stands where the folder should be.
+    std::fs::remove_dir(bench.dir.path().join("parts")).unwrap();
     std::fs::write(bench.dir.path().join("parts"), "in the way").unwrap();
     for _ in 0..200 {
         bench.append().unwrap();

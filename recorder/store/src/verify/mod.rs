@@ -156,6 +156,24 @@ pub fn verify(
     Ok(report)
 }
 
+/// Damage in the journal, the catalog and the metadata files.
+pub(crate) fn logs_and_metadata(dir: &Path) -> Result<Vec<Problem>, StoreError> {
+    let (manifest, mut report) = (Manifest::read(dir)?, VerifyReport::default());
+    let segments = journal::read(dir, &mut report)?;
+    let catalog = read_catalog(dir, &mut report);
+    let sealed = files::list(dir, &mut report)?.sealed;
+    metadata::verify(dir, &mut report.problems);
+    journal::verify(
+        &segments,
+        &manifest,
+        catalog.as_ref(),
+        &shard::Marks::new(),
+        sealed,
+        &mut report,
+    );
+    Ok(report.problems)
+}
+
 /// What could not be read when the recording was last opened for writing.
 fn set_aside(dir: &Path, report: &mut VerifyReport) {
     for folder in [PARTS, JOURNAL] {
