@@ -98,6 +98,29 @@ fn past_each_limit_of_a_query_comes_an_error() {
         (sql, format!("SELECT 1{}", "::int".repeat(5_000))),
         (sql, format!("SELECT {}", nested(40, "CAST(", "1 1", " AS INT)"))),
         (sql, format!("SELECT * FROM {}", nested(45, "((SELECT * FROM ", ",", "))"))),
+        (sql, format!("{}SELECT 1", "EXPLAIN ".repeat(100_000))),
+        (sql, format!("SELECT {}'1 day'", "INTERVAL ".repeat(100_000))),
+        (sql, format!("SELECT CAST(NULL AS {})", nested(100_000, "ARRAY<", "INT", ">"))),
+        (sql, format!("SELECT NULL::{}", nested(90_000, "STRUCT<a ", "INT", ">"))),
+        (sql, format!("SELECT NULL::{}", nested(90_000, "Nullable(", "INT", ")"))),
+        (sql, format!("SELECT arrow_cast(NULL, '{}')", nested(150_000, "List(", "Int8", ")"))),
+        (
+            sql,
+            format!(
+                "SELECT count(*) FROM m GROUP BY CUBE({})",
+                joined(30, ",", |at| format!("v + {at}"))
+            ),
+        ),
+        (sql, "SELECT levenshtein(repeat('a', 200000), repeat('b', 200000))".into()),
+        (influxql, format!("SELECT *{} FROM m", ",*".repeat(100_000))),
+        (influxql, format!("SELECT v{} FROM long", ",v".repeat(20_000))),
+        (
+            influxql,
+            format!(
+                "SELECT max(v){} FROM long WHERE time >= 0 AND time < 5000 GROUP BY time(1ns)",
+                ",max(v)".repeat(20_000)
+            ),
+        ),
         (sql, format!("SELECT [1]{}", "[1]".repeat(100))),
         (sql, joined(5_000, " UNION ", |_| "SELECT 1".into())),
         (sql, format!("SELECT 1 FROM {}", joined(5_000, ",", |at| format!("m t{at}")))),
@@ -151,6 +174,10 @@ fn past_each_limit_of_a_query_comes_an_error() {
         ),
     ];
     capped(|web| {
+        assert_eq!(
+            web.call("POST /write", &[], joined(5_000, "\n", |at| format!("long v=1 {at}"))).0,
+            204
+        );
         for (ask, query) in &cases {
             println!("{query:.80}");
             let (status, answer) = ask(web, query);
@@ -188,12 +215,13 @@ fn idle_connections_do_not_shut_out_health() {
     let files = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files }).unwrap();
     capped(|web| {
-        let idle = |_| {
+        let upload = b"POST /write HTTP/1.1\r\nhost: localhost\r\ncontent-length: 9\r\n\r\nm";
+        let idle = |at: usize| {
             let mut stream = TcpStream::connect(&web.http).unwrap();
-            let _ = stream.write_all(b"GET /he");
+            let _ = stream.write_all(if at < 50 { b"GET /he" } else { upload });
             stream
         };
-        let _idle: Vec<TcpStream> = (0..1100).map(idle).collect();
+        let _idle: Vec<TcpStream> = (0..1150).map(idle).collect();
         tidewire_tests::until("/health answers", || {
             Web::client(&web.http)
                 .get("/health", &[("", "")])

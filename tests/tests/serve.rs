@@ -216,3 +216,14 @@ fn a_bench_of_databases_says_whether_they_agree() {
     }
     assert!(std::fs::read_dir(dir.path()).unwrap().next().is_none(), "it tidies up");
 }
+
+#[test]
+fn a_key_that_was_used_for_another_database_is_refused() {
+    let dir = scratch();
+    let web = Web::serve(dir.path());
+    let write = |bucket: &str| {
+        web.call(&format!("POST /api/v2/write?bucket={bucket}"), &["idempotency-key: k"], "m v=1 1")
+            .0
+    };
+    assert_eq!([write("a"), write("a"), write("b"), write("tidewire")], [204, 204, 422, 422]);
+}

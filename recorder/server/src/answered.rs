@@ -12,7 +12,7 @@ use tidewire_influxql::{Options, Value as Cell, parse};
 use tidewire_query::influx::Influx;
 use tidewire_store::agree::{Key, Told};
 use tidewire_store::tables::Policy;
-use tidewire_store::{Batch, Kind, POLICY, Store, TableName, Value};
+use tidewire_store::{Batch, DATABASE, Kind, POLICY, Store, TableName, Value};
 
 use crate::reply::Problem;
 
@@ -69,6 +69,11 @@ pub struct Sum {
 }
 
 impl Sum {
+    /// What tells equal bodies for two databases apart.
+    pub fn salt(database: &str) -> i64 {
+        if database == DATABASE { 0 } else { crc32fast::hash(database.as_bytes()).into() }
+    }
+
     /// Adds the bytes that are new, however a body is cut into pieces. `used` of all are not given again.
     pub fn add(&mut self, bytes: &[u8], used: usize) {
         let new = bytes.get(self.rest..).unwrap_or_default();

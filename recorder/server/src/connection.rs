@@ -112,7 +112,8 @@ where
     let stream = TokioIo::new(stream);
     let service = service_fn(|request: Request<hyper::body::Incoming>| {
         let (door, busy) = (door.clone(), slot.begin_request());
-        async move { Ok::<_, Infallible>(door.answer(peer, request.map(Body::new), busy).await) }
+        let request = request.map(|body| Body::new(slot.upload(body)));
+        async move { Ok::<_, Infallible>(door.answer(peer, request, busy).await) }
     });
     // Both say the same in other words.
     macro_rules! until_it_ends {

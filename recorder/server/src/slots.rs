@@ -1,9 +1,12 @@
 //! The limit on connections. When it is reached, the connection that has been idle longest makes room.
 
 use std::collections::HashMap;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
+use hyper::body::{Body, Frame, Incoming, SizeHint};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
@@ -24,8 +27,8 @@ pub struct Slots {
 
 #[derive(Debug)]
 struct Activity {
-    /// Open requests, and when the last one ended.
-    requests: Mutex<(usize, Instant)>,
+    /// Open requests that do not wait for the client's body, and when the last one ended or began to wait.
+    requests: Mutex<(isize, Instant)>,
     evicted: Notify,
 }
 
@@ -41,6 +44,13 @@ pub struct Slot {
 /// A request of a connection, until it is dropped.
 #[derive(Debug)]
 pub struct Busy(Arc<Activity>);
+
+/// The body of a request. While the server waits for it, the request does not keep its connection busy.
+pub struct Upload {
+    body: Incoming,
+    activity: Arc<Activity>,
+    is_waiting: bool,
+}
 
 impl Slots {
     pub fn new(count: usize) -> Arc<Self> {
@@ -76,7 +86,7 @@ impl Slots {
         let open = &mut self.open.lock().1;
         let idle = open.iter().filter_map(|(id, activity)| {
             let (requests, since) = *activity.requests.lock();
-            (requests == 0 && since.elapsed() >= MIN_IDLE).then_some((since, *id))
+            (requests <= 0 && since.elapsed() >= MIN_IDLE).then_some((since, *id))
         });
         if let Some(activity) = idle.min().and_then(|(_, id)| open.remove(&id)) {
             activity.evicted.notify_one();
@@ -95,9 +105,50 @@ impl Slot {
         Busy(self.activity.clone())
     }
 
+    pub fn upload(&self, body: Incoming) -> Upload {
+        Upload { body, activity: self.activity.clone(), is_waiting: false }
+    }
+
     /// Returns when the connection has to make room.
     pub async fn evicted(&self) {
         self.activity.evicted.notified().await;
+    }
+}
+
+impl Upload {
+    fn set_waiting(&mut self, is_waiting: bool) {
+        if std::mem::replace(&mut self.is_waiting, is_waiting) != is_waiting {
+            let mut requests = self.activity.requests.lock();
+            *requests = (requests.0 + if is_waiting { -1 } else { 1 }, Instant::now());
+        }
+    }
+}
+
+impl Body for Upload {
+    type Data = <Incoming as Body>::Data;
+    type Error = hyper::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Self::Data>, Self::Error>>> {
+        let polled = Pin::new(&mut self.body).poll_frame(context);
+        self.set_waiting(polled.is_pending());
+        polled
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+impl Drop for Upload {
+    fn drop(&mut self) {
+        self.set_waiting(false);
     }
 }
 

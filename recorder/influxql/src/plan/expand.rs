@@ -8,6 +8,9 @@ use crate::plan::node;
 use crate::statement::{Expr, Literal, Name, Op, Selected, Type};
 use crate::value::FieldType;
 
+/// Columns of a statement, with those of `*` and of patterns.
+const MAX_COLUMNS: usize = 50_000;
+
 /// The same expression with the type of every name that is known.
 pub(crate) fn typed(expr: &Expr, inputs: &[Input<'_>]) -> Expr {
     match expr {
@@ -44,7 +47,7 @@ pub(crate) fn columns(
     selected: &[Selected],
     inputs: &[Input<'_>],
     group: &[Expr],
-) -> Vec<Selected> {
+) -> Result<Vec<Selected>, QueryError> {
     let mut known: Vec<(String, Kind)> = Vec::new();
     if selected.iter().any(|column| column.expr.any(is_many)) {
         known = all(inputs, group);
@@ -52,6 +55,12 @@ pub(crate) fn columns(
     let mut columns = Vec::with_capacity(selected.len());
     for column in selected {
         expand(column, &known, &mut columns);
+        if columns.len() > MAX_COLUMNS {
+            return Err(QueryError::Invalid {
+                message: format!("the statement has more than {MAX_COLUMNS} columns"),
+                help: "name the fields that you need".into(),
+            });
+        }
     }
     let mut all = Vec::with_capacity(columns.len());
     for column in columns {
@@ -65,7 +74,7 @@ pub(crate) fn columns(
         all.push(Selected { expr, alias: column.alias });
         all.extend(brought.into_iter().map(|expr| Selected { expr, alias: None }));
     }
-    all
+    Ok(all)
 }
 
 /// What `*` means: all fields, and the tags unless GROUP BY has them.

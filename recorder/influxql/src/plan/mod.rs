@@ -123,7 +123,7 @@ pub(crate) fn plan<'s>(
     }
 
     let by = grouping.tags(&inputs);
-    let columns = expand::columns(&selected, &inputs, &select.group);
+    let columns = expand::columns(&selected, &inputs, &select.group)?;
     let compiled = compile::columns(&columns, grid.as_ref())?;
     let mut reads = compiled.reads;
     let shown = reads.len();

@@ -41,6 +41,11 @@ pub(super) fn rows(
         }
     }
     let (order, width) = (found.order(), query.direct.len());
+    if order.len().saturating_sub(query.offset) * query.columns.len() * size_of::<Value>()
+        > found.most.bytes
+    {
+        return Err(QueryError::TooLong { most: found.most.bytes });
+    }
     let mut writer = Writer::new(query);
     writer.reserve(order.len());
     for row in order.into_iter().skip(query.offset) {
@@ -137,7 +142,7 @@ impl Found<'_> {
         let known = (self.times.len(), self.cells.len());
         let most = known.0.saturating_add(self.wanted.saturating_sub(before));
         for row in 0..count {
-            if self.times.len() >= most {
+            if self.times.len() >= most || size_of_val(&self.cells[..]) > self.most.bytes {
                 break;
             }
             let row = if query.descending { count - 1 - row } else { row };

@@ -75,7 +75,17 @@ pub(super) fn select(query: &Query<'_>, around: &Around<'_>) -> Result<Vec<Serie
                 let most = raw::Most { rows: most, bytes: around.bytes - bytes };
                 raw::rows(query, &opened, &group, times.range(), most)?
             }
-            false => join(query, values(query, &opened, &group, times, most)?),
+            false => {
+                // Wide rows reach the limit on bytes before that on rows.
+                let fitting =
+                    (around.bytes - bytes) / (query.columns.len().max(1) * size_of::<Value>());
+                match values(query, &opened, &group, times, most.min(fitting)) {
+                    Err(QueryError::TooLarge { .. }) if fitting < most => {
+                        return Err(QueryError::TooLong { most: around.bytes });
+                    }
+                    values => join(query, values?),
+                }
+            }
         };
         let limited = query.slimit > 0 || query.soffset > 0;
         if limited && (!cells.is_empty() || exists(&opened, &group, times)?) {

@@ -28,6 +28,9 @@ const MAX_RESULT_BYTES: f64 = (128 << 20) as f64;
 /// Smaller constants fit into [`MAX_RESULT_BYTES`] when they are repeated for each row of a batch.
 const MAX_UNCHECKED_LITERAL_BYTES: usize = 8 << 10;
 
+/// Pairs of bytes that one call may compare for one batch of rows. It cannot be cancelled meanwhile.
+const MAX_COMPARISONS: f64 = 5e8;
+
 const CHECKED: &str = "checked";
 
 /// How a result's size follows from the arguments.
@@ -45,9 +48,12 @@ enum Growth {
     Replace,
     /// One argument between all elements of the others: its position.
     Separate(usize),
+    /// The result is small, but each byte of the first argument is compared with each of the second.
+    Compare,
 }
 
-const FUNCTIONS: [(&str, Growth); 21] = [
+const FUNCTIONS: [(&str, Growth); 22] = [
+    ("levenshtein", Growth::Compare),
     ("concat", Growth::Sum),
     ("make_array", Growth::Sum),
     ("array_concat", Growth::Sum),
@@ -180,6 +186,10 @@ impl Growth {
         let input = || arguments.iter().map(|it| total_bytes(it, rows)).sum::<f64>();
         match self {
             Self::Sum => input(),
+            Self::Compare => {
+                let (left, right) = (sizes(0), sizes(1));
+                sum(&|row| left.at(row) * right.at(row))
+            }
             Self::Repeat => {
                 let (size, count) = (sizes(0), numbers(1).unwrap_or(PerRow(Vec::new())));
                 let least = if name == "repeat" { 0.0 } else { 4.0 };
@@ -260,7 +270,17 @@ impl ScalarUDFImpl for Bounded {
     }
 
     fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        check(self.name(), self.growth.estimate(self.name(), &call.args, call.number_rows))?;
+        let estimate = self.growth.estimate(self.name(), &call.args, call.number_rows);
+        match self.growth {
+            Growth::Compare if estimate > MAX_COMPARISONS => {
+                return exec_err!(
+                    "{} would compare more than {MAX_COMPARISONS} pairs of bytes at once: use shorter values",
+                    self.name()
+                );
+            }
+            Growth::Compare => check(self.name(), 0.0)?,
+            _ => check(self.name(), estimate)?,
+        }
         let rows = call.number_rows;
         let result = self.inner.invoke_with_args(call)?;
         check(self.name(), total_bytes(&result, rows)).map(|()| result)

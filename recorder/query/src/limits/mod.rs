@@ -5,6 +5,7 @@
 mod cancel;
 mod dialect;
 mod functions;
+mod nesting;
 mod statement;
 
 pub(crate) use cancel::{CancellableJoins, Cancellation};

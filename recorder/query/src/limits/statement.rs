@@ -11,10 +11,12 @@ use datafusion::error::DataFusionError;
 use datafusion::execution::SessionState;
 use datafusion::sql::parser::{DFParserBuilder, Statement};
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, Expr, Ident, Query, SetExpr, TableFactor, VisitMut, VisitorMut,
+    BinaryOperator, Expr, GroupByExpr, Ident, Query, Select, SetExpr, TableFactor, VisitMut,
+    VisitorMut,
 };
 
 use super::dialect::BoundedDialect;
+use super::nesting::{MAX_NESTING, is_too_deep};
 use crate::names;
 
 const MAX_STATEMENT_BYTES: usize = 1 << 20;
@@ -31,6 +33,9 @@ const MAX_SUBSCRIPTS: usize = 32;
 /// Nodes of all expressions. The planner writes some operands twice, such as that of BETWEEN: these count twice.
 const MAX_NODES: usize = 500_000;
 
+/// Combinations of CUBE, ROLLUP and GROUPING SETS in one GROUP BY.
+const MAX_GROUPING_SETS: usize = 1024;
+
 /// Must be called on a thread with [`STACK_BYTES`](super::STACK_BYTES).
 pub(crate) fn parse(state: &SessionState, sql: &str) -> Result<Statement, DataFusionError> {
     let refuse = |what: String| DataFusionError::External(Box::new(crate::QueryError::Plan(what)));
@@ -42,6 +47,11 @@ pub(crate) fn parse(state: &SessionState, sql: &str) -> Result<Statement, DataFu
     if subscripts(sql) > MAX_SUBSCRIPTS {
         return Err(refuse(format!(
             "the statement has more than {MAX_SUBSCRIPTS} subscripts in a row"
+        )));
+    }
+    if is_too_deep(sql) {
+        return Err(refuse(format!(
+            "the statement nests more than {MAX_NESTING} brackets, types or keywords"
         )));
     }
     let dialect = BoundedDialect::for_statement(sql);
@@ -139,6 +149,18 @@ impl VisitorMut for Limits {
         ControlFlow::Continue(())
     }
 
+    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<String> {
+        let GroupByExpr::Expressions(groups, _) = &select.group_by else {
+            return ControlFlow::Continue(());
+        };
+        if groups.iter().map(grouping_sets).fold(1, usize::saturating_mul) > MAX_GROUPING_SETS {
+            return ControlFlow::Break(format!(
+                "GROUP BY makes more than {MAX_GROUPING_SETS} grouping sets: name those that you need with GROUPING SETS"
+            ));
+        }
+        ControlFlow::Continue(())
+    }
+
     fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<String> {
         let name = match factor {
             TableFactor::Table { name, .. } => name.0.last().and_then(|part| part.as_ident()),
@@ -165,6 +187,15 @@ impl VisitorMut for Limits {
     fn post_visit_expr(&mut self, _: &mut Expr) -> ControlFlow<String> {
         self.copies.pop();
         ControlFlow::Continue(())
+    }
+}
+
+fn grouping_sets(group: &Expr) -> usize {
+    match group {
+        Expr::Cube(columns) => 1 << columns.len().min(31),
+        Expr::Rollup(columns) => columns.len() + 1,
+        Expr::GroupingSets(sets) => sets.len(),
+        _ => 1,
     }
 }
 

@@ -183,13 +183,15 @@ impl Intake {
         let job = move || {
             let place = place(&here.store, &self.caller)?;
             let target = place.target(unit);
+            // Earlier releases stored sums without it.
+            let salt = Sum::salt(target.database);
             let keyed = match self.key.as_ref().map(|key| here.answered.begin(key)).transpose()? {
                 None => None,
                 Some(Begun::New(keyed)) => Some(keyed),
                 // Its points are there. They are read once more for what is said of them.
                 Some(Begun::Written(before)) => {
                     let (outcome, sum) = self.dry_run(&here.store, &format, target, body)?;
-                    return if before.is_some_and(|it| it != sum) {
+                    return if before.is_some_and(|it| it != sum && it != sum ^ salt) {
                         Err(another())
                     } else {
                         Ok(outcome)
@@ -206,7 +208,7 @@ impl Intake {
                 body = copy();
             }
             let reader = Reader::new(&format, &here.heads, self.caller.batch(&here.store), target);
-            self.write(&here.store, reader, body, keyed)
+            self.write(&here.store, reader, body, keyed.map(|keyed| (keyed, salt)))
         };
         count(shared, turn.work(job).await??)
     }
@@ -242,7 +244,7 @@ impl Intake {
         store: &Store,
         mut reader: Reader<'_>,
         body: Received,
-        keyed: Option<Keyed<'_>>,
+        keyed: Option<(Keyed<'_>, i64)>,
     ) -> Result<Outcome, Problem> {
         let (mut written, mut stored, mut forbidden) = (None, 0, Forbidden::default());
         let mut write = |mut batch: Batch| {
@@ -277,12 +279,12 @@ impl Intake {
         });
         let (mut batch, report) = reader.end();
         match keyed {
-            Some(keyed) => {
+            Some((keyed, salt)) => {
                 ended.map_err(|problem| problem.with("stored", 0))?;
                 forbidden.take_from(&mut batch);
                 // If nothing is stored, the mended request may have the same key.
                 if !batch.is_empty() {
-                    keyed.write(store, batch, Some(sum.end()))?;
+                    keyed.write(store, batch, Some(sum.end() ^ salt))?;
                 }
             }
             None => {

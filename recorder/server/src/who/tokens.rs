@@ -193,7 +193,16 @@ impl Tokens {
     /// The file cannot be changed, or the bytes are no [export](Self::export).
     pub fn merge(&self, export: &[u8]) -> Result<(), TokenError> {
         let (other, _lock) = (self.parse(export)?, self.lock()?);
-        let before = self.read()?;
+        let before = match self.read() {
+            Err(TokenError::Damaged { file, what }) => {
+                tracing::warn!(
+                    "{} is damaged ({what}): it is replaced with that of another recorder",
+                    file.display()
+                );
+                return self.replace(&other);
+            }
+            read => read?,
+        };
         let List { mut tokens, mut revoked } = before.clone();
         revoked.extend(other.revoked);
         let known: BTreeSet<String> = tokens.iter().map(|token| token.hash.clone()).collect();
