@@ -42,6 +42,9 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 /// A tier or a rollup that makes no progress for so long has stalled.
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// On a slow machine the flushed rows can expire before the tier moves them. It then waits for the next flush.
+const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
+
 /// A day of 10,000 samples a second, in some minutes.
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -131,6 +134,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<bool> {
             sample(&mut now)?;
         }
         let written = Instant::now();
+        let mut flushed = written;
         loop {
             sample(&mut now)?;
             if begun.elapsed() >= hour && processed_until(dir) >= previous_end {
@@ -141,6 +145,10 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<bool> {
                 "the tier or the rollups have stalled"
             );
             writer.heartbeat()?;
+            if flushed.elapsed() > hour + FLUSH_INTERVAL {
+                writer.flush()?;
+                flushed = Instant::now();
+            }
             std::thread::sleep(SAMPLE_INTERVAL);
         }
         previous_end = writer.last_time();

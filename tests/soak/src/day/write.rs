@@ -42,6 +42,21 @@ impl Writer {
         Ok(())
     }
 
+    /// Has the server flush: a delete does so first. The tier moves only rows that are in files.
+    pub fn flush(&mut self) -> anyhow::Result<()> {
+        let time = now();
+        let lines = format!("flush n=1 {}\nflush n=2 {time}", time - 1);
+        ensure!(Web::write(&mut self.client, &lines), "the server refuses rows");
+        let delete = format!("DELETE FROM flush WHERE time = {}", time - 1);
+        let (status, answer) = self.client.post("/query", &[("q", delete)], b"")?;
+        let answer = String::from_utf8_lossy(&answer);
+        ensure!(
+            status == 200 && !answer.contains("error"),
+            "the server refuses a delete: {answer}"
+        );
+        Ok(())
+    }
+
     /// Writes, and says how long it took until all was on disk.
     pub fn write(&mut self) -> anyhow::Result<Duration> {
         let (from, until) = (self.until, now().max(self.until + PUMPS));
