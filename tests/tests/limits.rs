@@ -121,6 +121,26 @@ fn past_each_limit_of_a_query_comes_an_error() {
                 ",max(v)".repeat(20_000)
             ),
         ),
+        (sql, format!("SELECT {} FROM m", nested(30, "coalesce(", "v", ", 1)"))),
+        (sql, "SELECT hop(time, INTERVAL '1 second', INTERVAL '1 day') FROM m".into()),
+        (
+            sql,
+            "SELECT time_bucket_gapfill(INTERVAL '1 second', time) AS t, max(v) FROM m \
+               WHERE time >= '1970-01-01' AND time < '2020-01-01' GROUP BY 1"
+                .into(),
+        ),
+        (influxql, r"SELECT v FROM m WHERE host =~ /(\pL{100}){100}/".into()),
+        (influxql, format!("SELECT {} FROM m", nested(40, "(", "v", &(" - v".repeat(100) + ")")))),
+        (flux, format!("x = {}\n{FROM}", nested(20, "\"${", "1", "}\""))),
+        (flux, format!("{}\n{FROM}", joined(2_000, "\n", |at| format!("a{at} = 1")))),
+        (
+            flux,
+            format!(
+                "{FROM} |> filter(fn: (r) => {})",
+                joined(200, " or ", |at| format!("r.host =~ /a{at}/"))
+            ),
+        ),
+        (flux, format!("{FROM} |> aggregateWindow(every: 1ms, fn: mean)")),
         (sql, format!("SELECT [1]{}", "[1]".repeat(100))),
         (sql, joined(5_000, " UNION ", |_| "SELECT 1".into())),
         (sql, format!("SELECT 1 FROM {}", joined(5_000, ",", |at| format!("m t{at}")))),
@@ -198,6 +218,17 @@ fn past_each_limit_of_a_request_comes_an_error() {
             let (status, answer) = web.call(request, &["content-type: application/json"], &large);
             assert!(matches!(status, 400 | 413 | 415), "{request}: {status} {answer:.300}");
         }
+        assert_eq!(web.call("POST /write?stream=true", &[], &large[..33 << 20]).0, 413);
+        let (fields, tags) = (
+            joined(2_000, ",", |at| format!("f{at}=1")),
+            joined(2_000, ",", |at| format!("t{at}=a")),
+        );
+        assert_eq!(web.call("POST /write", &[], format!("wide {fields}")).0, 400);
+        assert_eq!(web.call("POST /write", &[], format!("wide,{tags} v=1")).0, 400);
+        let long_key = format!("idempotency-key: {}", "k".repeat(201));
+        assert_eq!(web.call("POST /write", &[&long_key], "keyed v=1").0, 400);
+        let sparse = joined(20_000, "\n", |at| format!("sparse f{}=1 {at}", at % 1000));
+        assert_eq!(web.call("POST /write", &["idempotency-key: k"], sparse).0, 413);
         // Snappy that announces 4 GiB, and a remote read of 2 MiB.
         assert_eq!(web.call("POST /api/v1/prom/write", &[], [255, 255, 255, 255, 15, 0]).0, 413);
         let literal = [&[128, 128, 128, 1, 252, 255, 255, 31, 0], &large[..2 << 20]].concat();
@@ -207,6 +238,19 @@ fn past_each_limit_of_a_request_comes_an_error() {
         assert!(
             (400..500).contains(&web.call(&format!("GET /api/v1/subscribe?{patterns}"), &[], "").0)
         );
+    });
+}
+
+#[test]
+fn the_statements_of_a_request_share_one_limit_on_their_results() {
+    capped(|web| {
+        assert_eq!(
+            web.call("POST /write", &[], joined(5_000, "\n", |at| format!("long v=1 {at}"))).0,
+            204
+        );
+        let select = format!("SELECT v{} FROM long;", ",v".repeat(1_000));
+        let (_, answer) = influxql(web, &select.repeat(50));
+        assert!(answer.contains("would take more than"), "{}", &answer[answer.len() - 300..]);
     });
 }
 
