@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use serde_json::{Value, json};
 use tidewire_backup::{Backup, Repository};
-use tidewire_cluster::Guest;
+use tidewire_cluster::BackupClient;
 use tidewire_store::volumes::Lend;
 
 use super::failure::Told;
@@ -67,9 +67,9 @@ fn object(backup: &Backup) -> Value {
 /// Makes a backup.
 pub fn backup(args: &BackupArgs, json: bool) -> anyhow::Result<()> {
     let (repository, mut line) = (Repository::open(&args.to)?, Progress::new(json));
-    let guest = Guest::of(&args.dir, &std::env::var(SECRET).unwrap_or_default())?;
-    let warning = guest.as_ref().map(|guest| catch_up(guest, &args.dir)).transpose()?.flatten();
-    let lender = guest.as_ref().map(|guest| guest as &dyn Lend);
+    let client = BackupClient::of(&args.dir, &std::env::var(SECRET).unwrap_or_default())?;
+    let warning = client.as_ref().map(|client| catch_up(client, &args.dir)).transpose()?.flatten();
+    let lender = client.as_ref().map(|client| client as &dyn Lend);
     let made = repository.back_up(&args.dir, lender, &mut show(&mut line));
     line.clear();
     let made = made.with_context(|| format!("cannot back up {}", args.dir.display()))?;
@@ -96,8 +96,8 @@ pub fn backup(args: &BackupArgs, json: bool) -> anyhow::Result<()> {
 }
 
 /// Has the recorder take in what its cluster has acknowledged. Returns a warning if it cannot.
-fn catch_up(guest: &Guest, dir: &Path) -> anyhow::Result<Option<String>> {
-    let why = match guest.flush() {
+fn catch_up(client: &BackupClient, dir: &Path) -> anyhow::Result<Option<String>> {
+    let why = match client.flush() {
         Ok(()) => return Ok(None),
         Err(error) if error.to_string().contains("unknown variant") => {
             "its recorder is of an earlier release".to_owned()

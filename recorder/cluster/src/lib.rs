@@ -26,12 +26,12 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod backup_client;
 mod cluster;
 mod company;
 mod desk;
 mod error;
 mod gossip;
-mod guest;
 mod heal;
 mod keeper;
 mod link;
@@ -45,9 +45,9 @@ mod snapshot;
 mod voice;
 mod volumes;
 
+pub use backup_client::BackupClient;
 pub use cluster::{Cluster, Status, View};
 pub use error::ClusterError;
 pub use gossip::Gossip;
-pub use guest::Guest;
 pub use options::{ClusterOptions, Extensions};
 pub use raft::repair::verify;

@@ -18,7 +18,7 @@ use crate::snapshot::DIR;
 use crate::volumes::lend::MOST;
 
 /// Connections to the recorder of a folder and to the others of its cluster. It lends the volumes that only those keep.
-pub struct Guest {
+pub struct BackupClient {
     runtime: Arc<Runtime>,
     own: Option<Peer>,
     others: Vec<Arc<Peer>>,
@@ -26,13 +26,13 @@ pub struct Guest {
     reached: u64,
 }
 
-impl std::fmt::Debug for Guest {
+impl std::fmt::Debug for BackupClient {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Guest").finish_non_exhaustive()
+        f.debug_struct("BackupClient").finish_non_exhaustive()
     }
 }
 
-impl Guest {
+impl BackupClient {
     /// For the recording in a folder; `None` if it belongs to no cluster. It connects when it has to.
     ///
     /// # Errors
@@ -68,7 +68,7 @@ impl Guest {
     ///
     /// # Errors
     /// [`io::ErrorKind::ConnectionRefused`] if its recorder does not run, [`io::ErrorKind::ResourceBusy`] if that cannot catch up
-    /// now, and others if it does not let this guest in.
+    /// now, and others if it does not let this client in.
     pub fn flush(&self) -> io::Result<()> {
         let own = self.own.as_ref().ok_or(io::ErrorKind::ConnectionRefused)?;
         match self.runtime.block_on(own.call(Call::Flush, Bytes::new()))? {
@@ -78,7 +78,7 @@ impl Guest {
     }
 }
 
-impl Lend for Guest {
+impl Lend for BackupClient {
     fn borrow(&self, volume: u64) -> Result<Loans, String> {
         let mut reasons = Vec::new();
         for peer in &self.others {
