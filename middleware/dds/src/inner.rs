@@ -12,6 +12,7 @@ use tidewire_transport::dds::{Attendance, DdsEvent, Discovered};
 
 use crate::bell::Siblings;
 use crate::inbox::Inbox;
+use crate::pacing::Pacing;
 use crate::poll::{Command, WAKE, WATCH};
 use crate::watch::Watch;
 
@@ -26,6 +27,7 @@ pub(crate) struct Inner {
     commands: Sender<Command>,
     waker: mio::Waker,
     pub watch: Watch,
+    pub pacing: Pacing,
     attendance: OnceLock<Weak<dyn Attendance>>,
     /// Whose samples those who wait are to take, and whose bells are to be hung up by who waits next.
     rung: Mutex<VecDeque<Weak<Inbox>>>,
@@ -45,6 +47,7 @@ impl Inner {
             commands,
             waker: mio::Waker::new(registry, WAKE)?,
             watch: Watch::new(registry, WATCH)?,
+            pacing: Pacing::default(),
             attendance: OnceLock::new(),
             rung: Mutex::default(),
             topics: Mutex::default(),

@@ -21,6 +21,7 @@ mod inbox;
 mod inner;
 mod key;
 mod keyed;
+mod pacing;
 mod participant;
 mod payload;
 mod poll;

@@ -158,18 +158,21 @@ impl DdsParticipant {
         let payload = spec.plain_size.map(|size| size + 4).or(spec.max_payload);
         let policies = writer_policies(&spec.qos, spec.keyed, payload);
         let topic_handle = topic(&self.rust, spec, &topic_policies(&spec.qos)).map_err(fail)?;
-        let port = if spec.keyed {
-            let writer = self.publisher.create_datawriter(&topic_handle, Some(policies));
-            writer::Port::Keyed(writer.map_err(fail)?)
-        } else {
-            let writer = self.publisher.create_datawriter_no_key(&topic_handle, Some(policies));
-            writer::Port::Unkeyed(writer.map_err(fail)?)
+        let create = || {
+            Ok(if spec.keyed {
+                let writer = self.publisher.create_datawriter(&topic_handle, Some(policies))?;
+                let guid = guid(writer.guid());
+                (writer::Port::Keyed(writer), guid)
+            } else {
+                let writer =
+                    self.publisher.create_datawriter_no_key(&topic_handle, Some(policies))?;
+                let guid = guid(writer.guid());
+                (writer::Port::Unkeyed(writer), guid)
+            })
         };
+        let (port, guid) = self.inner.pacing.create(create).map_err(fail)?;
         Ok(DdsWriter {
-            guid: match &port {
-                writer::Port::Keyed(writer) => guid(writer.guid()),
-                writer::Port::Unkeyed(writer) => guid(writer.guid()),
-            },
+            guid,
             port: Arc::new(port),
             topic: spec.topic.clone(),
             announced: spec.qos.representations()[0],
@@ -193,19 +196,20 @@ impl DdsParticipant {
         let policies = reader_policies(&spec.qos, room.samples());
         let topic_handle = topic(&self.rust, spec, &policies).map_err(fail)?;
         let (made, first) = (Timestamp::now(), self.inner.is_first(&spec.topic));
-        let (mut port, guid) = if spec.keyed {
-            let reader =
-                self.subscriber.create_datareader(&topic_handle, Some(policies)).map_err(fail)?;
-            let guid = guid(reader.guid());
-            (reader::Port::Keyed(KeyedReader::new(reader)), guid)
-        } else {
-            let reader = self
-                .subscriber
-                .create_simple_datareader_no_key(&topic_handle, Some(policies))
-                .map_err(fail)?;
-            let guid = guid(reader.guid());
-            (reader::Port::Unkeyed(Box::new(reader), 0), guid)
+        let create = || {
+            Ok(if spec.keyed {
+                let reader = self.subscriber.create_datareader(&topic_handle, Some(policies))?;
+                let guid = guid(reader.guid());
+                (reader::Port::Keyed(KeyedReader::new(reader)), guid)
+            } else {
+                let reader = self
+                    .subscriber
+                    .create_simple_datareader_no_key(&topic_handle, Some(policies))?;
+                let guid = guid(reader.guid());
+                (reader::Port::Unkeyed(Box::new(reader), 0), guid)
+            })
         };
+        let (mut port, guid) = self.inner.pacing.create(create).map_err(fail)?;
         let grow = {
             let (rust, spec) = (self.rust.clone(), spec.clone());
             Box::new(move |samples| {

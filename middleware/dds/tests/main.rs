@@ -2,5 +2,6 @@
 
 mod bell;
 mod domain;
+mod endpoints;
 mod guard;
 mod wire;

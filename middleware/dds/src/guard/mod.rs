@@ -32,7 +32,7 @@ const DEPTHS: [usize; 4] = [57, 16, 10, 8];
 /// The filter on one participant's sockets.
 pub(crate) struct Guard {
     sockets: Sockets,
-    own: Prefix,
+    pub own: Prefix,
     /// Whose fragments are let in.
     known: BTreeSet<Prefix>,
     attached: Option<Vec<Instruction>>,
