@@ -3,6 +3,7 @@
 use tidewire_graph::{Class, Command, Deployment, Node};
 use tidewire_resources::{Demand, Knobs, Urgent};
 use tidewire_store::StoreOptions;
+use tidewire_table::part::Cache;
 
 /// The thread of a recorder that takes samples from the bus.
 const INTAKE: &str = "tidewire-record";
@@ -63,8 +64,9 @@ pub fn may_move(node: &Node) -> bool {
     }
 }
 
-/// Has a store buffer no more than fits into so many bytes of memory.
+/// Has a store buffer, and this process cache, no more than fits into so many bytes of memory.
 pub fn fit(options: StoreOptions, memory: Option<u64>) -> StoreOptions {
+    Cache::limit_shared(part(memory, 8, Cache::SHARED_BYTES));
     StoreOptions {
         commit_bytes: part(memory, 64, options.commit_bytes),
         max_backlog_bytes: part(memory, 16, options.max_backlog_bytes),

@@ -47,7 +47,7 @@ use crate::StoreError;
 use crate::agree::Agree;
 use crate::catalog::TopicMeta;
 use crate::manifest::Manifest;
-use crate::store::{CACHE, period_ns};
+use crate::store::period_ns;
 use crate::tables::{TableState, Tables};
 use crate::verify::Problem;
 use crate::volumes::{Borrowed, Lend};
@@ -102,7 +102,7 @@ impl StoreReader {
             broken: Vec::new(),
             through_files: 0,
             registry: Arc::default(),
-            cache: Arc::new(Cache::new(CACHE)),
+            cache: Arc::new(Cache::shared()),
             index: None,
             volumes: None,
             tables: TableState { borrowed: Borrowed::of(&dir), ..TableState::default() },

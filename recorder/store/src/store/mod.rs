@@ -64,9 +64,6 @@ pub use feed::{Feed, News};
 pub use recover::{JOURNAL, Recovery};
 pub use stats::{StoreStats, TopicStats, disk_bytes};
 
-/// Bytes of decoded columns that stay in memory for the next question.
-pub const CACHE: usize = 256 << 20;
-
 /// An open recording: appends go to the journal first and to the shards behind it.
 ///
 /// All methods may be called from several threads. Dropping it closes it.
@@ -143,7 +140,7 @@ impl Store {
             next_part: AtomicU64::new(recovered.index.listing.next.max(1)),
             share: tables::share::Share::default(),
             index: Mutex::new(recovered.index),
-            cache: Arc::new(Cache::new(CACHE)),
+            cache: Arc::new(Cache::shared()),
             changing: Mutex::new(()),
             changes: AtomicUsize::new(0),
             registry: recovered.registry,

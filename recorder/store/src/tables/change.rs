@@ -6,9 +6,10 @@ use std::sync::atomic::Ordering;
 
 use tidewire_table::{POLICY, TableName, part};
 
+use super::index::put_database;
 use super::merge::Gone;
 use super::parts::File;
-use super::{Catalog, Memory, Policy};
+use super::{Database, Memory, Policy};
 use crate::StoreError;
 use crate::agree::tags_of;
 use crate::store::state::Shared;
@@ -48,27 +49,25 @@ impl Drop for Pause<'_> {
 }
 
 impl Shared {
-    /// Changes the databases, on disk when this returns.
-    pub fn change_databases(&self, change: impl FnOnce(&mut Catalog)) -> Result<(), StoreError> {
+    /// Changes a database, on disk when this returns. `None` is one that does not exist.
+    fn change_database(
+        &self,
+        name: &str,
+        change: impl FnOnce(&mut Option<Database>),
+    ) -> Result<(), StoreError> {
         let (_turn, _work) = Turn::wait(self);
-        let mut catalog = Catalog::clone(&self.state.lock().tables.catalog);
-        change(&mut catalog);
-        let databases = catalog.databases;
-        let ours = databases.clone();
-        self.publish(
-            |listing| listing.databases = databases,
-            |tables| Arc::make_mut(&mut tables.catalog).databases = ours,
-        )
+        let mut database = self.state.lock().tables.catalog.databases.get(name).cloned();
+        change(&mut database);
+        self.index.lock().set_database(name, database.clone())?;
+        let catalog = &mut self.state.lock().tables.catalog;
+        if catalog.databases.get(name) != database.as_ref() {
+            put_database(&mut Arc::make_mut(catalog).databases, name, database);
+        }
+        Ok(())
     }
 
     pub fn create_database(&self, name: &str) -> Result<(), StoreError> {
-        let (_turn, _work) = Turn::wait(self);
-        self.index.lock().add_database(name)?;
-        let catalog = &mut self.state.lock().tables.catalog;
-        if !catalog.databases.contains_key(name) {
-            Arc::make_mut(catalog).databases.entry(name.to_owned()).or_default();
-        }
-        Ok(())
+        self.change_database(name, |database| *database = Some(database.take().unwrap_or_default()))
     }
 
     pub fn set_policy(
@@ -78,9 +77,9 @@ impl Shared {
         policy: Policy,
         default: bool,
     ) -> Result<(), StoreError> {
-        self.change_databases(|catalog| {
-            let database = catalog.databases.entry(database.to_owned()).or_default();
-            database.policies.insert(name.to_owned(), policy.clone());
+        self.change_database(database, |database| {
+            let database = database.get_or_insert_default();
+            database.policies.insert(name.to_owned(), policy);
             if default {
                 database.default = name.to_owned();
             }
@@ -89,8 +88,8 @@ impl Shared {
 
     pub fn drop_policy(&self, database: &str, name: &str) -> Result<(), StoreError> {
         self.drop_tables(|table| table.database == database && table.policy == name)?;
-        self.change_databases(|catalog| {
-            if let Some(database) = catalog.databases.get_mut(database) {
+        self.change_database(database, |database| {
+            if let Some(database) = database {
                 database.policies.remove(name);
                 if database.default == name {
                     // Rows have to be somewhere.
@@ -103,7 +102,7 @@ impl Shared {
 
     pub fn drop_database(&self, name: &str) -> Result<(), StoreError> {
         self.drop_tables(|table| table.database == name)?;
-        self.change_databases(|catalog| drop(catalog.databases.remove(name)))
+        self.change_database(name, |database| *database = None)
     }
 
     /// Removes tables with their rows and columns.

@@ -35,7 +35,7 @@ pub const RESTORE: &str = "what it holds is missing; to get it back, put a whole
 
 const HEAD: &[u8] = b"H";
 const DATABASES: &[u8] = b"D";
-/// A database that was created since `DATABASES` was written. It has the default retention policy.
+/// A database that was created, changed or dropped since `DATABASES` was written.
 const NEW_DATABASE: u8 = b'N';
 /// LMDB's limit.
 const MAX_KEY_BYTES: usize = 511;
@@ -168,8 +168,21 @@ fn opened<'a>(key: &[u8], value: &'a [u8]) -> Option<&'a [u8]> {
     (checksum(key, value) == *crc).then_some(value)
 }
 
-fn new_database(key: &[u8], value: &[u8]) -> Option<String> {
-    opened(key, value).and_then(|_| String::from_utf8(key[1..].to_vec()).ok())
+/// Name and state of a database under `NEW_DATABASE`. It has no state if it was dropped.
+fn new_database(key: &[u8], value: &[u8]) -> Option<(String, Option<Database>)> {
+    let database = match opened(key, value)? {
+        [] => Some(Database::default()),
+        json => serde_json::from_slice(json).ok()?,
+    };
+    Some((String::from_utf8(key[1..].to_vec()).ok()?, database))
+}
+
+/// Replaces a database, or removes it.
+pub fn put_database(all: &mut BTreeMap<String, Database>, name: &str, database: Option<Database>) {
+    match database {
+        Some(database) => all.insert(name.to_owned(), database),
+        None => all.remove(name),
+    };
 }
 
 fn checksum(key: &[u8], value: &[u8]) -> [u8; 4] {
@@ -235,9 +248,9 @@ impl Listing {
                 listing.databases = value.ok_or_else(|| bad("the index has a damaged entry"))?;
             }
             view.range(&[NEW_DATABASE], &[NEW_DATABASE + 1], |key, value| {
-                let name = new_database(key, value);
-                let name = name.ok_or_else(|| bad("the index has a damaged entry"))?;
-                listing.databases.entry(name).or_default();
+                let entry = new_database(key, value);
+                let (name, database) = entry.ok_or_else(|| bad("the index has a damaged entry"))?;
+                put_database(&mut listing.databases, &name, database);
                 Ok(())
             })?;
             view.range(&[PART], &[PART + 1], |key, value| {
@@ -366,8 +379,8 @@ impl Listing {
                     listing.databases.extend(known);
                 }
                 (Some(&NEW_DATABASE), Some(_)) => {
-                    if let Some(name) = new_database(key, value) {
-                        listing.databases.entry(name).or_default();
+                    if let Some((name, database)) = new_database(key, value) {
+                        put_database(&mut listing.databases, &name, database);
                     }
                 }
                 (Some(&TABLE), Some(json)) if key.len() == 5 => {
@@ -414,6 +427,8 @@ pub struct Index {
     pub listing: Listing,
     /// New files of a change that failed: nobody knows whether it is on disk, until the next one is.
     pub unsure: Option<Vec<Entry>>,
+    /// Databases dropped since `DATABASES` was last written for their sake.
+    tombstones: usize,
 }
 
 impl std::fmt::Debug for Index {
@@ -431,7 +446,7 @@ impl Index {
             check(&index)?;
         }
         let writer = ShardWriter::open(&index, 1 << 30)?;
-        Ok(Self { writer, dir: dir.to_owned(), listing, unsure: None })
+        Ok(Self { writer, dir: dir.to_owned(), listing, unsure: None, tombstones: 0 })
     }
 
     /// Makes a new index in a folder, on disk when this returns.
@@ -444,7 +459,7 @@ impl Index {
         ShardWriter::make(files, dir, index).map_err(StoreError::io(index, "create"))?;
         let writer = ShardWriter::open(index, 1 << 30)?;
         let (dir, nothing) = (dir.to_owned(), Listing::default());
-        let mut new = Self { writer, dir, listing: nothing, unsure: None };
+        let mut new = Self { writer, dir, listing: nothing, unsure: None, tombstones: 0 };
         new.commit(listing.clone())?;
         new.close();
         Ok(())
@@ -455,23 +470,34 @@ impl Index {
         self.writer.close();
     }
 
-    /// Lists a database, on disk when this returns. The cost does not grow with the number of databases.
-    pub fn add_database(&mut self, name: &str) -> Result<(), StoreError> {
-        if self.listing.databases.contains_key(name) {
+    /// Replaces or removes a database, on disk when this returns. The amortised cost does not grow with the number of databases.
+    pub fn set_database(
+        &mut self,
+        name: &str,
+        database: Option<Database>,
+    ) -> Result<(), StoreError> {
+        if self.unsure.is_none() && self.listing.databases.get(name) == database.as_ref() {
             return Ok(());
         }
         let key = [&[NEW_DATABASE], name.as_bytes()].concat();
-        if key.len() > MAX_KEY_BYTES {
+        self.tombstones += usize::from(database.is_none());
+        let is_due = self.tombstones > self.listing.databases.len() + 64;
+        if key.len() > MAX_KEY_BYTES || is_due || self.unsure.is_some() {
             let mut listing = self.listing.clone();
-            listing.databases.entry(name.to_owned()).or_default();
-            return self.commit(listing);
+            put_database(&mut listing.databases, name, database);
+            self.tombstones = 0;
+            return self.commit(listing).inspect_err(|_| {
+                self.unsure.get_or_insert_default();
+            });
         }
-        let written = self.writer.write(|txn, db| db.put(txn, &key, &sealed(&key, Vec::new())));
+        let json = serde_json::to_vec(&database).expect("plain data with string keys");
+        let value = sealed(&key, json);
+        let written = self.writer.write(|txn, db| db.put(txn, &key, &value));
         if written.is_err() {
             self.unsure.get_or_insert_default();
         }
         written?;
-        self.listing.databases.entry(name.to_owned()).or_default();
+        put_database(&mut self.listing.databases, name, database);
         Ok(())
     }
 

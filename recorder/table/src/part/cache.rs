@@ -1,7 +1,8 @@
 //! Decoded columns that may be wanted again.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock};
 
 use hashbrown::DefaultHashBuilder;
 use parking_lot::Mutex;
@@ -30,57 +31,113 @@ impl Decoded {
 /// Keeps what was decoded last, up to a number of bytes. Files share one.
 #[derive(Debug)]
 pub struct Cache {
-    room: usize,
-    inner: Mutex<Inner>,
+    /// Tells its entries from those of other caches in the same memory.
+    id: u64,
+    inner: Arc<Mutex<Inner>>,
 }
+
+/// The memory of all caches made by [`Cache::shared`].
+static SHARED: LazyLock<Arc<Mutex<Inner>>> = LazyLock::new(|| Inner::new(Cache::SHARED_BYTES));
+
+type Generation = HashMap<(u64, Key), Decoded, DefaultHashBuilder>;
 
 /// Two generations: what is used moves to the young one, and when that is full, the old one goes.
 #[derive(Debug, Default)]
 struct Inner {
-    young: HashMap<Key, Decoded, DefaultHashBuilder>,
-    old: HashMap<Key, Decoded, DefaultHashBuilder>,
+    capacity: usize,
+    young: Generation,
+    old: Generation,
     bytes: usize,
 }
 
 impl Cache {
+    /// What the shared caches of a process hold together, unless [`Cache::limit_shared`] is called.
+    pub const SHARED_BYTES: usize = 512 << 20;
+
     /// A cache of so many bytes.
     pub fn new(bytes: usize) -> Self {
-        Self { room: bytes, inner: Mutex::default() }
+        Self { id: 0, inner: Inner::new(bytes) }
+    }
+
+    /// A cache that shares one limit with all others of this kind in the process.
+    pub fn shared() -> Self {
+        static NEXT_ID: AtomicU64 = AtomicU64::new(0);
+        Self { id: NEXT_ID.fetch_add(1, Ordering::Relaxed), inner: SHARED.clone() }
+    }
+
+    /// Sets the bytes that the shared caches of this process hold together.
+    pub fn limit_shared(bytes: usize) {
+        *SHARED.lock() = Inner { capacity: bytes, ..Inner::default() };
     }
 
     pub(super) fn get(&self, key: Key) -> Option<Decoded> {
-        let mut inner = self.inner.lock();
+        let (mut inner, key) = (self.inner.lock(), (self.id, key));
         if let Some(found) = inner.young.get(&key) {
             return Some(found.clone());
         }
         let found = inner.old.remove(&key)?;
-        inner.put(key, found.clone(), self.room);
+        inner.put(key, found.clone());
         Some(found)
     }
 
     pub(super) fn put(&self, key: Key, decoded: Decoded) {
-        self.inner.lock().put(key, decoded, self.room);
+        self.inner.lock().put((self.id, key), decoded);
     }
 
     /// Lets go of a file's columns.
     pub fn forget(&self, part: u64) {
-        let mut inner = self.inner.lock();
-        inner.old.retain(|(of, _), _| *of != part);
-        inner.young.retain(|(of, _), _| *of != part);
-        inner.bytes = inner.young.values().map(Decoded::bytes).sum();
+        self.inner.lock().evict(|(id, (of, _))| *id == self.id && *of == part);
+    }
+}
+
+impl Drop for Cache {
+    fn drop(&mut self) {
+        self.inner.lock().evict(|(id, _)| *id == self.id);
     }
 }
 
 impl Inner {
-    fn put(&mut self, key: Key, decoded: Decoded, room: usize) {
+    fn new(capacity: usize) -> Arc<Mutex<Self>> {
+        Arc::new(Mutex::new(Self { capacity, ..Self::default() }))
+    }
+
+    fn put(&mut self, key: (u64, Key), decoded: Decoded) {
         let bytes = decoded.bytes();
-        if self.bytes + bytes > room / 2 {
+        if self.bytes + bytes > self.capacity / 2 {
             self.old = std::mem::take(&mut self.young);
             self.bytes = 0;
         }
-        if bytes <= room / 2 {
+        if bytes <= self.capacity / 2 {
             self.bytes += bytes;
             self.young.insert(key, decoded);
         }
+    }
+
+    fn evict(&mut self, which: impl Fn(&(u64, Key)) -> bool) {
+        self.old.retain(|key, _| !which(key));
+        let evicted = self.young.extract_if(|key, _| which(key));
+        self.bytes -= evicted.map(|(_, decoded)| decoded.bytes()).sum::<usize>();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shared_caches_keep_their_entries_apart_within_one_limit() {
+        let block = || Decoded::Rows(Arc::new(BlockRows { times: vec![0; 1000], ends: vec![] }));
+        Cache::limit_shared(100 * block().bytes());
+        let caches: Vec<Cache> = (0..10).map(|_| Cache::shared()).collect();
+        caches[0].put((1, 0), block());
+        assert!(caches[0].get((1, 0)).is_some() && caches[1].get((1, 0)).is_none());
+        caches.iter().for_each(|cache| (0..50).for_each(|stream| cache.put((2, stream), block())));
+        let entries = || {
+            let inner = SHARED.lock();
+            inner.young.len() + inner.old.len()
+        };
+        assert!((50..=100).contains(&entries()));
+        drop(caches);
+        assert_eq!(entries(), 0);
     }
 }
