@@ -1,6 +1,6 @@
 //! The limits of `docs/server.md`, and statements that are deep and long, against a server whose memory is capped.
 
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -15,8 +15,12 @@ const MAX_RESIDENT_KIB: u64 = 1 << 20;
 
 /// Runs `work` against a server with one row in `m`, which must survive it.
 fn capped(work: impl FnOnce(&Web)) {
+    capped_with(&[], work);
+}
+
+fn capped_with(options: &[&str], work: impl FnOnce(&Web)) {
     let dir = tempfile::tempdir().unwrap();
-    let web = Web::serve(dir.path());
+    let web = Web::serve_with(dir.path(), options);
     assert_eq!(web.call("POST /write", &[], "m,host=h9999 v=1 1").0, 204);
     let (pid, done) = (web.server.pid(), AtomicBool::new(false));
     let peak = || -> Option<u64> {
@@ -141,6 +145,7 @@ fn past_each_limit_of_a_query_comes_an_error() {
             ),
         ),
         (flux, format!("{FROM} |> aggregateWindow(every: 1ms, fn: mean)")),
+        (sql, format!("SELECT {} FROM m", joined(20_000, ",", |at| format!("avg(v + {at})")))),
         (sql, format!("SELECT [1]{}", "[1]".repeat(100))),
         (sql, joined(5_000, " UNION ", |_| "SELECT 1".into())),
         (sql, format!("SELECT 1 FROM {}", joined(5_000, ",", |at| format!("m t{at}")))),
@@ -233,11 +238,137 @@ fn past_each_limit_of_a_request_comes_an_error() {
         assert_eq!(web.call("POST /api/v1/prom/write", &[], [255, 255, 255, 255, 15, 0]).0, 413);
         let literal = [&[128, 128, 128, 1, 252, 255, 255, 31, 0], &large[..2 << 20]].concat();
         assert_eq!(web.call("POST /api/v1/prom/read", &[], literal).0, 413);
+        // One query with 65 matchers `a="b"`, as a literal of Snappy.
+        let matchers = [26, 6, 18, 1, b'a', 26, 1, b'b'].repeat(65);
+        let read = [&[139, 4, 244, 10, 2, 10, 136, 4], &matchers[..]].concat();
+        let (status, answer) = web.call("POST /api/v1/prom/read", &[], read);
+        assert!(status == 400 && answer.contains("64"), "{status} {answer}");
         assert_eq!(web.call("POST /api/v1/boards", &[], &large[..8 << 20]).0, 413);
         let patterns = joined(20_000, "&", |at| format!("table=t{at}"));
         assert!(
             (400..500).contains(&web.call(&format!("GET /api/v1/subscribe?{patterns}"), &[], "").0)
         );
+    });
+}
+
+/// `long` has 20,000 numbers, and `big` one string of 200 KB.
+fn write_long_and_big(web: &Web) {
+    let long = joined(20_000, "\n", |at| format!("long,k=a v={at} {at}"));
+    let big = format!("big,k=a s=\"{}\" 0", "x".repeat(200_000));
+    assert_eq!(web.call("POST /write", &[], format!("{long}\n{big}")).0, 204);
+}
+
+#[test]
+fn joins_that_repeat_a_long_value_are_answered() {
+    capped(|web| {
+        write_long_and_big(web);
+        for join in [
+            "big, long",
+            "long, big",
+            "big JOIN long ON big.k = long.k",
+            "long LEFT JOIN big ON big.k = long.k",
+            "big JOIN long ON big.time <= long.time",
+            "long ASOF JOIN big MATCH_CONDITION (long.time >= big.time)",
+        ] {
+            let query =
+                format!("SELECT count(*) FROM {join} WHERE v < 9000 AND ascii(s || v) > v - 9000");
+            println!("{query}");
+            assert_eq!(web.sql(&query), "9000");
+        }
+        let unnested = "SELECT s, unnest(range(0, 500)) AS n FROM big";
+        assert_eq!(web.sql(&format!("SELECT sum(ascii(s) + n) FROM ({unnested})")), "184750");
+    });
+}
+
+#[test]
+fn other_repetitions_of_a_long_value_are_refused() {
+    capped(|web| {
+        write_long_and_big(web);
+        let both =
+            "(SELECT time, s FROM big UNION ALL SELECT time + INTERVAL '1 second', k FROM long)";
+        for rows in [
+            "SELECT s AS x, unnest(range(0, 100000)) FROM big".to_owned(),
+            "SELECT (SELECT s FROM big) AS x, v FROM long".to_owned(),
+            format!("SELECT max(s) OVER () AS x FROM {both}"),
+            format!("SELECT first_value(s) OVER (ORDER BY time) AS x FROM {both}"),
+            "SELECT array_agg(v) OVER () AS x FROM long".to_owned(),
+            "SELECT array_agg(v) OVER (PARTITION BY k ORDER BY time) AS x FROM long".to_owned(),
+        ] {
+            let (status, answer) = sql(web, &rows);
+            assert!(status == 400 && answer.contains("MiB"), "{rows}: {status} {answer:.300}");
+        }
+        let recent = "array_agg(v) OVER (ORDER BY time ROWS 2 PRECEDING)";
+        assert_eq!(
+            web.sql(&format!("SELECT max(cardinality(x)) FROM (SELECT {recent} AS x FROM long)")),
+            "3"
+        );
+    });
+}
+
+#[test]
+fn what_cannot_spill_is_refused_at_the_limit_on_memory() {
+    capped(|web| {
+        let wide = "SELECT value, repeat('x', 1000) || value AS s FROM generate_series(1, 5000000)";
+        let query = format!("SELECT max(a.s > b.s) FROM ({wide}) a JOIN ({wide}) b USING (value)");
+        let (status, answer) = sql(web, &query);
+        assert!(status == 400 && answer.contains("512 MiB"), "{status} {answer:.300}");
+    });
+}
+
+#[test]
+fn past_each_limit_of_a_script_the_row_fails() {
+    let dir = tempfile::tempdir().unwrap();
+    let scripts = [
+        "loop { v += 1; }",
+        "fn f(n) { f(n + 1) + 1 } f(1);",
+        "let t = \"\"; t.pad(2_000_000_000, \"x\");",
+        "let a = []; a.pad(2_000_000_000, 1);",
+    ];
+    let rules = joined(4, "\n", |at| format!("- {{table: t{at}, script: '{}'}}", scripts[at]));
+    let file = dir.path().join("rules.yaml");
+    std::fs::write(&file, format!("rules:\n{rules}\n")).unwrap();
+    capped_with(&["--rules", text(&file)], |web| {
+        assert_eq!(
+            web.call("POST /write", &[], joined(4, "\n", |at| format!("t{at} v=1i"))).0,
+            204
+        );
+        assert_eq!(web.sql("SELECT count(*) FROM quarantine"), "4");
+    });
+}
+
+/// Sends the beginning of a request.
+fn begin(web: &Web, request: &str) -> TcpStream {
+    let mut stream = TcpStream::connect(&web.http).unwrap();
+    stream.write_all(request.as_bytes()).unwrap();
+    stream
+}
+
+fn status_of(stream: &mut TcpStream) -> String {
+    let mut head = [0; 12];
+    stream.read_exact(&mut head).unwrap();
+    String::from_utf8_lossy(&head[9..]).into_owned()
+}
+
+#[test]
+fn subscribers_that_read_nothing_and_stalled_uploads_are_bounded() {
+    let files = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files }).unwrap();
+    capped(|web| {
+        let mut upload =
+            begin(web, "POST /write HTTP/1.1\r\nhost: localhost\r\ncontent-length: 9\r\n\r\nm");
+        let subscribe = "GET /api/v1/subscribe?tables=busy HTTP/1.1\r\nhost: localhost\r\nconnection: upgrade\r\n\
+            upgrade: websocket\r\nsec-websocket-version: 13\r\nsec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n";
+        let mut open: Vec<TcpStream> = (0..512).map(|_| begin(web, subscribe)).collect();
+        assert!(open.iter_mut().all(|stream| status_of(stream) == "101"));
+        assert_eq!(status_of(&mut begin(web, subscribe)), "503");
+        for round in 0..10 {
+            let rows = joined(30_000, "\n", |at| format!("busy v={at} {}", round * 30_000 + at));
+            assert_eq!(web.call("POST /write", &[], rows).0, 204);
+        }
+        // A masked frame that announces 1 GiB closes the connection.
+        open[0].write_all(&[0x82, 0xff, 0, 0, 0, 0, 0x40, 0, 0, 0, 0, 0, 0, 0]).unwrap();
+        let _ = std::io::copy(&mut open[0], &mut std::io::sink());
+        assert_eq!(status_of(&mut upload), "503");
     });
 }
 

@@ -27,7 +27,7 @@ use crate::damage::Damage;
 use crate::error::{QueryError, verb};
 use crate::hold::hold;
 use crate::influx::Stop;
-use crate::limits::{self, CancellableJoins, Cancellation, LargeValues};
+use crate::limits::{self, BoundedFanOut, CancellableJoins, Cancellation, LargeValues, Restart};
 use crate::pool::{Pool, Snapshot};
 use crate::rollup::ByRollup;
 use crate::room::{self, Room};
@@ -507,11 +507,12 @@ impl Inner {
         let plan = series::fill(plan).and_then(asof::join).map_err(failed)?;
         let frame = context.execute_logical_plan(plan).await.map_err(failed)?;
         let names = column_names(frame.schema(), &used);
+        let (restart, plan) = (Restart::allow(&context), frame.logical_plan().clone());
         let stream = match self.spread.get() {
-            Some(spread) => spread.run(&context, frame.logical_plan()).await,
-            None => frame.execute_stream().await,
+            Some(spread) => spread.run(&context, &plan).await,
+            None => limits::execute(&context, &plan).await,
         };
-        let stream = match stream {
+        let stream = match stream.map(|stream| restart.follow(stream, context, plan)) {
             Ok(stream) if tables.borrows() => hold(stream).await,
             other => other,
         };
@@ -645,6 +646,7 @@ pub(crate) fn session(
         .with_default_features()
         .with_optimizer_rule(Arc::new(LargeValues))
         .with_physical_optimizer_rule(Arc::new(CancellableJoins))
+        .with_physical_optimizer_rule(Arc::new(BoundedFanOut))
         .build();
     let mut context = SessionContext::new_with_state(state);
     limits::register(&mut context)?;

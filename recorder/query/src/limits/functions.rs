@@ -325,7 +325,7 @@ impl ScalarUDFImpl for Checked {
     }
 }
 
-/// Checks what grows without a function: `||`, and large constants, which are repeated for each row.
+/// Checks what grows without a function: `||`, and large constants and scalar subqueries, which are repeated for each row.
 #[derive(Debug)]
 pub(crate) struct LargeValues;
 
@@ -365,6 +365,9 @@ fn guard(expr: Expr, constants: bool) -> Result<Transformed<Expr>> {
     let grows = match &expr {
         Expr::ScalarFunction(call) if call.name() == CHECKED => return Ok(Transformed::no(expr)),
         Expr::BinaryExpr(binary) => binary.op == Operator::StringConcat,
+        Expr::ScalarSubquery(query) => {
+            constants && !query.subquery.schema().field(0).data_type().is_primitive()
+        }
         Expr::Literal(value, _) => constants && value.size() > MAX_UNCHECKED_LITERAL_BYTES,
         _ => false,
     };

@@ -11,8 +11,8 @@ use datafusion::error::DataFusionError;
 use datafusion::execution::SessionState;
 use datafusion::sql::parser::{DFParserBuilder, Statement};
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, Expr, GroupByExpr, Ident, Query, Select, SetExpr, TableFactor, VisitMut,
-    VisitorMut,
+    BinaryOperator, Expr, GroupByExpr, Ident, Query, Select, SelectItem, SetExpr, TableFactor,
+    VisitMut, VisitorMut,
 };
 
 use super::dialect::BoundedDialect;
@@ -35,6 +35,9 @@ const MAX_NODES: usize = 500_000;
 
 /// Combinations of CUBE, ROLLUP and GROUPING SETS in one GROUP BY.
 const MAX_GROUPING_SETS: usize = 1024;
+
+/// Columns of one SELECT that are not plain names. DataFusion plans them in quadratic time, and cannot be cancelled meanwhile.
+const MAX_COMPUTED_COLUMNS: usize = 2048;
 
 /// Must be called on a thread with [`STACK_BYTES`](super::STACK_BYTES).
 pub(crate) fn parse(state: &SessionState, sql: &str) -> Result<Statement, DataFusionError> {
@@ -150,6 +153,17 @@ impl VisitorMut for Limits {
     }
 
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<String> {
+        let is_computed = |item: &&SelectItem| match item {
+            SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => {
+                !matches!(expr, Expr::Identifier(_) | Expr::CompoundIdentifier(_))
+            }
+            _ => false,
+        };
+        if select.projection.iter().filter(is_computed).count() > MAX_COMPUTED_COLUMNS {
+            return ControlFlow::Break(format!(
+                "a SELECT computes more than {MAX_COMPUTED_COLUMNS} columns: split it, or use InfluxQL's `mean(*)`"
+            ));
+        }
         let GroupByExpr::Expressions(groups, _) = &select.group_by else {
             return ControlFlow::Continue(());
         };

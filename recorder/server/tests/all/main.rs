@@ -10,6 +10,7 @@ mod clients;
 mod conformance;
 mod flight;
 mod influxdb2;
+mod limits;
 mod live;
 mod openapi;
 mod page;

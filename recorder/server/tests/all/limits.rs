@@ -1,0 +1,63 @@
+//! Limits that need gRPC, or a setting that the command does not have. The others are in `tests/tests/limits.rs`.
+
+use std::time::Duration;
+
+use tidewire_server::ServerOptions;
+use tidewire_store::StoreOptions;
+
+use crate::live::with_generated_code;
+use crate::support::{Door, curl};
+
+/// The server is in this process, and each test has its own.
+fn assert_within_memory() {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let peak = status.split("VmHWM:").nth(1).unwrap().split_whitespace().next().unwrap();
+    assert!(peak.parse::<u64>().unwrap() < 1 << 20, "the server took {peak} KiB");
+}
+
+const GRPC: &str = r#"
+import sys
+sys.path.insert(0, sys.argv[2])
+import grpc
+import tidewire_pb2 as wire, tidewire_pb2_grpc as service
+
+tidewire = service.TidewireStub(grpc.insecure_channel(sys.argv[1]))
+follow = lambda sql: tidewire.Subscribe(wire.SubscribeRequest(sql=sql))
+for call in [
+    lambda: tidewire.Write(iter([wire.WriteRequest(lines="m v=1\n" * (6 << 20))])),
+    lambda: tidewire.Query(wire.QueryRequest(sql=" " * (5 << 20))),
+    lambda: follow(" " * (5 << 20)),
+    lambda: tidewire.Subscribe(wire.SubscribeRequest(tables=[f"t{n}*" for n in range(20_000)])),
+    lambda: follow("SELECT * FROM generate_series(1, 100000000)"),
+    lambda: follow("SELECT repeat('x', 1000) || value FROM generate_series(1, 90000)"),
+]:
+    try:
+        next(call())
+        print("answered")
+    except grpc.RpcError as error:
+        print("unavailable" if error.code() == grpc.StatusCode.UNAVAILABLE else "refused")
+"#;
+
+#[test]
+fn past_each_limit_of_grpc_and_of_a_followed_query_comes_an_error() {
+    assert_eq!(with_generated_code(&Door::open(), GRPC), "refused\n".repeat(6));
+    assert_within_memory();
+}
+
+#[test]
+fn a_query_in_any_language_ends_when_its_time_is_up() {
+    let options = ServerOptions { max_query_time: Duration::from_nanos(1), ..Default::default() };
+    let door = Door::with(StoreOptions::default(), options);
+    let lines: String = (0..500_000).map(|at| format!("m,k={} v={at} {at}\n", at % 1000)).collect();
+    assert_eq!(door.write(lines).status, 204);
+    let post = |path: &str, kind: &str, query: &str| {
+        let kind = format!("content-type: {kind}");
+        curl(&["-H", &kind, "--data-binary", "@-", &door.url(path)], query.as_bytes())
+    };
+    let flux = r#"from(bucket: "tidewire") |> range(start: 0) |> median()"#;
+    assert_eq!(post("/api/v1/sql", "text/plain", "SELECT median(v) FROM m").status, 408);
+    assert_eq!(post("/api/v2/query", "application/vnd.flux", flux).status, 408);
+    let answer = door.ask("SELECT median(v) FROM m");
+    assert!(answer.contains("\"error\""), "{answer}");
+    assert_within_memory();
+}
