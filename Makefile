@@ -9,7 +9,7 @@ FOR ?= 60
 CYCLONE ?= yes
 FEATURES := $(if $(filter no,$(CYCLONE)),--no-default-features)
 
-.PHONY: help demo build package wheel release-check test fuzz soak day lint fmt page screenshot model skab-model bench setup-build setup-lint setup-test setup-wheel
+.PHONY: help demo build package wheel release-check test fuzz oracle soak day lint fmt page screenshot model skab-model bench setup-build setup-lint setup-test setup-wheel
 
 help: ## show this list
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -30,6 +30,9 @@ release-check: setup-build setup-test setup-wheel ## try what only a release nee
 
 fuzz: setup-build ## fuzz each target for FOR seconds, 60 by default (deploy/fuzz.sh SECONDS TARGET for one)
 	@deploy/fuzz.sh $(FOR)
+
+oracle: setup-build setup-test ## compare the recorder with its model for FOR, such as 30m, on fresh seeds (SEED=N again)
+	@TIDEWIRE_ORACLE_FOR=$(FOR) TIDEWIRE_ORACLE_SEED=$(or $(SEED),$(shell date +%s)) deploy/test.sh -p tidewire-server --profile oracle
 
 soak: setup-build ## run the bus for FOR seconds under processes that are killed, stopped and restarted (SEED=N again)
 	@cargo run --locked --profile demo -p tidewire-soak -- --for $(FOR) $(if $(SEED),--seed $(SEED))

@@ -29,7 +29,7 @@ const JSON: &str = "content-type: application/json";
 const LINE: &str = "secret,added=tag added_field=1 5";
 
 /// Every kind of statement of InfluxQL.
-const STATEMENTS: [(Needs, &str); 18] = [
+const STATEMENTS: [(Needs, &str); 19] = [
     (Needs::Read, "SELECT * FROM /.*/"),
     (Needs::Read, "SHOW DATABASES"),
     (Needs::Read, "SHOW MEASUREMENTS"),
@@ -40,6 +40,7 @@ const STATEMENTS: [(Needs, &str); 18] = [
     (Needs::Read, "SHOW RETENTION POLICIES"),
     (Needs::Write, "CREATE DATABASE other"),
     (Needs::Admin, "CREATE DATABASE brief WITH DURATION 1h"),
+    (Needs::Admin, "ALTER RETENTION POLICY autogen ON tidewire DURATION 1h"),
     (Needs::Admin, "CREATE RETENTION POLICY autogen ON tidewire DURATION 1h REPLICATION 1 DEFAULT"),
     (Needs::Admin, "ALTER RETENTION POLICY autogen ON tidewire DURATION 1h"),
     (Needs::Admin, "DROP RETENTION POLICY autogen ON vault"),

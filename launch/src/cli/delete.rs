@@ -5,8 +5,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
 use serde_json::json;
-use tidewire_influxql::{Options, parse};
-use tidewire_query::influx::{Gone, gone};
+use tidewire_influxql::statement::Which;
+use tidewire_influxql::{Options, Statement, parse};
+use tidewire_query::influx::{Gone, deletion_from, gone};
+use tidewire_store::deletion::Deletion;
 use tidewire_store::{Scan, Store, StoreError, StoreOptions, StoreReader, TableName, Tables, Want};
 
 use super::cluster::alone;
@@ -81,7 +83,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             What::Topic(topic) => samples(&reader, topic, &times)?,
             What::Table(table) => {
                 let tables = reader.tables();
-                rows(&tables, &meant(args, &tables, table, &times)?)?
+                rows(&tables, &meant(args, &tables, table, &times)?.0)?
             }
         }
     } else {
@@ -92,14 +94,12 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             What::Topic(topic) => store.delete_samples(topic, &times).with_context(failed)?,
             What::Table(table) => {
                 let tables = store.tables();
-                let meant = meant(args, &tables, table, &times)?;
+                let (meant, deletion) = meant(args, &tables, table, &times)?;
                 let count = rows(&tables, &meant)?;
                 if args.all {
                     store.drop_table(table).with_context(failed)?;
                 } else {
-                    for Gone { table, series, times } in &meant {
-                        store.delete(table, series, times).with_context(failed)?;
-                    }
+                    store.delete_where(&deletion).with_context(failed)?;
                 }
                 count
             }
@@ -151,25 +151,28 @@ fn meant(
     tables: &Tables,
     table: &TableName,
     times: &RangeInclusive<i64>,
-) -> anyhow::Result<Vec<Gone>> {
-    let quoted = |name: &str| format!("\"{}\"", name.replace('\\', "\\\\").replace('"', "\\\""));
+) -> anyhow::Result<(Vec<Gone>, Deletion)> {
     let mut conditions: Vec<String> = args.r#where.iter().map(|tags| format!("({tags})")).collect();
     conditions.extend((*times.start() > i64::MIN).then(|| format!("time >= {}", times.start())));
     conditions.extend((*times.end() < i64::MAX).then(|| format!("time <= {}", times.end())));
-    let mut text = format!("DELETE FROM {}", quoted(&table.name));
+    let mut text = "DELETE FROM t".to_owned();
     if !conditions.is_empty() {
         text += &format!(" WHERE {}", conditions.join(" AND "));
     }
     let wrong = |what: String| anyhow::Error::from(Usage(format!("--where: {what}")));
-    let statements = parse(&text).map_err(|error| wrong(error.to_string()))?;
-    let [statement] = &statements[..] else {
+    let mut statements = parse(&text).map_err(|error| wrong(error.to_string()))?;
+    let [Statement::Delete(delete)] = &mut statements[..] else {
         return Err(wrong("write conditions on tags, such as \"host = 'a'\"".into()));
     };
+    // Not every name can be written in a statement.
+    delete.from.iter_mut().for_each(|from| from.which = Which::Name(table.name.clone()));
+    let statement = &statements[0];
     let found = gone(tables.clone(), &table.database, statement, &Options::default());
     let mut found = found.map_err(|error| wrong(error.to_string()))?;
     // The statement means the tables of this name in all retention policies.
     found.retain(|gone| gone.table == *table);
-    Ok(found)
+    let deletion = deletion_from(tables.clone(), table, statement);
+    Ok((found, deletion.map_err(|error| wrong(error.to_string()))?))
 }
 
 fn rows(tables: &Tables, meant: &[Gone]) -> anyhow::Result<u64> {

@@ -58,11 +58,10 @@ impl Rollups {
     /// Makes them until what this returns is dropped, and says what the store keeps. No row goes for its age before they have it.
     pub fn begin(&self, store: &Arc<Store>, keep: Keep) -> anyhow::Result<Option<Making>> {
         if self.0.is_empty() {
-            store.keep(keep);
+            store.configure_rollups(&[], Some(keep)).context("cannot end the rollups")?;
             return Ok(None);
         }
-        store.keep(Keep { rules: Vec::new(), ..keep.clone() });
-        let making = Making::start_and(store.clone(), self.0.clone(), |store| store.keep(keep));
+        let making = Making::start_keeping(store.clone(), self.0.clone(), keep);
         making.map(Some).context("cannot make rollups")
     }
 }

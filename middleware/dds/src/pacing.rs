@@ -49,16 +49,14 @@ impl Pacing {
         create().inspect(|(_, guid)| *previous = Some(*guid))
     }
 
-    /// Takes the discovery events of the participant `own`.
-    pub fn follow(&self, own: Prefix, events: &[DdsEvent]) {
-        let guids = events.iter().filter_map(|event| match event {
-            DdsEvent::WriterFound(endpoint) | DdsEvent::ReaderFound(endpoint) => {
-                Some(endpoint.guid)
-            }
-            DdsEvent::EndpointLost(guid) => Some(*guid),
-            _ => None,
-        });
-        for guid in guids.filter(|guid| guid.prefix() == own) {
+    /// Takes a discovery event of the participant `own`.
+    pub fn follow(&self, own: Prefix, event: &DdsEvent) {
+        let guid = match event {
+            DdsEvent::WriterFound(endpoint) | DdsEvent::ReaderFound(endpoint) => endpoint.guid,
+            DdsEvent::EndpointLost(guid) => *guid,
+            _ => return,
+        };
+        if guid.prefix() == own {
             let mut state = self.state.lock();
             if !state.seen.contains(&guid) {
                 state.seen.push(guid);

@@ -185,9 +185,9 @@ impl Receive {
             std::iter::from_fn(|| status.try_recv_status()).filter_map(translate).collect();
         // Before anybody acts on them: a newcomer's first sample may come in fragments.
         self.guard.follow(&events);
-        self.inner.pacing.follow(self.guard.own, &events);
         for event in events {
             let news = self.inner.discovered.lock().apply(&event);
+            self.inner.pacing.follow(self.guard.own, &event);
             if !news {
                 continue;
             }

@@ -3,6 +3,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 use tidewire_store::agree::{Change, Key, Span, Told};
+use tidewire_store::deletion::Deletion;
 
 use crate::pieces::Pieces;
 use crate::volumes::Step;
@@ -30,6 +31,14 @@ pub struct Head {
     pub key: Option<Key>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change: Option<Change>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deletion: Option<Deletion>,
+    /// The change repeats a deletion, for earlier releases, which ignore both fields.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub repeats: bool,
+    /// The rows are rollups, computed when the sender had applied the log up to this entry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub basis: Option<u64>,
     /// The bytes behind it are samples of topics.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub samples: bool,

@@ -235,6 +235,10 @@ impl Incoming {
     pub fn end(mut self, saved: Saved, purpose: Purpose) -> io::Result<()> {
         self.settle()?;
         let recording = self.dir.join(RECORDING);
+        // The one that is here speaks of the files that are replaced.
+        if let Ok(mut file) = File::create_new(recording.join(ROLLUPS)) {
+            file.write_all(b"[]").and_then(|()| file.sync_all())?;
+        }
         for part in fs::read_dir(&recording)? {
             let part = part?.path();
             if part.is_dir() {

@@ -18,6 +18,7 @@ use tidewire_idl::SampleInfo;
 use tidewire_store::agree::{
     Agree, Arrange, Captured, Change, Host, Key, Member, Mourn, Shares, StaysError, Told,
 };
+use tidewire_store::deletion::Deletion;
 use tidewire_store::store::now_ns;
 use tidewire_store::volumes::Loans;
 use tidewire_store::{Store, StoreError};
@@ -394,6 +395,21 @@ impl Agree for Agreed {
     fn change(&self, change: Change) -> Result<(), StoreError> {
         let told = self.0.send(Vec::new(), Head { change: Some(change), ..Head::default() });
         told.map(drop).ok_or_else(|| self.alone())
+    }
+
+    fn delete(&self, deletion: Deletion, resolved: Vec<Change>) -> Result<(), StoreError> {
+        let first = Head { deletion: Some(deletion), ..Head::default() };
+        let repeat = |change| Head { change: Some(change), repeats: true, ..Head::default() };
+        let mut heads = std::iter::once(first).chain(resolved.into_iter().map(repeat));
+        heads.try_for_each(|head| {
+            self.0.send(Vec::new(), head).map(drop).ok_or_else(|| self.alone())
+        })
+    }
+
+    fn rollups(&self, batch: Vec<u8>, basis: u64) -> Result<Option<u64>, StoreError> {
+        let done = self.0.send(batch, Head { basis: Some(basis), ..Head::default() });
+        let done = done.ok_or_else(|| self.alone())?;
+        Ok((done.told == Told::Written).then_some(done.index))
     }
 
     fn captured(&self, captured: Captured) -> Result<u64, StoreError> {

@@ -105,7 +105,7 @@ mod value;
 pub use error::{ParseError, QueryError};
 pub use formula::Calculation;
 pub use parse::{Parameters, parse, parse_with};
-pub use run::{Affected, Options, affected, run};
+pub use run::{Affected, Options, affected, predicate, run};
 pub use sketch::{ERROR, Sketch};
 pub use source::{
     Cells, Chunk, Column, Field, Piece, Policy, Scan, Source, SourceError, Summary, Table, Take,

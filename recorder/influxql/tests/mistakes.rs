@@ -9,7 +9,7 @@ fn mistakes_in_the_grammar_name_place_and_remedy() {
         ("", "line 1, column 1: there is no statement; write one, such as SHOW MEASUREMENTS"),
         (
             "SELEC v FROM m",
-            "line 1, column 1: expected a statement, found `SELEC`; there are SELECT, SHOW, CREATE, DROP and DELETE",
+            "line 1, column 1: expected a statement, found `SELEC`; there are SELECT, SHOW, CREATE, ALTER, DROP and DELETE",
         ),
         (
             "SELECT v\nFROM 'm'",

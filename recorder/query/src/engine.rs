@@ -587,9 +587,9 @@ impl Inner {
         for table in rows.iter().filter(|table| used.iter().any(|name| name == table.title())) {
             tags.extend(table.shape().tags().map(str::to_owned));
         }
-        if !tables.rollups().is_empty() {
-            let (snapshot, tables, rows) = (snapshot.clone(), tables.clone(), rows.clone());
-            context.add_optimizer_rule(Arc::new(ByRollup { snapshot, tables, rows }));
+        if !tables.rollups().is_empty() || !tables.marks().is_empty() {
+            let (snapshot, tables) = (snapshot.clone(), Tables::clone(&tables).unfiltered().into());
+            context.add_optimizer_rule(Arc::new(ByRollup { snapshot, tables }));
         }
         for table in rows {
             let name = TableReference::bare(table.title());

@@ -21,6 +21,7 @@ use crate::standing::Stretch;
 pub struct Sight {
     only: Option<Arc<[String]>>,
     database: Option<Arc<str>>,
+    policy: Option<Arc<str>>,
     stretch: Option<Arc<Stretch>>,
 }
 
@@ -38,6 +39,15 @@ impl Sight {
     /// The same from within a database: there its tables have their short names, before all others.
     pub fn within(self, database: &str) -> Self {
         Self { database: Some(database.into()), ..self }
+    }
+
+    /// The same where a `DELETE` that names no retention policy means this one.
+    pub fn deleting_in(self, policy: Option<&str>) -> Self {
+        Self { policy: policy.map(Arc::from), ..self }
+    }
+
+    pub(crate) fn policy(&self) -> Option<&str> {
+        self.policy.as_deref()
     }
 
     /// The same of a stretch of time alone, in SQL.

@@ -58,6 +58,7 @@ use tidewire_idl::{Guid, Sample, SampleInfo};
 use tidewire_table::{Batch, Series, TableName};
 
 use crate::catalog::{TopicId, TopicMeta};
+use crate::deletion::Deletion;
 use crate::lock::WriterLock;
 use crate::store::state::Shared;
 use crate::tables::{Policy, Whose};
@@ -83,6 +84,24 @@ pub trait Agree: Debug + Send + Sync {
     /// # Errors
     /// As for rows.
     fn change(&self, change: Change) -> Result<(), StoreError>;
+
+    /// The same for a deletion. `resolved` is what it means on this recorder now, for those that take no predicates.
+    ///
+    /// # Errors
+    /// As for rows.
+    fn delete(&self, deletion: Deletion, resolved: Vec<Change>) -> Result<(), StoreError> {
+        let _ = deletion;
+        resolved.into_iter().try_for_each(|change| self.change(change))
+    }
+
+    /// The same for rows of rollups that were computed when this store had [reached](Self::reached) `basis`. Returns the basis of
+    /// further ones. They are left out, and it is `None`, if rows were deleted or other rollups written since.
+    ///
+    /// # Errors
+    /// As for rows.
+    fn rollups(&self, batch: Vec<u8>, basis: u64) -> Result<Option<u64>, StoreError> {
+        self.rows(batch, None).map(|_| Some(basis))
+    }
 
     /// Returns once what this recorder has heard on the bus is safe. What others have brought before is left out: the
     /// number of those samples.

@@ -20,6 +20,7 @@ pub mod agree;
 mod block;
 pub mod catalog;
 pub mod checkpoint;
+pub mod deletion;
 pub mod error;
 pub mod files;
 #[doc(hidden)]

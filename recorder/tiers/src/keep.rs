@@ -1,16 +1,19 @@
 //! Moving in the background, while a recording is written.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use tidewire_store::rollups::Expiring;
+use tidewire_store::volumes::Volume;
 use tidewire_store::{Store, TableName};
 
 use crate::lend::Tiers;
 use crate::load::DAY;
-use crate::manifest::Manifest;
+use crate::manifest::{Manifest, Object};
 use crate::send::{send, sweep};
 use crate::{Place, TierError, remove};
 
@@ -112,26 +115,43 @@ fn nanoseconds(time: Duration) -> i64 {
     i64::try_from(time.as_nanos()).unwrap_or(i64::MAX)
 }
 
-/// Removes objects of which everything is older than it is kept.
-fn expire(store: &Store) -> Result<(), TierError> {
+/// Removes the objects of which everything is older than it is kept, and rolled up.
+///
+/// # Errors
+/// The place does not answer, or the disk refuses.
+pub fn expire(store: &Store) -> Result<(), TierError> {
+    let volumes = store.volumes().into_iter().map(|own| own.volume);
     let away =
-        store.volumes().into_iter().filter_map(|own| Some((own.volume.id, own.volume.away?)));
-    let away: Vec<_> = away.filter(|(_, content)| content.rows + content.samples > 0).collect();
-    if away.is_empty() {
-        return Ok(());
-    }
-    let (tiers, catalog) = (Tiers::of(store.dir()), store.catalog());
-    for (id, _) in away {
-        let is_old = |object: &crate::manifest::Object| {
-            let table = object.item.tables.first().cloned().map(TableName::from);
-            let title = table.map_or_else(|| object.title(), |table| catalog.title(&table));
-            object.item.last < store.expired_before(&title)
-        };
+        volumes.filter(|it| it.away.is_some_and(|content| content.rows + content.samples > 0));
+    for Volume { id, seq, .. } in away {
         // A recorder of a cluster has none.
         let Some(manifest) = Manifest::read(store.dir(), id)? else { continue };
-        if manifest.objects.iter().any(is_old) {
-            store.thin_out(id, || remove::objects(&tiers, id, is_old))?;
+        let old = |object: &Object| {
+            let (table, is_topic, before) =
+                match object.item.tables.first().cloned().map(TableName::from) {
+                    Some(table) => (table.clone(), false, store.table_expired_before(&table)),
+                    None => (
+                        TableName::new(object.title()),
+                        true,
+                        store.expired_before(&object.title()),
+                    ),
+                };
+            let times = object.item.first..object.item.last.saturating_add(1);
+            (object.item.last < before).then_some(Expiring { table, is_topic, times, seq })
+        };
+        if !manifest.objects.iter().any(|object| old(object).is_some()) {
+            continue;
         }
+        let tiers = Tiers::of(store.dir());
+        store.thin_out(id, || {
+            let mut released = HashSet::new();
+            for object in &tiers.manifest(id)?.objects {
+                if old(object).map_or(Ok(false), |rows| store.release(&[rows]))? {
+                    released.insert(object.name.clone());
+                }
+            }
+            remove::objects(&tiers, id, |object| released.contains(&object.name))
+        })?;
     }
     Ok(())
 }

@@ -52,7 +52,7 @@ mod verify;
 
 pub use error::TierError;
 pub use home::bring_back;
-pub use keep::{Moving, Wanted};
+pub use keep::{Moving, Wanted, expire};
 pub use lend::{install, lender};
 pub use manifest::{Manifest, Object};
 pub use owner::adopt;

@@ -107,6 +107,11 @@ fn fate(object: &Object, what: &Removal<'_>) -> Fate {
                 (*first..=*last).contains(&item.first) && (*first..=*last).contains(&item.last);
             if all { Fate::Goes } else { Fate::Shrinks }
         }
+        Removal::SomeSamples { topic, first, last, .. }
+            if item.topics.iter().any(|(_, own)| own.name == *topic) && touches(*first, *last) =>
+        {
+            Fate::Shrinks
+        }
         _ => Fate::Stays,
     }
 }
@@ -142,12 +147,13 @@ fn shrink(
                 })?;
             }
         }
-        Removal::Samples { first, last, .. } => {
+        Removal::Samples { first, last, .. } | Removal::SomeSamples { first, last, .. } => {
             let bytes = object.fetch(&place)?;
             let (mut packer, mut some) = (None, Vec::new());
             let read = samples::unpack(bytes, &mut |meta, sample| {
                 packer.get_or_insert_with(|| (samples::Packer::new(meta), meta.clone()));
-                if !(*first..=*last).contains(&sample.info.source_time) {
+                let is_spared = matches!(what, Removal::SomeSamples { which, .. } if !which(meta, &sample.info.point, &sample.payload));
+                if is_spared || !(*first..=*last).contains(&sample.info.source_time) {
                     some.push(sample);
                 }
             });

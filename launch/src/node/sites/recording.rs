@@ -33,7 +33,7 @@ impl Recorder {
     pub fn open(dir: &Path, keep: Keep) -> anyhow::Result<Self> {
         let store = Store::open(dir, StoreOptions::default());
         let store = store.with_context(|| format!("cannot record into {}", dir.display()))?;
-        store.keep(keep);
+        store.configure_rollups(&[], Some(keep))?;
         Ok(Self { store, before: None, repeating: HashSet::new() })
     }
 

@@ -49,6 +49,13 @@ impl Again {
         Ok(Some(Self { reader, until, topics: HashMap::new() }))
     }
 
+    /// Looks at the recording again, after samples were deleted: those that later entries bring are gone, too.
+    pub fn refresh(&mut self, store: &Store) -> Result<(), StoreError> {
+        self.topics.clear();
+        store.sync()?;
+        self.reader.refresh()
+    }
+
     /// Whether an entry is beyond all that may be there.
     pub fn is_over(&self, entry: u64) -> bool {
         entry > self.until

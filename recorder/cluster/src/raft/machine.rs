@@ -167,6 +167,13 @@ impl Machine {
         let Order { head, rows } = order;
         let mut known = 0;
         let is_new = self.state.is_new(&head, entry);
+        if let Some(basis) = head.basis {
+            // The sender of one that comes twice cannot know what became of it, and computes it again.
+            if !is_new || basis < self.state.rollups_changed {
+                return Ok((Told::Before(None), 0));
+            }
+            self.state.rollups_changed = entry;
+        }
         if let Some(key) = &head.key {
             let verdict = match self.keys.judge(key, entry, head.time) {
                 Verdict::Again(body) if !seen.insert(key.text.clone()) => Verdict::Before(body),
@@ -195,10 +202,19 @@ impl Machine {
                     Then::Nothing => {}
                 }
             }
-            if let Some(change) = head.change {
+            if let Some(deletion) = head.deletion {
+                self.held.changed.store(entry, Ordering::Release);
+                self.state.rollups_changed = entry;
+                persist(|| self.store.take_deletion(&deletion))?;
+                if let Some(again) = &mut self.again {
+                    again.refresh(&self.store)?;
+                }
+            }
+            if let Some(change) = head.change.filter(|_| !head.repeats) {
                 // IMPORTANT: first. Files that were borrowed before this do not count any more.
                 if changes_rows(&change) {
                     self.held.changed.store(entry, Ordering::Release);
+                    self.state.rollups_changed = entry;
                 }
                 persist(|| self.store.take_change(change.clone()))?;
             }

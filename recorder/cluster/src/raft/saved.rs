@@ -29,6 +29,9 @@ pub struct Saved {
     /// The recording may have something up to this entry.
     #[serde(default)]
     pub ahead: u64,
+    /// The last entry that deleted rows or wrote rollups. Rollups that were computed before it are left out.
+    #[serde(default)]
+    pub rollups_changed: u64,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

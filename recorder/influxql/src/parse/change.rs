@@ -1,4 +1,4 @@
-//! `CREATE`, `DROP` and `DELETE`.
+//! `CREATE`, `ALTER`, `DROP` and `DELETE`.
 
 use crate::error::Problem;
 use crate::parse::Parser;
@@ -33,6 +33,29 @@ impl Parser<'_> {
             return Err(self.expected("`DURATION`"));
         }
         Ok(Statement::CreatePolicy { database, policy: self.policy(name)? })
+    }
+
+    /// Everything behind the word ALTER. Its clauses come in any order.
+    pub(super) fn alter(&mut self) -> Result<Statement, Problem> {
+        self.expect("RETENTION")?;
+        self.expect("POLICY")?;
+        let name = self.name("a retention policy")?;
+        self.expect("ON")?;
+        let database = self.name("a database")?;
+        let is_clause = |parser: &Self| {
+            ["DURATION", "REPLICATION", "SHARD", "DEFAULT"].iter().any(|it| parser.is(it))
+        };
+        if !is_clause(self) {
+            return Err(self.expected("`DURATION`, `REPLICATION`, `SHARD` or `DEFAULT`"));
+        }
+        let mut policy = NewPolicy { name, ..NewPolicy::default() };
+        while is_clause(self) {
+            let more = self.policy(policy.name.clone())?;
+            policy.duration = more.duration.or(policy.duration);
+            policy.shard_duration = more.shard_duration.or(policy.shard_duration);
+            policy.default |= more.default;
+        }
+        Ok(Statement::AlterPolicy { database, policy })
     }
 
     /// `DURATION … REPLICATION … SHARD DURATION … NAME … DEFAULT`
@@ -93,9 +116,9 @@ impl Parser<'_> {
             return Err(self.expected("`FROM` or `WHERE`"));
         }
         let from = self.measurements()?;
-        if from.iter().any(|from| from.database.is_some() || from.policy.is_some()) {
-            return Err(Problem::new(span, "deleting names measurements alone")
-                .help("leave out database and retention policy: all policies are meant"));
+        if from.iter().any(|from| from.database.is_some()) {
+            return Err(Problem::new(span, "deleting names no database")
+                .help("leave it out: the request's database is meant"));
         }
         Ok(Delete { from, condition: self.condition()? })
     }

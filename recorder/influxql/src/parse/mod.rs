@@ -125,6 +125,9 @@ impl Parser<'_> {
         if self.accept("CREATE")? {
             return self.create();
         }
+        if self.accept("ALTER")? {
+            return self.alter();
+        }
         if self.accept("DROP")? {
             return self.drop();
         }
@@ -132,7 +135,7 @@ impl Parser<'_> {
             return self.delete().map(Statement::Delete);
         }
         let problem = self.expected("a statement");
-        Err(problem.help("there are SELECT, SHOW, CREATE, DROP and DELETE"))
+        Err(problem.help("there are SELECT, SHOW, CREATE, ALTER, DROP and DELETE"))
     }
 
     fn read_from(&mut self, at: usize) -> Result<(), Problem> {

@@ -6,9 +6,9 @@ use std::ops::RangeInclusive;
 use crate::error::QueryError;
 use crate::plan::times::Times;
 use crate::run::Options;
-use crate::run::chosen::{Choice, tables};
+use crate::run::chosen::{Choice, Found, tables};
 use crate::source::Source;
-use crate::statement::{Delete, Statement};
+use crate::statement::{Delete, Expr, Statement};
 
 /// Points to delete in one measurement.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,6 +32,29 @@ pub fn affected(
     source: &dyn Source,
     options: &Options,
 ) -> Result<Vec<Affected>, QueryError> {
+    let mut affected = Vec::new();
+    checked(statement, source, options, &mut |choice, found| {
+        let (series, times) = (choice.series(&*found.table)?, choice.times.range());
+        if !series.is_empty() {
+            affected.push(Affected {
+                policy: found.policy,
+                measurement: found.name,
+                series,
+                times,
+            });
+        }
+        Ok(())
+    })?;
+    Ok(affected)
+}
+
+/// Checks a statement that deletes, and hands over each measurement that it names.
+fn checked(
+    statement: &Statement,
+    source: &dyn Source,
+    options: &Options,
+    each: &mut dyn FnMut(&Choice, Found<'_>) -> Result<(), QueryError>,
+) -> Result<Choice, QueryError> {
     let everything = Delete { from: Vec::new(), condition: None };
     let (delete, name) = match statement {
         Statement::Delete(delete) | Statement::DropSeries(delete) => (delete, None),
@@ -47,22 +70,14 @@ pub fn affected(
             "write DELETE to delete points of some time",
         ));
     }
-    let (mut affected, mut known, mut any) = (Vec::new(), BTreeSet::new(), false);
+    let (mut known, mut any) = (BTreeSet::new(), false);
     for found in tables(source, &delete.from)? {
         if name.is_some_and(|name| *name != found.name) {
             continue;
         }
         any = true;
         known.extend(found.table.tags().iter().cloned());
-        let series = choice.series(&*found.table)?;
-        if !series.is_empty() {
-            affected.push(Affected {
-                policy: found.policy,
-                measurement: found.name,
-                series,
-                times: choice.times.range(),
-            });
-        }
+        each(&choice, found)?;
     }
     // A slip in `host != 'a'` would delete everything.
     let mut unknown = None;
@@ -77,6 +92,20 @@ pub fn affected(
             format!("there is no tag `{name}`, so nothing is deleted"),
             format!("there are: {}", known.into_iter().collect::<Vec<_>>().join(", ")),
         )),
-        None => Ok(affected),
+        None => Ok(choice),
     }
+}
+
+/// The times that a `DELETE` or `DROP SERIES` statement means, and its condition on tags. It reads no rows.
+///
+/// # Errors
+/// As for [`affected`].
+pub fn predicate(
+    statement: &Statement,
+    source: &dyn Source,
+    options: &Options,
+) -> Result<(RangeInclusive<i64>, Option<Expr>), QueryError> {
+    let choice =
+        checked(statement, source, options, &mut |choice, found| choice.check(&*found.table))?;
+    Ok((choice.times.range(), choice.tags))
 }

@@ -12,7 +12,7 @@ use crate::statement::{Expr, Measurement, Name, Op, Type};
 /// A condition on tags and time.
 pub(super) struct Choice {
     pub times: Times,
-    tags: Option<Expr>,
+    pub tags: Option<Expr>,
 }
 
 impl Choice {
@@ -26,12 +26,9 @@ impl Choice {
         self.tags.is_none() && self.times == Times::default()
     }
 
-    /// The series of a table that have such tags, and rows in the range.
-    pub fn series(&self, table: &dyn Table) -> Result<Vec<usize>, QueryError> {
-        table.prepare(&self.times.range()).map_err(QueryError::Read)?;
-        let Some(condition) = &self.tags else {
-            return self.alive(table, table.alive());
-        };
+    /// Refuses a condition on a field.
+    pub fn check(&self, table: &dyn Table) -> Result<(), QueryError> {
+        let Some(condition) = &self.tags else { return Ok(()) };
         let mut field = None;
         condition.walk(&mut |expr| {
             if let Expr::Name(name) = expr {
@@ -48,6 +45,16 @@ impl Choice {
                 "name a tag, or leave the field out",
             ));
         }
+        Ok(())
+    }
+
+    /// The series of a table that have such tags, and rows in the range.
+    pub fn series(&self, table: &dyn Table) -> Result<Vec<usize>, QueryError> {
+        table.prepare(&self.times.range()).map_err(QueryError::Read)?;
+        let Some(condition) = &self.tags else {
+            return self.alive(table, table.alive());
+        };
+        self.check(table)?;
         let mut reads = Vec::new();
         let filter = Filter::new(Some(&as_tags(condition)), &mut reads);
         let bound = Bound::new(table, &reads, false);

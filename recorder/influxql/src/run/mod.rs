@@ -27,7 +27,7 @@ use crate::plan::{Outer, plan};
 use crate::source::Source;
 use crate::statement::Statement;
 
-pub use change::{Affected, affected};
+pub use change::{Affected, affected, predicate};
 
 /// What a statement does not say.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -110,6 +110,11 @@ impl Pattern {
         &self.text
     }
 
+    /// The same in the syntax of the crate `regex`.
+    pub fn regex(&self) -> &str {
+        self.regex.as_str()
+    }
+
     /// The only texts that match, if the pattern lists them: `^(a|b)$`
     ///
     /// Dashboards write the values of a variable so.

@@ -32,6 +32,13 @@ pub enum Statement {
         /// What.
         policy: NewPolicy,
     },
+    /// `ALTER RETENTION POLICY name ON database DURATION … DEFAULT`
+    AlterPolicy {
+        /// Where.
+        database: String,
+        /// Which, and what changes.
+        policy: NewPolicy,
+    },
     /// `DROP RETENTION POLICY name ON database`
     DropPolicy {
         /// Where.
@@ -64,7 +71,9 @@ impl Statement {
                 names.extend(show.database.as_deref());
                 names.extend(show.from.iter().filter_map(|from| from.database.as_deref()));
             }
-            Self::CreatePolicy { database, .. } | Self::DropPolicy { database, .. } => {
+            Self::CreatePolicy { database, .. }
+            | Self::AlterPolicy { database, .. }
+            | Self::DropPolicy { database, .. } => {
                 names.push(database);
             }
             _ => {}
@@ -85,6 +94,7 @@ impl Statement {
             Self::CreateDatabase { name, policy: None } => Effect::CreateDatabase(name),
             Self::CreateDatabase { policy: Some(_), .. } => Effect::Alter("CREATE DATABASE … WITH"),
             Self::CreatePolicy { .. } => Effect::Alter("CREATE RETENTION POLICY"),
+            Self::AlterPolicy { .. } => Effect::Alter("ALTER RETENTION POLICY"),
             Self::DropDatabase(_) => Effect::Alter("DROP DATABASE"),
             Self::DropPolicy { .. } => Effect::Alter("DROP RETENTION POLICY"),
             Self::DropMeasurement(_) => Effect::Alter("DROP MEASUREMENT"),

@@ -13,6 +13,8 @@ use crate::rollup::Rolled;
 /// One database as of one moment.
 pub(crate) struct Database {
     tables: Tables,
+    /// With the rollups that the client may not read by their names.
+    pub(crate) unfiltered: Tables,
     name: String,
     policies: Policies,
     damage: Arc<Damage>,
@@ -21,7 +23,13 @@ pub(crate) struct Database {
 impl Database {
     pub(crate) fn new(tables: Tables, name: &str, damage: Arc<Damage>) -> Result<Self, QueryError> {
         match tables.catalog().databases.get(name).cloned() {
-            Some(policies) => Ok(Self { tables, name: name.to_owned(), policies, damage }),
+            Some(policies) => Ok(Self {
+                unfiltered: tables.clone().unfiltered(),
+                tables,
+                name: name.to_owned(),
+                policies,
+                damage,
+            }),
             None => Err(QueryError::NoDatabase(name.to_owned())),
         }
     }
@@ -37,12 +45,7 @@ impl Database {
         let Some(rows) = found.map(|table| Box::new(table) as Box<dyn Table>) else {
             return Ok(None);
         };
-        if Rollup::is_one(&name) {
-            return Ok(Some(rows));
-        }
-        let title = self.tables.catalog().title(&name);
-        let since = |rollup: &Rollup| Ok(self.tables.unrolled_since(&name, rollup)?);
-        Rolled::with(rows, &name, &title, &self.tables, &self.damage, &since).map(Some)
+        Rolled::with(rows, self.tables.coverage(&name)?, &self.unfiltered, &self.damage).map(Some)
     }
 
     /// The full name of a measurement.

@@ -42,7 +42,7 @@ use std::sync::Arc;
 
 use tidewire_influxql::answer::{Answer, Series};
 use tidewire_influxql::statement::{Listing, Measurement, Origin, Select, Statement, Which};
-use tidewire_influxql::{Options, QueryError};
+use tidewire_influxql::{Options, QueryError, Source};
 use tidewire_store::tables::Catalog;
 use tidewire_store::{DATABASE, Store, TableName};
 
@@ -50,7 +50,7 @@ use crate::damage::Damage;
 use crate::pool::Pool;
 use crate::{Sight, measurement};
 
-pub use change::{Gone, gone};
+pub use change::{Gone, deletion_from, gone};
 pub(crate) use database::Database;
 pub(crate) use watched::Watched;
 pub use watched::{Stop, Stopped};
@@ -145,7 +145,14 @@ impl Influx {
                 Ok(Series::list("databases", "name", names).into())
             }
             _ if statement.is_change() => {
-                change::carry_out(&self.store, statement, database, options)?;
+                let source = || self.source(database, options);
+                change::carry_out(
+                    &self.store,
+                    statement,
+                    (database, sight.policy()),
+                    &source,
+                    options,
+                )?;
                 Ok(Answer::default())
             }
             _ => loop {
@@ -158,6 +165,17 @@ impl Influx {
                 }
             },
         }
+    }
+
+    /// The tables and topics of a database.
+    fn source(&self, database: &str, options: &Options) -> Result<Box<dyn Source>, QueryError> {
+        if database != DATABASE || !self.store.has_topics() {
+            return Ok(Box::new(Database::new(self.store.tables(), database, Arc::default())?));
+        }
+        let snapshot = self.store.sync().and_then(|_| Pool::snapshot(&self.pool, &Sight::all()));
+        let snapshot = Arc::new(snapshot.map_err(|error| QueryError::Read(error.into()))?);
+        measurement::source(&snapshot, database, options.most_bytes)
+            .map_err(|error| QueryError::Read(error.into()))
     }
 
     fn ask(

@@ -18,6 +18,7 @@ use crate::error::{QueryError, quote_hint, verb};
 use crate::influx::{Stop, Watched};
 use crate::pool::Snapshot;
 use crate::table::Table;
+use crate::topic::{Shape, Topic};
 
 use recording::{Known, Recording};
 
@@ -34,6 +35,20 @@ pub(crate) fn source(
     memory: usize,
 ) -> Result<Box<dyn tidewire_influxql::Source>, QueryError> {
     Ok(Box::new(Recording::new(Known::new(snapshot), Some(database), memory)?))
+}
+
+/// The samples of a topic, without its rollups.
+pub(crate) fn topic(
+    snapshot: &Arc<Snapshot>,
+    name: &str,
+    memory: usize,
+) -> Option<Box<dyn tidewire_influxql::Table>> {
+    let summary = snapshot.topics().into_iter().find(|topic| topic.meta.name == name)?;
+    let shape = Arc::new(Shape::new(&snapshot.types(name)));
+    Some(Box::new(table::Measurement::new(
+        Topic::new(&summary, shape, snapshot.clone()).into(),
+        memory,
+    )))
 }
 
 /// Answers one statement about a recording, within so many bytes of memory.

@@ -6,7 +6,7 @@ use tidewire_influxql::answer::Series;
 use tidewire_influxql::statement::{Measurement as From, Origin, Select, Show, Which};
 use tidewire_influxql::{Policy, Source, SourceError};
 use tidewire_store::tables::Named;
-use tidewire_store::{DATABASE, Rollup, TableName, Tables, TopicSummary};
+use tidewire_store::{DATABASE, TableName, Tables, TopicSummary};
 
 use super::rows;
 use super::table::Measurement;
@@ -226,13 +226,13 @@ impl Source for Recording {
     ) -> Result<Option<Box<dyn tidewire_influxql::Table + '_>>, SourceError> {
         let mut read = self.read.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(summary) = self.topic(policy, name) {
-            let shape = Arc::new(Shape::new(&self.known.snapshot.types(name)));
-            let topic = Arc::new(Topic::new(summary, shape, self.known.snapshot.clone()));
+            let snapshot = &self.known.snapshot;
+            let shape = Arc::new(Shape::new(&snapshot.types(name)));
+            let topic = Arc::new(Topic::new(summary, shape, snapshot.clone()));
             read.push(Read::Topic(topic.clone()));
-            let rows = Box::new(Measurement::new(topic, self.memory / 4));
-            let since = |rollup: &Rollup| Ok(self.known.snapshot.unrolled_since(name, rollup)?);
-            let (tables, damage) = (&self.known.tables, &self.known.snapshot.damage);
-            return Rolled::with(rows, &TableName::new(name), name, tables, damage, &since)
+            let (rows, coverage) =
+                (Box::new(Measurement::new(topic, self.memory / 4)), snapshot.coverage(name)?);
+            return Rolled::with(rows, coverage, &self.database.unfiltered, &snapshot.damage)
                 .map(Some);
         }
         let full = self.full(policy, name);

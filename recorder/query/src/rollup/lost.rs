@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::ops::{ControlFlow, Range, RangeInclusive};
 
 use tidewire_influxql::{Piece, Scan, SourceError, Summary, TakePiece};
-use tidewire_store::Rollup;
+use tidewire_store::rollups::Coverage;
 
+use super::choice::{for_expired, gone};
 use super::read::{PARTS, Rolled, extremes};
 use super::told::{approximate, missing, unknown};
 
@@ -13,7 +14,7 @@ use super::told::{approximate, missing, unknown};
 pub(super) struct Lost<'t> {
     pub(super) window: Range<i64>,
     known: Vec<Summary>,
-    rollup: &'t Rollup,
+    rollup: &'t Coverage,
 }
 
 impl Rolled<'_> {
@@ -26,17 +27,14 @@ impl Rolled<'_> {
     ) -> Result<(), SourceError> {
         let rest = self.scan_latest(scan, together, take)?;
         let scan = &Scan { series: &rest, ..scan.clone() };
-        let mut whole = Vec::new();
+        let (mut whole, until) = (Vec::new(), self.gone_until());
+        let stretches = if rest.is_empty() { Vec::new() } else { self.finest(scan) };
         for series in scan.series {
-            let lost = self.lost(*series, scan)?;
+            let lost = self.lost(*series, scan, &stretches)?;
             if scan.sketches {
                 for Lost { window, rollup, .. } in &lost {
                     let is_known = window.start >= rollup.sketched;
-                    self.damage.remark(if is_known {
-                        approximate(rollup)
-                    } else {
-                        unknown(rollup)
-                    });
+                    self.damage.remark(if is_known { approximate(until) } else { unknown(until) });
                 }
             }
             if !lost.is_empty() {
@@ -56,8 +54,7 @@ impl Rolled<'_> {
         take: &mut TakePiece<'_>,
     ) -> Result<Vec<usize>, SourceError> {
         let mut rest: BTreeSet<usize> = scan.series.iter().copied().collect();
-        let gone = self.rollups.iter().map(|one| one.rollup.gone(&(i64::MIN..i64::MAX)).end);
-        let times = gone.max().unwrap_or(i64::MIN).max(*scan.times.start())..=*scan.times.end();
+        let times = self.gone_until().max(*scan.times.start())..=*scan.times.end();
         if !scan.newest_first || times.is_empty() || times == scan.times {
             return Ok(scan.series.to_vec());
         }
@@ -131,47 +128,54 @@ impl Rolled<'_> {
 
     /// Tells that a function lacks rows, if it does.
     pub(super) fn tell_lost(&self, scan: &Scan<'_>) -> Result<(), SourceError> {
+        let stretches = self.finest(scan);
         for series in scan.series {
-            if let Some(last) = self.lost(*series, scan)?.last() {
-                self.damage.remark(missing(last.rollup));
+            if !self.lost(*series, scan, &stretches)?.is_empty() {
+                self.damage.remark(missing(self.gone_until()));
                 break;
             }
         }
         Ok(())
     }
 
-    /// The windows of a series that have lost rows, ascending.
+    /// No row has expired from this time on.
+    fn gone_until(&self) -> i64 {
+        gone(&self.coverage(), &(i64::MIN..=i64::MAX)).hull().map_or(i64::MIN, |hull| hull.end)
+    }
+
+    /// The rollups with the shortest windows that stand for expired rows, and for which times, ascending.
+    fn finest(&self, scan: &Scan<'_>) -> Vec<(usize, Range<i64>)> {
+        let chosen = for_expired(
+            &self.coverage(),
+            &vec![false; self.rollups.len()],
+            &scan.times,
+            self.damage,
+        );
+        let all = chosen.iter().enumerate().flat_map(|(at, it)| it.iter().map(move |it| (at, it)));
+        let mut all: Vec<_> = all.collect();
+        all.sort_by_key(|(_, times)| times.start);
+        all
+    }
+
+    /// The windows of a series that have lost rows, ascending, in some stretches of some rollups.
     pub(super) fn lost(
         &self,
         series: usize,
         scan: &Scan<'_>,
+        stretches: &[(usize, Range<i64>)],
     ) -> Result<Vec<Lost<'_>>, SourceError> {
-        let (first, mut end) = (*scan.times.start(), scan.times.end().saturating_add(1));
         let parts = PARTS.len() - usize::from(!scan.sketches);
         let mut lost: Vec<Lost<'_>> = Vec::new();
-        let mut finest: Vec<usize> = (0..self.rollups.len()).collect();
-        finest.sort_by_key(|at| self.rollups[*at].rollup.every);
-        for at in finest {
-            let (one, own) = (&self.rollups[at], self.known().own.get(at));
-            let Some(number) = own.and_then(|own| own.get(&series)).filter(|_| first < end) else {
-                continue;
-            };
-            let rollup = &one.rollup;
-            let stretch = rollup.gone(&rollup.stretch(&(first..=end - 1), one.since));
-            if stretch.is_empty() {
-                continue;
-            }
-            let times = stretch.start..=stretch.end - 1;
-            let known = one.summaries(*number, scan.fields, times, parts)?;
-            // The last of the long windows may reach into short ones.
-            lost.retain(|lost| lost.window.start >= stretch.end);
-            let windows = known.into_iter().map(|(time, known)| Lost {
-                window: time..time.saturating_add(rollup.every),
+        for (at, stretch) in stretches {
+            let (one, own) = (&self.rollups[*at], self.known().own.get(*at));
+            let Some(number) = own.and_then(|own| own.get(&series)) else { continue };
+            let known =
+                one.summaries(*number, scan.fields, stretch.start..=stretch.end - 1, parts)?;
+            lost.extend(known.into_iter().map(|(time, known)| Lost {
+                window: time..time.saturating_add(one.coverage.every),
                 known,
-                rollup,
-            });
-            lost.splice(..0, windows);
-            end = stretch.start;
+                rollup: &one.coverage,
+            }));
         }
         if series < self.rows.series() {
             let mut left = self.left(series, scan, &lost)?.into_iter();

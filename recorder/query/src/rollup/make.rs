@@ -1,39 +1,49 @@
-//! Making rollups: one row for each series and window, and again when a late row comes.
+//! Building rollups: finds the dirty windows, has them computed, and clears their marks.
 
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
-use tidewire_influxql::answer::Answer;
-use tidewire_influxql::{Options, Value, parse};
-use tidewire_store::tables::Policy;
-use tidewire_store::{Rollup, Store, StoreReader, TableName};
+use tidewire_influxql::SourceError;
+use tidewire_store::rollups::{Built, Ranges};
+use tidewire_store::tables::{Catalog, Keep, Policy};
+use tidewire_store::{Batch, Rollup, Scan, Store, StoreError, TableName, Tables};
 
-use super::KEPT;
-use crate::QueryError;
-use crate::influx::Influx;
+use super::stretch::{Compared, Flush, Stretch};
+use crate::damage::Damage;
+use crate::influx::table::Measurement;
+use crate::pool::{Pool, Snapshot};
+use crate::{QueryError, Sight, measurement};
 
 /// Pause between two looks at what is new.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// So often it is written down how far they are if nothing else has changed.
-const TELL: Duration = Duration::from_secs(10);
+/// Pause before windows are tried again that could not be built.
+const RETRY: Duration = Duration::from_secs(10);
 
-/// Earlier than this, ns since the Unix epoch, nobody has told this machine the time yet.
+/// Earlier than this, ns since the Unix epoch, this machine's clock has not been set.
 const SET: i64 = 1_600_000_000_000_000_000;
 
 /// Windows that are read at once.
-const MANY: i64 = 120;
+const MAX_WINDOWS: usize = 120;
 
 /// Rows that are written together.
-const ROWS: usize = 1 << 14;
+const BATCH_ROWS: usize = 1 << 14;
 
-/// Rollups that somebody wants.
+/// Attempts in a row that a deletion or another recorder may void.
+const MAX_ATTEMPTS: usize = 20;
+
+/// Bytes of decoded samples that may wait for their series' turn.
+const TOPIC_BYTES: usize = 64 << 20;
+
+/// A rollup as it is configured.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wanted {
-    /// Names of topics and tables; `*` stands for anything.
+    /// Names of topics and tables, as a shell pattern.
     pub tables: String,
     /// How long a window is.
     pub every: Duration,
@@ -69,236 +79,325 @@ pub struct Wanted {
 /// ```
 pub struct Maker {
     store: Arc<Store>,
-    influx: Influx,
+    /// Reads topics.
+    pool: Arc<Pool>,
     wanted: Vec<Wanted>,
-    /// Reads topics; there is none until there is a topic.
-    reader: Option<StoreReader>,
-    /// When it was last written down how far they are; `None` if that is due.
-    told: Option<Instant>,
-    /// Set when somebody waits for its end.
+    /// The tables, and how many topics there were, when they were last given marks.
+    marked: Option<(Arc<Catalog>, usize)>,
+    /// When windows of a table last failed.
+    failed: HashMap<TableName, Instant>,
+    /// The first failure of this turn.
+    failure: Option<String>,
+    /// Set to end it.
     ended: Arc<AtomicBool>,
 }
 
-/// What rollups are made of.
-struct Source {
-    /// What lists and rules of retention call it.
-    title: String,
-    table: TableName,
+/// Some windows of one table or topic.
+struct Job {
+    /// Its place among those that are built.
+    source: usize,
     is_topic: bool,
+    times: Range<i64>,
+}
+
+fn nanoseconds(duration: Duration) -> i64 {
+    i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)
+}
+
+fn patterns(wanted: &[Wanted]) -> Vec<(String, i64)> {
+    wanted.iter().map(|it| (it.tables.clone(), nanoseconds(it.every).max(1))).collect()
 }
 
 impl Maker {
     /// Makes them of what this store has.
     pub fn new(store: Arc<Store>, wanted: Vec<Wanted>) -> Self {
-        let (influx, ended) = (Influx::new(store.clone()), Arc::default());
-        Self { influx, store, wanted, reader: None, told: None, ended }
+        let pool = Arc::new(Pool::new(store.dir().to_owned()));
+        if let Some(others) = store.others() {
+            pool.borrow_from(others);
+        }
+        let (failed, ended) = Default::default();
+        Self { store, pool, wanted, marked: None, failed, failure: None, ended }
     }
 
     /// Brings all rollups up to now. Returns how many rows they got, those included that were there with other values.
     ///
     /// # Errors
-    /// The disk refuses, or something cannot be read.
+    /// The disk refuses, or something cannot be read. All other windows are built all the same.
     pub fn turn(&mut self) -> Result<u64, QueryError> {
-        let (before, mut after, mut count) = (self.store.rollups(), Vec::new(), 0);
-        for wanted in self.wanted.clone() {
-            let every = i64::try_from(wanted.every.as_nanos()).unwrap_or(i64::MAX).max(1);
-            let same = |own: &&Rollup| own.tables == wanted.tables && own.every == every;
-            let known = before.iter().find(same).cloned();
-            let known = known.unwrap_or_else(|| Rollup::new(&*wanted.tables, every));
-            let (rollup, rows) = self.advance(known, &wanted)?;
-            after.push(rollup);
-            count += rows;
+        let dir = self.store.dir().to_owned();
+        let count = self.advance_all().map_err(|source| QueryError::Store { dir, source })?;
+        self.failure.take().map_or(Ok(count), |why| Err(QueryError::Plan(why)))
+    }
+
+    fn advance_all(&mut self) -> Result<u64, StoreError> {
+        let store = self.store.clone();
+        if self.marked.is_none() {
+            store.configure_rollups(&patterns(&self.wanted), None)?;
         }
-        let ends = |all: &[Rollup]| all.iter().map(|own| own.until).collect::<Vec<_>>();
-        let is_due = count > 0
-            || ends(&after) != ends(&before)
-            || self.told.is_none_or(|told| told.elapsed() >= TELL);
-        if is_due {
-            if after != before {
-                self.store.set_rollups(after).map_err(|error| self.failed(error))?;
+        let now = store.now();
+        if now < SET {
+            return Ok(0);
+        }
+        // Everything up to this is in whatever is read from now on.
+        let through = store.sync()?;
+        let (catalog, topics) = (store.catalog(), store.topic_count());
+        if !self.marked.as_ref().is_some_and(|it| Arc::ptr_eq(&it.0, &catalog) && it.1 == topics) {
+            store.mark_sources()?;
+            self.marked = Some((catalog, topics));
+        }
+        self.failed.retain(|_, when| when.elapsed() < RETRY);
+        let (before, mut count) = (store.rollups(), 0);
+        let mut after = before.clone();
+        for (rollup, wanted) in after.iter_mut().zip(self.wanted.clone()) {
+            let keep = wanted.keep.map_or(i64::MAX, nanoseconds);
+            let from = wanted.keep.map_or(i64::MIN, |_| {
+                rollup.window(now.saturating_sub(keep)).saturating_add(rollup.every)
+            });
+            // Those that an earlier release has made have no sketches.
+            let sketched = rollup.sketched.min(rollup.until);
+            let next = Rollup {
+                through,
+                until: rollup.window(now).max(rollup.until),
+                from,
+                sketched,
+                ..rollup.clone()
+            };
+            count += self.advance(rollup, &next, Policy { duration: keep })?;
+            if self.ended.load(Ordering::Relaxed) {
+                return Ok(count);
             }
-            self.told = Some(Instant::now());
+            *rollup = next;
+        }
+        if after != before {
+            store.set_rollups(after)?;
         }
         Ok(count)
     }
 
-    fn advance(&mut self, known: Rollup, wanted: &Wanted) -> Result<(Rollup, u64), QueryError> {
-        // Everything up to this is in whatever is read from now on.
-        let through = self.store.acknowledged();
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let now = i64::try_from(now.as_nanos()).unwrap_or(i64::MAX);
-        if now < SET {
-            return Ok((known, 0));
-        }
-        let until = known.window(now).max(known.until);
-        let from = wanted.keep.map_or(i64::MIN, |keep| {
-            let keep = i64::try_from(keep.as_nanos()).unwrap_or(i64::MAX);
-            known.window(until.saturating_sub(keep)).saturating_add(known.every)
-        });
-        // Those that an older program has made have no sketches, and stay as they are.
-        let sketched = known.sketched.min(known.until);
-        let next = Rollup { through, until, from, sketched, ..known.clone() };
-        let (mut fixed, mut count) = (i64::MAX, 0);
-        if (next.through, next.until) == (known.through, known.until) && self.told.is_some() {
-            return Ok((known, 0));
-        }
-        let sources = self.sources(&known)?;
-        for source in &sources {
-            let since = self.store.kept_since(&source.title).max(known.fixed);
-            fixed = fixed.min(since);
-            for (from, until) in self.stretches(source, &known, &next, since)? {
-                if self.ended.load(Ordering::Relaxed) {
-                    return Ok((known, count));
-                }
-                count += self.write(source, &next, from, until, wanted)?;
-            }
-        }
-        let fixed = if sources.is_empty() { known.fixed } else { fixed.max(known.fixed) };
-        // A rollup that begins late has only what was there by then.
-        let begins = if known.until == i64::MIN { fixed } else { known.from };
-        Ok((Rollup { fixed, from: next.from.max(begins), ..next }, count))
-    }
-
-    /// The topics and tables that a rollup is for.
-    fn sources(&mut self, rollup: &Rollup) -> Result<Vec<Source>, QueryError> {
-        let mut topics = Vec::new();
-        if self.store.has_topics() {
-            match &mut self.reader {
-                Some(reader) => reader.refresh(),
-                None => {
-                    let opened = StoreReader::open_among(self.store.dir(), self.store.others());
-                    opened.map(|opened| self.reader = Some(opened))
-                }
-            }
-            .map_err(|error| self.failed(error))?;
-            let all = self.reader.iter().flat_map(StoreReader::topics);
-            topics.extend(all.map(|topic| topic.meta.name.clone()));
-        }
-        let catalog = self.store.catalog();
-        let tables = catalog.tables.iter().filter(|table| !Rollup::is_one(table)).map(|table| {
-            Source { title: catalog.title(table), table: table.clone(), is_topic: false }
-        });
-        // Where a topic and a table have the same name, both would have the same rollup.
-        let tables: Vec<Source> = tables.filter(|source| !topics.contains(&source.title)).collect();
-        let topics = topics.into_iter().map(|title| Source {
-            table: TableName::new(&*title),
-            title,
-            is_topic: true,
-        });
-        Ok(topics.chain(tables).filter(|source| rollup.is_for(&source.title)).collect())
-    }
-
-    /// Stretches of time that have to be read: a late row changes its window.
-    fn stretches(
-        &self,
-        source: &Source,
+    fn advance(
+        &mut self,
         known: &Rollup,
         next: &Rollup,
-        since: i64,
-    ) -> Result<Vec<(i64, i64)>, QueryError> {
+        policy: Policy,
+    ) -> Result<u64, StoreError> {
+        let (tables, every) = (self.store.between_deletions(|| self.store.tables()), known.every);
         let new = Rollup { through: known.through, ..next.clone() };
-        let changed = match &self.reader {
-            Some(reader) if source.is_topic => reader.changed(&source.title, &new, known.until),
-            _ => self.store.tables().changed(&source.table, &new, known.until),
-        };
-        let windows = changed.map_err(|error| self.failed(error))?;
-        let mut stretches: Vec<(i64, i64)> = Vec::new();
-        for window in windows.range(since..) {
-            let end = window.saturating_add(known.every);
-            match stretches.last_mut() {
-                Some(last) if last.1 == *window && end - last.0 <= MANY * known.every => {
-                    last.1 = end
+        let is_idle = (known.through, known.until) == (next.through, next.until);
+        let touched = if is_idle { BTreeSet::new() } else { tables.touched(&new, known.until)? };
+        let (mut built, mut jobs, mut reader) = (Vec::new(), Vec::new(), None);
+        let (open, mut policies) = (next.from..i64::MAX, BTreeSet::new());
+        for (source, rolled) in tables.marks() {
+            let Some(marks) = rolled.rollups.get(&every) else { continue };
+            let is_dirty = marks.dirty.overlaps(&open) && !self.failed.contains_key(source);
+            let is_touched = if rolled.is_topic { !is_idle } else { touched.contains(source) };
+            let title = || {
+                if rolled.is_topic { source.name.clone() } else { tables.catalog().title(source) }
+            };
+            if !(is_dirty || is_touched) || !known.is_for(&title()) {
+                continue;
+            }
+            if rolled.is_topic && reader.is_none() {
+                reader = Some(self.snapshot()?);
+            }
+            let topics = reader.as_deref().filter(|_| rolled.is_topic);
+            let dirty = if is_dirty {
+                marks.dirty.outward(every).within(&open.clone().into())
+            } else {
+                Ranges::default()
+            };
+            let target = known.table(source);
+            let find = || -> Result<_, StoreError> {
+                let mut windows = match topics {
+                    Some(topics) => topics.changed(&source.name, &new, known.until)?,
+                    None => tables.changed(source, &new, known.until)?,
+                };
+                for times in dirty.within(&(i64::MIN..next.until).into()).iter() {
+                    windows.extend(tables.windows(&target, every, times.clone())?.iter());
+                    windows.extend(match topics {
+                        Some(topics) => topics.windows(&source.name, every, times)?,
+                        None => tables.windows(source, every, times)?,
+                    });
                 }
-                _ => stretches.push((*window, end)),
+                Ok(windows)
+            };
+            let mut one = Built { every, version: rolled.version, ..Built::default() };
+            match find() {
+                Ok(windows) => {
+                    one.due =
+                        windows.iter().map(|start| *start..start.saturating_add(every)).collect();
+                    one.done = one.due.within(&open.clone().into()).union(&dirty);
+                    let starts: Vec<i64> = windows.range(next.from..).copied().collect();
+                    for starts in starts
+                        .chunk_by(|a, b| a.saturating_add(every) == *b)
+                        .flat_map(|it| it.chunks(MAX_WINDOWS))
+                    {
+                        let times = starts[0]..starts[starts.len() - 1].saturating_add(every);
+                        jobs.push(Job { source: built.len(), is_topic: rolled.is_topic, times });
+                        policies.insert((target.database.clone(), target.policy.clone()));
+                    }
+                }
+                Err(error) => {
+                    one.due = Ranges::all();
+                    self.fail(source, &error.to_string());
+                }
+            }
+            built.push((source.clone(), one));
+        }
+        drop((reader, tables));
+        self.set_policies(known, policies, &policy)?;
+        let (mut count, mut rest, mut attempts) = (0, &jobs[..], 0);
+        while !rest.is_empty() && !self.ended.load(Ordering::Relaxed) {
+            match self.attempt(known, rest, &mut built, &mut count)? {
+                Some(done) => (rest, attempts) = (&rest[done..], 0),
+                None if attempts < MAX_ATTEMPTS => attempts += 1,
+                // They stay dirty.
+                None => break,
             }
         }
-        Ok(stretches)
+        for job in rest {
+            let one = &mut built[job.source].1;
+            (one.done, one.due) = (
+                one.done.minus(&job.times.clone().into()),
+                one.due.union(&job.times.clone().into()),
+            );
+        }
+        self.store.finish_rollups(&built).map(|()| count)
     }
 
-    /// Writes the rows of some windows, and returns how many there are.
-    fn write(
+    /// Rollups are kept as long as their retention policy says. This sets it where it is needed or exists.
+    fn set_policies(
         &self,
-        source: &Source,
         rollup: &Rollup,
-        from: i64,
-        until: i64,
-        wanted: &Wanted,
-    ) -> Result<u64, QueryError> {
-        let TableName { database, policy, name } = &source.table;
-        let functions = KEPT.map(|function| format!("{function}(*)")).join(", ");
-        let place = match source.is_topic {
-            true => quoted(name),
-            false => format!("{}.{}.{}", quoted(database), quoted(policy), quoted(name)),
+        mut names: BTreeSet<(String, String)>,
+        policy: &Policy,
+    ) -> Result<(), StoreError> {
+        let (catalog, own) = (self.store.catalog(), rollup.policy());
+        let existing = catalog.databases.iter().filter(|(_, it)| it.policies.contains_key(&own));
+        names.extend(existing.map(|(database, _)| (database.clone(), own.clone())));
+        for (database, name) in names {
+            if catalog
+                .databases
+                .get(&database)
+                .is_some_and(|it| it.policies.get(&name) != Some(policy))
+            {
+                self.store.set_policy(&database, &name, policy.clone(), false)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Does the first jobs, as many as fill a batch, and returns their number. `None` if they have to be done again.
+    fn attempt(
+        &mut self,
+        rollup: &Rollup,
+        jobs: &[Job],
+        built: &mut [(TableName, Built)],
+        count: &mut u64,
+    ) -> Result<Option<usize>, StoreError> {
+        let store = self.store.clone();
+        let (mut basis, mut batch, mut done) = (store.rollup_basis()?, store.batch(), 0);
+        let (tables, before) = (store.between_deletions(|| store.tables()), *count);
+        let mut write = |batch: &mut Batch, count: &mut u64| -> Result<bool, StoreError> {
+            let rows = batch.len() as u64;
+            let is_written = rows == 0
+                || store.write_rollups(std::mem::replace(batch, store.batch()), &mut basis)?;
+            *count += if is_written { rows } else { 0 };
+            Ok(is_written)
         };
-        let text = format!(
-            "SELECT {functions} FROM {place} WHERE time >= {from} AND time < {until} GROUP BY time({}ns), * fill(none)",
-            rollup.every
-        );
-        let statements = parse(&text).map_err(QueryError::InfluxQl)?;
-        let [statement] = &statements[..] else { return Ok(0) };
-        let answer = self.influx.run(statement, Some(database), &Options::default());
-        let answer = answer.map_err(|error| QueryError::Plan(error.to_string()))?;
-        let target = rollup.table(&source.table);
-        self.make_policy(&target, wanted)?;
-        let count = self.put(&target, &answer)?;
-        Ok(count)
-    }
-
-    fn put(&self, target: &TableName, answer: &Answer) -> Result<u64, QueryError> {
-        let (mut batch, mut count) = (self.store.batch(), 0);
-        for series in &answer.series {
-            if batch.len() >= ROWS {
-                let full = std::mem::replace(&mut batch, self.store.batch());
-                self.store.write(full).map_err(|error| self.failed(error))?;
-            }
-            let rows = batch.rows(target);
-            let tags = series.tags.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-            let own = rows.series(tags);
-            for row in series.rows() {
-                let Some(Value::Time(time)) = row.first() else { continue };
-                for (name, value) in series.columns.iter().zip(row).skip(1) {
-                    let value = match value {
-                        Value::Float(value) => tidewire_store::Value::Float(*value),
-                        Value::Integer(value) => tidewire_store::Value::Integer(*value),
-                        Value::Unsigned(value) => tidewire_store::Value::Unsigned(*value),
-                        Value::Boolean(value) => tidewire_store::Value::Boolean(*value),
-                        Value::Text(value) => tidewire_store::Value::Text(value),
-                        Value::Null | Value::Time(_) => continue,
-                    };
-                    let column = rows.column(name, value.kind());
-                    rows.set(column, value);
+        for job in jobs {
+            let (source, one) = &mut built[job.source];
+            let flush: &mut Flush<'_> =
+                &mut |batch| Ok(batch.len() < BATCH_ROWS || write(batch, count)?);
+            match self.build(rollup, source, job, &tables, (&mut batch, flush)) {
+                Ok(None) => return Ok(None),
+                Ok(Some(found)) if !found.stale.is_empty() => {
+                    return self.remove_stale(&rollup.table(source), found).map(|()| None);
                 }
-                rows.end(own, *time);
-                count += 1;
+                Ok(Some(found)) => {
+                    one.inexact = one.inexact.union(&found.inexact.into_iter().collect())
+                }
+                Err(error) => {
+                    let times = Ranges::from(job.times.clone());
+                    (one.done, one.due) = (one.done.minus(&times), one.due.union(&times));
+                    self.fail(source, &error.to_string());
+                }
+            }
+            done += 1;
+            if *count > before || self.ended.load(Ordering::Relaxed) {
+                break;
             }
         }
-        let written = self.store.write(batch).and_then(|seq| self.store.wait(seq));
-        written.map_err(|error| self.failed(error))?;
-        Ok(count)
+        Ok(write(&mut batch, count)?.then_some(done))
     }
 
-    /// Rollups are kept as long as their retention policy says.
-    fn make_policy(&self, target: &TableName, wanted: &Wanted) -> Result<(), QueryError> {
-        let keep =
-            wanted.keep.map_or(i64::MAX, |keep| i64::try_from(keep.as_nanos()).unwrap_or(i64::MAX));
-        let policy = Policy { duration: keep };
-        let catalog = self.store.catalog();
-        let known = catalog.databases.get(&target.database);
-        if known.and_then(|known| known.policies.get(&target.policy)) == Some(&policy) {
-            return Ok(());
+    fn build(
+        &self,
+        rollup: &Rollup,
+        source: &TableName,
+        job: &Job,
+        tables: &Tables,
+        (batch, flush): (&mut Batch, &mut Flush<'_>),
+    ) -> Result<Option<Compared>, SourceError> {
+        let snapshot = job.is_topic.then(|| self.snapshot()).transpose()?;
+        let tables = &snapshot.as_ref().map_or_else(|| tables.clone(), |it| it.tables());
+        let damage =
+            &*snapshot.as_ref().map_or_else(Arc::<Damage>::default, |it| it.damage.clone());
+        let rows = match &snapshot {
+            Some(snapshot) => measurement::topic(snapshot, &source.name, TOPIC_BYTES),
+            None => Measurement::open(tables, source.clone(), damage)?.map(|it| Box::new(it) as _),
+        };
+        let (Some(rows), Some(rolled)) = (rows, tables.marks().get(source)) else {
+            return Ok(Some(Compared::default()));
+        };
+        let mut gone = rolled.gone().union(&(i64::MIN..rollup.fixed).into());
+        // Another recorder may have removed rows for lack of room.
+        if self.store.is_agreed() && tables.is_away(&job.times) {
+            gone = Ranges::all();
         }
-        let made = self.store.set_policy(&target.database, &target.policy, policy, false);
-        made.map_err(|error| self.failed(error))
+        let (target, every, times) = (&rollup.table(source), rollup.every, job.times.clone());
+        let mut found = Stretch { rows: &*rows, tables, damage, target, every, times, gone }
+            .build(batch, flush)?;
+        if let (Some(found), Some(snapshot)) = (&mut found, &snapshot) {
+            // SQL counts all samples of one series and instant, and rollups the last one.
+            let mut counts: BTreeMap<i64, u64> = BTreeMap::new();
+            let scan = Scan {
+                start: Some(job.times.start),
+                end: Some(job.times.end),
+                ..Scan::topic(&*source.name)
+            };
+            for chunk in snapshot.scan(&scan)? {
+                for time in chunk?.times()?.iter().filter(|time| job.times.contains(time)) {
+                    *counts.entry(rollup.window(*time)).or_default() += 1;
+                }
+            }
+            counts.retain(|start, count| found.counts.get(start) != Some(count));
+            found.inexact.extend(counts.keys().map(|start| *start..start.saturating_add(every)));
+        }
+        Ok(found)
     }
 
-    fn failed(&self, source: tidewire_store::StoreError) -> QueryError {
-        QueryError::Store { dir: self.store.dir().to_owned(), source }
+    /// Deletes windows of a rollup that have values which their rows lack.
+    fn remove_stale(&self, target: &TableName, found: Compared) -> Result<(), StoreError> {
+        let tables = self.store.tables();
+        let mut windows: BTreeMap<i64, Vec<u32>> = BTreeMap::new();
+        for (start, tags) in found.stale {
+            let Some(view) = tables.view(target, &(start..=start))? else { continue };
+            let series = view.all_series().find(tags.iter().map(|(tag, value)| (&**tag, &**value)));
+            windows.entry(start).or_default().extend(series);
+        }
+        windows
+            .iter()
+            .try_for_each(|(start, series)| self.store.delete(target, series, &(*start..=*start)))
     }
-}
 
-/// A name in a statement.
-fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('\\', "\\\\").replace('"', "\\\""))
+    fn snapshot(&self) -> Result<Arc<Snapshot>, StoreError> {
+        self.store.between_deletions(|| Pool::snapshot(&self.pool, &Sight::all())).map(Arc::new)
+    }
+
+    fn fail(&mut self, source: &TableName, why: &str) {
+        self.failed.insert(source.clone(), Instant::now());
+        self.failure.get_or_insert_with(|| format!("those of {:?}: {why}", source.name));
+    }
 }
 
 /// Rollups that are made in the background until this is dropped.
@@ -319,7 +418,20 @@ impl Making {
         Self::start_and(store, wanted, |_| {})
     }
 
-    /// Begins to make them, and calls `then` once they have what the recording has now: from then on rows may go. Where that takes
+    /// Begins to make them, and sets what the store keeps: no row expires before it is in its rollups.
+    ///
+    /// # Errors
+    /// The disk refuses, or the system has no threads left.
+    pub fn start_keeping(
+        store: Arc<Store>,
+        wanted: Vec<Wanted>,
+        keep: Keep,
+    ) -> std::io::Result<Self> {
+        store.configure_rollups(&patterns(&wanted), Some(keep)).map_err(std::io::Error::other)?;
+        Self::start(store, wanted)
+    }
+
+    /// Begins to make them, and calls `then` once they have what the recording has now. Where that takes
     /// little time, it is done when this returns.
     ///
     /// # Errors
@@ -346,9 +458,6 @@ impl Making {
                 return;
             }
             then(&maker.store);
-            // Readers have to know at once which rows may have gone.
-            maker.told = None;
-            turn(&mut maker);
             drop(begin);
             while stopped.recv_timeout(PAUSE) == Err(RecvTimeoutError::Timeout) {
                 turn(&mut maker);

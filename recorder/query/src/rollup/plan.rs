@@ -1,36 +1,41 @@
 //! Plans that read rollups in the place of rows that have gone or are many.
 
 use std::collections::HashMap;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use datafusion::catalog::TableProvider;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Column, Result, ScalarValue, TableReference};
-use datafusion::datasource::provider_as_source;
+use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::error::DataFusionError;
 use datafusion::functions::datetime::date_bin;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::logical_plan::Aggregate;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, TableScan, cast, lit};
 use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
-use tidewire_store::{Rollup, StoreError, TableName, Tables};
+use tidewire_store::Tables;
+use tidewire_store::rollups::{Coverage, Ranges};
+use tidewire_store::tables::Named;
 
-use super::told::{approximate, beginnings, is_read, unknown};
+use super::choice::{add_clean, for_expired, gone, trimmed};
+use super::told::{approximate, beginnings, cut, missing, uncounted, unknown};
 use super::wanted::{Of, Wanted};
 use crate::pool::Snapshot;
-use crate::rows::RowTable;
+use crate::rows::{RowTable, Shape};
 use crate::standing::{interval, unit};
-use crate::topic::{Filter, time_type};
+use crate::topic::{Filter, TopicTable, time_type};
 
 const DAY: i64 = 86_400_000_000_000;
+
+/// Takes the time before which rows may have expired.
+type Note = fn(i64) -> String;
 
 /// Puts rollups into plans that group rows by windows of time and by tags.
 pub(crate) struct ByRollup {
     pub(crate) snapshot: Arc<Snapshot>,
+    /// With the rollups that the client may not read by their names.
     pub(crate) tables: Arc<Tables>,
-    /// All tables of rows, rollups among them.
-    pub(crate) rows: Vec<Arc<RowTable>>,
 }
 
 impl std::fmt::Debug for ByRollup {
@@ -77,101 +82,135 @@ impl ByRollup {
             },
             _ => return Ok(None),
         };
-        let title = scan.table_name.table();
         let functions = groups
             .aggr_expr
             .iter()
             .zip(groups.schema.fields().iter().skip(groups.group_expr.len()));
         let functions = functions.map(|(expr, field)| Wanted::of(expr, field.data_type().clone()));
         let Some(functions) = functions.collect::<Option<Vec<_>>>() else { return Ok(None) };
-        let source = self.rows.iter().find(|table| table.title() == title);
-        let name = source.map_or_else(|| TableName::new(title), |table| table.name().clone());
-        if Rollup::is_one(&name) {
-            return Ok(None);
-        }
         // How many rows there are, and when, is known without reading them.
         let all_told = functions.iter().all(Wanted::is_told);
         if all_told && groups.group_expr.is_empty() && scan.filters.is_empty() {
             return Ok(None);
         }
-        let mut rollups: Vec<&Rollup> =
-            self.tables.rollups().iter().filter(|rollup| rollup.is_for(title)).collect();
-        // Those that go back farthest first, then those with the longest windows.
-        rollups.sort_by_key(|rollup| (rollup.from, -rollup.every));
-        let fitting = rollups.clone().into_iter().map(|rollup| (rollup, true));
-        // Where rows have gone, windows count where they begin: short ones fit best.
-        rollups.sort_by_key(|rollup| (rollup.from, rollup.every));
-        for (rollup, must_fit) in fitting.chain(rollups.iter().map(|rollup| (*rollup, false))) {
-            let rolled = rollup.table(&name);
-            let Some(rolled) = self.rows.iter().find(|table| *table.name() == rolled) else {
-                continue;
-            };
-            if is_read(scan, rolled) {
-                return Ok(None);
-            }
-            let has = |name: &str| rolled.shape().schema.index_of(name).is_ok();
-            if !functions.iter().all(|wanted| wanted.is_in(&has)) {
-                continue;
-            }
-            let is_tag = |column: &str| {
-                rolled.shape().is_tag(column)
-                    && source.map_or(column == "point", |table| table.shape().is_tag(column))
-            };
-            let mut all = groups.group_expr.iter();
-            let is_known = |column: &&Column| column.name == "time" || is_tag(&column.name);
-            let fits = match must_fit {
-                true => all.all(|expr| is_window(expr, rollup.every, &is_tag)),
-                false => all.all(|expr| {
-                    let is_one = !matches!(expr, Expr::GroupingSet(_));
-                    is_one && expr.column_refs().iter().all(is_known)
-                }),
-            };
-            if !fits {
-                continue;
-            }
-            let Some((times, others)) = conditions(scan, &is_tag) else { return Ok(None) };
-            let is_rough = !must_fit || functions.iter().any(Wanted::is_rough);
-            if is_rough && !self.is_older(rollup, rolled, times.start)? {
-                continue;
-            }
-            let since = match source {
-                Some(_) => self.tables.unrolled_since(&name, rollup),
-                None => self.snapshot.unrolled_since(title, rollup),
-            };
-            let since =
-                since.map_err(|error: StoreError| DataFusionError::External(Box::new(error)))?;
-            let (first, last) = (times.start.unwrap_or(i64::MIN), times.end.unwrap_or(i64::MAX));
-            let stretch = rollup.stretch(&(first..=last), since);
-            let stretch = if is_rough { rollup.gone(&stretch) } else { stretch };
-            let stretch = self.sketched(rollup, stretch, &functions);
-            if stretch.is_empty() {
-                continue;
-            }
-            if functions.iter().any(Wanted::is_time) {
-                self.snapshot.damage.remark(beginnings(rollup));
-            }
-            let (every, rolled) = (rollup.every, rolled.clone());
-            let work = Work { groups, scan, called, functions, others, every, rolled };
-            return work.plan(first, last, &stretch).map(Some);
+        let (source, coverage) = self.coverage(scan)?;
+        let is_source_tag =
+            |column: &str| source.as_ref().map_or(column == "point", |it| it.is_tag(column));
+        let Some((times, others)) = conditions(scan, &is_source_tag) else { return Ok(None) };
+        let keys = groups.group_expr.iter().chain(&others).flat_map(Expr::column_refs);
+        let tags: Vec<&str> = keys.map(|it| &*it.name).filter(|name| *name != "time").collect();
+        if !tags.iter().all(|tag| is_source_tag(tag))
+            || functions.iter().any(|wanted| is_source_tag(wanted.field()))
+            || groups.group_expr.iter().any(|expr| matches!(expr, Expr::GroupingSet(_)))
+        {
+            return Ok(None);
         }
-        Ok(None)
+        let (mut all, mut tables) = (Vec::new(), Vec::new());
+        for one in &coverage {
+            let named =
+                Named { title: self.tables.catalog().title(&one.table), name: one.table.clone() };
+            let rolled = RowTable::new(self.tables.clone(), named, self.snapshot.damage.clone());
+            let has = |name: &str| rolled.shape().schema.index_of(name).is_ok();
+            // A number that the rollup lacks has no values in its windows.
+            let is_number = |name| source.as_ref().is_some_and(|it| it.is_number(name));
+            if functions.iter().all(|wanted| wanted.is_in(&has) || is_number(wanted.field()))
+                && tags.iter().all(|tag| rolled.shape().is_tag(tag))
+            {
+                all.push(one);
+                tables.push(Arc::new(rolled));
+            }
+        }
+        let times = times.start.unwrap_or(i64::MIN)..=times.end.unwrap_or(i64::MAX);
+        let fit = |one: &&Coverage| {
+            groups.group_expr.iter().all(|expr| is_window(expr, one.every, &is_source_tag))
+        };
+        let chosen =
+            self.choose(&all, &all.iter().map(fit).collect::<Vec<_>>(), &times, &functions);
+        let rollups = all.iter().zip(tables).zip(chosen).filter(|(_, times)| !times.is_empty());
+        let rollups: Vec<_> =
+            rollups.map(|((one, table), times)| Part { every: one.every, table, times }).collect();
+        if rollups.is_empty() {
+            return Ok(None);
+        }
+        Work { groups, scan, called, functions, others, rollups }.plan(times).map(Some)
     }
 
-    /// The part of a stretch that a rollup stands for if percentiles are wanted. Older rollups do not know them: the rows tell more, as
-    /// long as they are there.
-    fn sketched(&self, rollup: &Rollup, stretch: Range<i64>, functions: &[Wanted]) -> Range<i64> {
-        if !functions.iter().any(Wanted::is_sketched) {
-            return stretch;
+    /// The windows that each rollup stands for, with the notes that this takes.
+    fn choose(
+        &self,
+        all: &[&Coverage],
+        fits: &[bool],
+        times: &RangeInclusive<i64>,
+        functions: &[Wanted],
+    ) -> Vec<Ranges> {
+        let (damage, any) =
+            (&*self.snapshot.damage, |test: fn(&Wanted) -> bool| functions.iter().any(test));
+        // Short windows tell times best.
+        let preferred: Vec<bool> = fits.iter().map(|fits| *fits && !any(Wanted::is_time)).collect();
+        let mut chosen = for_expired(all, &preferred, times, damage);
+        let until = gone(all, times).hull().map_or(i64::MIN, |hull| hull.end);
+        for ((one, chosen), fits) in all.iter().zip(&chosen).zip(fits) {
+            let has = |times: Range<i64>| chosen.overlaps(&times);
+            let notes: [(bool, Note); 5] = [
+                (!chosen.is_empty() && !fits, cut),
+                (!chosen.is_empty() && any(Wanted::is_time), beginnings),
+                (any(Wanted::is_rows) && one.uncounted.iter().any(has), uncounted),
+                (any(Wanted::is_exact) && has(one.sketched..i64::MAX), approximate),
+                (any(Wanted::is_sketched) && has(i64::MIN..one.sketched), unknown),
+            ];
+            notes
+                .iter()
+                .filter(|(is_due, _)| *is_due)
+                .for_each(|(_, note)| damage.remark(note(until)));
         }
-        let (gone, damage) = (rollup.gone(&stretch), &self.snapshot.damage);
-        if functions.iter().any(Wanted::is_exact) && gone.start.max(rollup.sketched) < gone.end {
-            damage.remark(approximate(rollup));
+        if !any(Wanted::is_rough) {
+            // Windows of an earlier release may have no sketches.
+            let sketched =
+                all.iter().map(|one| one.sketched).max().filter(|_| any(Wanted::is_sketched));
+            let from = sketched.unwrap_or(i64::MIN).max(*times.start());
+            add_clean(all, fits, &(from..=*times.end()), &mut chosen);
         }
-        if gone.start < gone.end.min(rollup.sketched) {
-            damage.remark(unknown(rollup));
-            return gone;
+        chosen
+    }
+
+    /// The columns of what a scan reads, unless that is a topic, and its rollups.
+    fn coverage(&self, scan: &TableScan) -> Result<(Option<Arc<Shape>>, Vec<Coverage>)> {
+        let Ok(provider) = source_as_provider(&scan.source) else { return Ok((None, Vec::new())) };
+        let (shape, coverage) = match provider.downcast_ref::<RowTable>() {
+            Some(table) => (Some(table.shape().clone()), self.tables.coverage(table.name())),
+            None => match provider.downcast_ref::<TopicTable>() {
+                Some(TopicTable(topic)) => (None, self.snapshot.coverage(&topic.shape.topic)),
+                None => (None, Ok(Vec::new())),
+            },
+        };
+        let coverage = coverage.and_then(|all| trimmed(all, &self.tables));
+        Ok((shape, coverage.map_err(|error| DataFusionError::External(Box::new(error)))?))
+    }
+
+    /// Adds a note where only rollups still know of some rows, and cannot answer.
+    fn tell_lost(&self, groups: &Aggregate) -> Result<()> {
+        let Some(scan) = scanned(&groups.input) else { return Ok(()) };
+        let times =
+            scan.filters.iter().filter_map(Filter::exact).fold(Filter::default(), Filter::and);
+        let times = times.start.unwrap_or(i64::MIN)..=times.end.unwrap_or(i64::MAX);
+        let (_, coverage) = self.coverage(scan)?;
+        if let Some(gone) = gone(&coverage.iter().collect::<Vec<_>>(), &times).hull() {
+            self.snapshot.damage.remark(missing(gone.end));
         }
-        stretch.start.max(rollup.sketched)..stretch.end
+        Ok(())
+    }
+}
+
+/// The table that is read for some groups.
+fn scanned(mut plan: &LogicalPlan) -> Option<&TableScan> {
+    loop {
+        plan = match plan {
+            LogicalPlan::TableScan(scan) => return Some(scan),
+            LogicalPlan::SubqueryAlias(alias) => &alias.input,
+            LogicalPlan::Filter(filter) => &filter.input,
+            LogicalPlan::Projection(columns) => &columns.input,
+            _ => return None,
+        };
     }
 }
 
@@ -261,33 +300,52 @@ struct Work<'a> {
     functions: Vec<Wanted>,
     /// Conditions about tags.
     others: Vec<Expr>,
-    /// How long a window of the rollup is, in ns.
+    rollups: Vec<Part>,
+}
+
+/// The windows that are read of one rollup.
+struct Part {
+    /// How long a window is, in ns.
     every: i64,
-    rolled: Arc<RowTable>,
+    table: Arc<RowTable>,
+    times: Ranges,
 }
 
 impl Work<'_> {
-    fn plan(&self, first: i64, last: i64, rolled: &Range<i64>) -> Result<LogicalPlan> {
-        let provider: Arc<dyn TableProvider> = self.rolled.clone();
-        let windows = LogicalPlanBuilder::scan(
-            self.scan.table_name.clone(),
-            provider_as_source(provider),
-            None,
-        )?;
-        let mut all = self.part(windows, rolled, Of::Windows)?;
-        let rows = |times: Range<i64>, from| {
-            let source = self.scan.source.clone();
-            let rows = LogicalPlanBuilder::scan(self.scan.table_name.clone(), source, None)?;
-            self.part(rows, &times, from)?.build()
-        };
-        if self.functions.iter().any(Wanted::is_exact) {
-            all = all.union(rows(rolled.clone(), Of::Left)?)?;
+    fn plan(&self, times: RangeInclusive<i64>) -> Result<LogicalPlan> {
+        let scan = |source| LogicalPlanBuilder::scan(self.scan.table_name.clone(), source, None);
+        let (mut parts, mut rest) = (Vec::new(), Ranges::from(times));
+        for rollup in &self.rollups {
+            let provider: Arc<dyn TableProvider> = rollup.table.clone();
+            for times in rollup.times.iter() {
+                parts.push(self.part(
+                    scan(provider_as_source(provider.clone()))?,
+                    &times,
+                    Of::Windows,
+                    rollup,
+                )?);
+                if self.functions.iter().any(Wanted::is_exact) {
+                    parts.push(self.part(
+                        scan(self.scan.source.clone())?,
+                        &times,
+                        Of::Left,
+                        rollup,
+                    )?);
+                }
+            }
+            rest = rest.minus(&rollup.times);
         }
-        if first < rolled.start {
-            all = all.union(rows(first..rolled.start, Of::Rows)?)?;
+        for times in rest.iter() {
+            parts.push(self.part(
+                scan(self.scan.source.clone())?,
+                &times,
+                Of::Rows,
+                &self.rollups[0],
+            )?);
         }
-        if last >= rolled.end {
-            all = all.union(rows(rolled.end..last.saturating_add(1), Of::Rows)?)?;
+        let mut all = parts.remove(0);
+        for part in parts {
+            all = all.union(part.build()?)?;
         }
         let all = all.alias(self.called.clone())?;
         let own = |at: usize, part: &str| {
@@ -319,6 +377,7 @@ impl Work<'_> {
         from: LogicalPlanBuilder,
         times: &Range<i64>,
         kind: Of,
+        rollup: &Part,
     ) -> Result<LogicalPlanBuilder> {
         let at = |time| lit(ScalarValue::TimestampNanosecond(Some(time), Some("UTC".into())));
         let time = self.column("time");
@@ -327,7 +386,7 @@ impl Work<'_> {
         let mut time = cast(time, time_type());
         if kind == Of::Left {
             // They count where their window does.
-            let every = ScalarValue::new_interval_mdn(0, 0, self.every);
+            let every = ScalarValue::new_interval_mdn(0, 0, rollup.every);
             time = date_bin().call(vec![lit(every), time]);
         }
         let mut columns = vec![time.alias("time")];
@@ -339,10 +398,14 @@ impl Work<'_> {
                 }
             }
         }
-        let all = self.rolled.columns();
+        let all = rollup.table.columns();
+        let column = |name: &str| match kind == Of::Windows && !all.iter().any(|own| own == name) {
+            true => lit(ScalarValue::Int64(None)),
+            false => self.column(name),
+        };
         for (at, wanted) in self.functions.iter().enumerate() {
             for part in wanted.parts() {
-                let value = wanted.part(part, kind, &all, &|name| self.column(name));
+                let value = wanted.part(part, kind, &all, &column);
                 columns.push(value.alias(name(at, part)));
             }
         }

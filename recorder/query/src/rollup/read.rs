@@ -8,8 +8,10 @@ use tidewire_influxql::{
     Cells, Chunk, Column, Field, Piece, Scan, Sketch, SourceError, Summary, Table, Take, TakePiece,
     Value,
 };
-use tidewire_store::{Rollup, TableName, Tables};
+use tidewire_store::Tables;
+use tidewire_store::rollups::{Coverage, Ranges};
 
+use super::choice::{add_clean, for_expired, trimmed};
 use crate::damage::Damage;
 use crate::influx::table::Measurement;
 
@@ -28,7 +30,7 @@ const SOME: i64 = 16;
 /// Rows, and rollups of them.
 pub(crate) struct Rolled<'t> {
     pub(super) rows: Box<dyn Table + 't>,
-    /// Those that go back farthest first, then those with the longest windows.
+    /// Those with the longest windows first.
     pub(super) rollups: Vec<One<'t>>,
     series: OnceLock<Known>,
     pub(super) damage: &'t Damage,
@@ -36,9 +38,7 @@ pub(crate) struct Rolled<'t> {
 
 /// The rollups of one length.
 pub(super) struct One<'t> {
-    pub(super) rollup: Rollup,
-    /// Some rows from this time on are not in it.
-    pub(super) since: i64,
+    pub(super) coverage: Coverage,
     table: Measurement<'t>,
     parts: Vec<Parts>,
 }
@@ -53,29 +53,26 @@ pub(super) struct Known {
 }
 
 impl<'t> Rolled<'t> {
-    /// Rows with the rollups that there are of them. `since` says from when on some rows are not in a rollup yet.
+    /// Rows with their rollups, which are in `tables`.
     pub(crate) fn with(
         rows: Box<dyn Table + 't>,
-        name: &TableName,
-        title: &str,
+        coverage: Vec<Coverage>,
         tables: &'t Tables,
         damage: &'t Damage,
-        since: &dyn Fn(&Rollup) -> Result<i64, SourceError>,
     ) -> Result<Box<dyn Table + 't>, SourceError> {
         let mut rollups = Vec::new();
-        for rollup in tables.rollups().iter().filter(|rollup| rollup.is_for(title)) {
-            let Some(table) = Measurement::open(tables, rollup.table(name), damage)? else {
+        for coverage in trimmed(coverage, tables)? {
+            let Some(table) = Measurement::open(tables, coverage.table.clone(), damage)? else {
                 continue;
             };
             let place = |name: String| table.fields().iter().position(|own| own.name == name);
             let parts = |field: &Field| PARTS.map(|part| place(format!("{part}_{}", field.name)));
             let parts = rows.fields().iter().map(parts).collect();
-            rollups.push(One { rollup: rollup.clone(), since: since(rollup)?, table, parts });
+            rollups.push(One { coverage, table, parts });
         }
         if rollups.is_empty() {
             return Ok(rows);
         }
-        rollups.sort_by_key(|one| (one.rollup.from, -one.rollup.every));
         Ok(Box::new(Self { rows, rollups, series: OnceLock::new(), damage }))
     }
 
@@ -83,22 +80,62 @@ impl<'t> Rolled<'t> {
         self.series.get_or_init(Known::default)
     }
 
-    /// The rollups whose windows mostly fit into those of a question, and the stretch that they stand for.
+    pub(super) fn coverage(&self) -> Vec<&Coverage> {
+        self.rollups.iter().map(|one| &one.coverage).collect()
+    }
+
+    /// For each rollup, whether its windows mostly fit into those of a query.
     fn fitting(
         &self,
         times: &RangeInclusive<i64>,
         together: &dyn Fn(&RangeInclusive<i64>) -> bool,
-    ) -> Option<(usize, Range<i64>)> {
-        self.rollups.iter().enumerate().find_map(|(at, one)| {
-            let stretch = one.rollup.stretch(times, one.since);
-            let every = one.rollup.every;
-            let windows = (0..SOME).map(|at| stretch.start.saturating_add(at * every));
+    ) -> Vec<bool> {
+        let fits = |Coverage { every, clean, kept, .. }: &Coverage| {
+            let has = clean.union(kept).within(&Ranges::from(times.clone()).outward(*every));
+            let Some(stretch) = has.hull() else { return false };
+            // An open end is no start of a window.
+            let first = stretch.start.max(i64::MIN / 2).div_euclid(*every) * every;
+            let windows = (0..SOME).map(|at| first.saturating_add(at.saturating_mul(*every)));
             let windows = windows.take_while(|start| *start < stretch.end);
             let fits = windows.map(|start| together(&(start..=start.saturating_add(every - 1))));
             let fits: Vec<bool> = fits.collect();
-            let most = 2 * fits.iter().filter(|fits| **fits).count() > fits.len();
-            most.then_some((at, stretch))
-        })
+            2 * fits.iter().filter(|fits| **fits).count() > fits.len()
+        };
+        self.coverage().into_iter().map(fits).collect()
+    }
+
+    /// Reads some windows of a series from a rollup that fits. `Break` means that no more is wanted.
+    fn scan_windows(
+        &self,
+        (at, stretch): (usize, Range<i64>),
+        series: usize,
+        scan: &Scan<'_>,
+        together: &dyn Fn(&RangeInclusive<i64>) -> bool,
+        take: &mut TakePiece<'_>,
+    ) -> Result<ControlFlow<()>, SourceError> {
+        let Some(number) = self.known().own.get(at).and_then(|own| own.get(&series)) else {
+            return Ok(ControlFlow::Continue(()));
+        };
+        let one = &self.rollups[at];
+        for (time, known) in
+            one.summaries(*number, scan.fields, stretch.start..=stretch.end - 1, FEW)?
+        {
+            let end = time.saturating_add(one.coverage.every);
+            // It may reach into the next group.
+            let fits = together(&(time..=end - 1));
+            if fits && take(series, Piece::Summaries(&known)).is_continue() {
+                continue;
+            }
+            // Then the rows are wanted, if they are still there.
+            if one.coverage.clean.overlaps(&(time..end)) {
+                if self.scan_rows(series, time..=end - 1, scan, together, take)?.is_break() {
+                    return Ok(ControlFlow::Break(()));
+                }
+            } else if fits || take(series, Piece::Summaries(&known)).is_break() {
+                let _ = extremes(series, time, &known, take);
+            }
+        }
+        Ok(ControlFlow::Continue(()))
     }
 }
 
@@ -151,7 +188,7 @@ impl One<'_> {
     }
 }
 
-fn sketch_of(text: &Value, min: &Value, max: &Value) -> Option<Sketch> {
+pub(super) fn sketch_of(text: &Value, min: &Value, max: &Value) -> Option<Sketch> {
     let (Value::Text(text), Some(min), Some(max)) = (text, min.as_f64(), max.as_f64()) else {
         return None;
     };
@@ -159,7 +196,7 @@ fn sketch_of(text: &Value, min: &Value, max: &Value) -> Option<Sketch> {
     sketch.merge_text(text, min, max).then_some(sketch)
 }
 
-fn value(column: &Column<'_>, row: usize) -> Value {
+pub(super) fn value(column: &Column<'_>, row: usize) -> Value {
     if column.valid.is_some_and(|valid| !valid[row]) {
         return Value::Null;
     }
@@ -207,7 +244,7 @@ pub(super) fn extremes(
 }
 
 /// Series of a table with their tags, in the order of these names.
-fn tagged<'t>(
+pub(super) fn tagged<'t>(
     table: &'t dyn Table,
     series: Vec<usize>,
     names: &[String],
@@ -231,9 +268,7 @@ impl Table for Rolled<'_> {
 
     fn prepare(&self, times: &RangeInclusive<i64>) -> Result<(), SourceError> {
         self.rows.prepare(times)?;
-        if self.series.get().is_some()
-            || self.rollups.iter().all(|one| one.rollup.stretch(times, one.since).is_empty())
-        {
+        if self.series.get().is_some() {
             return Ok(());
         }
         let (names, mut known) = (self.rows.tags(), Known::default());
@@ -298,46 +333,37 @@ impl Table for Rolled<'_> {
         together: &dyn Fn(&RangeInclusive<i64>) -> bool,
         take: &mut TakePiece<'_>,
     ) -> Result<(), SourceError> {
-        let Some((at, stretch)) = self.fitting(&scan.times, together) else {
+        let (all, fits) = (self.coverage(), self.fitting(&scan.times, together));
+        if !fits.contains(&true) {
             return self.scan_left(scan, together, take);
-        };
-        let (one, last) = (&self.rollups[at], *scan.times.end());
-        'series: for series in scan.series {
-            // Other rollups may go back farther.
-            let times = *scan.times.start()..=stretch.start.saturating_sub(1);
-            let before = Scan { times, ..scan.clone() };
-            let lost = self.lost(*series, &before)?;
-            let from = lost.last().map_or(stretch.start, |lost| lost.window.end.max(stretch.start));
-            if self.scan_around(*series, lost, &before, together, take)?.is_break() {
-                continue;
-            }
-            let own = self.known().own.get(at).and_then(|own| own.get(series));
-            if let Some(number) = own.filter(|_| from < stretch.end) {
-                let times = from..=stretch.end - 1;
-                for (time, known) in one.summaries(*number, scan.fields, times, FEW)? {
-                    let window = time..=time.saturating_add(one.rollup.every - 1);
-                    // It may reach into the next group.
-                    let fits = together(&window);
-                    if fits && take(*series, Piece::Summaries(&known)).is_continue() {
-                        continue;
+        }
+        let mut chosen = for_expired(&all, &fits, &scan.times, self.damage);
+        add_clean(&all, &fits, &scan.times, &mut chosen);
+        let rows =
+            Ranges::from(scan.times.clone()).minus(&chosen.iter().flat_map(Ranges::iter).collect());
+        let rollups =
+            chosen.iter().enumerate().flat_map(|(at, it)| it.iter().map(move |it| (Some(at), it)));
+        let mut parts: Vec<_> = rows.iter().map(|times| (None, times)).chain(rollups).collect();
+        parts.sort_by_key(|(_, times)| times.start);
+        for &series in scan.series {
+            for (rollup, stretch) in &parts {
+                let last = if stretch.end == i64::MAX { stretch.end } else { stretch.end - 1 };
+                let times = stretch.start..=last.min(*scan.times.end());
+                let flow = match *rollup {
+                    None => self.scan_rows(series, times, scan, together, take)?,
+                    Some(at) if fits[at] => {
+                        self.scan_windows((at, stretch.clone()), series, scan, together, take)?
                     }
-                    // Then the rows are wanted, if they are still there.
-                    let mut found = false;
-                    if time >= one.rollup.fixed {
-                        let take = &mut |series, piece: Piece<'_>| {
-                            found = true;
-                            take(series, piece)
-                        };
-                        if self.scan_rows(*series, window, scan, together, take)?.is_break() {
-                            continue 'series;
-                        }
+                    Some(at) => {
+                        let scan = Scan { times, ..scan.clone() };
+                        let lost = self.lost(series, &scan, &[(at, stretch.clone())])?;
+                        self.scan_around(series, lost, &scan, together, take)?
                     }
-                    if !found && (fits || take(*series, Piece::Summaries(&known)).is_break()) {
-                        let _ = extremes(*series, time, &known, take);
-                    }
+                };
+                if flow.is_break() {
+                    break;
                 }
             }
-            let _ = self.scan_rows(*series, stretch.end.max(from)..=last, scan, together, take)?;
         }
         Ok(())
     }

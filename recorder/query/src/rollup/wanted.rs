@@ -7,6 +7,7 @@ use datafusion::functions::expr_fn::{coalesce, greatest, isnan};
 use datafusion::functions_aggregate::expr_fn::{max, min, sum};
 use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::{Expr, cast, col, lit, when};
+use tidewire_store::rollups::ROWS;
 
 use super::sketched::sketched;
 use crate::topic::time_type;
@@ -109,9 +110,19 @@ impl Wanted {
         (wanted.kind.is_numeric() || wanted.is_rough()).then_some(wanted)
     }
 
+    /// The column that it reads.
+    pub(super) fn field(&self) -> &str {
+        &self.field.name
+    }
+
+    /// Whether it counts rows.
+    pub(super) fn is_rows(&self) -> bool {
+        self.function == Function::Rows
+    }
+
     /// Whether a table tells it of its rows.
     pub(super) fn is_told(&self) -> bool {
-        self.is_time() || self.function == Function::Rows
+        self.is_time() || self.is_rows()
     }
 
     /// Whether it is the time of a row.
@@ -187,10 +198,10 @@ impl Wanted {
             ("count", Of::Windows) if self.function == Function::Mean => {
                 cast(own("sum").is_not_null(), DataType::Int64) * own(part)
             }
-            // There were as many rows as the field has values that has most of them.
+            // Earlier releases did not count them: there were at least as many as values of any field.
             ("rows", Of::Windows) => {
                 let counts = all.iter().filter(|name| name.starts_with("count_"));
-                greatest(counts.map(|name| column(name)).collect())
+                greatest(counts.map(|name| column(name)).chain([column(ROWS)]).collect())
             }
             ("time", _) => column("time"),
             (_, Of::Windows) => own(part),

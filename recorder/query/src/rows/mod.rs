@@ -16,3 +16,4 @@ pub(crate) use scan::RowScan;
 /// No time at all: enough for the fields and tags of a table, without a look into its files.
 pub(crate) const NEVER: RangeInclusive<i64> = RangeInclusive::new(i64::MAX, i64::MIN);
 pub(crate) use shape::Shape as RowShape;
+pub(crate) use shape::Shape;

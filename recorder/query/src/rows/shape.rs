@@ -54,6 +54,14 @@ impl Shape {
             .map(|(field, _)| &**field.name())
     }
 
+    /// Whether a column is a numeric field of this name.
+    pub(crate) fn is_number(&self, column: &str) -> bool {
+        self.schema.index_of(column).is_ok_and(|at| {
+            self.sources[at] == Source::Field(column.into())
+                && self.schema.field(at).data_type().is_numeric()
+        })
+    }
+
     /// Whether a column is a tag: all rows of a series have one value.
     pub(crate) fn is_tag(&self, column: &str) -> bool {
         let place = self.schema.index_of(column);

@@ -183,12 +183,12 @@ fn each_table_has_a_name_of_its_own() {
 }
 
 #[test]
-fn a_row_beside_a_topic_hides_nothing_and_a_topic_is_not_deleted() {
+fn a_row_beside_a_topic_hides_nothing_and_each_is_deleted_by_its_name() {
     use tidewire_influxql::{Options, parse};
     let dir = tempfile::tempdir().unwrap();
     let store = std::sync::Arc::new(Store::open(dir.path(), Default::default()).unwrap());
     let topic = common::register(&store, "pumps", true);
-    common::record(&store, topic, &["pump1"], 0..3);
+    common::record(&store, topic, &["pump1", "pump2", "pump3"], 0..1);
     row(&store, "tidewire.autogen.pumps", &[("host", "a")], 5, &[("v", Value::Float(1.0))]);
     store.sync().unwrap();
     let influx = tidewire_query::influx::Influx::new(store);
@@ -198,12 +198,48 @@ fn a_row_beside_a_topic_hides_nothing_and_a_topic_is_not_deleted() {
     };
     let count = ask("SELECT count(motorCurrent) FROM pumps").unwrap();
     assert!(count.contains("Integer(3)"), "{count}");
-    for text in ["DROP MEASUREMENT pumps", "DELETE FROM pumps", "DROP SERIES FROM pumps"] {
-        let error = ask(text).unwrap_err();
-        assert!(error.starts_with("`pumps` is a topic"), "{text}: {error}");
+    for (text, left) in [
+        ("DELETE FROM pumps WHERE point = 'pump2'", "Integer(2)"),
+        ("DROP SERIES FROM pumps WHERE point !~ /1/", "Integer(1)"),
+        ("DROP MEASUREMENT pumps", "series: []"),
+    ] {
+        ask(text).unwrap();
+        let count = ask("SELECT count(motorCurrent) FROM pumps").unwrap();
+        assert!(count.contains(left), "{text}: {count}");
     }
+    assert!(ask("SHOW MEASUREMENTS").unwrap().contains("tidewire.pumps"));
     ask("DELETE FROM \"tidewire.pumps\"").unwrap();
     assert!(!ask("SHOW MEASUREMENTS").unwrap().contains("tidewire.pumps"));
+}
+
+#[test]
+fn only_alter_changes_how_long_a_database_keeps_its_rows() {
+    use tidewire_influxql::{Options, parse};
+    let dir = tempfile::tempdir().unwrap();
+    let store = std::sync::Arc::new(Store::open(dir.path(), Default::default()).unwrap());
+    let influx = tidewire_query::influx::Influx::new(store.clone());
+    for (text, error, seconds) in [
+        ("CREATE DATABASE d WITH DURATION 1h", "", 3600),
+        ("CREATE DATABASE d WITH DURATION 1h", "", 3600),
+        ("CREATE DATABASE d", "", 3600),
+        ("CREATE DATABASE d WITH DURATION 1m", "conflicts with an existing policy", 3600),
+        (
+            "CREATE DATABASE d WITH DURATION 1h NAME other",
+            "conflicts with an existing policy",
+            3600,
+        ),
+        ("ALTER RETENTION POLICY other ON d DURATION 1m", "not found", 3600),
+        ("ALTER RETENTION POLICY autogen ON d DEFAULT REPLICATION 1", "", 3600),
+        ("ALTER RETENTION POLICY autogen ON d DEFAULT DURATION 2h", "", 7200),
+    ] {
+        let answer = influx.run(&parse(text).unwrap()[0], None, &Options::default());
+        let told = answer.err().map(|error| error.to_string()).unwrap_or_default();
+        assert!(told.contains(error) && told.is_empty() == error.is_empty(), "{text}: {told}");
+        assert_eq!(
+            store.catalog().databases["d"].policies["autogen"].duration,
+            seconds * 1_000_000_000
+        );
+    }
 }
 
 #[test]

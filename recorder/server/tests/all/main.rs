@@ -13,6 +13,7 @@ mod influxdb2;
 mod limits;
 mod live;
 mod openapi;
+mod oracle;
 mod page;
 mod programs;
 mod repeats;

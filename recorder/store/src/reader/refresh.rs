@@ -397,7 +397,7 @@ fn read_index(snapshot: &mut Snapshot, problems: &mut Vec<Problem>) -> Result<u6
         |name: &TableName| tables.catalog.tables.contains(name) && !catalog.tables.contains(name);
     snapshot.registry.forget(gone);
     listing.tables.values().for_each(|table| table.register(&snapshot.registry));
-    tables.catalog = catalog.into();
+    (tables.catalog, tables.marks) = (catalog.into(), listing.marks.clone());
     let parts = tables.parts.next(&snapshot.dir, &listing.parts);
     // The newest may be joined with others before anybody asks for them: an open file stays.
     for file in parts.files.iter().rev().take(HELD) {

@@ -26,12 +26,15 @@ impl StoreReader {
     ) -> Result<(), StoreError> {
         let snapshot = &self.snapshot;
         let series = snapshot.series_of(topic, None);
-        if rollup.through == 0 {
+        if matches!(rollup.through, 0 | u64::MAX) {
             // Nothing has been added to shards since files took their place.
             let range = Range::new(None, Some(rollup.until));
             for shard in shards_in(snapshot, &series, range) {
                 for chunk in sealed_chunks(snapshot, &shard, &series, range)? {
-                    take(&unharmed(chunk.times())?, i64::MIN);
+                    take(
+                        &unharmed(chunk.times())?,
+                        if rollup.through == 0 { i64::MIN } else { open },
+                    );
                 }
             }
         }

@@ -34,6 +34,7 @@ impl Listed {
         };
         let index = self.open.insert(index);
         change(&mut self.listing);
+        self.listing.distrust_rollups();
         index.commit(self.listing.clone())
     }
 
@@ -78,7 +79,8 @@ impl Work<'_> {
                 let mut problems = Vec::new();
                 let mut new = Listing::renew(self.dir, &registry, old, &mut problems)?;
                 if !is_whole {
-                    new.databases = known.databases;
+                    (new.databases, new.marks) = (known.databases, known.marks);
+                    new.distrust_rollups();
                     new.next = new.next.max(known.next);
                     new.know(known.tables.into_values());
                 }

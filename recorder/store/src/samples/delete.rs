@@ -1,7 +1,8 @@
 //! Samples of a topic that go before their time.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use super::{SampleFile, unpack};
 use crate::block::encode::{Sealed, encode};
@@ -13,35 +14,44 @@ use crate::shard::renew::Content;
 use crate::store::state::Shared;
 use crate::tables::Turn;
 use crate::tables::index::Kind;
-use crate::volumes::Removal;
-use crate::{Store, StoreError};
+use crate::volumes::{Removal, SampleTest};
+use crate::{StoreError, TopicMeta};
 
-impl Store {
-    /// Removes the samples of a topic whose source time is in a range, and says how many there were. The topic stays known
-    /// with its type. Other recorders of a cluster keep theirs.
-    ///
-    /// # Errors
-    /// The disk refuses, or a file that has some of them is damaged.
-    pub fn delete_samples(
-        &self,
-        topic: &str,
-        times: &RangeInclusive<i64>,
-    ) -> Result<u64, StoreError> {
-        self.shared.delete_samples(topic, times)
-    }
+/// The series of a topic, each with its description and collection point.
+type Own = HashMap<u32, (Arc<TopicMeta>, Arc<str>)>;
+
+/// Which samples go.
+struct Meant<'a> {
+    own: Own,
+    times: &'a RangeInclusive<i64>,
+    which: Option<&'a SampleTest<'a>>,
 }
 
 impl Shared {
-    fn delete_samples(&self, topic: &str, times: &RangeInclusive<i64>) -> Result<u64, StoreError> {
+    /// Removes the samples of a topic in a range of source time: all, or those that pass a test. Returns how many there were.
+    pub fn remove_samples(
+        &self,
+        topic: &str,
+        times: &RangeInclusive<i64>,
+        which: Option<&SampleTest<'_>>,
+    ) -> Result<u64, StoreError> {
         let _turn = Turn::wait(self);
         let (own, through) = {
             let state = self.state.lock();
             let topics = state.topics.iter().filter(|own| own.meta.name == topic);
-            let series = topics.flat_map(|own| own.series.values().copied());
-            (series.collect::<HashSet<u32>>(), state.next_seq - 1)
+            let series = topics.flat_map(|own| {
+                own.series
+                    .iter()
+                    .map(|(point, series)| (*series, (own.meta.clone(), point.clone())))
+            });
+            (series.collect(), state.next_seq - 1)
         };
+        let meant = Meant { own, times, which };
         let (first, last) = (*times.start(), *times.end());
-        let mut gone = self.remove_away(&Removal::Samples { topic, first, last })?;
+        let mut gone = self.remove_away(&match which {
+            Some(which) => Removal::SomeSamples { topic, first, last, which },
+            None => Removal::Samples { topic, first, last },
+        })?;
         self.seal_all()?;
         let listed = self.index.lock().listing.parts.clone();
         for entry in listed {
@@ -52,8 +62,8 @@ impl Shared {
             let file = SampleFile::open(&self.dir, entry, true)?;
             let (mut kept, mut less) = (Vec::new(), 0);
             for (at, block) in file.directory.blocks.iter().enumerate() {
-                if own.contains(&block.series) {
-                    let rest = self.rest(block.series, times, &file.copy(at)?)?;
+                if meant.own.contains_key(&block.series) {
+                    let rest = self.rest(block.series, &meant, &file.copy(at)?)?;
                     less += u64::from(block.header.count);
                     less -= rest.as_ref().map_or(0, |rest| u64::from(rest.header.count));
                     kept.extend(rest.map(|rest| (block.series, rest)));
@@ -75,17 +85,12 @@ impl Shared {
             )?;
             gone += less;
         }
-        Ok(gone + self.delete_in_shards(&own, through, times)?)
+        Ok(gone + self.delete_in_shards(&meant, through)?)
     }
 
     /// The same for what format 1 has written.
-    fn delete_in_shards(
-        &self,
-        own: &HashSet<u32>,
-        through: u64,
-        times: &RangeInclusive<i64>,
-    ) -> Result<u64, StoreError> {
-        let mut gone = 0;
+    fn delete_in_shards(&self, meant: &Meant<'_>, through: u64) -> Result<u64, StoreError> {
+        let (mut gone, times) = (0, meant.times);
         for key in path::list(&self.dir, self.period_ns, true)? {
             let start = key.period.saturating_mul(self.period_ns);
             if start > *times.end() || start.saturating_add(self.period_ns - 1) < *times.start() {
@@ -95,12 +100,12 @@ impl Shared {
             let Content { blocks, names } = content(&dir)?;
             let (mut left, mut less) = (Content { names, ..Content::default() }, 0);
             for (key, (header, data)) in blocks {
-                if !own.contains(&key.series) {
+                if !meant.own.contains_key(&key.series) {
                     left.blocks.insert(key, (header, data));
                     continue;
                 }
                 less += u64::from(header.count);
-                let rest = self.rest(key.series, times, &Sealed { header, data })?;
+                let rest = self.rest(key.series, meant, &Sealed { header, data })?;
                 if let Some(Sealed { header, data }) = rest {
                     less -= u64::from(header.count);
                     let key = BlockKey { start: header.min_time, seq: header.first_seq, ..key };
@@ -118,18 +123,18 @@ impl Shared {
         Ok(gone)
     }
 
-    /// What a block has outside of a range of time.
+    /// What is left of a block.
     fn rest(
         &self,
         series: u32,
-        times: &RangeInclusive<i64>,
+        Meant { own, times, which }: &Meant<'_>,
         block: &Sealed,
     ) -> Result<Option<Sealed>, StoreError> {
         let Sealed { header, data } = block;
         if header.min_time > *times.end() || header.max_time < *times.start() {
             return Ok(Some(Sealed { header: header.clone(), data: data.clone() }));
         }
-        if times.contains(&header.min_time) && times.contains(&header.max_time) {
+        if which.is_none() && times.contains(&header.min_time) && times.contains(&header.max_time) {
             return Ok(None);
         }
         let plan = self.plan_of(series);
@@ -137,7 +142,10 @@ impl Shared {
         let rows = rows.map_err(|what| StoreError::damaged(&self.dir, 0, what))?;
         let mut rest = Rows::new(series, (0, 0));
         unpack(&rows, series, header, |head, payload| {
-            if !times.contains(&head.source_time) {
+            let (meta, point) = &own[&series];
+            if !times.contains(&head.source_time)
+                || which.is_some_and(|it| !it(meta, point, payload))
+            {
                 rest.push(head, payload);
             }
         });

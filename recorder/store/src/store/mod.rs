@@ -89,11 +89,31 @@ impl Store {
     /// [`StoreError::NotEmpty`] for a folder of something else, [`StoreError::Damaged`] where a
     /// shard that is needed for recovery cannot be read.
     pub fn open(dir: impl AsRef<Path>, options: StoreOptions) -> Result<Self, StoreError> {
+        Self::open_with(dir.as_ref().to_owned(), options, None)
+    }
+
+    /// The same for a simulation: retention and rollups go by `clock`, which has ns since the Unix epoch, and files are compacted and
+    /// expire only in [`Self::maintain`].
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub fn open_simulated(
+        dir: impl AsRef<Path>,
+        options: StoreOptions,
+        clock: Arc<AtomicI64>,
+    ) -> Result<Self, StoreError> {
+        Self::open_with(dir.as_ref().to_owned(), options, Some(clock))
+    }
+
+    fn open_with(
+        dir: PathBuf,
+        options: StoreOptions,
+        clock: Option<Arc<AtomicI64>>,
+    ) -> Result<Self, StoreError> {
         options.check()?;
-        let dir = dir.as_ref().to_owned();
         let existed = prepare(&dir, &options)?;
         let lock = WriterLock::take(&dir)?;
-        Self::open_locked(dir, options, existed, lock)
+        Self::start(dir, options, existed, lock, clock)
     }
 
     /// The same for whoever has the lock already.
@@ -102,6 +122,16 @@ impl Store {
         options: StoreOptions,
         existed: bool,
         lock: WriterLock,
+    ) -> Result<Self, StoreError> {
+        Self::start(dir, options, existed, lock, None)
+    }
+
+    fn start(
+        dir: PathBuf,
+        options: StoreOptions,
+        existed: bool,
+        lock: WriterLock,
+        clock: Option<Arc<AtomicI64>>,
     ) -> Result<Self, StoreError> {
         // Copies leave empty folders out, and an ended recording's journal is empty.
         let journal = dir.join(JOURNAL);
@@ -143,6 +173,10 @@ impl Store {
             cache: Arc::new(Cache::shared()),
             changing: Mutex::new(()),
             changes: AtomicUsize::new(0),
+            deleting: Mutex::new(()),
+            deletions: AtomicU64::new(0),
+            is_replica: AtomicBool::new(false),
+            clock,
             registry: recovered.registry,
             gate: Default::default(),
             inspectors: Default::default(),
@@ -186,6 +220,28 @@ impl Store {
             lock: Mutex::new(Some(lock)),
             others: RwLock::default(),
         })
+    }
+
+    /// The time that retention and rollups go by, in ns since the Unix epoch.
+    pub fn now(&self) -> i64 {
+        self.shared.now()
+    }
+
+    /// Does one step of compaction, and says whether there was one to do.
+    ///
+    /// # Errors
+    /// The disk refuses.
+    pub fn compact_once(&self) -> Result<bool, StoreError> {
+        let _work = self.shared.changing.lock();
+        Merger::new(self.shared.clone()).join()
+    }
+
+    /// Compacts files and removes expired ones now, as is done in the background.
+    ///
+    /// # Errors
+    /// The disk refuses.
+    pub fn maintain(&self) -> Result<(), StoreError> {
+        Merger::new(self.shared.clone()).maintain()
     }
 
     /// The recording's folder.
@@ -243,6 +299,7 @@ impl Store {
     pub fn agree(&self, others: Option<Arc<dyn Agree>>) {
         let lender = others.clone().map(|others| Arc::new(others) as Arc<dyn Lend>);
         self.shared.state.lock().tables.borrowed.lend_from(lender);
+        self.shared.is_replica.store(others.is_some(), Ordering::Release);
         *self.others.write() = others;
     }
 
@@ -299,7 +356,7 @@ impl Store {
 
     /// All tables as of now, with every row that was written.
     pub fn tables(&self) -> Tables {
-        self.shared.state.lock().tables.snapshot(&self.shared.registry, &self.shared.cache)
+        self.shared.tables()
     }
 
     /// Says what may go from now on: the oldest rows and samples, by whole files. It is logged what goes.
@@ -357,7 +414,7 @@ impl Store {
     }
 
     /// Removes the rows of some series (numbers of the table's view) in a range of time. A table
-    /// without rows is no longer listed.
+    /// without rows is no longer listed. Its rollups are built again from the rows that are left: see also [`Self::delete_where`].
     ///
     /// # Errors
     /// The disk refuses.

@@ -103,6 +103,7 @@ pub fn recover(
     state.tables.volumes = volumes.into();
     state.tables.borrowed = Borrowed::of(dir);
     state.tables.rollups = Rollup::read(dir).into();
+    state.tables.marks = index.listing.marks.clone();
     state.tables.catalog = index.listing.catalog().into();
     state.tables.parts = Parts::default().next(dir, &index.listing.parts).into();
     let mut damaged = Vec::new();

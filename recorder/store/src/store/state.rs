@@ -59,6 +59,14 @@ pub struct Shared {
     pub changing: Mutex<()>,
     /// How many wait for it.
     pub changes: AtomicUsize,
+    /// Held while rows are deleted, so that no rollup is built from a part of that. It is taken before `changing`.
+    pub deleting: Mutex<()>,
+    /// How often rows were deleted.
+    pub deletions: AtomicU64,
+    /// Whether it is in a cluster.
+    pub is_replica: AtomicBool,
+    /// The time of a simulation.
+    pub clock: Option<Arc<AtomicI64>>,
     /// The tables' columns and series.
     pub registry: Arc<Registry>,
     /// Who looks at rows before they are taken in.
@@ -333,4 +341,12 @@ pub fn row_cost(payload: usize) -> usize {
 /// The same for a whole block.
 pub fn rows_cost(rows: &Rows) -> usize {
     rows.payload.len() + 61 * rows.len()
+}
+
+impl Shared {
+    pub fn now(&self) -> i64 {
+        self.clock
+            .as_ref()
+            .map_or_else(super::now_ns, |clock| clock.load(std::sync::atomic::Ordering::Acquire))
+    }
 }

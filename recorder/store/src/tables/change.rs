@@ -12,6 +12,8 @@ use super::parts::File;
 use super::{Database, Memory, Policy};
 use crate::StoreError;
 use crate::agree::tags_of;
+use crate::rollups::marks::{rollup_table, source_of};
+use crate::rollups::{Ranges, Rolled};
 use crate::store::state::Shared;
 use crate::volumes::Removal;
 
@@ -105,11 +107,32 @@ impl Shared {
         self.change_database(name, |database| *database = None)
     }
 
-    /// Removes tables with their rows and columns.
-    pub fn drop_tables(&self, which: impl Fn(&TableName) -> bool) -> Result<(), StoreError> {
+    /// Removes tables with their rows, columns and rollups.
+    pub fn drop_tables(&self, named: impl Fn(&TableName) -> bool) -> Result<(), StoreError> {
+        let _deleting = self.begin_deletion();
         let (_turn, _work) = Turn::wait(self);
-        if !self.state.lock().tables.catalog.tables.iter().any(&which) {
+        let marks = self.state.lock().tables.marks.clone();
+        let is_rollup = |table: &TableName| {
+            source_of(&marks, table)
+                .is_some_and(|(source, _)| !marks[&source].is_topic && named(&source))
+        };
+        let which = |table: &TableName| named(table) || is_rollup(table);
+        let dropped: Vec<TableName> = {
+            let catalog = self.state.lock().tables.catalog.clone();
+            catalog.tables.iter().filter(|table| which(table)).cloned().collect()
+        };
+        if dropped.is_empty() {
             return Ok(());
+        }
+        let rollups: Vec<_> = dropped.iter().filter_map(|table| source_of(&marks, table)).collect();
+        if !rollups.is_empty() {
+            self.update_marks(|all| {
+                for (source, every) in rollups {
+                    let Some(rolled) = all.get_mut(&source) else { continue };
+                    rolled.version += 1;
+                    rolled.rollups.entry(every).or_default().forget(&Ranges::all());
+                }
+            })?;
         }
         self.remove_away(&Removal::Tables(&which))?;
         // Most of the work is done while others write. What they have written to these tables
@@ -123,7 +146,13 @@ impl Shared {
     /// Takes tables that have no rows out of the list.
     fn forget(&self, which: &impl Fn(&TableName) -> bool) -> Result<(), StoreError> {
         self.publish(
-            |listing| listing.tables.retain(|_, table| !which(&table.name())),
+            |listing| {
+                listing.tables.retain(|_, table| !which(&table.name()));
+                let stays = |name: &TableName, rolled: &Rolled| rolled.is_topic || !which(name);
+                if !listing.marks.iter().all(|(name, rolled)| stays(name, rolled)) {
+                    Arc::make_mut(&mut listing.marks).retain(|name, rolled| stays(name, rolled));
+                }
+            },
             |tables| {
                 Arc::make_mut(&mut tables.catalog).tables.retain(|name| !which(name));
                 self.registry.forget(which);
@@ -143,8 +172,8 @@ impl Shared {
         Ok(())
     }
 
-    /// Removes rows of a table, and the table if it has no others.
-    pub fn delete(
+    /// Removes rows of a table, and the table if neither it nor its rollups have others.
+    pub fn remove_rows(
         &self,
         name: &TableName,
         series: &[u32],
@@ -179,7 +208,11 @@ impl Shared {
                 self.rewrite(&[file], gone, &|| false)?;
             }
         }
-        if self.has_rows(table.id)? {
+        let tables = self.tables();
+        let mut rollups = tables.marks.get(name).into_iter().flat_map(|it| it.rollups.keys());
+        if rollups.any(|every| tables.catalog.tables.contains(&rollup_table(name, *every)))
+            || self.has_rows(table.id)?
+        {
             return Ok(());
         }
         // Whoever writes to it now makes another table, once this one is gone.

@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use tidewire_table::TableName;
 use tidewire_table::part::Without;
 
 use super::index::{Entry, Kind};
@@ -12,12 +14,12 @@ use super::merge::Gone;
 use super::parts::File;
 use super::{Free, Keep};
 use crate::StoreError;
-use crate::rollups::Rollup;
-use crate::samples::SampleFile;
+use crate::rollups::{Expiring, Rollup};
+use crate::samples::{Named, SampleFile};
 use crate::shard::path::{self, ShardKey, format_utc};
 use crate::shard::read::read;
+use crate::store::disk_bytes;
 use crate::store::state::Shared;
-use crate::store::{disk_bytes, now_ns};
 
 /// So long nothing else goes in place of what is still read.
 const PATIENCE: Duration = Duration::from_secs(300);
@@ -67,6 +69,13 @@ enum What {
 }
 
 impl Old {
+    fn seq(&self) -> u64 {
+        match &self.what {
+            What::File(entry) => entry.seq,
+            What::Folder(..) => 0,
+        }
+    }
+
     fn number(&self) -> Option<u64> {
         match &self.what {
             What::File(entry) => Some(entry.number),
@@ -98,15 +107,24 @@ impl Shared {
         let soon = free.max(soon);
         let excess = self.excess(&keep, bytes, soon);
         let mut gone = 0;
-        let now = now_ns();
-        for (old, fate, why) in fates(all, now, excess) {
+        self.mark_expired_elsewhere()?;
+        let now = self.now();
+        let mut fates = fates(all, now, excess);
+        // What was written first goes first, so that no row that was overwritten comes back.
+        fates.sort_by_key(|(old, ..)| old.seq());
+        for (old, fate, why) in fates {
             let (bytes, number) = (old.bytes, old.number());
+            let rows = self.expiring(&keep, &old, &fate, now);
+            let must = why == NO_ROOM;
+            if !must && self.hides_older(&rows, now) || !self.release(&rows, must)? {
+                continue;
+            }
             if why == NO_ROOM && !old.is_rollup && old.min <= now {
                 let to =
                     if let Fate::Cut(before) = fate { before } else { old.max.saturating_add(1) };
                 self.gone.fetch_max(to.min(now), Ordering::AcqRel);
             }
-            match self.remove(old, &fate, why) {
+            match self.remove(old, &fate, why, now) {
                 Ok(()) => gone += if matches!(fate, Fate::Goes) { bytes } else { 0 },
                 // The others go all the same.
                 Err(error) => {
@@ -122,7 +140,71 @@ impl Shared {
         Ok(())
     }
 
-    fn remove(&self, old: Old, fate: &Fate, why: &str) -> Result<(), StoreError> {
+    /// What a fate removes. Of a file that cannot be read it is not known.
+    fn expiring(&self, keep: &Keep, old: &Old, fate: &Fate, now: i64) -> Vec<Expiring> {
+        let before = |age| match fate {
+            Fate::Goes => i64::MAX,
+            Fate::Cut(before) => cutoff(age, now).max(*before),
+        };
+        let rows = |table, is_topic, times| Expiring { table, is_topic, times, seq: old.seq() };
+        let mut all: Vec<Expiring> = match &old.what {
+            What::Folder(_, topics) => {
+                let times = old.min..old.max.saturating_add(1);
+                topics.iter().map(|it| rows(TableName::new(&**it), true, times.clone())).collect()
+            }
+            What::File(entry) if entry.kind == Kind::Samples => {
+                let Ok(file) = SampleFile::open(&self.dir, *entry, false) else {
+                    return Vec::new();
+                };
+                let of_series = |series: &Named| {
+                    let before = before(keep.age(&series.name));
+                    let blocks =
+                        file.directory.of(series.id).map(|at| &file.directory.blocks[at].header);
+                    let times = blocks
+                        .filter(|it| it.max_time < before)
+                        .map(|it| (it.min_time, it.max_time));
+                    let (first, last) = times.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))?;
+                    Some(rows(TableName::new(&*series.name), true, first..last.saturating_add(1)))
+                };
+                file.directory.series.iter().filter_map(of_series).collect()
+            }
+            What::File(entry) => {
+                let file = self.files().into_iter().find(|file| file.entry == *entry);
+                let part = file.and_then(|file| file.open(&self.registry, &self.cache).ok());
+                let tables = part.iter().flat_map(|part| part.tables()).filter_map(|own| {
+                    let ((first, last), name) = (own.times()?, &own.table().name);
+                    let end = before(self.age(keep, name)).min(last.saturating_add(1));
+                    Some(rows(name.clone(), false, first..end))
+                });
+                tables.collect()
+            }
+        };
+        all.retain(|rows| !rows.times.is_empty());
+        all
+    }
+
+    /// Whether some rows may have overwritten others that would outlast them.
+    pub(crate) fn hides_older(&self, all: &[Expiring], now: i64) -> bool {
+        let (tables, keep) = (self.tables(), self.state.lock().tables.keep.clone());
+        all.iter().filter(|rows| !rows.is_topic).any(|Expiring { table, times, seq, .. }| {
+            let overlaps = |(first, last): (i64, i64)| first < times.end && last >= times.start;
+            let id = self.registry.find(table).map(|table| table.id);
+            let has = |file: &Arc<File>| match (file.open(&self.registry, &self.cache), id) {
+                (Ok(part), Some(id)) => part.of_table(id).filter_map(|it| it.times()).any(overlaps),
+                _ => false,
+            };
+            let kept_from = cutoff(self.age(&keep, table), now);
+            let mut away = tables.volumes.away().filter(|(volume, _)| volume.seq < *seq);
+            tables
+                .parts
+                .within(times.start, times.end - 1)
+                .filter(|it| it.entry.seq < *seq)
+                .any(has)
+                || away.any(|(_, it)| it.last >= kept_from && overlaps((it.first, it.last)))
+        })
+    }
+
+    fn remove(&self, old: Old, fate: &Fate, why: &str, now: i64) -> Result<(), StoreError> {
         let time = |ns: i64| format_utc(ns.div_euclid(1_000_000_000));
         let to = if let Fate::Cut(before) = fate { *before } else { old.max };
         let mut names;
@@ -137,7 +219,7 @@ impl Shared {
             }
             (What::File(entry), Fate::Cut(before)) => {
                 names = self.names(entry);
-                if !self.cut(entry, *before)? {
+                if !self.cut(entry, *before, now)? {
                     return Ok(());
                 }
                 if *before == i64::MIN {
@@ -191,10 +273,10 @@ impl Shared {
 
     /// Writes a file again without what is before some time. `false` if nothing goes: of samples only
     /// whole blocks do.
-    fn cut(&self, entry: Entry, before: i64) -> Result<bool, StoreError> {
+    fn cut(&self, entry: Entry, before: i64, now: i64) -> Result<bool, StoreError> {
         if entry.kind == Kind::Samples {
             let file = SampleFile::open(&self.dir, entry, true)?;
-            let before_of = self.cutoffs_of_samples(&file);
+            let before_of = self.cutoffs_of_samples(&file, now);
             let all = file.directory.blocks.iter().enumerate();
             let stay = all.filter(|(_, block)| {
                 let own = before_of.get(&block.series).copied().unwrap_or(i64::MIN);
@@ -230,7 +312,7 @@ impl Shared {
         let own: std::collections::HashMap<u32, Vec<u32>> = own.collect();
         let gone = |table: &tidewire_table::Table| {
             let series = own.get(&table.id)?;
-            let before = before.max(self.cutoff(self.age(&keep, &table.name)));
+            let before = before.max(cutoff(self.age(&keep, &table.name), now));
             Some(Gone::Some(Without { series, times: i64::MIN..=before.saturating_sub(1) }))
         };
         self.rewrite(std::slice::from_ref(file), gone, &|| false)
@@ -248,7 +330,7 @@ impl Shared {
         if shortest.is_none() && keep.max_bytes.is_none() && keep.min_free.is_none() {
             return Ok(Vec::new());
         }
-        let now = i128::from(now_ns());
+        let now = i128::from(self.now());
         let has_rollups = (keep.max_bytes.is_some() || keep.min_free.is_some())
             && catalog.tables.iter().any(Rollup::is_one);
         let mut all = Vec::new();
@@ -312,15 +394,14 @@ impl Shared {
 
     /// The first time that is still kept.
     pub fn cutoff(&self, age: Option<Duration>) -> i64 {
-        let age = age.map(|age| i64::try_from(age.as_nanos()).unwrap_or(i64::MAX));
-        age.map_or(i64::MIN, |age| now_ns().saturating_sub(age))
+        cutoff(age, self.now())
     }
 
     /// The same for each series of a file of samples.
-    fn cutoffs_of_samples(&self, file: &SampleFile) -> HashMap<u32, i64> {
+    fn cutoffs_of_samples(&self, file: &SampleFile, now: i64) -> HashMap<u32, i64> {
         let keep = self.state.lock().tables.keep.clone();
         let series = file.directory.series.iter();
-        series.map(|own| (own.id, self.cutoff(keep.age(&own.name)))).collect()
+        series.map(|own| (own.id, cutoff(keep.age(&own.name), now))).collect()
     }
 
     /// Whether a table in a file has rows so far beyond its age that the others are worth writing again.
@@ -376,6 +457,12 @@ impl Shared {
         }
         over.max(lacking)
     }
+}
+
+/// The first time that is still kept.
+fn cutoff(age: Option<Duration>, now: i64) -> i64 {
+    let age = age.map(|age| i64::try_from(age.as_nanos()).unwrap_or(i64::MAX));
+    age.map_or(i64::MIN, |age| now.saturating_sub(age))
 }
 
 /// What goes, the oldest first. Where bytes are too many, the newest file loses what is too much, and at most its

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use tidewire_table::{Run, Table, combine_in_parts};
+use tidewire_table::{DATABASE, Run, Table, TableName, combine_in_parts};
 
 use super::index::{Entry, Known};
 use super::write::TableState;
@@ -220,7 +220,7 @@ impl Flusher {
 
 impl Shared {
     /// How long a table is kept: its retention policy goes before the rules.
-    pub fn age(&self, keep: &Keep, name: &tidewire_table::TableName) -> Option<Duration> {
+    pub fn age(&self, keep: &Keep, name: &TableName) -> Option<Duration> {
         let catalog = self.state.lock().tables.catalog.clone();
         let policy =
             catalog.databases.get(&name.database).and_then(|d| d.policies.get(&name.policy));
@@ -230,7 +230,12 @@ impl Shared {
             }
             // Their policy may have gone with the index, until they are looked after again.
             _ if Rollup::is_one(name) => None,
-            _ => keep.age(&catalog.title(name)),
+            _ => keep.age_by_any(&catalog.title(name), || {
+                let TableName { database, policy, name } = name;
+                let short =
+                    if database == DATABASE { name.clone() } else { format!("{database}.{name}") };
+                [short, format!("{database}.{policy}.{name}")]
+            }),
         }
     }
 }

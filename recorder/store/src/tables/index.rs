@@ -13,9 +13,9 @@ use tidewire_table::part::{Cache, Part};
 use tidewire_table::{Column, Registry, Table, TableName};
 
 use super::snapshot::{Catalog, Database};
-use crate::StoreError;
 use crate::files::Files;
 use crate::journal::record::u64_at;
+use crate::rollups::{AllMarks, Ranges, Rolled};
 use crate::samples::SampleFile;
 use crate::shard::pages::PageFile;
 use crate::shard::path::{DATA, format_utc};
@@ -23,6 +23,7 @@ use crate::shard::read::{check, read};
 use crate::shard::write::ShardWriter;
 use crate::verify::Problem;
 use crate::volumes::{Borrowed, Volumes};
+use crate::{StoreError, agree};
 
 /// Folder of the index inside a recording.
 pub const INDEX: &str = "index";
@@ -40,6 +41,8 @@ const NEW_DATABASE: u8 = b'N';
 /// LMDB's limit.
 const MAX_KEY_BYTES: usize = 511;
 const PART: u8 = b'P';
+/// The marks of a table's rollups.
+const MARKS: u8 = b'R';
 const TABLE: u8 = b'T';
 
 /// What a file holds.
@@ -79,6 +82,7 @@ pub struct Listing {
     pub parts: Vec<Entry>,
     pub databases: BTreeMap<String, Database>,
     pub tables: BTreeMap<u32, Known>,
+    pub marks: Arc<AllMarks>,
 }
 
 /// A table as the index keeps it.
@@ -185,6 +189,12 @@ pub fn put_database(all: &mut BTreeMap<String, Database>, name: &str, database: 
     };
 }
 
+fn marks(key: &[u8], value: &[u8]) -> Option<(TableName, Rolled)> {
+    let (table, rolled): (agree::Table, Rolled) =
+        serde_json::from_slice(opened(key, value)?).ok()?;
+    Some((table.into(), rolled))
+}
+
 fn checksum(key: &[u8], value: &[u8]) -> [u8; 4] {
     let mut crc = crc32fast::Hasher::new();
     crc.update(key);
@@ -256,6 +266,12 @@ impl Listing {
             view.range(&[PART], &[PART + 1], |key, value| {
                 let entry = Entry::read(key, value);
                 listing.parts.push(entry.ok_or_else(|| bad("the index has a damaged entry"))?);
+                Ok(())
+            })?;
+            view.range(&[MARKS], &[MARKS + 1], |key, value| {
+                let entry =
+                    marks(key, value).ok_or_else(|| bad("the index has a damaged entry"))?;
+                Arc::make_mut(&mut listing.marks).extend([entry]);
                 Ok(())
             })?;
             view.range(&[TABLE], &[TABLE + 1], |key, value| {
@@ -351,7 +367,8 @@ impl Listing {
     ) -> Result<Self, StoreError> {
         let mut listing = Self::rebuild(dir, registry, problems)?;
         if let Some(old) = old {
-            listing.databases = old.databases;
+            (listing.databases, listing.marks) = (old.databases, old.marks);
+            listing.distrust_rollups();
             listing.next = listing.next.max(old.next);
             listing.know(old.tables.into_values());
             // Rows that are in the journal and in a file are the same rows.
@@ -383,6 +400,9 @@ impl Listing {
                         put_database(&mut listing.databases, &name, database);
                     }
                 }
+                (Some(&MARKS), Some(_)) => {
+                    Arc::make_mut(&mut listing.marks).extend(marks(key, value))
+                }
                 (Some(&TABLE), Some(json)) if key.len() == 5 => {
                     let number = u32::from_be_bytes(crate::journal::record::array_at(key, 1));
                     listing.tables.extend(serde_json::from_slice(json).ok().map(|it| (number, it)));
@@ -390,6 +410,12 @@ impl Listing {
                 _ => {}
             });
         listing
+    }
+
+    /// Has all rollups checked against their rows, since files were lost or found.
+    pub fn distrust_rollups(&mut self) {
+        let all = Arc::make_mut(&mut self.marks).values_mut();
+        all.flat_map(|it| it.rollups.values_mut()).for_each(|marks| marks.dirty = Ranges::all());
     }
 
     /// Takes in tables, or what is new of them.
@@ -533,6 +559,20 @@ impl Index {
             }
             for entry in new.parts.iter().filter(|entry| !before.contains(&entry.number)) {
                 db.put(txn, &entry.key(), &entry.value())?;
+            }
+            if !Arc::ptr_eq(&old.marks, &new.marks) {
+                let key = |rolled: &Rolled| [&[MARKS][..], &rolled.number.to_be_bytes()].concat();
+                let differs = |other: &AllMarks, (name, rolled): &(&TableName, &Rolled)| {
+                    other.get(name) != Some(rolled)
+                };
+                for (_, rolled) in old.marks.iter().filter(|it| differs(&new.marks, it)) {
+                    db.delete(txn, &key(rolled))?;
+                }
+                for (name, rolled) in new.marks.iter().filter(|it| differs(&old.marks, it)) {
+                    let json = serde_json::to_vec(&(agree::Table::from(name), rolled));
+                    let json = json.expect("plain data with simple keys");
+                    db.put(txn, &key(rolled), &sealed(&key(rolled), json))?;
+                }
             }
             let key = |number: &u32| [&[TABLE][..], &number.to_be_bytes()].concat();
             for number in old.tables.keys().filter(|number| !new.tables.contains_key(number)) {

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use tidewire_qos::fnmatch::fnmatch;
+
 /// What may go, and when: whole files, the oldest first. By default everything stays.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Keep {
@@ -16,7 +18,7 @@ pub struct Keep {
 /// How long some tables are kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rule {
-    /// Names of topics and tables; `*` stands for anything.
+    /// Names of topics and tables, as a shell pattern.
     pub tables: String,
     /// Rows older than this may go.
     pub age: Duration,
@@ -48,8 +50,31 @@ impl Keep {
     /// assert_eq!(keep.age("weather"), Some(days(30)));
     /// ```
     pub fn age(&self, table: &str) -> Option<Duration> {
-        self.rules.iter().find(|rule| fits(&rule.tables, table)).map(|rule| rule.age)
+        self.rule(table).map(|rule| rule.age)
     }
+
+    /// The same for a table that has other names, too. A change of the default retention policy changes the name that it goes by,
+    /// and must not leave it to a shorter rule for all tables.
+    pub(crate) fn age_by_any(
+        &self,
+        title: &str,
+        others: impl FnOnce() -> [String; 2],
+    ) -> Option<Duration> {
+        let own = self.rule(title)?;
+        if own.tables != "*" || self.rules.len() == 1 {
+            return Some(own.age);
+        }
+        others().iter().filter_map(|name| self.age(name)).chain([own.age]).max()
+    }
+
+    fn rule(&self, table: &str) -> Option<&Rule> {
+        self.rules.iter().find(|rule| selects(&rule.tables, table))
+    }
+}
+
+/// Whether a name, or a shell pattern as `tidewire record` takes it, selects a topic or table.
+pub(crate) fn selects(pattern: &str, name: &str) -> bool {
+    pattern == "*" || pattern == name || fnmatch(pattern, name)
 }
 
 /// Whether a pattern for tables names a database: it is `*`, or its part before a dot fits.

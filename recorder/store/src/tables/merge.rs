@@ -63,7 +63,7 @@ impl Merger {
     pub fn run(mut self) {
         let shared = self.shared.clone();
         let mut memo = Memo::default();
-        while !self.ending() {
+        while !self.ending() && shared.clock.is_none() {
             let work = shared.changing.lock();
             let merged = self.join().unwrap_or_else(|error| {
                 tracing::error!(%error, "small files stay apart for now");
@@ -80,6 +80,14 @@ impl Merger {
                 }
             }
         }
+    }
+
+    /// Joins files until none are worth it, and removes the expired ones.
+    pub fn maintain(mut self) -> Result<(), StoreError> {
+        let shared = self.shared.clone();
+        let _work = shared.changing.lock();
+        while self.join()? {}
+        shared.expire(&mut Memo::default())
     }
 
     /// Joins some files of each kind, if any are worth it. The caller sees to it that nobody else changes files meanwhile.

@@ -39,6 +39,7 @@ mod write;
 
 pub(crate) use change::Turn;
 pub(crate) use flush::Flusher;
+pub(crate) use keep::selects;
 pub(crate) use merge::{FULL, Merger};
 pub(crate) use parts::{File, Parts, failed};
 

@@ -180,6 +180,7 @@ impl Shared {
             file.remove();
         }
         state.tables.parts = new.into();
+        state.tables.marks = index.listing.marks.clone();
         settle(&mut state.tables);
         let below = state.first_unsealed();
         drop(state);

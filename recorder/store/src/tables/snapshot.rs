@@ -1,7 +1,7 @@
 //! All tables as of one moment.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -10,7 +10,7 @@ use tidewire_table::{DATABASE, Layer, POLICY, Registry, Run, TableName, TableVie
 
 use super::{File, Memory, Parts};
 use crate::StoreError;
-use crate::rollups::Rollup;
+use crate::rollups::{AllMarks, Rollup};
 use crate::volumes::{Borrowed, Volumes};
 
 /// Which databases and tables there are.
@@ -71,6 +71,9 @@ pub struct Tables {
     /// The oldest first.
     pub(crate) memories: Vec<Arc<Memory>>,
     pub(crate) rollups: Arc<[Rollup]>,
+    pub(crate) marks: Arc<AllMarks>,
+    /// The catalog with the tables that are not to be seen.
+    pub(crate) whole: Arc<Catalog>,
 }
 
 impl Tables {
@@ -85,6 +88,12 @@ impl Tables {
         if !catalog.tables.iter().all(|table| sees(&catalog, table)) {
             Arc::make_mut(&mut self.catalog).tables.retain(|table| sees(&catalog, table));
         }
+        self
+    }
+
+    /// The same with all tables again, to read the rollups of those that are seen.
+    pub fn unfiltered(mut self) -> Self {
+        self.catalog = self.whole.clone();
         self
     }
 
@@ -124,7 +133,7 @@ impl Tables {
     /// The files here, and those of volumes that are not here and have rows that a rollup means.
     pub(crate) fn files_since(
         &self,
-        name: &TableName,
+        name: Option<&TableName>,
         rollup: &Rollup,
         open: i64,
     ) -> Result<Vec<Arc<File>>, StoreError> {
@@ -134,9 +143,15 @@ impl Tables {
         });
         for (volume, content) in away {
             let own = self.borrowed.tables(volume, &content)?;
-            files.extend(own.into_iter().filter(|file| file.may_have(name)));
+            files
+                .extend(own.into_iter().filter(|file| name.is_none_or(|name| file.may_have(name))));
         }
         Ok(files)
+    }
+
+    /// Whether other recorders or a tier have something of a range of time.
+    pub fn is_away(&self, times: &Range<i64>) -> bool {
+        self.volumes.away().any(|(_, it)| it.first < times.end && it.last >= times.start)
     }
 
     /// Whether files may go to other recorders, or are there.

@@ -10,7 +10,7 @@ use super::snapshot::Catalog;
 use super::{Keep, Memory, Parts, Tables};
 use crate::StoreError;
 use crate::journal::record::{MAX_BODY, PREFIX, batch_crc, rows_head, rows_len};
-use crate::rollups::Rollup;
+use crate::rollups::{AllMarks, Rollup};
 use crate::store::state::{Shared, State};
 use crate::volumes::{Borrowed, Volumes};
 
@@ -44,6 +44,7 @@ pub struct TableState {
     /// Files of volumes that are not here.
     pub borrowed: Arc<Borrowed>,
     pub rollups: Arc<[Rollup]>,
+    pub marks: Arc<AllMarks>,
 }
 
 impl TableState {
@@ -95,11 +96,17 @@ impl TableState {
             cache: cache.clone(),
             memories,
             rollups: self.rollups.clone(),
+            marks: self.marks.clone(),
+            whole: self.catalog.clone(),
         }
     }
 }
 
 impl Shared {
+    pub fn tables(&self) -> Tables {
+        self.state.lock().tables.snapshot(&self.registry, &self.cache)
+    }
+
     /// Takes rows in and returns their seq.
     pub fn write(&self, batch: Batch) -> Result<u64, StoreError> {
         match encode(batch)? {

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use tidewire_table::TableName;
 
 use super::{Content, Loans};
+use crate::TopicMeta;
 use crate::agree::Agree;
 
 /// Has the files of volumes that are not in a recording.
@@ -57,7 +58,21 @@ pub enum Removal<'a> {
         /// The last one.
         last: i64,
     },
+    /// Those samples of a topic that pass a test.
+    SomeSamples {
+        /// The topic.
+        topic: &'a str,
+        /// The first source time, in ns since the Unix epoch.
+        first: i64,
+        /// The last one.
+        last: i64,
+        /// The test.
+        which: &'a SampleTest<'a>,
+    },
 }
+
+/// Takes the topic, the collection point and the payload of a sample.
+pub type SampleTest<'a> = dyn Fn(&TopicMeta, &str, &[u8]) -> bool + 'a;
 
 impl Removal<'_> {
     /// Whether a volume may have some of it.
@@ -66,7 +81,9 @@ impl Removal<'_> {
         match self {
             Self::Tables(_) => content.rows > 0,
             Self::Rows { first, last, .. } => content.rows > 0 && within(*first, *last),
-            Self::Samples { first, last, .. } => content.samples > 0 && within(*first, *last),
+            Self::Samples { first, last, .. } | Self::SomeSamples { first, last, .. } => {
+                content.samples > 0 && within(*first, *last)
+            }
         }
     }
 }

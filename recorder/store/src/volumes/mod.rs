@@ -28,7 +28,7 @@ use crate::{StoreError, json};
 pub(crate) use borrow::Borrowed;
 pub use borrow::{Heard, Item, Loan, Loans, TopicName};
 pub use content::{Present, Topic};
-pub use lend::{Find, Lend, Removal, lend_by};
+pub use lend::{Find, Lend, Removal, SampleTest, lend_by};
 pub(crate) use lent::{LentSamples, Stored};
 pub use pack::SamplePacker;
 pub use tidewire_table::part::ReadAt;

@@ -135,6 +135,7 @@ async fn answer(
     let turn = shared.queries.turn().await?;
     let patience = Patience::new(shared.options.max_query_time);
     let (here, wanted, sight) = (shared.clone(), patience.wanted(), caller.sight());
+    let sight = sight.deleting_in(parameters.get("rp"));
     let is_chunked = output.chunk.is_some();
     let ask = move |take: &mut Take<'_>| {
         let mut budget = Budget::new(&here.options);

@@ -3,13 +3,12 @@
 use tidewire_influxql::Statement;
 use tidewire_influxql::statement::{Measurement, Origin, Select};
 
-/// Sets it in all measurements without one.
+/// Sets it in all measurements without one. A `DELETE` that named it would keep the rollups, so there it is not set.
 pub fn set(statement: &mut Statement, policy: &str) {
     let all = |from: &mut Vec<Measurement>| from.iter_mut().for_each(|one| set_one(one, policy));
     match statement {
         Statement::Select(select) => set_select(select, policy),
         Statement::Show(show) => all(&mut show.from),
-        Statement::Delete(delete) | Statement::DropSeries(delete) => all(&mut delete.from),
         _ => {}
     }
 }

@@ -1,7 +1,15 @@
 //! Rollups: what there was in each window of time, kept longer than the rows themselves.
 //!
-//! A rollup is a table like any other, in a retention policy of its own. `rollups.json` says how far each one has come, so that
-//! whoever reads knows which windows it has whole.
+//! A rollup is a table like any other, in a retention policy of its own. `rollups.json` says how far each one has come. The
+//! [`Marks`] in the index say, for each table, which windows are dirty and where rows have expired
+//! (`docs/decisions/0021-rollup-marks.md`).
+
+mod build;
+mod changed;
+mod coverage;
+mod expiry;
+pub(crate) mod marks;
+mod ranges;
 
 use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
@@ -11,8 +19,15 @@ use std::sync::atomic::Ordering;
 use serde::{Deserialize, Serialize};
 use tidewire_table::{POLICY, TableName};
 
-use crate::tables::{Tables, failed, fits};
-use crate::{Store, StoreError, StoreReader, files};
+use crate::tables::selects;
+use crate::{Store, StoreError, files};
+
+pub use build::{Basis, Built};
+pub use coverage::Coverage;
+pub use expiry::Expiring;
+pub use marks::{AllMarks, Marks, Rolled};
+pub use ranges::Ranges;
+pub(crate) use ranges::floor;
 
 /// File name inside a recording.
 const FILE: &str = "rollups.json";
@@ -20,10 +35,13 @@ const FILE: &str = "rollups.json";
 /// First letters of the retention policies that have rollups.
 const PREFIX: &str = "rollup_";
 
+/// The column of a rollup that counts the rows of a window.
+pub const ROWS: &str = "_rows";
+
 /// Rollups of some topics and tables, and how far they have come.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rollup {
-    /// Names of topics and tables; `*` stands for anything.
+    /// Names of topics and tables, as a shell pattern.
     pub tables: String,
     /// How long a window is, in ns. Windows follow each other from the Unix epoch on.
     pub every: i64,
@@ -31,7 +49,7 @@ pub struct Rollup {
     pub through: u64,
     /// Windows before this time are whole, ns since the Unix epoch.
     pub until: i64,
-    /// Rows before this time may be gone: their windows stay as they are.
+    /// Rows of all its tables may have expired before this time. Earlier releases wrote it; now the [`Marks`] say this for each table.
     pub fixed: i64,
     /// Windows before this time may be gone themselves.
     pub from: i64,
@@ -88,7 +106,7 @@ impl Rollup {
 
     /// Whether it is for a topic or table of this name.
     pub fn is_for(&self, name: &str) -> bool {
-        fits(&self.tables, name)
+        selects(&self.tables, name)
     }
 
     /// Whether a table has rollups of others.
@@ -184,107 +202,5 @@ impl Store {
         let table = catalog.tables.iter().find(|table| catalog.title(table) == name);
         let age = table.map_or_else(|| keep.age(name), |table| shared.age(&keep, table));
         shared.cutoff(age)
-    }
-}
-
-impl Tables {
-    /// How far the recording's rollups have come.
-    pub fn rollups(&self) -> &[Rollup] {
-        &self.rollups
-    }
-
-    /// The windows before the end of a rollup that a table has changed since: by rows that came later than those in it, or whose time
-    /// is `open` or later.
-    ///
-    /// # Errors
-    /// A file cannot be read. What is damaged is passed over.
-    pub fn changed(
-        &self,
-        name: &TableName,
-        rollup: &Rollup,
-        open: i64,
-    ) -> Result<Windows, StoreError> {
-        let mut windows = Windows::new();
-        self.times_since(name, rollup, open, &mut |times, from| {
-            rollup.add(times.iter().copied().filter(|time| *time >= from), &mut windows);
-        })?;
-        Ok(windows)
-    }
-
-    /// The first time of a table's rows that a rollup does not know yet, ns since the Unix epoch; `i64::MAX` if it knows all that
-    /// it can.
-    ///
-    /// # Errors
-    /// As for [`Self::changed`].
-    pub fn unrolled_since(&self, name: &TableName, rollup: &Rollup) -> Result<i64, StoreError> {
-        let mut first = i64::MAX;
-        let take = &mut |times: &[i64], _| first = first.min(rollup.first(times));
-        self.times_since(name, rollup, i64::MAX, take)?;
-        Ok(first)
-    }
-
-    /// Hands over times of rows, and from which on they are meant: of those that came later than what a rollup has all, of others
-    /// from `open` on.
-    fn times_since(
-        &self,
-        name: &TableName,
-        rollup: &Rollup,
-        open: i64,
-        take: &mut dyn FnMut(&[i64], i64),
-    ) -> Result<(), StoreError> {
-        let Some(table) = self.registry.find(name) else { return Ok(()) };
-        for file in self.files_since(name, rollup, open)? {
-            let Some(from) = rollup.since(file.entry.seq, (file.entry.min, file.entry.max), open)
-            else {
-                continue;
-            };
-            let part = match file.open(&self.registry, &self.cache) {
-                Err(StoreError::Damaged { .. }) => continue,
-                part => part?,
-            };
-            for own in part.of_table(table.id) {
-                let is_meant = |at: &usize| {
-                    let (first, last) = own.block_times(*at);
-                    first < rollup.until && last >= from
-                };
-                for block in (0..own.blocks()).filter(is_meant) {
-                    match own.block_rows(block).map_err(failed) {
-                        Err(StoreError::Damaged { .. }) => {}
-                        rows => take(&rows?.times, from),
-                    }
-                }
-            }
-        }
-        for (seq, run) in self.memories.iter().filter_map(|all| all.runs.get(&table.id)).flatten() {
-            if let Some(from) = run.times().and_then(|times| rollup.since(*seq, times, open)) {
-                take(&run.times, from);
-            }
-        }
-        Ok(())
-    }
-}
-
-impl StoreReader {
-    /// As [`Tables::changed`], for a topic.
-    ///
-    /// # Errors
-    /// A file cannot be read. What is damaged is passed over.
-    pub fn changed(&self, topic: &str, rollup: &Rollup, open: i64) -> Result<Windows, StoreError> {
-        let mut windows = Windows::new();
-        self.times_since(topic, rollup, open, &mut |times, from| {
-            rollup.add(times.iter().copied().filter(|time| *time >= from), &mut windows);
-        })?;
-        Ok(windows)
-    }
-
-    /// As [`Tables::unrolled_since`], for a topic.
-    ///
-    /// # Errors
-    /// As for [`Self::changed`].
-    pub fn unrolled_since(&self, topic: &str, rollup: &Rollup) -> Result<i64, StoreError> {
-        let mut first = i64::MAX;
-        let take = &mut |times: &[i64], _| first = first.min(rollup.first(times));
-        self.times_since(topic, rollup, i64::MAX, take)?;
-        Ok(first)
     }
 }

@@ -1,0 +1,112 @@
+//! Which rollup stands for which time of a query. SQL, InfluxQL and Flux all choose here.
+
+use std::ops::RangeInclusive;
+
+use tidewire_store::rollups::{Coverage, Ranges};
+use tidewire_store::{StoreError, Tables};
+
+use super::told::{cut, missing, partial, pending};
+use crate::damage::Damage;
+use crate::rows::Extent;
+
+/// Ranges of clean windows that a query reads. The rows of shorter ones are read.
+const MAX_CLEAN_RANGES: usize = 4;
+
+/// Leaves out what expired before the first window that any of the rollups has.
+pub(crate) fn trimmed(
+    mut all: Vec<Coverage>,
+    tables: &Tables,
+) -> Result<Vec<Coverage>, StoreError> {
+    let mut first = i64::MAX;
+    for one in all.iter().filter(|one| !one.kept.is_empty() || !one.partial.is_empty()) {
+        // What is damaged is reported where it is read.
+        let view = tables.view_past_damage(&one.table, &(i64::MIN..=i64::MAX), &mut |_| {})?;
+        let times = view.and_then(|view| Extent::of(&view).times);
+        first = first.min(times.map_or(i64::MAX, |(first, _)| first));
+    }
+    all.iter_mut().for_each(|one| one.gone = one.gone.within(&(first..i64::MAX).into()));
+    Ok(all)
+}
+
+/// Where rows of a query may have expired.
+pub(super) fn gone(all: &[&Coverage], times: &RangeInclusive<i64>) -> Ranges {
+    let gone: Ranges = all.iter().flat_map(|one| one.gone.iter()).collect();
+    gone.within(&times.clone().into())
+}
+
+/// For each rollup the windows that stand for expired rows. A window counts where it begins. The longest windows that fit the query's
+/// groups go first, then the shortest of the others, and last those that may lack rows.
+pub(super) fn for_expired(
+    all: &[&Coverage],
+    fits: &[bool],
+    times: &RangeInclusive<i64>,
+    damage: &Damage,
+) -> Vec<Ranges> {
+    let (gone, mut chosen) = (gone(all, times), vec![Ranges::default(); all.len()]);
+    let Some(until) = gone.hull().map(|hull| hull.end) else { return chosen };
+    let mut order: Vec<usize> = (0..all.len()).collect();
+    order.sort_by_key(|at| if fits[*at] { -all[*at].every } else { all[*at].every });
+    let taken = |chosen: &[Ranges]| chosen.iter().flat_map(Ranges::iter).collect::<Ranges>();
+    let beginning = |every| {
+        let from = Ranges::from(*times.start()..i64::MAX).inward(every);
+        from.within(&Ranges::from(i64::MIN..=*times.end()).outward(every))
+    };
+    for &at in &order {
+        let (every, has) = (all[at].every, all[at].kept.within(&beginning(all[at].every)));
+        let mut claim = gone.minus(&taken(&chosen)).outward(every).within(&has);
+        for (other, theirs) in all.iter().zip(&mut chosen) {
+            // Both end where a window of each does.
+            let common = (every / gcd(every, other.every)).saturating_mul(other.every);
+            let shared = claim.within(theirs).outward(common).within(theirs);
+            claim = claim.union(&shared.outward(every).within(&has));
+            *theirs = theirs.minus(&claim).inward(other.every);
+        }
+        chosen[at] = claim;
+    }
+    for &at in &order {
+        let (one, taken) = (all[at], taken(&chosen));
+        let has = one.partial.within(&beginning(one.every)).minus(&taken.outward(one.every));
+        let last_resort = gone.outward(one.every).within(&has);
+        if !last_resort.is_empty() {
+            damage.remark(partial(until));
+        }
+        chosen[at] = chosen[at].union(&last_resort);
+        if !chosen[at].within(&one.pending).is_empty() {
+            damage.remark(pending(until));
+        }
+    }
+    let asked = Ranges::from(times.clone());
+    let whole = order.first().map_or(asked.clone(), |at| asked.inward(all[*at].every));
+    let from = all.iter().map(|one| one.from).min().unwrap_or(i64::MAX);
+    let lacking = gone.minus(&taken(&chosen)).within(&(from..i64::MAX).into());
+    if !lacking.within(&whole).is_empty() {
+        damage.remark(missing(until));
+    }
+    if !lacking.minus(&whole).is_empty() || !taken(&chosen).minus(&asked).is_empty() {
+        damage.remark(cut(until));
+    }
+    chosen
+}
+
+/// Adds the clean windows of the first rollup that fits and has some: they spare reading the rows.
+pub(super) fn add_clean(
+    all: &[&Coverage],
+    fits: &[bool],
+    times: &RangeInclusive<i64>,
+    chosen: &mut [Ranges],
+) {
+    let taken: Ranges = chosen.iter().flat_map(Ranges::iter).collect();
+    let free = Ranges::from(times.clone()).minus(&taken).minus(&gone(all, times));
+    for ((one, _), chosen) in all.iter().zip(fits).zip(chosen).filter(|((_, fits), _)| **fits) {
+        let mut clean: Vec<_> = free.within(&one.clean).inward(one.every).iter().collect();
+        clean.sort_by_key(|range| std::cmp::Reverse(range.start.abs_diff(range.end)));
+        if !clean.is_empty() {
+            *chosen = chosen.union(&clean.into_iter().take(MAX_CLEAN_RANGES).collect());
+            return;
+        }
+    }
+}
+
+pub(super) fn gcd(a: i64, b: i64) -> i64 {
+    if b == 0 { a } else { gcd(b, a % b) }
+}

@@ -1,0 +1,101 @@
+//! One recorder: a store on a simulated clock, its rollups, its server, and its part in a cluster.
+
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::AtomicI64;
+use std::time::{Duration, Instant};
+
+use tidewire_cluster::{Cluster, ClusterOptions};
+use tidewire_query::rollup::{Maker, Wanted};
+use tidewire_server::{Server, ServerOptions};
+use tidewire_store::tables::{Keep, Rule};
+use tidewire_store::{Store, StoreOptions};
+
+pub struct Node {
+    server: Server,
+    pub maker: Maker,
+    pub cluster: Option<Cluster>,
+    pub store: Arc<Store>,
+}
+
+pub fn until(what: &str, mut is_done: impl FnMut() -> bool) {
+    let began = Instant::now();
+    while !is_done() {
+        assert!(began.elapsed() < Duration::from_secs(90), "gave up waiting until {what}");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+impl Node {
+    /// `cluster` has its own address, and that of a member.
+    pub fn start(
+        dir: &Path,
+        clock: &Arc<AtomicI64>,
+        cluster: Option<(SocketAddr, Option<SocketAddr>)>,
+    ) -> Self {
+        Cluster::prepare(dir).unwrap();
+        let options =
+            StoreOptions { commit_interval: Duration::from_millis(1), ..Default::default() };
+        let store = Arc::new(Store::open_simulated(dir, options, clock.clone()).unwrap());
+        let cluster = cluster.map(|(own, member)| {
+            let mut options = ClusterOptions::new(own);
+            options.join = member.iter().map(SocketAddr::to_string).collect();
+            Cluster::start(&store, options).unwrap()
+        });
+        let options = ServerOptions { http: "127.0.0.1:0".parse().unwrap(), ..Default::default() };
+        let server = Server::start(store.clone(), options).unwrap();
+        Self { server, maker: Maker::new(store.clone(), Vec::new()), cluster, store }
+    }
+
+    pub fn configure(&mut self, days: Option<i64>, has_fine: bool) {
+        let lengths =
+            [3600, 1800].into_iter().take(1 + usize::from(has_fine)).map(Duration::from_secs);
+        let wanted: Vec<_> =
+            lengths.map(|every| Wanted { tables: "?*".into(), every, keep: None }).collect();
+        let patterns: Vec<_> =
+            wanted.iter().map(|it| (it.tables.clone(), it.every.as_nanos() as i64)).collect();
+        let rules = days.map(|days| Rule {
+            tables: "*".into(),
+            age: Duration::from_secs(days as u64 * 86_400),
+        });
+        self.store
+            .configure_rollups(
+                &patterns,
+                Some(Keep { rules: rules.into_iter().collect(), ..Keep::default() }),
+            )
+            .unwrap();
+        self.maker = Maker::new(self.store.clone(), wanted);
+    }
+
+    pub fn stop(self, is_kill: bool) {
+        let Self { server, maker, cluster, store } = self;
+        drop((server, maker, cluster));
+        until("the store is free", || Arc::strong_count(&store) == 1);
+        let store = Arc::into_inner(store).unwrap();
+        if is_kill { store.abandon() } else { store.close().unwrap() }
+    }
+
+    /// The head and the body of a response that has a status of 200 or 204.
+    pub fn post(&self, path: &str, kind: &str, body: &str) -> Result<(String, String), String> {
+        let (mut stream, mut answer) =
+            (TcpStream::connect(self.server.address()).unwrap(), String::new());
+        let head = format!(
+            "POST {path} HTTP/1.0\r\nhost: localhost\r\ncontent-type: {kind}\r\ncontent-length: {}",
+            body.len()
+        );
+        stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).unwrap();
+        stream.read_to_string(&mut answer).unwrap();
+        match answer.split_once("\r\n\r\n") {
+            Some((head, text)) if head[9..].starts_with("20") && !text.contains("\"error\"") => {
+                Ok((head.into(), text.into()))
+            }
+            _ => Err(format!("{body}: {answer}")),
+        }
+    }
+
+    pub fn influxql(&self, query: &str) -> Result<String, String> {
+        self.post("/query?epoch=ns", "application/vnd.influxql", query).map(|(_, text)| text)
+    }
+}

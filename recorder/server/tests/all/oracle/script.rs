@@ -1,0 +1,99 @@
+//! The steps of a run, and how a seed makes them.
+
+use std::ops::Range;
+
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+
+pub const MINUTE: i64 = 60_000_000_000;
+pub const HOUR: i64 = 60 * MINUTE;
+pub const DAY: i64 = 24 * HOUR;
+/// Midnight in 2040. The real clock finds nothing old.
+pub const START: i64 = 25_600 * DAY;
+
+/// The last one is a topic. Its `x` is the size of a sample.
+pub const TABLES: [&str; 3] = ["m", "odd name,é", "t"];
+pub const TOPIC: usize = 2;
+
+/// Table, series and time.
+pub type Key = (usize, u8, i64);
+/// The fields `x` and `y`. Whole numbers are written as integers.
+pub type Fields = [Option<f64>; 2];
+
+#[derive(Clone, Debug)]
+pub enum Step {
+    Write(Vec<(Key, Fields)>),
+    Delete {
+        table: usize,
+        series: Option<u8>,
+        times: Range<i64>,
+    },
+    Drop(usize),
+    /// Days that `--keep` keeps.
+    Keep(Option<i64>),
+    /// Days that the retention policy keeps; 0 is for ever.
+    Alter(i64),
+    /// Whether there is a rollup of 30 minutes beside that of an hour.
+    FineRollup(bool),
+    Roll,
+    Flush,
+    Maintain,
+    Pass(i64),
+    Restart {
+        is_kill: bool,
+    },
+    ToTier,
+    FromTier,
+    Restore,
+}
+
+/// Each step has a number that chooses its node and the queries after it.
+pub fn generate(seed: u64, steps: usize) -> Vec<(Step, u64)> {
+    let (mut random, mut now) = (StdRng::seed_from_u64(seed), START);
+    let mut days = vec![START - 60 * DAY, START - 20 * DAY, START];
+    let mut step = |r: &mut StdRng| {
+        let (table, day) = (r.random_range(0..TABLES.len()), days[r.random_range(0..days.len())]);
+        let time = |r: &mut StdRng| day + r.random_range(-10..2) * 15 * MINUTE;
+        match r.random_range(0..40) {
+            0..12 => Step::Write(
+                (0..r.random_range(1..10))
+                    .map(|_| {
+                        let x = f64::from(r.random_range(2..200))
+                            / if table == TOPIC || r.random_bool(0.9) { 1.0 } else { 2.0 };
+                        let fields = match r.random_range(0..4) {
+                            0 if table != TOPIC => [None, Some(x)],
+                            1 if table != TOPIC => [Some(x), Some(-x)],
+                            _ => [Some(x), None],
+                        };
+                        ((table, r.random_range(0..2), time(r)), fields)
+                    })
+                    .collect(),
+            ),
+            12..16 => {
+                let (from, series) = (time(r), r.random_bool(0.5).then(|| r.random_range(0..2)));
+                Step::Delete {
+                    table,
+                    series,
+                    times: from..from + r.random_range(1..9) * 15 * MINUTE,
+                }
+            }
+            16 if r.random_bool(0.5) => Step::Drop(table),
+            17 | 18 => Step::Keep([None, Some(7), Some(30)][r.random_range(0..3)]),
+            19 => Step::Alter([0, 10, 40][r.random_range(0..3)]),
+            20 => Step::FineRollup(r.random_bool(0.6)),
+            21..24 => Step::Flush,
+            24..29 => Step::Maintain,
+            29 | 30 => {
+                let by = [HOUR, 3 * DAY, 12 * DAY, 365 * DAY][r.random_range(0..4)];
+                now += by;
+                days.push(now);
+                Step::Pass(by)
+            }
+            31 => Step::Restart { is_kill: r.random_bool(0.5) },
+            32 => [Step::ToTier, Step::ToTier, Step::FromTier, Step::Restore][r.random_range(0..4)]
+                .clone(),
+            _ => Step::Roll,
+        }
+    };
+    (0..steps).map(|_| (step(&mut random), random.random())).collect()
+}

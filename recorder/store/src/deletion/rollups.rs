@@ -1,0 +1,167 @@
+//! What a deletion does to rollups.
+//!
+//! Windows that it covers are deleted. One that it cuts is deleted and built again from the rows that are left. If rows of that
+//! window have expired, this is not possible: then it counts where it begins, as in queries.
+
+use std::collections::HashMap;
+use std::ops::{ControlFlow, RangeInclusive};
+
+use tidewire_table::{TableName, Value, Want};
+
+use super::predicate::Predicate;
+use super::{Deletion, Selected, matching};
+use crate::StoreError;
+use crate::agree::tags_of;
+use crate::rollups::marks::{add, rollup_table, source_of};
+use crate::rollups::{ROWS, Ranges, floor};
+use crate::store::state::Shared;
+use crate::tables::{Tables, failed};
+
+impl Shared {
+    /// Before anything is removed: marks the windows dirty, or the rows as expired where their rollups stay.
+    pub(super) fn mark_deleted(
+        &self,
+        tables: &Tables,
+        selected: &[Selected],
+        deletion: &Deletion,
+    ) -> Result<(), StoreError> {
+        let is_marked = |it: &Selected| {
+            tables.marks.contains_key(&it.table) || source_of(&tables.marks, &it.table).is_some()
+        };
+        if !selected.iter().any(is_marked) {
+            return Ok(());
+        }
+        let times = Ranges::from(deletion.times());
+        self.update_marks(|all| {
+            for one in selected {
+                let own = source_of(all, &one.table).filter(|_| !one.is_topic);
+                let rolled = all.get_mut(own.as_ref().map_or(&one.table, |(source, _)| source));
+                let Some(rolled) = rolled.filter(|it| own.is_some() || it.is_topic == one.is_topic)
+                else {
+                    continue;
+                };
+                rolled.version += 1;
+                for (every, marks) in &mut rolled.rollups {
+                    let is_built = marks.dirty != Ranges::all();
+                    match &own {
+                        Some((_, own)) if own != every => {}
+                        None if one.keeps_rollups => {
+                            let closed =
+                                one.extent.within(&(i64::MIN..floor(deletion.now, *every)).into());
+                            add(
+                                if is_built { &mut marks.expired } else { &mut marks.lost },
+                                &closed,
+                            );
+                            add(&mut marks.dirty, &one.extent.minus(&closed));
+                        }
+                        _ => add(&mut marks.dirty, &times),
+                    }
+                }
+            }
+        })
+    }
+
+    /// After all is removed: only the windows that were cut are still dirty.
+    pub(super) fn unmark_deleted(
+        &self,
+        before: &Tables,
+        selected: &[Selected],
+        deletion: &Deletion,
+    ) -> Result<(), StoreError> {
+        let selected = selected.iter().filter(|one| !one.keeps_rollups);
+        let known = selected.filter_map(|one| {
+            Some((
+                &one.table,
+                before.marks.get(&one.table).filter(|it| it.is_topic == one.is_topic)?,
+            ))
+        });
+        let known: Vec<_> = known.collect();
+        if known.is_empty() {
+            return Ok(());
+        }
+        self.update_marks(|all| {
+            for (table, before) in known {
+                // Else rows of a rollup have expired meanwhile.
+                let rolled = all.get_mut(table).filter(|it| it.version == before.version + 1);
+                for (every, marks) in rolled.into_iter().flat_map(|it| &mut it.rollups) {
+                    let Some(before) = before.rollups.get(every) else { continue };
+                    let whole = Ranges::from(deletion.times()).inward(*every);
+                    marks.dirty = marks.dirty.minus(&whole.minus(&before.dirty));
+                    if deletion.condition.is_empty() {
+                        marks.expired = marks.expired.minus(&whole);
+                        marks.lost = marks.lost.minus(&whole);
+                    }
+                }
+            }
+        })
+    }
+
+    /// Removes the rows of a table's rollups. `tables` still has the rows that are deleted.
+    pub(super) fn delete_windows(
+        &self,
+        tables: &Tables,
+        one: &Selected,
+        predicate: &Predicate<'_>,
+    ) -> Result<(), StoreError> {
+        let rolled = tables.marks.get(&one.table).filter(|it| it.is_topic == one.is_topic);
+        let (first, last) = (predicate.deletion.first, predicate.deletion.last);
+        for (every, marks) in rolled.into_iter().flat_map(|it| &it.rollups) {
+            let (table, start) = (rollup_table(&one.table, *every), floor(first, *every));
+            let Some(view) = tables.view(&table, &(start..=last))? else { continue };
+            let series = matching(&view, predicate, &(start..=last));
+            let cut = start..=start.saturating_add(every - 1);
+            let whole = match marks.gone().overlaps(&(start..cut.end().saturating_add(1))) {
+                _ if start == first => Vec::new(),
+                false => series.clone(),
+                true if one.is_topic => Vec::new(),
+                true => with_all_rows(tables, &one.table, &table, &series, &cut)?,
+            };
+            for (series, times) in [(whole, start..=start), (series, first..=last)] {
+                if !series.is_empty() {
+                    self.remove_rows(&table, &series, &times)?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Those series of a rollup of which no row of a window has expired.
+fn with_all_rows(
+    tables: &Tables,
+    source: &TableName,
+    rollup: &TableName,
+    series: &[u32],
+    window: &RangeInclusive<i64>,
+) -> Result<Vec<u32>, StoreError> {
+    let (Some(rows), Some(windows)) = (tables.view(source, window)?, tables.view(rollup, window)?)
+    else {
+        return Ok(Vec::new());
+    };
+    let Some(field) = windows.fields().iter().position(|field| *field.name == *ROWS) else {
+        return Ok(Vec::new());
+    };
+    let (mut counted, fields) = (HashMap::new(), [field]);
+    let want = Want { times: window.clone(), ..Want::new(series, &fields) };
+    let read = windows.read(&want, &mut |series, piece| {
+        if let Some(Value::Integer(count)) = piece.cells[0].and_then(|it| it.get(piece.rows.start))
+        {
+            counted.insert(series, count);
+        }
+        ControlFlow::Continue(())
+    });
+    read.map_err(failed)?;
+    let mut whole = Vec::new();
+    for (series, tags) in series.iter().zip(tags_of(windows.all_series(), series)) {
+        let own = rows.all_series().find(tags.iter().map(|(tag, value)| (&**tag, &**value)));
+        let mut left = 0;
+        let want = Want { times: window.clone(), ..Want::new(own.as_slice(), &[]) };
+        let read = rows.read(&want, &mut |_, piece| {
+            left += piece.rows.len() as i64;
+            ControlFlow::Continue(())
+        });
+        read.map_err(failed)?;
+        whole.extend(counted.get(series).filter(|count| left >= **count).map(|_| *series));
+    }
+    Ok(whole)
+}
