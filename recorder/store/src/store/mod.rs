@@ -64,6 +64,9 @@ pub use feed::{Feed, News};
 pub use recover::{JOURNAL, Recovery};
 pub use stats::{StoreStats, TopicStats, disk_bytes};
 
+/// Bytes of decoded columns that the stores and readers of a process cache together, by default.
+pub const CACHE: usize = Cache::SHARED_BYTES;
+
 /// An open recording: appends go to the journal first and to the shards behind it.
 ///
 /// All methods may be called from several threads. Dropping it closes it.
