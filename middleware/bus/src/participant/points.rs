@@ -81,8 +81,11 @@ impl Points {
         shm: Option<&ShmDomain>,
         dds: Option<&DdsParticipant>,
     ) -> Arc<str> {
-        if let Some(known) = self.names.read().get(prefix).filter(|known| known.holds()) {
-            return known.name.clone();
+        // DDS may find a participant of this host before shared memory does.
+        let is_named_now = || shm.is_some_and(|shm| shm.name_of(prefix).is_some());
+        let known = self.names.read().get(prefix).filter(|known| known.holds()).cloned();
+        if let Some(known) = known.filter(|known| known.until.is_none() || !is_named_now()) {
+            return known.name;
         }
         let name = shm
             .and_then(|shm| shm.name_of(prefix))
