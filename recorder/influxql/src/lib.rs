@@ -100,6 +100,7 @@ mod run;
 mod sketch;
 mod source;
 pub mod statement;
+mod totals;
 mod value;
 
 pub use error::{ParseError, QueryError};
@@ -112,4 +113,5 @@ pub use source::{
     TakePiece,
 };
 pub use statement::Statement;
+pub use totals::Totals;
 pub use value::{FieldType, Value};

@@ -148,20 +148,28 @@ impl Stretch<'_> {
         // Each with its start, what the rollup has of expired rows, and the rows at those times and at others.
         let mut windows: Vec<(i64, Option<Window>, [Window; 2])> = Vec::new();
         self.rows.scan(&self.scan(&[series], &fields), &mut |_, chunk| {
-            for (row, time) in chunk.times.iter().enumerate() {
-                if windows
-                    .last()
-                    .is_none_or(|(start, ..)| *time >= start.saturating_add(self.every))
-                {
-                    let start = time.div_euclid(self.every).saturating_mul(self.every);
-                    let kept = old.get(&start).filter(|_| self.is_gone(start)).map(Window::of);
+            let mut from = 0;
+            while let Some(time) = chunk.times.get(from) {
+                let start = time.div_euclid(self.every).saturating_mul(self.every);
+                if windows.last().is_none_or(|last| last.0 != start) {
+                    let kept = old.get(&start).filter(|_| self.is_gone(start));
                     let known = Window::new(if kept.is_some() { fields.len() } else { 0 });
+                    let kept = kept.map(|row| Window::of(start, row));
                     windows.push((start, kept, [known, Window::new(fields.len())]));
                 }
-                if let Some((start, kept, [known, late])) = windows.last_mut() {
-                    let is_known = kept.as_ref().is_some_and(|kept| kept.may_have(time - *start));
-                    if is_known { known } else { late }.push(time - *start, chunk.columns, row);
+                let Some((_, kept, [known, late])) = windows.last_mut() else { break };
+                let rest = &chunk.times[from..];
+                let mut count =
+                    rest.partition_point(|time| *time < start.saturating_add(self.every)).max(1);
+                let is_known = kept.as_ref().is_some_and(|kept| kept.may_have(time - start));
+                if let Some(kept) = kept {
+                    count = rest[..count]
+                        .iter()
+                        .take_while(|time| kept.may_have(**time - start) == is_known)
+                        .count();
                 }
+                if is_known { known } else { late }.push(start, chunk, from..from + count);
+                from += count;
             }
             ControlFlow::Continue(())
         })?;

@@ -9,7 +9,10 @@ const MAX_RUNS: usize = 8;
 
 /// Runs of times at equal distances, in ns from the start of the window.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Times(Vec<Run>);
+pub(super) struct Times(Vec<Run>, IsJoined);
+
+/// Whether its runs were joined into one.
+type IsJoined = bool;
 
 #[derive(Clone, Copy, Debug)]
 struct Run {
@@ -26,7 +29,7 @@ impl Times {
             let mut numbers = text.split(':').map(|it| it.parse().ok().filter(|it| *it >= 0));
             Some(Run { first: numbers.next()??, last: numbers.next()??, step: numbers.next()?? })
         };
-        text.split(' ').map(run).collect::<Option<_>>().map(Self)
+        text.split(' ').map(run).collect::<Option<_>>().map(|runs| Self(runs, false))
     }
 
     pub(super) fn contains(&self, time: i64) -> bool {
@@ -40,8 +43,20 @@ impl Times {
         self.0.iter().map(|run| (run.first, run.last)).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
     }
 
-    /// Adds a time after all others.
-    pub(super) fn push(&mut self, time: i64) {
+    /// Adds ascending times after all others, in a window that begins at `start`.
+    pub(super) fn extend(&mut self, start: i64, times: &[i64]) {
+        // Every time between the ends of such a run is in it.
+        let is_dense = |all: &Self| matches!(all.0[..], [Run { step: 1, .. }]) && all.1;
+        for time in times {
+            if let (true, Some(last)) = (is_dense(self), times.last()) {
+                self.0[0].last = last - start;
+                return;
+            }
+            self.push(time - start);
+        }
+    }
+
+    fn push(&mut self, time: i64) {
         match self.0.last_mut() {
             Some(run) if run.step == 0 || run.step == time - run.last => {
                 (run.step, run.last) = (time - run.last, time)
@@ -58,7 +73,7 @@ impl Times {
         self.0.extend(runs);
         if let Some((first, last)) = self.ends().filter(|_| self.0.len() > MAX_RUNS) {
             let step = self.0.iter().flat_map(|run| [run.first - first, run.step]).fold(0, gcd);
-            self.0 = vec![Run { first, last, step }];
+            *self = Self(vec![Run { first, last, step }], true);
         }
     }
 }

@@ -1,19 +1,17 @@
 //! One window of one series: from its rows to a row of the rollup, and back.
 
 use std::cmp::Ordering;
+use std::ops::Range;
 
-use tidewire_influxql::{Cells, Column, Field, Sketch, Value};
+use tidewire_influxql::{Chunk, Field, Totals, Value};
 use tidewire_store::rollups::ROWS;
 
 use super::KEPT;
-use super::read::{sketch_of, value};
+use super::read::sketch_of;
 use super::times::Times;
 
 /// The column with the [`Times`] of a window's rows.
 const TIMES: &str = "_times";
-
-/// Numbers that go into a sketch together.
-const SKETCH_BATCH: usize = 4096;
 
 /// The values of [`columns`].
 pub(super) type Row = Vec<Value>;
@@ -31,156 +29,83 @@ pub(super) struct Window {
     pub(super) rows: u64,
     /// `None` if an earlier release did not note them.
     times: Option<Times>,
-    fields: Vec<Summary>,
-    /// It has NaN, infinity or a sum out of range, which SQL and InfluxQL treat differently.
-    pub(super) is_inexact: bool,
-}
-
-#[derive(Clone, Default)]
-struct Summary {
-    count: u64,
-    float: f64,
-    whole: i128,
-    min: Value,
-    max: Value,
-    first: (i64, Value),
-    last: (i64, Value),
-    sketch: Sketch,
-    unsketched: Vec<f64>,
-}
-
-fn order(a: &Value, b: &Value) -> Option<Ordering> {
-    match (a, b) {
-        (Value::Integer(a), Value::Integer(b)) => Some(a.cmp(b)),
-        (Value::Unsigned(a), Value::Unsigned(b)) => Some(a.cmp(b)),
-        (Value::Boolean(a), Value::Boolean(b)) => Some(a.cmp(b)),
-        _ => a.as_f64()?.partial_cmp(&b.as_f64()?),
-    }
+    fields: Vec<Totals>,
 }
 
 /// Whether a stored cell is this one. Its column may have become floats since.
 pub(super) fn is_same(a: &Value, b: &Value) -> bool {
-    a == b || order(a, b) == Some(Ordering::Equal)
+    a == b || Totals::order(a, b) == Some(Ordering::Equal)
 }
 
-impl Summary {
-    fn add_to_sum(&mut self, value: &Value) {
-        match *value {
-            Value::Float(value) => self.float += value,
-            Value::Integer(value) => self.whole += i128::from(value),
-            Value::Unsigned(value) => self.whole += i128::from(value),
-            _ => {}
-        }
+/// In the order of [`KEPT`], and whether they are exact.
+fn cells(totals: Totals) -> ([Value; KEPT.len()], bool) {
+    if totals.count == 0 {
+        return (Default::default(), !totals.has_nan);
     }
-
-    fn reach(&mut self, min: &Value, max: &Value) {
-        if self.min.is_null() || order(min, &self.min) == Some(Ordering::Less) {
-            self.min = min.clone();
-        }
-        if self.max.is_null() || order(max, &self.max) == Some(Ordering::Greater) {
-            self.max = max.clone();
-        }
-    }
-
-    fn push(&mut self, time: i64, value: Value) {
-        self.add_to_sum(&value);
-        if !matches!(value, Value::Text(_)) {
-            self.reach(&value, &value);
-        }
-        self.unsketched.extend(value.as_f64());
-        if self.unsketched.len() == SKETCH_BATCH {
-            self.sketch.extend(self.unsketched.drain(..));
-        }
-        if self.count == 0 {
-            self.first = (time, value.clone());
-        }
-        (self.count, self.last) = (self.count + 1, (time, value));
-    }
-
-    fn merge(&mut self, other: Self) {
-        if other.count == 0 {
-            return;
-        }
-        self.reach(&other.min, &other.max);
-        if self.count == 0 || other.first.0 < self.first.0 {
-            self.first = other.first;
-        }
-        if self.count == 0 || other.last.0 > self.last.0 {
-            self.last = other.last;
-        }
-        self.sketch.merge(&other.sketch);
-        self.sketch.extend(other.unsketched);
-        self.count += other.count;
-        self.float += other.float;
-        self.whole += other.whole;
-    }
-
-    /// In the order of [`KEPT`], and whether they are exact.
-    fn cells(mut self) -> ([Value; KEPT.len()], bool) {
-        if self.count == 0 {
-            return (Default::default(), true);
-        }
-        self.sketch.extend(self.unsketched.drain(..));
-        let total = self.float + self.whole as f64;
-        let float = |value: f64| if value.is_nan() { Value::Null } else { Value::Float(value) };
-        let is_number = self.last.1.as_f64().is_some();
-        let whole = match self.last.1 {
-            Value::Integer(_) => i64::try_from(self.whole).ok().map(Value::Integer),
-            Value::Unsigned(_) => u64::try_from(self.whole).ok().map(Value::Unsigned),
-            _ => None,
-        };
-        let is_exact = !is_number
-            || whole.is_some()
-            || matches!(self.last.1, Value::Float(_)) && total.is_finite();
-        let (mean, sum) = match is_number {
-            true => (float(total / self.count as f64), whole.unwrap_or(float(total))),
-            false => Default::default(),
-        };
-        // One that lacks values would give wrong percentiles.
-        let sketch = (self.sketch.count() == self.count)
-            .then(|| Value::Text(self.sketch.to_string().into()));
-        let count = Value::Integer(self.count as i64);
-        (
-            [
-                count,
-                self.min,
-                self.max,
-                mean,
-                sum,
-                self.first.1,
-                self.last.1,
-                sketch.unwrap_or_default(),
-            ],
-            is_exact,
-        )
-    }
+    let total = totals.float + totals.whole as f64;
+    let float = |value: f64| if value.is_nan() { Value::Null } else { Value::Float(value) };
+    let is_number = totals.last.1.as_f64().is_some();
+    let whole = match totals.last.1 {
+        Value::Integer(_) => i64::try_from(totals.whole).ok().map(Value::Integer),
+        Value::Unsigned(_) => u64::try_from(totals.whole).ok().map(Value::Unsigned),
+        _ => None,
+    };
+    let is_exact = !is_number
+        || whole.is_some()
+        || matches!(totals.last.1, Value::Float(_)) && total.is_finite();
+    let (mean, sum) = match is_number {
+        true => (float(total / totals.count as f64), whole.unwrap_or(float(total))),
+        false => Default::default(),
+    };
+    // One that lacks values would give wrong percentiles.
+    let sketch = (totals.sketch.count() == totals.count)
+        .then(|| Value::Text(totals.sketch.to_string().into()));
+    let count = Value::Integer(totals.count as i64);
+    (
+        [
+            count,
+            totals.min,
+            totals.max,
+            mean,
+            sum,
+            totals.first.1,
+            totals.last.1,
+            sketch.unwrap_or_default(),
+        ],
+        is_exact && !totals.has_nan,
+    )
 }
 
 impl Window {
     pub(super) fn new(fields: usize) -> Self {
         Self {
             times: Some(Times::default()),
-            fields: vec![Summary::default(); fields],
+            fields: vec![Totals::default(); fields],
             ..Self::default()
         }
     }
 
     /// What a row of the rollup says.
-    pub(super) fn of(row: &Row) -> Self {
+    pub(super) fn of(start: i64, row: &Row) -> Self {
         let count = |value: &Value| value.as_f64().unwrap_or_default() as u64;
         let times = if let Value::Text(text) = &row[1] { Times::parse(text) } else { None };
         let (from, to) = times.as_ref().and_then(Times::ends).unwrap_or_default();
         let summary = |cells: &[Value; KEPT.len()]| {
             let [values, min, max, _, sum, first, last, sketch] = cells.clone();
-            let sketch = sketch_of(&sketch, &min, &max).unwrap_or_default();
-            let (count, first, last) = (count(&values), (from, first), (to, last));
-            let mut summary =
-                Summary { count, min, max, first, last, sketch, ..Summary::default() };
-            summary.add_to_sum(&sum);
-            summary
+            let mut totals = Totals::default();
+            totals.sketch = sketch_of(&sketch, &min, &max).unwrap_or_default();
+            (totals.count, totals.min, totals.max) = (count(&values), min, max);
+            (totals.first, totals.last) =
+                ((start.saturating_add(from), first), (start.saturating_add(to), last));
+            match sum {
+                Value::Integer(sum) => totals.whole = sum.into(),
+                Value::Unsigned(sum) => totals.whole = sum.into(),
+                sum => totals.float = sum.as_f64().unwrap_or_default(),
+            }
+            totals
         };
         let fields = row[2..].as_chunks().0.iter().map(summary).collect();
-        Self { rows: count(&row[0]), times, fields, is_inexact: false }
+        Self { rows: count(&row[0]), times, fields }
     }
 
     /// Whether a row at this time may be in it.
@@ -188,16 +113,14 @@ impl Window {
         self.times.as_ref().is_none_or(|times| times.contains(time))
     }
 
-    /// Adds a row after all others. Its time is from the start of the window.
-    pub(super) fn push(&mut self, time: i64, columns: &[Column<'_>], row: usize) {
-        self.rows += 1;
-        self.times.iter_mut().for_each(|times| times.push(time));
-        for (summary, column) in self.fields.iter_mut().zip(columns) {
-            if column.has(row) {
-                summary.push(time, value(column, row));
-            } else if matches!(column.cells, Cells::Float(_)) {
-                self.is_inexact |= column.valid.is_none_or(|valid| valid[row]);
-            }
+    /// Adds rows after all others. The window begins at `start`.
+    pub(super) fn push(&mut self, start: i64, chunk: &Chunk<'_>, rows: Range<usize>) {
+        self.rows += rows.len() as u64;
+        if let Some(times) = &mut self.times {
+            times.extend(start, &chunk.times[rows.clone()]);
+        }
+        for (totals, column) in self.fields.iter_mut().zip(chunk.columns) {
+            totals.add(column, chunk.times, rows.clone());
         }
     }
 
@@ -220,13 +143,13 @@ impl Window {
         self
     }
 
-    /// Its row of the rollup, and whether that represents it exactly.
+    /// Its row of the rollup, and whether that is exact: SQL and InfluxQL treat NaN, infinity and sums out of range differently.
     pub(super) fn finish(self) -> (Row, bool) {
         let times = self
             .times
             .map(|times| [Value::Integer(self.rows as i64), Value::Text(times.to_string().into())]);
-        let (mut row, mut is_exact) = (times.unwrap_or_default().to_vec(), !self.is_inexact);
-        for (cells, is) in self.fields.into_iter().map(Summary::cells) {
+        let (mut row, mut is_exact) = (times.unwrap_or_default().to_vec(), true);
+        for (cells, is) in self.fields.into_iter().map(cells) {
             row.extend(cells);
             is_exact &= is;
         }

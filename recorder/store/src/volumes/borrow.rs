@@ -156,6 +156,12 @@ impl Borrowed {
         Ok(files)
     }
 
+    /// Closes the files of a volume that has changed, which frees their part of the cache.
+    pub fn forget(&self, volume: u64) {
+        self.tables.lock().remove(&volume);
+        self.samples.lock().remove(&volume);
+    }
+
     /// The files of a volume that have samples. `series` gives the number that a series has here.
     pub fn samples(
         &self,

@@ -322,7 +322,12 @@ impl Shared {
         if volumes.get(id).is_some_and(|volume| volume.away.is_some()) {
             volumes.set(id, Some(content));
             volumes.write(&self.dir, &*self.options.files)?;
-            self.state.lock().tables.volumes = volumes.into();
+            let borrowed = {
+                let tables = &mut self.state.lock().tables;
+                tables.volumes = volumes.into();
+                tables.borrowed.clone()
+            };
+            borrowed.forget(id);
         }
         Ok(())
     }

@@ -1,0 +1,107 @@
+//! All that a rollup keeps of one field in one window.
+
+use std::cmp::Ordering;
+use std::ops::Range;
+
+use crate::{Cells, Column, Sketch, Value};
+
+/// Count, sum, extremes, ends and sketch of some values. The sum does not depend on how they are split into chunks.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Totals {
+    /// How many values there are. NaN is none.
+    pub count: u64,
+    /// The sum of the floating point numbers.
+    pub float: f64,
+    /// The sum of the whole numbers.
+    pub whole: i128,
+    /// The least; of texts there is none.
+    pub min: Value,
+    /// The greatest.
+    pub max: Value,
+    /// The first one and its time.
+    pub first: (i64, Value),
+    /// The last one and its time.
+    pub last: (i64, Value),
+    /// Where the numbers lie.
+    pub sketch: Sketch,
+    /// Whether NaN was left out.
+    pub has_nan: bool,
+}
+
+impl Totals {
+    /// Adds some rows of a chunk.
+    pub fn add(&mut self, column: &Column<'_>, times: &[i64], rows: Range<usize>) {
+        let present: Vec<usize> = rows.clone().filter(|row| column.has(*row)).collect();
+        let valid =
+            column.valid.map_or(rows.len(), |valid| valid[rows].iter().filter(|it| **it).count());
+        self.has_nan |= matches!(column.cells, Cells::Float(_)) && valid > present.len();
+        let (Some(&first), Some(&last)) = (present.first(), present.last()) else { return };
+        let rows = || present.iter().copied();
+        let extremes = match column.cells {
+            Cells::Float(cells) => {
+                rows().for_each(|row| self.float += cells[row]);
+                self.sketch.extend(rows().map(|row| cells[row]));
+                Some(extremes(cells, &present))
+            }
+            Cells::Integer(cells) => {
+                self.whole += rows().map(|row| i128::from(cells[row])).sum::<i128>();
+                self.sketch.extend(rows().map(|row| cells[row] as f64));
+                Some(extremes(cells, &present))
+            }
+            Cells::Unsigned(cells) => {
+                self.whole += rows().map(|row| i128::from(cells[row])).sum::<i128>();
+                self.sketch.extend(rows().map(|row| cells[row] as f64));
+                Some(extremes(cells, &present))
+            }
+            Cells::Boolean(cells) => Some(extremes(cells, &present)),
+            Cells::String(_) | Cells::Nothing => None,
+        };
+        let [min, max] = extremes.map(|rows| rows.map(|row| column.get(row))).unwrap_or_default();
+        let [first, last] = [first, last].map(|row| (times[row], column.get(row)));
+        self.merge(Self { count: present.len() as u64, min, max, first, last, ..Self::default() });
+    }
+
+    /// Adds those of other values.
+    pub fn merge(&mut self, other: Self) {
+        if other.count == 0 {
+            return;
+        }
+        if self.min.is_null() || Self::order(&other.min, &self.min) == Some(Ordering::Less) {
+            self.min = other.min;
+        }
+        if self.max.is_null() || Self::order(&other.max, &self.max) == Some(Ordering::Greater) {
+            self.max = other.max;
+        }
+        if self.count == 0 || other.first.0 < self.first.0 {
+            self.first = other.first;
+        }
+        if self.count == 0 || other.last.0 > self.last.0 {
+            self.last = other.last;
+        }
+        self.sketch.merge(&other.sketch);
+        self.count += other.count;
+        self.float += other.float;
+        self.whole += other.whole;
+    }
+
+    /// Compares two numbers, also of different types, or two truth values.
+    pub fn order(a: &Value, b: &Value) -> Option<Ordering> {
+        match (a, b) {
+            (Value::Integer(a), Value::Integer(b)) => Some(a.cmp(b)),
+            (Value::Unsigned(a), Value::Unsigned(b)) => Some(a.cmp(b)),
+            (Value::Boolean(a), Value::Boolean(b)) => Some(a.cmp(b)),
+            _ => a.as_f64()?.partial_cmp(&b.as_f64()?),
+        }
+    }
+}
+
+/// Of some rows, those with the least and the greatest cell.
+fn extremes<T: PartialOrd>(cells: &[T], rows: &[usize]) -> [usize; 2] {
+    rows.iter().fold([rows[0]; 2], |[min, max], &row| {
+        [
+            if cells[row] < cells[min] { row } else { min },
+            if cells[row] > cells[max] { row } else { max },
+        ]
+    })
+}
