@@ -3,7 +3,12 @@
 # then cannot meet, and no multicast leaves the machine. Where that is not permitted the command runs as it is.
 #   deploy/isolate.sh COMMAND...
 unshare --net true 2>/dev/null || exec "$@"
-exec unshare --net sh -c 'ip -batch - <<END && exec "$@"
+# From domain 102 on, the ports of DDS lie in the range of ephemeral ports, where another socket could take one by chance.
+exec unshare --net sh -c 'for domain in $(seq 101 214); do
+  ports=${ports:+$ports,}$((7400 + 250 * domain))-$((7400 + 250 * domain + 139))
+done
+echo "$ports" >/proc/sys/net/ipv4/ip_local_reserved_ports
+ip -batch - <<END && exec "$@"
 link set lo up
 link add eth0 type veth peer name peer0
 addr add 10.77.255.1/24 dev eth0

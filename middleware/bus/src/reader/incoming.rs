@@ -196,7 +196,7 @@ impl Incoming {
         self.waiting.load(Ordering::Acquire)
     }
 
-    /// The oldest waiting sample.
+    /// The oldest waiting sample. Those of a blocked writer are dropped: they can arrive before discovery reports the mismatch.
     pub fn pop(&self) -> Option<Arrived> {
         if !self.waits() {
             return None;
@@ -208,7 +208,9 @@ impl Incoming {
                 Some(arrived) => {
                     queue.leave(&arrived);
                     self.waiting.fetch_sub(1, Ordering::AcqRel);
-                    return Some(arrived);
+                    if !self.is_blocked(&arrived.sample.writer) {
+                        return Some(arrived);
+                    }
                 }
                 None => queue.holes -= 1,
             }
@@ -658,6 +660,18 @@ mod tests {
             delivery.join().unwrap();
         });
         assert_eq!(incoming.waiting(), 1);
+    }
+
+    #[test]
+    fn queued_samples_of_a_writer_that_proves_incompatible_are_dropped() {
+        let reader = keeping_last(2);
+        let incoming = &reader.incoming;
+        incoming.deliver(alive(1, 1, 1));
+        incoming.deliver(alive(2, 1, 2));
+        incoming.block(Guid([1; 16]));
+        let taken = std::iter::from_fn(|| incoming.pop()).map(|arrived| arrived.sample.writer);
+        assert_eq!(taken.collect::<Vec<_>>(), [Guid([2; 16])]);
+        assert_eq!(incoming.waiting(), 0);
     }
 
     #[test]
