@@ -2,13 +2,14 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit};
-use tidewire_tests::{End, Web, say, text};
+use tidewire_tests::{End, Said, Web, say, text};
 
 /// The server is killed when it has more.
 const MAX_RESIDENT_KIB: u64 = 1 << 20;
@@ -402,6 +403,32 @@ fn idle_connections_do_not_shut_out_health() {
                 .get("/health", &[("", "")])
                 .is_ok_and(|(status, _)| status == 200)
         });
+    });
+}
+
+/// It takes five minutes, in which nothing runs.
+#[test]
+fn silent_connections_are_closed() {
+    let dir = tempfile::tempdir().unwrap();
+    let [cert, key, recording] = ["cert", "key", "recording"].map(|name| dir.path().join(name));
+    let mut openssl = Command::new("openssl");
+    openssl.args("req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost".split(' '));
+    Said::of(openssl.arg("-keyout").arg(&key).arg("-out").arg(&cert)).fine();
+    let options = ["--http", "127.0.0.1:0", "--tls-cert", text(&cert), "--tls-key", text(&key)];
+    let tls = Web::serve_with(&recording, &options);
+    let rest = |mut stream: TcpStream, seconds| {
+        let mut rest = Vec::new();
+        stream.set_read_timeout(Some(Duration::from_secs(seconds))).unwrap();
+        stream.read_to_end(&mut rest).expect("the server closes it");
+        String::from_utf8_lossy(&rest).into_owned()
+    };
+    capped(|web| {
+        let silent = begin(web, "");
+        let answered = begin(web, "GET /health HTTP/1.1\r\nhost: localhost\r\n\r\n");
+        // The first byte of a TLS handshake.
+        rest(begin(&tls, "\x16"), 120);
+        assert_eq!(rest(silent, 450), "");
+        assert!(rest(answered, 120).starts_with("HTTP/1.1 200"));
     });
 }
 

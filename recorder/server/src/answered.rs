@@ -25,7 +25,7 @@ const TABLE: &str = "requests";
 const AGE: Duration = Duration::from_secs(24 * 3600);
 
 /// So many keys are remembered; the oldest go first.
-const MOST: usize = 1_000_000;
+const MAX_KEYS: usize = 1_000_000;
 
 /// Longer keys are refused.
 const LONGEST: usize = 200;
@@ -44,9 +44,9 @@ pub struct Answered {
 #[derive(Debug, Default)]
 struct Keys {
     /// Requests that were written; `None` while one is at work.
-    known: HashMap<String, Option<Written>>,
+    known: HashMap<Arc<str>, Option<Written>>,
     /// Those that were written, the oldest first.
-    order: VecDeque<String>,
+    order: VecDeque<Arc<str>>,
     /// Each row has a time of its own.
     last: i64,
 }
@@ -100,7 +100,7 @@ pub enum Begun<'a> {
 #[derive(Debug)]
 pub struct Keyed<'a> {
     of: &'a Answered,
-    key: String,
+    key: Arc<str>,
     written: Option<Written>,
 }
 
@@ -137,28 +137,31 @@ impl Answered {
                 }
             }
         }
-        let key = key.to_owned();
+        let key = Arc::<str>::from(key);
         keys.get_or_insert_default().known.insert(key.clone(), None);
         Ok(Begun::New(Keyed { of: self, key, written: None }))
     }
 
-    /// The keys of the last hours, from the recording.
+    /// The newest keys, from the recording.
     fn read(&self) -> Result<Keys, Problem> {
         if !self.store.catalog().databases.contains_key(OWN) {
             return Ok(Keys::default());
         }
-        let text =
-            format!("SELECT \"key\", body FROM {TABLE} WHERE time > now() - {}s", AGE.as_secs());
+        let text = format!(
+            "SELECT \"key\", body FROM {TABLE} WHERE time > now() - {}s ORDER BY time DESC LIMIT {MAX_KEYS}",
+            AGE.as_secs()
+        );
         let failed = |error: &dyn std::fmt::Display| Problem::new(500, error.to_string());
         let statement = parse(&text).map_err(|error| failed(&error))?.remove(0);
         let answer = Influx::new(self.store.clone())
             .run(&statement, Some(OWN), &Options::default())
             .map_err(|error| failed(&error))?;
         let mut keys = Keys::default();
-        for row in answer.series.iter().flat_map(|series| series.rows()) {
+        let rows: Vec<_> = answer.series.iter().flat_map(|series| series.rows()).collect();
+        for row in rows.into_iter().rev() {
             if let [_, Cell::Text(key), body] = row {
                 let sum = if let Cell::Integer(sum) = body { Some(*sum) } else { None };
-                keys.add(key.to_string(), Written { seq: 0, sum });
+                keys.add(key.clone(), Written { seq: 0, sum });
             }
         }
         Ok(keys)
@@ -166,10 +169,10 @@ impl Answered {
 }
 
 impl Keys {
-    fn add(&mut self, key: String, written: Written) {
+    fn add(&mut self, key: Arc<str>, written: Written) {
         self.known.insert(key.clone(), Some(written));
         self.order.push_back(key);
-        if self.order.len() > MOST
+        if self.order.len() > MAX_KEYS
             && let Some(oldest) = self.order.pop_front()
         {
             self.known.remove(&oldest);
@@ -189,7 +192,7 @@ impl Keyed<'_> {
             store.set_policy(OWN, POLICY, Policy { duration: AGE.as_nanos() as i64 }, true)?;
         }
         // The recorders of a cluster know each other's keys.
-        let key = Key { text: self.key.clone(), body: sum };
+        let key = Key { text: self.key.to_string(), body: sum };
         if let Some(told) = store.write_once(&mut batch, key)? {
             let before = if let Told::Before(before) = told { before } else { sum };
             self.written = Some(Written { seq: 0, sum: before });
@@ -227,7 +230,7 @@ impl Drop for Keyed<'_> {
         let mut keys = self.of.keys.lock();
         if let Some(keys) = keys.as_mut() {
             match self.written {
-                Some(written) => keys.add(std::mem::take(&mut self.key), written),
+                Some(written) => keys.add(self.key.clone(), written),
                 None => drop(keys.known.remove(&self.key)),
             }
         }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidewire_server::ServerOptions;
-use tidewire_store::StoreOptions;
+use tidewire_store::{Kind, POLICY, StoreOptions, TableName, TopicMeta, Value};
 
 use crate::live::with_generated_code;
 use crate::support::{Door, curl};
@@ -59,5 +59,48 @@ fn a_query_in_any_language_ends_when_its_time_is_up() {
     assert_eq!(post("/api/v2/query", "application/vnd.flux", flux).status, 408);
     let answer = door.ask("SELECT median(v) FROM m");
     assert!(answer.contains("\"error\""), "{answer}");
+    assert_within_memory();
+}
+
+#[test]
+fn the_newest_million_idempotency_keys_are_remembered() {
+    let (door, now) = (Door::open(), tidewire_store::store::now_ns());
+    let key = |at: i64| format!("{at:0200}");
+    // As a server has left them.
+    for first in (0..1_010_000).step_by(10_000) {
+        let mut batch = door.store.batch();
+        let rows = batch.rows(&TableName::of("_internal", POLICY, "requests"));
+        let (series, column) = (rows.series([]), rows.column("key", Kind::Text));
+        for at in first..first + 10_000 {
+            rows.set(column, Value::Text(&key(at)));
+            rows.end(series, now - 2_000_000 + at);
+        }
+        door.store.write(batch).unwrap();
+    }
+    // The second request makes room by forgetting the key of the third.
+    for (time, at) in [10_000, 9_999, 10_000, 1_009_999].into_iter().enumerate() {
+        let (header, line) = (format!("idempotency-key: {}", key(at)), format!("m v=1 {time}"));
+        let answer = curl(&["-H", &header, "--data-binary", &line, &door.url("/write")], b"");
+        assert_eq!(answer.status, 204, "{answer:?}");
+    }
+    assert_eq!(door.values("SELECT v FROM m"), "[[1,1],[2,1]]");
+    assert_within_memory();
+}
+
+#[test]
+fn boards_and_the_topics_in_metrics_are_listed_up_to_their_limits() {
+    let boards = tempfile::tempdir().unwrap();
+    for at in 0..600 {
+        let board = "charts: [{table: m, fields: v}]";
+        std::fs::write(boards.path().join(format!("{at}.yaml")), board).unwrap();
+    }
+    let options = ServerOptions { boards: Some(boards.path().into()), ..Default::default() };
+    let door = Door::with(StoreOptions::default(), options);
+    for at in 0..1_100 {
+        door.store.register_topic(&TopicMeta::raw(format!("t{at}"), "T")).unwrap();
+    }
+    let count = |path: &str, text: &str| curl(&[&door.url(path)], b"").body.matches(text).count();
+    assert_eq!(count("/api/v1/boards", "\"charts\""), 500);
+    assert_eq!(count("/metrics", "topic_samples_total{"), 1_000);
     assert_within_memory();
 }
