@@ -79,7 +79,7 @@ fn rows_and_samples_are_deleted_as_asked_and_never_by_mistake() {
     wrong(&["cpu", "--where", "hots = 'a'"], 2, "host");
     wrong(&["cpu", "--where", "host = 'a'; DROP DATABASE x"], 2, "--where");
     wrong(&["cpu", "--before", "yesterday"], 2, "RFC 3339");
-    wrong(&["tide", "--where", "host = 'a'"], 2, "topic");
+    wrong(&["tide", "--where", "host = 'a'"], 2, "there are: point");
     wrong(&["gpu", "--all"], 1, "cpu, tide");
     assert_eq!(counts(), (Some(100), Some(50)));
 

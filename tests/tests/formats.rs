@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 use tidewire_bus::testing::free_domain;
 use tidewire_store::StoreReader;
-use tidewire_tests::{Child, PATIENCE, root, say, text, tidewire, until};
+use tidewire_tests::{Child, PATIENCE, Web, root, say, text, tidewire, until};
 
 /// Statement and answer for each topic of the recording of format 1.
 const FORMAT_1: [(&str, &str); 3] = [
@@ -183,4 +183,18 @@ fn recordings_of_format_3_are_read_and_continued() {
     let known = std::fs::read_to_string(&volumes).unwrap();
     std::fs::write(&volumes, known.replace("\"rows\":600", "\"rows\":0")).unwrap();
     say(&["info", text(&of("lent"))]).fails(1).tells(&["on other recorders of the cluster"]);
+}
+
+#[test]
+fn a_wrong_rollup_of_the_last_release_is_corrected_and_its_expired_windows_stay() {
+    let scratch = tempfile::tempdir().unwrap();
+    unpack("2/rollups.tar.zst", scratch.path());
+    let (dir, query) = (scratch.path().join("rollups"), "SELECT max(v), sum(v) FROM m");
+    let before = say(&["query", "-d", text(&dir), "--format", "csv", query]).fine().out;
+    assert_eq!(before.lines().last(), Some("1,192"));
+    // Rows that are about to expire are compared, too.
+    let web = Web::serve_with(&dir, &["--http", "127.0.0.1:0", "--rollup", "1h", "--keep", "m=1d"]);
+    let rollup = r#"SELECT max(max_v), count(*) FROM "tidewire.rollup_1h.m""#;
+    until("the rollup is built again", || web.sql(rollup) == "1,48");
+    assert_eq!(web.sql(query), "1,192");
 }

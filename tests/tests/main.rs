@@ -11,6 +11,7 @@ mod cli_contract;
 mod client;
 mod cluster;
 mod damage;
+mod deletes;
 mod demo;
 mod docs;
 mod faults;

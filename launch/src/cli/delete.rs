@@ -1,15 +1,15 @@
 //! `tidewire delete`: removes rows of a table or samples of a topic from a recording.
 
-use std::ops::{ControlFlow, RangeInclusive};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
 use serde_json::json;
 use tidewire_influxql::statement::Which;
-use tidewire_influxql::{Options, Statement, parse};
-use tidewire_query::influx::{Gone, deletion_from, gone};
+use tidewire_influxql::{Statement, parse};
+use tidewire_query::influx::deletion_from;
 use tidewire_store::deletion::Deletion;
-use tidewire_store::{Scan, Store, StoreError, StoreOptions, StoreReader, TableName, Tables, Want};
+use tidewire_store::{Store, StoreError, StoreOptions, StoreReader, TableName};
 
 use super::cluster::alone;
 use super::failure::{Remedy, Usage};
@@ -31,7 +31,7 @@ pub struct Args {
     /// Table or topic, as `tidewire info` calls it
     #[arg(long, value_name = "NAME")]
     pub table: String,
-    /// Only rows with these tags, as InfluxQL has it: "host = 'a' AND site != 'b'"
+    /// Only rows with these tags, as InfluxQL has it: "host = 'a' AND site != 'b'"; a topic's tags are `point` and its key
     #[arg(long, value_name = "TAGS")]
     pub r#where: Option<String>,
     /// Only what is before this time, such as 2026-11-22T10:00:00Z, 2026-11-22, or 30d for 30 days ago
@@ -46,12 +46,6 @@ pub struct Args {
     /// Only say how much would go
     #[arg(long)]
     pub dry_run: bool,
-}
-
-/// What is to go.
-enum What {
-    Topic(String),
-    Table(TableName),
 }
 
 /// Removes it, and says how much there was.
@@ -72,62 +66,62 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     }
     let failed = || format!("cannot delete from {}", dir.display());
     let reader = StoreReader::open(dir).with_context(failed)?;
-    let what = find(&reader, name)?;
-    if let (What::Topic(_), Some(_)) = (&what, &args.r#where) {
-        let what =
-            format!("`{name}` is a topic: its samples go by time alone, so leave out --where");
-        return Err(Usage(what).into());
-    }
-    let count = if args.dry_run {
-        match &what {
-            What::Topic(topic) => samples(&reader, topic, &times)?,
-            What::Table(table) => {
-                let tables = reader.tables();
-                rows(&tables, &meant(args, &tables, table, &times)?.0)?
-            }
+    let (table, is_topic) = find(&reader, name)?;
+    drop(reader);
+    let store = match args.dry_run {
+        true => None,
+        false => {
+            alone(dir, "ask one of its recorders: DELETE FROM … WHERE …, over HTTP")?;
+            Some(open(dir).with_context(failed)?)
         }
-    } else {
-        drop(reader);
-        alone(dir, "ask one of its recorders: DELETE FROM … WHERE …, over HTTP")?;
-        let store = open(dir).with_context(failed)?;
-        let count = match &what {
-            What::Topic(topic) => store.delete_samples(topic, &times).with_context(failed)?,
-            What::Table(table) => {
-                let tables = store.tables();
-                let (meant, deletion) = meant(args, &tables, table, &times)?;
-                let count = rows(&tables, &meant)?;
-                if args.all {
-                    store.drop_table(table).with_context(failed)?;
-                } else {
-                    store.delete_where(&deletion).with_context(failed)?;
-                }
-                count
-            }
-        };
-        store.close().with_context(failed)?;
-        count
     };
-    let thing = if matches!(what, What::Topic(_)) { "sample" } else { "row" };
+    let deletion = deletion(args, (&table, is_topic), &times)?;
+    let (count, windows) = counts(dir, &deletion, (&table, is_topic)).with_context(failed)?;
+    if let Some(store) = store {
+        let deleted = match args.all && !is_topic {
+            true => store.drop_table(&table),
+            false => store.delete_where(&deletion),
+        };
+        deleted.and_then(|()| store.close()).with_context(failed)?;
+    }
+    let thing = if is_topic { "sample" } else { "row" };
     if json {
         let key = format!("{thing}s");
         return output::json(
-            &json!({"dir": dir, "table": name, key: count, "dry_run": args.dry_run}),
+            &json!({"dir": dir, "table": name, key: count, "rollup_windows": windows, "dry_run": args.dry_run}),
         );
     }
     let done = if args.dry_run { "would go from" } else { "deleted from" };
-    output::say(&format!("{} {done} {}", number(count, thing), output::plain(name)));
+    let more = match windows {
+        0 => String::new(),
+        _ => format!(", and {} of its rollups", number(windows, "window")),
+    };
+    output::say(&format!("{} {done} {}{more}", number(count, thing), output::plain(name)));
     Ok(())
 }
 
-/// The topic or table that is called so.
-fn find(reader: &StoreReader, name: &str) -> anyhow::Result<What> {
+/// The rows or samples that are meant, and the windows of their rollups.
+fn counts(
+    dir: &Path,
+    deletion: &Deletion,
+    (table, is_topic): (&TableName, bool),
+) -> Result<(u64, u64), StoreError> {
+    let reader = StoreReader::open(dir)?;
+    let rollups =
+        if is_topic { reader.coverage(&table.name)? } else { reader.tables().coverage(table)? };
+    let windows = rollups.iter().map(|rollup| deletion.count(&reader, (&rollup.table, false)));
+    Ok((deletion.count(&reader, (table, is_topic))?, windows.sum::<Result<_, _>>()?))
+}
+
+/// The topic or table that is called so, and whether it is a topic.
+fn find(reader: &StoreReader, name: &str) -> anyhow::Result<(TableName, bool)> {
     let (topics, tables) = (reader.topics(), reader.tables());
     if topics.iter().any(|topic| topic.meta.name == name) {
-        return Ok(What::Topic(name.to_owned()));
+        return Ok((TableName::new(name), true));
     }
     let named = tables.catalog().named(topics.iter().map(|topic| &*topic.meta.name));
     if let Some(table) = named.iter().find(|table| table.title == name) {
-        return Ok(What::Table(table.name.clone()));
+        return Ok((table.name.clone(), false));
     }
     let mut known: Vec<&str> = named.iter().map(|table| &*table.title).collect();
     known.extend(topics.iter().map(|topic| &*topic.meta.name));
@@ -145,13 +139,12 @@ fn open(dir: &Path) -> anyhow::Result<Store> {
     Ok(store?)
 }
 
-/// The rows that are meant, as InfluxQL's `DELETE` finds them.
-fn meant(
+/// The options as an InfluxQL `DELETE`.
+fn deletion(
     args: &Args,
-    tables: &Tables,
-    table: &TableName,
+    (table, is_topic): (&TableName, bool),
     times: &RangeInclusive<i64>,
-) -> anyhow::Result<(Vec<Gone>, Deletion)> {
+) -> anyhow::Result<Deletion> {
     let mut conditions: Vec<String> = args.r#where.iter().map(|tags| format!("({tags})")).collect();
     conditions.extend((*times.start() > i64::MIN).then(|| format!("time >= {}", times.start())));
     conditions.extend((*times.end() < i64::MAX).then(|| format!("time <= {}", times.end())));
@@ -165,39 +158,10 @@ fn meant(
         return Err(wrong("write conditions on tags, such as \"host = 'a'\"".into()));
     };
     // Not every name can be written in a statement.
-    delete.from.iter_mut().for_each(|from| from.which = Which::Name(table.name.clone()));
-    let statement = &statements[0];
-    let found = gone(tables.clone(), &table.database, statement, &Options::default());
-    let mut found = found.map_err(|error| wrong(error.to_string()))?;
-    // The statement means the tables of this name in all retention policies.
-    found.retain(|gone| gone.table == *table);
-    let deletion = deletion_from(tables.clone(), table, statement);
-    Ok((found, deletion.map_err(|error| wrong(error.to_string()))?))
-}
-
-fn rows(tables: &Tables, meant: &[Gone]) -> anyhow::Result<u64> {
-    let mut rows = 0;
-    for Gone { table, series, times } in meant {
-        let Some(view) = tables.view(table, times)? else { continue };
-        let want = Want { times: times.clone(), ..Want::new(series, &[]) };
-        view.read(&want, &mut |_, piece| {
-            rows += piece.rows.len() as u64;
-            ControlFlow::Continue(())
-        })?;
+    for from in &mut delete.from {
+        from.which = Which::Name(table.name.clone());
+        from.policy = (!is_topic).then(|| table.policy.clone());
     }
-    Ok(rows)
-}
-
-fn samples(reader: &StoreReader, topic: &str, times: &RangeInclusive<i64>) -> anyhow::Result<u64> {
-    let scan =
-        Scan { start: Some(*times.start()), end: times.end().checked_add(1), ..Scan::topic(topic) };
-    let mut count = 0;
-    for chunk in reader.scan(&scan)? {
-        let chunk = chunk?;
-        count += match chunk.is_whole() {
-            true => u64::from(chunk.header().count),
-            false => chunk.times()?.iter().filter(|time| times.contains(*time)).count() as u64,
-        };
-    }
-    Ok(count)
+    deletion_from(&args.dir, (table, is_topic), &statements[0])
+        .map_err(|error| wrong(error.to_string()))
 }

@@ -234,3 +234,12 @@ impl From<StoreError> for Problem {
         Self { retry, ..Self::new(if retry.is_some() { 503 } else { 500 }, text) }
     }
 }
+
+/// Puts the notes of a result into the header `Tidewire-Notes`. They hold users' text, and a header takes printable ASCII only.
+pub fn add_notes(reply: &mut Response, notes: &[String]) {
+    let printable = |c: char| if c.is_ascii() && !c.is_control() { c } else { ' ' };
+    let text: String = notes.join("; ").chars().map(printable).collect();
+    if let (false, Ok(value)) = (text.is_empty(), HeaderValue::from_str(&text)) {
+        reply.headers_mut().append("tidewire-notes", value);
+    }
+}

@@ -215,7 +215,7 @@ impl Memory {
     fn known(&self, series: usize, field: usize, times: &RangeInclusive<i64>) -> Summary {
         let rows = &self.series[series];
         let rows = rows.times.iter().zip(&rows.columns[field]);
-        let rows = rows.filter(|(time, value)| times.contains(time) && **value != Value::Null);
+        let rows = rows.filter(|(time, value)| times.contains(*time) && **value != Value::Null);
         let rows: Vec<(i64, Value)> = rows.map(|(time, value)| (*time, value.clone())).collect();
         let key = |value: &Value| match value {
             Value::Boolean(value) => f64::from(*value),

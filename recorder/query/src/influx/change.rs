@@ -1,6 +1,8 @@
 //! Statements that change something.
 
 use std::ops::RangeInclusive;
+use std::path::Path;
+use std::sync::Arc;
 
 use tidewire_influxql::statement::{Expr, Literal, Measurement, NewPolicy, Op, Statement, Which};
 use tidewire_influxql::{Options, QueryError, Source, affected, predicate};
@@ -9,6 +11,8 @@ use tidewire_store::tables::Policy;
 use tidewire_store::{DATABASE, POLICY, Rollup, Store, StoreError, TableName, Tables};
 
 use super::Database;
+use crate::pool::Pool;
+use crate::{Sight, measurement};
 
 /// Carries out a statement. Those that name no database mean `database`, which `source` is. A deletion that names no retention policy
 /// means `policy`, or all.
@@ -106,20 +110,27 @@ fn deletion(
     })
 }
 
-/// What a `DELETE` statement deletes of one table.
+/// What a `DELETE` statement deletes of one table or topic of the recording in a folder.
 ///
 /// # Errors
-/// As for [`gone`].
+/// As for [`gone`], or the recording cannot be read.
 pub fn deletion_from(
-    tables: Tables,
-    table: &TableName,
+    dir: &Path,
+    (table, is_topic): (&TableName, bool),
     statement: &Statement,
 ) -> Result<Deletion, QueryError> {
-    let source = Database::new(tables, &table.database, Default::default())?;
-    let found = deletion(&source, &table.database, statement, &Options::default())?;
+    let (pool, options) = (Arc::new(Pool::new(dir.to_owned())), Options::default());
+    let snapshot = Pool::snapshot(&pool, &Sight::all());
+    let snapshot = Arc::new(snapshot.map_err(|error| QueryError::Read(error.into()))?);
+    let source: Box<dyn Source> = match is_topic {
+        true => measurement::source(&snapshot, DATABASE, options.most_bytes)
+            .map_err(|error| QueryError::Read(error.into()))?,
+        false => Box::new(Database::new(snapshot.tables(), &table.database, Arc::default())?),
+    };
+    let found = deletion(&*source, &table.database, statement, &options)?;
     Ok(Deletion {
         condition: found.condition,
-        ..Deletion::of(table, false, &(found.first..=found.last))
+        ..Deletion::of(table, is_topic, &(found.first..=found.last))
     })
 }
 
@@ -259,12 +270,6 @@ fn alter_policy(store: &Store, database: &str, policy: &NewPolicy) -> Result<(),
             format!("there are: {}", names.join(", ")),
         ));
     };
-    if store.rollups().iter().any(|rollup| rollup.policy() == *name) {
-        return Err(QueryError::new(
-            format!("`{name}` has rollups"),
-            "say how long they are kept with `--rollup`",
-        ));
-    }
     let duration = policy.duration.or(Some(before.duration));
     set_policy(store, database, name, &NewPolicy { duration, ..policy.clone() }, policy.default)
 }
@@ -276,6 +281,12 @@ fn set_policy(
     policy: &NewPolicy,
     default: bool,
 ) -> Result<(), QueryError> {
+    if store.rollups().iter().any(|rollup| rollup.policy() == name) {
+        return Err(QueryError::new(
+            format!("`{name}` has rollups"),
+            "say how long they are kept with `--rollup`",
+        ));
+    }
     let policy = Policy { duration: policy.duration.unwrap_or(0) };
     store.set_policy(database, name, policy, default).map_err(refused)
 }

@@ -63,7 +63,9 @@ pub(super) fn for_expired(
         }
         chosen[at] = claim;
     }
-    for &at in &order {
+    let mut shortest_first = order.clone();
+    shortest_first.sort_by_key(|at| all[*at].every);
+    for &at in &shortest_first {
         let (one, taken) = (all[at], taken(&chosen));
         let has = one.partial.within(&beginning(one.every)).minus(&taken.outward(one.every));
         let last_resort = gone.outward(one.every).within(&has);

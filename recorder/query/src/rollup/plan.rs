@@ -115,6 +115,7 @@ impl ByRollup {
             let is_number = |name| source.as_ref().is_some_and(|it| it.is_number(name));
             if functions.iter().all(|wanted| wanted.is_in(&has) || is_number(wanted.field()))
                 && tags.iter().all(|tag| rolled.shape().is_tag(tag))
+                && !rolled.shape().renames_a_field()
             {
                 all.push(one);
                 tables.push(Arc::new(rolled));

@@ -12,10 +12,10 @@ pub(super) fn missing(until: i64) -> String {
     )
 }
 
-/// Where the only rollup that has some time was not always updated.
+/// Where the only rollup that has some time was not always updated, or a deletion has cut its window.
 pub(super) fn partial(until: i64) -> String {
     format!(
-        "rows before {} may have gone: the rollup that stands for them may lack some",
+        "rows before {} may have gone: the rollup that stands for them may lack some, or count deleted ones",
         date(until)
     )
 }

@@ -54,6 +54,14 @@ impl Shape {
             .map(|(field, _)| &**field.name())
     }
 
+    /// Whether a field has another name here, since a tag has its own.
+    pub(crate) fn renames_a_field(&self) -> bool {
+        let mut columns = self.schema.fields().iter().zip(&self.sources);
+        columns.any(
+            |(column, source)| matches!(source, Source::Field(name) if **name != **column.name()),
+        )
+    }
+
     /// Whether a column is a numeric field of this name.
     pub(crate) fn is_number(&self, column: &str) -> bool {
         self.schema.index_of(column).is_ok_and(|at| {

@@ -134,3 +134,34 @@ fn a_text_alone() {
     let message = answer.json()["message"].to_string();
     assert!(message.contains("line 1, column 54: expected a name, found the end"), "{message}");
 }
+
+#[test]
+fn a_result_of_flux_that_lacks_expired_rows_has_a_note() {
+    use tidewire_query::rollup::{Maker, Wanted};
+    let door = Door::open();
+    assert_eq!(door.write("m v=1 1\nm v=3 2").status, 204);
+    let wanted =
+        Wanted { tables: "m".into(), every: std::time::Duration::from_secs(60), keep: None };
+    let mut maker = Maker::new(door.store.clone(), vec![wanted]);
+    assert_eq!([maker.turn().unwrap(), maker.turn().unwrap()], [1, 0]);
+    let stddev = || {
+        let flux = r#"from(bucket: "tidewire") |> range(start: 0) |> filter(fn: (r) => r._measurement == "m") |> stddev()"#;
+        curl(
+            &[
+                "-H",
+                "content-type: application/vnd.flux",
+                "--data-binary",
+                flux,
+                &door.url("/api/v2/query"),
+            ],
+            b"",
+        )
+    };
+    assert_eq!(stddev().header("tidewire-notes"), None);
+    door.ask(r#"DELETE FROM "autogen"."m""#);
+    let answer = stddev();
+    assert!(
+        answer.header("tidewire-notes").is_some_and(|it| it.contains("may have gone")),
+        "{answer:?}"
+    );
+}

@@ -1,7 +1,8 @@
 //! What a deletion does to rollups.
 //!
 //! Windows that it covers are deleted. One that it cuts is deleted and built again from the rows that are left. If rows of that
-//! window have expired, this is not possible: then it counts where it begins, as in queries.
+//! window have expired, this is not possible: then it counts where it begins, as in queries, and is marked as inexact. Queries prefer
+//! another rollup there, and have a note if there is none.
 
 use std::collections::HashMap;
 use std::ops::{ControlFlow, RangeInclusive};
@@ -109,13 +110,25 @@ impl Shared {
             let (table, start) = (rollup_table(&one.table, *every), floor(first, *every));
             let Some(view) = tables.view(&table, &(start..=last))? else { continue };
             let series = matching(&view, predicate, &(start..=last));
-            let cut = start..=start.saturating_add(every - 1);
-            let whole = match marks.gone().overlaps(&(start..cut.end().saturating_add(1))) {
-                _ if start == first => Vec::new(),
-                false => series.clone(),
-                true if one.is_topic => Vec::new(),
-                true => with_all_rows(tables, &one.table, &table, &series, &cut)?,
-            };
+            let (times, mut whole) = (Ranges::from(first..=last), Vec::new());
+            for cut in [start, floor(last, *every)] {
+                let window = cut..=cut.saturating_add(every - 1);
+                if Ranges::from(window.clone()).minus(&times).is_empty() {
+                    continue;
+                }
+                let own = matching(&view, predicate, &window);
+                let complete = match marks.gone().within(&window.clone().into()).is_empty() {
+                    true => own.clone(),
+                    false if one.is_topic => Vec::new(),
+                    false => with_all_rows(tables, &one.table, &table, &own, &window)?,
+                };
+                if complete.len() < own.len() {
+                    self.mark_inexact(&one.table, *every, &window.into())?;
+                }
+                if cut < first {
+                    whole = complete;
+                }
+            }
             for (series, times) in [(whole, start..=start), (series, first..=last)] {
                 if !series.is_empty() {
                     self.remove_rows(&table, &series, &times)?;
@@ -123,6 +136,19 @@ impl Shared {
             }
         }
         Ok(())
+    }
+
+    fn mark_inexact(
+        &self,
+        table: &TableName,
+        every: i64,
+        window: &Ranges,
+    ) -> Result<(), StoreError> {
+        self.update_marks(|all| {
+            if let Some(marks) = all.get_mut(table).and_then(|it| it.rollups.get_mut(&every)) {
+                add(&mut marks.lost, &marks.expired.within(window));
+            }
+        })
     }
 }
 

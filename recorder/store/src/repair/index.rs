@@ -4,11 +4,12 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use tidewire_table::Registry;
 use tidewire_table::part::{Mended, mend};
+use tidewire_table::{Registry, TableName};
 
 use super::{Damage, Work};
 use crate::StoreError;
+use crate::catalog::Catalog;
 use crate::files::{OsFiles, sync_names};
 use crate::samples;
 use crate::shard::path::DATA;
@@ -83,6 +84,10 @@ impl Work<'_> {
                     new.distrust_rollups();
                     new.next = new.next.max(known.next);
                     new.know(known.tables.into_values());
+                    let topics = Catalog::read(self.dir).unwrap_or_default().topics;
+                    new.know_sources(|name| {
+                        topics.iter().any(|it| *name == TableName::new(&*it.name))
+                    });
                 }
                 for problem in problems {
                     let entry =

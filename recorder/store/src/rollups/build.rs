@@ -9,7 +9,7 @@ use tidewire_table::{Batch, TableName};
 
 use super::coverage::configured;
 use super::marks::{AllMarks, Marks, Rolled, add, rollup_table};
-use super::{Ranges, Rollup};
+use super::{ROWS, Ranges, Rollup};
 use crate::store::state::Shared;
 use crate::tables::{Keep, Turn, bytes};
 use crate::{Store, StoreError, StoreReader};
@@ -65,9 +65,28 @@ impl Store {
         };
         let after: Vec<Rollup> = wanted.iter().map(entry).collect();
         if after != before {
+            let is_new = |it: &&Rollup| before.iter().all(|known| known.every != it.every);
+            after.iter().filter(is_new).try_for_each(|it| self.require_free(&it.policy()))?;
             self.set_rollups(after)?;
         }
         self.mark(true)
+    }
+
+    /// A rollup must not take over a retention policy in which users have written.
+    fn require_free(&self, policy: &str) -> Result<(), StoreError> {
+        let tables = self.tables();
+        for table in tables.catalog.tables.iter().filter(|table| table.policy == policy) {
+            let Ok(Some(view)) = tables.view(table, &(i64::MIN..=i64::MAX)) else { continue };
+            let is_own = |name: &str| name == ROWS || name.starts_with("count_");
+            if !view.fields().is_empty() && !view.fields().iter().any(|field| is_own(&field.name)) {
+                let what = format!(
+                    "the retention policy `{policy}` of `{}` has the table `{}`, which is no rollup; drop that policy, or choose windows of another length",
+                    table.database, table.name
+                );
+                return Err(StoreError::Option { option: "rollup", what });
+            }
+        }
+        Ok(())
     }
 
     /// Gives marks to the tables and topics that have just begun to match a rollup. Those that match no more have to be built again
@@ -119,7 +138,21 @@ impl Store {
                         if may_be_cut { it.saturating_add(1) } else { rollup.window(it) }
                     });
                     let now = rollup.window(self.now());
-                    let complete = first.unwrap_or(now).max(shared.cutoff(age)).min(now);
+                    let old = i64::MIN..shared.cutoff(age).min(now);
+                    let expired = || -> Result<i64, StoreError> {
+                        let rows = match is_topic.then(|| reader.as_ref()) {
+                            Some(Ok(reader)) => reader.windows(&title, every, old.clone())?,
+                            Some(Err(_)) => return Ok(old.end),
+                            None => tables.windows(source, every, old.clone())?,
+                        };
+                        // Rows have expired up to the last window without any, and maybe in the next one.
+                        let windows = tables.windows(&target, every, old.clone())?;
+                        let last = windows.iter().rev().find(|start| !rows.contains(start));
+                        let next =
+                            last.map(|last| windows.range(last + 1..).next().unwrap_or(last));
+                        Ok(next.map_or(i64::MIN, |next| next.saturating_add(every).min(old.end)))
+                    };
+                    let complete = first.unwrap_or(now).max(expired().unwrap_or(old.end)).min(now);
                     let has_older = tables.first_time(&target).is_none_or(|own| own < complete);
                     Marks::adopted(rollup, if has_older { complete } else { i64::MIN })
                 });

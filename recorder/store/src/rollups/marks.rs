@@ -25,7 +25,7 @@ pub struct Marks {
     /// Rows may have expired, after they were rolled up.
     #[serde(skip_serializing_if = "Ranges::is_empty")]
     pub expired: Ranges,
-    /// Rows may have expired that the rollup lacks.
+    /// Rows may have expired that the rollup lacks, or that it has although they were deleted.
     #[serde(skip_serializing_if = "Ranges::is_empty")]
     pub lost: Ranges,
     /// Rows had expired before rollups counted them.
@@ -95,10 +95,15 @@ pub(crate) fn rollup_table(source: &TableName, every: i64) -> TableName {
     Rollup::new("", every).table(source)
 }
 
+/// Whose rollup a table is by its name.
+pub(crate) fn named_source(table: &TableName) -> Option<TableName> {
+    let policy = table.policy.strip_prefix(PREFIX)?.split_once('_').map_or(POLICY, |(_, it)| it);
+    Some(TableName::of(&*table.database, policy, &*table.name))
+}
+
 /// Whose rollup a table is, and the length of its windows.
 pub(crate) fn source_of(marks: &AllMarks, table: &TableName) -> Option<(TableName, i64)> {
-    let policy = table.policy.strip_prefix(PREFIX)?.split_once('_').map_or(POLICY, |(_, it)| it);
-    let source = TableName::of(&*table.database, policy, &*table.name);
+    let source = named_source(table)?;
     let mut lengths = marks.get(&source)?.rollups.keys().copied();
     lengths.find(|every| rollup_table(&source, *every) == *table).map(|every| (source, every))
 }

@@ -418,6 +418,24 @@ impl Listing {
         all.flat_map(|it| it.rollups.values_mut()).for_each(|marks| marks.dirty = Ranges::all());
     }
 
+    /// Lists the tables of which only rollups are left, since all their rows have expired.
+    pub fn know_sources(&mut self, is_topic: impl Fn(&TableName) -> bool) {
+        let known: std::collections::HashSet<TableName> =
+            self.tables.values().map(Known::name).collect();
+        let source = |rollup: &Known| {
+            let name = crate::rollups::marks::named_source(&rollup.name())?;
+            let field = |(column, kind): &(String, u8)| {
+                Some((column.strip_prefix("last_")?.to_owned(), *kind))
+            };
+            let columns: Vec<_> = rollup.columns.iter().filter_map(field).collect();
+            let is_missing = !columns.is_empty() && !known.contains(&name) && !is_topic(&name);
+            is_missing
+                .then(|| (name.clone(), Known { policy: name.policy, columns, ..rollup.clone() }))
+        };
+        let sources: BTreeMap<TableName, Known> = self.tables.values().filter_map(source).collect();
+        self.know(sources.into_values());
+    }
+
     /// Takes in tables, or what is new of them.
     pub fn know(&mut self, tables: impl IntoIterator<Item = Known>) {
         let names = self.tables.iter().map(|(number, known)| (known.name(), *number));

@@ -129,7 +129,10 @@ pub fn groups(node: &Node, model: &Model, random: &mut StdRng) -> Result<(), Str
         start / 1_000_000_000,
         end / 1_000_000_000
     );
-    let (_, csv) = node.post("/api/v2/query", "application/vnd.flux", &query)?;
+    let (head, csv) = node.post("/api/v2/query", "application/vnd.flux", &query)?;
+    if times.start >= model.horizon {
+        same(&query, head.contains("tidewire-notes"), false)?;
+    }
     let column = csv.lines().find_map(|line| line.split(',').position(|cell| cell == "_value"));
     let sums = csv.lines().filter_map(|line| line.split(',').nth(column?)?.parse::<f64>().ok());
     same(&query, sums.sum::<f64>(), expected.values().map(|group| group[1]).sum())

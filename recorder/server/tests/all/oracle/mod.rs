@@ -17,6 +17,7 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use serde_json::{Map, json};
 use tidewire_backup::Repository;
+use tidewire_files::rows;
 use tidewire_idl::{Guid, Sample, SampleInfo};
 use tidewire_store::TopicMeta;
 use tidewire_store::agree::{Captured, Samples};
@@ -33,7 +34,7 @@ struct World {
     model: Model,
     keep: Option<i64>,
     policy: i64,
-    has_fine: bool,
+    fine: Option<u64>,
     sequence: u64,
 }
 
@@ -57,14 +58,14 @@ impl World {
             node.store.others().map_or(1, |it| it.members().iter().filter(|it| it.votes).count())
         };
         until("all nodes vote", || nodes.iter().all(|node| voters(node) == size));
-        let (model, keep, policy, has_fine, sequence) = Default::default();
-        let mut world = Self { nodes, dirs, root, clock, model, keep, policy, has_fine, sequence };
+        let (model, keep, policy, fine, sequence) = Default::default();
+        let mut world = Self { nodes, dirs, root, clock, model, keep, policy, fine, sequence };
         world.configure();
         world
     }
 
     fn configure(&mut self) {
-        self.nodes.iter_mut().for_each(|node| node.configure(self.keep, self.has_fine));
+        self.nodes.iter_mut().for_each(|node| node.configure(self.keep, self.fine));
     }
 
     /// Returns once all nodes have applied what was acknowledged.
@@ -88,7 +89,7 @@ impl World {
         let cluster = node.cluster.as_ref().map(|it| (it.address(), None));
         node.stop(is_kill);
         self.nodes.insert(at, Node::start(&self.dirs[at], &self.clock, cluster));
-        self.nodes[at].configure(self.keep, self.has_fine);
+        self.nodes[at].configure(self.keep, self.fine);
         let has_leader = |node: &Node| node.store.others().is_none_or(|it| it.trouble().is_none());
         until("all nodes have a leader", || self.nodes.iter().all(has_leader));
     }
@@ -134,12 +135,39 @@ impl World {
         others.captured(Captured::Samples(samples.into_bytes())).map(drop).map_err(text)
     }
 
+    fn import(&mut self, rows: &[(Key, Fields)]) -> Result<(), String> {
+        let (path, mut lines) = (self.root.path().join("history.lp"), String::new());
+        for &(key @ (table, series, time), fields) in rows {
+            self.model.write(key, fields);
+            let field = |(name, value): (&str, Option<f64>)| Some(format!("{name}={}", value?));
+            let fields: Vec<_> = ["x", "y"].into_iter().zip(fields).filter_map(field).collect();
+            let name = TABLES[table].replace(' ', "\\ ").replace(',', "\\,");
+            lines += &format!("{name},host={series} {} {time}\n", fields.join(","));
+        }
+        if lines.is_empty() {
+            return Ok(());
+        }
+        std::fs::write(&path, lines).map_err(text)?;
+        let options = rows::Options { replace: true, ..Default::default() };
+        let store = &self.nodes[0].store;
+        rows::import(&path, store, &options, None, &mut |_| {}).map_err(text)?;
+        store.sync().map(drop).map_err(text)
+    }
+
     fn apply(&mut self, step: &Step, at: usize) -> Result<(), String> {
         let (now, is_alone) = (self.clock.load(Ordering::Relaxed), self.nodes.len() == 1);
         // Changes of windows with expired rows count once they are rolled up.
         let mut changed = i64::MAX;
         match step.clone() {
-            Step::Write(rows) => {
+            Step::Import(mut rows) if is_alone && rows[0].0.0 != TOPIC => {
+                // An import gives rows of one series and time different times.
+                rows.sort_by_key(|(key, _)| *key);
+                rows.dedup_by_key(|(key, _)| *key);
+                rows.retain(|(key, fields)| self.model.takes(key, fields));
+                changed = rows.iter().map(|(key, _)| key.2).min().unwrap_or(changed);
+                self.import(&rows)?;
+            }
+            Step::Write(rows) | Step::Import(rows) => {
                 for (key, fields) in rows {
                     if self.model.takes(&key, &fields) {
                         self.write(at, key, fields)?;
@@ -174,8 +202,8 @@ impl World {
                     "ALTER RETENTION POLICY autogen ON tidewire DURATION {days}d"
                 ))?;
             }
-            Step::FineRollup(has_fine) => {
-                (self.has_fine, changed) = (has_fine, i64::MIN);
+            Step::FineRollup(fine) => {
+                (self.fine, changed) = (fine, i64::MIN);
                 self.configure();
             }
             Step::Roll => self.roll(at)?,

@@ -49,11 +49,14 @@ impl Node {
         Self { server, maker: Maker::new(store.clone(), Vec::new()), cluster, store }
     }
 
-    pub fn configure(&mut self, days: Option<i64>, has_fine: bool) {
-        let lengths =
-            [3600, 1800].into_iter().take(1 + usize::from(has_fine)).map(Duration::from_secs);
+    pub fn configure(&mut self, days: Option<i64>, fine: Option<u64>) {
+        let rollup = |(seconds, days): (u64, u64)| Wanted {
+            tables: "?*".into(),
+            every: Duration::from_secs(seconds),
+            keep: (days > 0).then(|| Duration::from_secs(days * 86_400)),
+        };
         let wanted: Vec<_> =
-            lengths.map(|every| Wanted { tables: "?*".into(), every, keep: None }).collect();
+            [(3600, 0)].into_iter().chain(fine.map(|days| (1800, days))).map(rollup).collect();
         let patterns: Vec<_> =
             wanted.iter().map(|it| (it.tables.clone(), it.every.as_nanos() as i64)).collect();
         let rules = days.map(|days| Rule {

@@ -23,6 +23,8 @@ pub type Fields = [Option<f64>; 2];
 #[derive(Clone, Debug)]
 pub enum Step {
     Write(Vec<(Key, Fields)>),
+    /// The same as a file of line protocol, where that is possible: for tables of one recorder.
+    Import(Vec<(Key, Fields)>),
     Delete {
         table: usize,
         series: Option<u8>,
@@ -33,8 +35,8 @@ pub enum Step {
     Keep(Option<i64>),
     /// Days that the retention policy keeps; 0 is for ever.
     Alter(i64),
-    /// Whether there is a rollup of 30 minutes beside that of an hour.
-    FineRollup(bool),
+    /// Days for which a rollup of 30 minutes is kept beside that of an hour, if there is one; 0 is for ever.
+    FineRollup(Option<u64>),
     Roll,
     Flush,
     Maintain,
@@ -55,7 +57,7 @@ pub fn generate(seed: u64, steps: usize) -> Vec<(Step, u64)> {
         let (table, day) = (r.random_range(0..TABLES.len()), days[r.random_range(0..days.len())]);
         let time = |r: &mut StdRng| day + r.random_range(-10..2) * 15 * MINUTE;
         match r.random_range(0..40) {
-            0..12 => Step::Write(
+            0..12 => [Step::Write, Step::Write, Step::Import][r.random_range(0..3)](
                 (0..r.random_range(1..10))
                     .map(|_| {
                         let x = f64::from(r.random_range(2..200))
@@ -80,7 +82,7 @@ pub fn generate(seed: u64, steps: usize) -> Vec<(Step, u64)> {
             16 if r.random_bool(0.5) => Step::Drop(table),
             17 | 18 => Step::Keep([None, Some(7), Some(30)][r.random_range(0..3)]),
             19 => Step::Alter([0, 10, 40][r.random_range(0..3)]),
-            20 => Step::FineRollup(r.random_bool(0.6)),
+            20 => Step::FineRollup([None, Some(0), Some(15)][r.random_range(0..3)]),
             21..24 => Step::Flush,
             24..29 => Step::Maintain,
             29 | 30 => {

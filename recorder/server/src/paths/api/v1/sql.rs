@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::extract::Request;
 use axum::response::Response;
 use bytes::Bytes;
-use hyper::header::{ACCEPT, CONTENT_DISPOSITION, HeaderName, HeaderValue};
+use hyper::header::{ACCEPT, CONTENT_DISPOSITION, HeaderValue};
 use hyper::{HeaderMap, Method};
 use serde::Deserialize;
 use tidewire_query::{Encoder, Encoding};
@@ -19,9 +19,6 @@ use crate::who::{Authorized, Caller, Read};
 
 /// Shorter answers go out whole, so that an error in the middle still has a status of its own.
 const WHOLE: usize = 1 << 20;
-
-/// What a reader should know beside the rows.
-const NOTES: HeaderName = HeaderName::from_static("tidewire-notes");
 
 /// The question as a JSON object.
 #[derive(Deserialize, utoipa::ToSchema)]
@@ -103,11 +100,9 @@ async fn answer(
     };
     let sight = shared.sight(&caller, parameters.get("db"))?;
     let rows = shared.start(sql, &sight).await?;
-    let notes = rows.notes().join("; ");
+    let notes = rows.notes().to_vec();
     let mut reply = write(rows, encoding).await?;
-    if !notes.is_empty() {
-        add_note(&mut reply, &notes);
-    }
+    reply::add_notes(&mut reply, &notes);
     if encoding == Encoding::Parquet {
         let name = HeaderValue::from_static("attachment; filename=\"answer.parquet\"");
         reply.headers_mut().insert(CONTENT_DISPOSITION, name);
@@ -151,7 +146,7 @@ async fn write(mut rows: Rows, encoding: Encoding) -> Result<Response, Problem> 
                 let mut reply =
                     reply::typed(Body::Whole(Some(bytes.into())), encoding.media_type());
                 if let Err(problem) = rows.check() {
-                    add_note(&mut reply, problem.text());
+                    reply::add_notes(&mut reply, &[problem.text().to_owned()]);
                 }
                 return Ok(reply);
             }
@@ -188,13 +183,4 @@ async fn write(mut rows: Rows, encoding: Encoding) -> Result<Response, Problem> 
         }
     });
     Ok(reply::typed(Body::Pieces { pieces: body, _query: None }, encoding.media_type()))
-}
-
-/// Notes hold users' texts, and a header may have neither line feeds nor letters beyond ASCII.
-fn add_note(reply: &mut Response, text: &str) {
-    let plain: String =
-        text.chars().map(|c| if c.is_ascii() && !c.is_control() { c } else { ' ' }).collect();
-    if let Ok(value) = HeaderValue::from_str(&plain) {
-        reply.headers_mut().append(NOTES, value);
-    }
 }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use hyper::header::{CONTENT_ENCODING, HeaderValue};
+use parking_lot::Mutex;
 use tidewire_flux::{FluxError, Options, Question};
 use tidewire_influxql::QueryError;
 use tidewire_influxql::statement::Statement;
@@ -18,7 +19,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::asked::Patience;
 use crate::paths::Shared;
 use crate::paths::query::{accepts_gzip, content_type};
-use crate::reply::{Body, Problem, typed};
+use crate::reply::{Body, Problem, add_notes, typed};
 use crate::who::{Authorized, Caller, Read};
 
 /// Shorter answers go out whole, so that an error in the middle still has a status of its own.
@@ -26,6 +27,9 @@ const WHOLE: usize = 1 << 20;
 
 /// Shorter answers are not packed: they fit into one packet anyway.
 const SHORT: usize = 1400;
+
+/// Different notes that the header of a response has.
+const MAX_NOTES: usize = 16;
 
 const CSV: &str = "text/csv; charset=utf-8";
 
@@ -68,6 +72,8 @@ async fn answer(
     let (pieces, body) = mpsc::channel(4);
     let (long, is_long) = oneshot::channel();
     let mut out = Out { bytes: Vec::new(), long: Some(long), pieces, packer: None, packed };
+    let notes = Arc::new(Mutex::new(Vec::new()));
+    let found = notes.clone();
     let mut done = Box::pin(turn.work(move || {
         let options = Options {
             most_rows: shared.options.max_answer_rows,
@@ -81,25 +87,31 @@ async fn answer(
             if let Some(damage) = answer.warnings.iter().find(|it| it.starts_with(DAMAGE)) {
                 return Err(QueryError::Read(damage.as_str().into()));
             }
-            // CSV has no place for them.
-            answer.warnings.iter().for_each(|warning| tracing::warn!("Flux: {warning}"));
+            let mut notes = found.lock();
+            for warning in &answer.warnings {
+                if notes.len() < MAX_NOTES && !notes.contains(warning) {
+                    notes.push(warning.clone());
+                }
+            }
             Ok(answer)
         };
         tidewire_flux::answer(&question, &options, &mut ask, &mut out)?;
         out.end().map_err(FluxError::from)
     }));
-    tokio::select! {
+    let mut reply = tokio::select! {
         biased;
-        whole = &mut done => Ok(reply(Body::Whole(Some(whole??.into())), packed)),
+        whole = &mut done => reply(Body::Whole(Some(whole??.into())), packed),
         Ok(()) = is_long => {
             tokio::spawn(async move {
                 if let Ok(Err(error)) = done.await {
                     tracing::info!(%error, "an answer in Flux was cut off");
                 }
             });
-            Ok(reply(Body::Pieces { pieces: body, _query: Some(patience) }, packed))
+            reply(Body::Pieces { pieces: body, _query: Some(patience) }, packed)
         }
-    }
+    };
+    add_notes(&mut reply, &notes.lock());
+    Ok(reply)
 }
 
 fn reply(body: Body, packed: bool) -> Response {

@@ -1,0 +1,175 @@
+//! Deletion together with rollups, retention, tiers and tokens, through the command and a real server.
+
+use std::path::Path;
+
+use tidewire_tests::{EPOCH, Recording, Web, say, text, until};
+use tidewire_types::sensor::Reading;
+
+const HOUR: i64 = 3_600_000_000_000;
+
+/// Two days of the topic `readings`, with two points and three channels. Channel `c0` has the value 1, `c1` 10 and `c2` 100.
+fn record(dir: &Path) {
+    let store = Recording::open(dir);
+    Recording::append(&store, "readings", 48 * 6, HOUR / 6, |at| Reading {
+        point: format!("p{}", at % 2),
+        channel: format!("c{}", at % 3),
+        value: 10_f64.powi(at as i32 % 3),
+    });
+    store.close().unwrap();
+}
+
+fn serve(dir: &Path, options: &[&str]) -> Web {
+    Web::serve_with(dir, &[&["--http", "127.0.0.1:0", "--rollup", "1h"], options].concat())
+}
+
+fn stop(mut web: Web) {
+    web.server.signal(libc::SIGTERM);
+    web.server.wait(tidewire_tests::PATIENCE);
+}
+
+fn change(web: &Web, parameters: &str, statement: &str) {
+    let request = format!("POST /query?{parameters}");
+    let (status, answer) =
+        web.call(&request, &["content-type: application/vnd.influxql"], statement);
+    assert!(status == 200 && !answer.contains("error"), "{statement}: {answer}");
+}
+
+/// Waits until the rollup of a table has this sum of `value`.
+fn rolled_up(web: &Web, table: &str, sum: &str) {
+    let query = format!("SELECT sum(sum_value) FROM \"tidewire.rollup_1h.{table}\"");
+    until(&format!("the rollup of {table} has {sum}"), || web.sql(&query) == sum);
+}
+
+fn write(web: &Web, table: &str, values: &[&str]) {
+    let line = |(at, value)| format!("{table},host=a value={value} {}\n", EPOCH + at * HOUR / 2);
+    assert_eq!(
+        web.call("POST /write", &[], (0..).zip(values).map(line).collect::<String>()).0,
+        204
+    );
+}
+
+#[test]
+fn samples_are_deleted_by_their_key_from_files_tiers_and_rollups() {
+    let scratch = tempfile::tempdir().unwrap();
+    let (dir, tier) = (scratch.path().join("run"), scratch.path().join("tier"));
+    record(&dir);
+    let web = serve(&dir, &[]);
+    rolled_up(&web, "readings", "10656");
+    change(&web, "", "DELETE FROM readings WHERE channel = 'c2' AND point = 'p0'");
+    // `value + 0` is not in the rollup.
+    let sums = "SELECT sum(value), sum(value + 0) FROM readings";
+    assert_eq!(web.sql(sums), "5856,5856");
+    rolled_up(&web, "readings", "5856");
+    stop(web);
+
+    say(&["tier", "-d", text(&dir), "--to", text(&tier), "--older", "1d"]).fine();
+    let delete =
+        ["delete", "-d", text(&dir), "--json", "--table", "readings", "--where", "channel = 'c2'"];
+    assert_eq!(say(&[&delete[..], &["--dry-run"]].concat()).fine().json()["samples"], 48);
+    assert_eq!(say(&delete).fine().json()["samples"], 48);
+    let web = serve(&dir, &[]);
+    assert_eq!(web.sql(sums), "1056,1056");
+    change(&web, "", "DELETE FROM readings WHERE channel =~ /1$/");
+    assert_eq!(web.sql(sums), "96,96");
+    rolled_up(&web, "readings", "96");
+    stop(web);
+
+    say(&["tier", "-d", text(&dir), "--back"]).fine();
+    say(&["verify", text(&dir)]).fine();
+    assert_eq!(serve(&dir, &[]).sql(sums), "96,96");
+}
+
+#[test]
+fn only_a_statement_that_names_the_retention_policy_keeps_rollups() {
+    let dir = tempfile::tempdir().unwrap();
+    let web = serve(dir.path(), &[]);
+    for table in ["named", "by_rp"] {
+        write(&web, table, &["1", "2", "4"]);
+    }
+    change(&web, "", r#"DELETE FROM "autogen"."named""#);
+    change(&web, "rp=autogen", "DELETE FROM by_rp");
+    assert_eq!(web.sql("SELECT sum(value) FROM named"), "7");
+    assert_eq!(web.sql("SELECT count(*) FROM named"), "0");
+    assert_eq!(web.sql("SELECT count(*) FROM by_rp WHERE time > '2000-01-01'"), "0");
+}
+
+#[test]
+fn expired_rows_are_answered_from_rollups_for_a_narrow_token_and_after_a_repair() {
+    let dir = tempfile::tempdir().unwrap();
+    let web = serve(dir.path(), &[]);
+    for table in ["pump1", "pump22"] {
+        write(&web, table, &["1", "2", "4"]);
+    }
+    stop(web);
+    say(&["compact", text(dir.path())]).fine();
+    let options = ["--keep", "1d", "--keep", "pump?=100y"];
+    let web = serve(dir.path(), &options);
+    until("the rows expire", || web.sql("SELECT count(*) FROM pump22") == "0");
+    assert_eq!(web.sql("SELECT count(*) FROM pump1"), "3");
+    stop(web);
+
+    std::fs::remove_dir_all(dir.path().join("index")).unwrap();
+    say(&["repair", text(dir.path())]);
+    let token =
+        say(&["token", "add", "narrow", "-d", text(dir.path()), "--read", "pump22"]).fine().out;
+    let token = format!("authorization: Bearer {}", token.split_whitespace().last().unwrap());
+    let web = serve(dir.path(), &options);
+    let sum = |table| {
+        web.call(
+            "POST /api/v1/sql?format=csv",
+            &[&token],
+            format!("SELECT sum(value) AS s FROM {table}"),
+        )
+    };
+    assert_eq!(sum("pump22"), (200, "s\n7\n".into()));
+    assert_ne!(sum("pump1").0, 200);
+    assert_ne!(sum("\"tidewire.rollup_1h.pump1\"").0, 200);
+}
+
+#[test]
+fn a_sum_that_a_rollup_cannot_represent_comes_from_the_rows() {
+    let dir = tempfile::tempdir().unwrap();
+    let web = serve(dir.path(), &[]);
+    write(&web, "large", &["9223372036854775807i", "9223372036854775807i", "1i"]);
+    let windows = r#"SELECT count(*) FROM "tidewire.rollup_1h.large""#;
+    until("it is rolled up", || web.sql(windows) == "2");
+    assert_eq!(
+        web.sql("SELECT sum(value) FROM large"),
+        web.sql("SELECT sum(value + 0) FROM large")
+    );
+}
+
+#[test]
+fn a_deletion_inside_an_expired_window_is_answered_by_the_shorter_rollup() {
+    let dir = tempfile::tempdir().unwrap();
+    let web = serve(dir.path(), &["--rollup", "30m"]);
+    write(&web, "pump", &["1", "9000", "20", "300"]);
+    change(&web, "", r#"DELETE FROM "autogen"."pump""#);
+    let (from, to) = (EPOCH + HOUR / 2, EPOCH + 3 * HOUR / 2);
+    change(&web, "", &format!("DELETE FROM pump WHERE time >= {from} AND time < {to}"));
+    assert_eq!(web.sql("SELECT sum(value), max(value) FROM pump"), "301,300");
+    let (_, answer) = web.call("GET /query?q=SELECT+sum(value)+FROM+pump", &[], "");
+    assert!(answer.contains(",301]"), "{answer}");
+
+    change(&web, "", &format!("DELETE FROM pump WHERE time >= {} AND time < {from}", EPOCH + 1));
+    let (_, answer) = web.call("GET /query?q=SELECT+sum(value)+FROM+pump", &[], "");
+    assert!(answer.contains("count deleted ones"), "{answer}");
+    stop(web);
+    let delete =
+        ["delete", "-d", text(dir.path()), "--json", "--table", "pump", "--all", "--dry-run"];
+    assert_eq!(say(&delete).fine().json()["rollup_windows"], 3);
+}
+
+#[test]
+fn rollups_take_neither_the_tags_nor_the_policies_of_users() {
+    let dir = tempfile::tempdir().unwrap();
+    let web = serve(dir.path(), &[]);
+    write(&web, "named,max_value=7", &["1", "2"]);
+    rolled_up(&web, "named", "3");
+    assert_eq!(web.sql("SELECT max(value) FROM named"), "2");
+    change(&web, "", "CREATE RETENTION POLICY rollup_5m ON tidewire DURATION 52w REPLICATION 1");
+    assert_eq!(web.call("POST /write?rp=rollup_5m", &[], "own value=1").0, 204);
+    stop(web);
+    let serve = ["serve", "-d", text(dir.path()), "--http", "127.0.0.1:0", "--rollup", "5m"];
+    say(&serve).fails(1).tells(&["`rollup_5m`", "no rollup"]);
+}
