@@ -90,7 +90,8 @@ fn only_a_statement_that_names_the_retention_policy_keeps_rollups() {
     change(&web, "rp=autogen", "DELETE FROM by_rp");
     assert_eq!(web.sql("SELECT sum(value) FROM named"), "7");
     assert_eq!(web.sql("SELECT count(*) FROM named"), "0");
-    assert_eq!(web.sql("SELECT count(*) FROM by_rp WHERE time > '2000-01-01'"), "0");
+    let (_, answer) = web.call("GET /query?q=SELECT+sum(value)+FROM+by_rp", &[], "");
+    assert_eq!(answer.trim(), r#"{"results":[{"statement_id":0}]}"#);
 }
 
 #[test]
