@@ -134,10 +134,9 @@ fn a_sum_that_a_rollup_cannot_represent_comes_from_the_rows() {
     write(&web, "large", &["9223372036854775807i", "9223372036854775807i", "1i"]);
     let windows = r#"SELECT count(*) FROM "tidewire.rollup_1h.large""#;
     until("it is rolled up", || web.sql(windows) == "2");
-    assert_eq!(
-        web.sql("SELECT sum(value) FROM large"),
-        web.sql("SELECT sum(value + 0) FROM large")
-    );
+    let of_rows = web.sql("SELECT sum(value + 0) FROM large");
+    assert!(!of_rows.is_empty());
+    assert_eq!(web.sql("SELECT sum(value) FROM large"), of_rows);
 }
 
 #[test]

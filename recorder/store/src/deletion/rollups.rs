@@ -1,7 +1,7 @@
 //! What a deletion does to rollups.
 //!
 //! Windows that it covers are deleted. One that it cuts is deleted and built again from the rows that are left. If rows of that
-//! window have expired, this is not possible: then it counts where it begins, as in queries, and is marked as inexact. Queries prefer
+//! window have expired, this is not possible: then it counts where it begins, as in queries, and is marked as lost. Queries prefer
 //! another rollup there, and have a note if there is none.
 
 use std::collections::HashMap;
@@ -123,7 +123,7 @@ impl Shared {
                     false => with_all_rows(tables, &one.table, &table, &own, &window)?,
                 };
                 if complete.len() < own.len() {
-                    self.mark_inexact(&one.table, *every, &window.into())?;
+                    self.mark_lost(&one.table, *every, &window.into())?;
                 }
                 if cut < first {
                     whole = complete;
@@ -138,12 +138,7 @@ impl Shared {
         Ok(())
     }
 
-    fn mark_inexact(
-        &self,
-        table: &TableName,
-        every: i64,
-        window: &Ranges,
-    ) -> Result<(), StoreError> {
+    fn mark_lost(&self, table: &TableName, every: i64, window: &Ranges) -> Result<(), StoreError> {
         self.update_marks(|all| {
             if let Some(marks) = all.get_mut(table).and_then(|it| it.rollups.get_mut(&every)) {
                 add(&mut marks.lost, &marks.expired.within(window));

@@ -49,6 +49,11 @@ impl Store {
         keep: Option<Keep>,
     ) -> Result<(), StoreError> {
         let _turn = Turn::wait(&self.shared);
+        // Before retention is set: after a refusal no rollup would hold rows back.
+        let known = self.rollups();
+        for (_, every) in wanted.iter().filter(|it| known.iter().all(|own| own.every != it.1)) {
+            self.require_free(&Rollup::new("", *every).policy())?;
+        }
         if let Some(keep) = keep {
             self.keep(keep);
         }
@@ -65,8 +70,6 @@ impl Store {
         };
         let after: Vec<Rollup> = wanted.iter().map(entry).collect();
         if after != before {
-            let is_new = |it: &&Rollup| before.iter().all(|known| known.every != it.every);
-            after.iter().filter(is_new).try_for_each(|it| self.require_free(&it.policy()))?;
             self.set_rollups(after)?;
         }
         self.mark(true)
