@@ -40,6 +40,7 @@ pub use recorders::{CLOCK, Node, Place, SECRET, cluster};
 pub use recording::{EPOCH, Recording, copy, files};
 pub use said::{Said, say};
 pub use slow::SlowLink;
+pub use tidewire_skip::free_port;
 pub use web::Web;
 
 /// The repository's root.
@@ -101,15 +102,6 @@ pub fn data(folder: &str) -> Option<PathBuf> {
         return None;
     }
     Some(path)
-}
-
-/// A TCP port nobody listens on.
-///
-/// # Panics
-/// Loopback has none.
-pub fn free_port() -> u16 {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("loopback has a free port");
-    listener.local_addr().expect("a bound socket has an address").port()
 }
 
 /// A path as a command line takes it.

@@ -12,7 +12,7 @@ use tidewire_bus::testing::free_domain;
 use tidewire_bus::{Change, Participant, RawTopic, Reader, Transports, Writer, now_ns};
 use tidewire_idl::{Encoding, InstanceState, TypeSupport};
 use tidewire_qos::{DataRepresentation, History, Qos, Reliability, ResourceLimits};
-use tidewire_tests::{Child, PATIENCE, Peer, SlowLink, tidewire, until};
+use tidewire_tests::{Child, PATIENCE, Peer, SlowLink, free_port, tidewire, until};
 use tidewire_types::event::Anomaly;
 
 /// A bridge on a thread; stopped and joined when dropped.
@@ -72,11 +72,6 @@ impl Sites {
             ..BridgeOptions::default()
         }
     }
-}
-
-fn free_port() -> u16 {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    listener.local_addr().unwrap().port()
 }
 
 /// Bridges of plant and exchange, directly.

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use tempfile::TempDir;
-use tidewire_tests::{Child, PATIENCE, Said, root, say, text, tidewire};
+use tidewire_tests::{Child, PATIENCE, Said, free_port, root, say, text, tidewire};
 
 /// A recorder and an ingress, as two processes on a domain of their own.
 struct Site {
@@ -27,7 +27,7 @@ impl Site {
         let recording = at("recording");
         let mut record = tidewire(&["record", "--json", "--name", "keeper", "--domain", &domain]);
         let recorder = Child::spawn(record.arg("-o").arg(&recording));
-        let udp = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let udp = free_port();
         let mut ingress =
             tidewire(&["ingress", "--json", "--wait-for", "keeper", "--domain", &domain]);
         ingress.args(["--listen", &format!("unix://{}", at("frames").display())]);

@@ -4,7 +4,6 @@
 //! written once it is answered for: then most recorders have it on disk. Not measured: networks, and disks of their own.
 
 use std::collections::BTreeMap;
-use std::net::TcpListener;
 use std::path::Path;
 use std::thread::{available_parallelism, sleep};
 use std::time::{Duration, Instant};
@@ -137,9 +136,7 @@ impl Group {
         scratch: &Path,
         listener: &mut Listener<'_>,
     ) -> Result<Self, BenchError> {
-        let free = || -> std::io::Result<String> {
-            Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string())
-        };
+        let free = || crate::port::free_port().map(|port| format!("127.0.0.1:{port}"));
         let places = (0..size).map(|_| free()).collect::<Result<Vec<_>, _>>().map_err(fail)?;
         let mut group = Self { recorders: Vec::new(), cores: Vec::new() };
         for (at, place) in places.iter().enumerate() {

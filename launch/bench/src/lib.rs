@@ -23,6 +23,7 @@ mod figure;
 pub mod files;
 pub mod ingress;
 pub mod path;
+mod port;
 mod process;
 pub mod python;
 pub mod server;

@@ -22,11 +22,6 @@ fn until(what: &str, mut done: impl FnMut() -> bool) {
     }
 }
 
-fn free_port() -> u16 {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    listener.local_addr().unwrap().port()
-}
-
 /// Another site, without a bridge.
 fn site(endpoint: &str) -> zenoh::Session {
     let mut config = zenoh::Config::default();
@@ -75,7 +70,7 @@ struct Bridge {
 
 impl Bridge {
     fn start(domain: u16) -> Self {
-        let endpoint = format!("tcp/127.0.0.1:{}", free_port());
+        let endpoint = format!("tcp/127.0.0.1:{}", tidewire_skip::free_port());
         let options = BridgeOptions {
             site: "here".into(),
             domain,

@@ -1,7 +1,11 @@
-//! How a test says that it cannot run on this machine.
+//! What the tests of all crates share: how one says that it cannot run on this machine, and ports for their servers.
 //!
 //! On a developer's machine [`skip!`] prints the reason, and the test returns. Where the variable `CI` is set it fails the test,
 //! unless `tests/skip/allowed.txt` lists it.
+
+mod port;
+
+pub use port::free_port;
 
 const ALLOWED: &str = include_str!("../allowed.txt");
 

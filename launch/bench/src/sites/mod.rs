@@ -187,6 +187,5 @@ fn catch_up(program: &Path, scratch: &Path, options: &[&str]) -> Result<[f64; 3]
 }
 
 fn free_port() -> Result<u16, BenchError> {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr());
-    Ok(listener.map_err(|error| BenchError::of(BENCH)(&error))?.port())
+    crate::port::free_port().map_err(|error| BenchError::of(BENCH)(&error))
 }

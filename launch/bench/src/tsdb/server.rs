@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -57,7 +57,7 @@ impl Server {
     ) -> Result<Self, BenchError> {
         let dir = scratch.join(name);
         let log = scratch.join(format!("{name}.log"));
-        let port = free_port().map_err(fail)?;
+        let port = crate::port::free_port().map_err(fail)?;
         std::fs::create_dir_all(&dir).map_err(fail)?;
         let file = File::create(&log).map_err(fail)?;
         let mut command = database.command(programs, &dir, port);
@@ -220,8 +220,4 @@ fn body_of(
     }
     let words = String::from_utf8_lossy(&body[..body.len().min(300)]).into_owned();
     Err(fail(format!("{} answers {path} with {status}: {words}", database.name())))
-}
-
-fn free_port() -> io::Result<u16> {
-    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.port())
 }

@@ -35,10 +35,6 @@ fn until<T>(what: &str, mut get: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-fn free_port() -> u16 {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
-}
-
 fn prometheus(program: &Path, dir: &Path, port: u16, config: &str) -> Running {
     std::fs::create_dir_all(dir).unwrap();
     std::fs::write(dir.join("prometheus.yml"), config).unwrap();
@@ -63,7 +59,7 @@ fn prometheus_reads_our_figures_and_keeps_its_data_here() {
          remote_write:\n- url: http://{server}/api/v1/prom/write?db=prometheus\n  \
          queue_config: {{batch_send_deadline: 1s}}\n"
     );
-    let port = free_port();
+    let port = tidewire_skip::free_port();
     let running = prometheus(&program, &dir.path().join("first"), port, &first);
     let kept = |question: &str| {
         let data = format!("q={question}");
