@@ -278,6 +278,26 @@ fn topics_have_rollups_of_each_instance() {
 }
 
 #[test]
+fn deleting_the_last_sample_of_a_block_hides_no_other_from_a_rollup() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Arc::new(common::open(dir.path()));
+    let topic = common::register(&store, "pumps", true);
+    let mut maker = Maker::new(store.clone(), vec![Wanted { tables: "pumps".into(), ..wanted(1) }]);
+    common::record(&store, topic, &["east"], 0..1);
+    assert_eq!(maker.turn().unwrap(), 1);
+    common::record(&store, topic, &["east"], 1000..1001);
+    common::record(&store, topic, &["east"], 2000..2001);
+    store.sync().unwrap();
+    let last = tidewire_store::StoreReader::open(dir.path()).unwrap().topics()[0].last.unwrap();
+    let delete =
+        tidewire_influxql::parse(&format!("DELETE FROM pumps WHERE time = {last}")).unwrap();
+    tidewire_query::influx::Influx::new(store.clone())
+        .run(&delete[0], None, &Default::default())
+        .unwrap();
+    assert_eq!(maker.turn().unwrap(), 1, "the window of the second sample");
+}
+
+#[test]
 fn a_table_has_its_own_fields_alone() {
     let dir = tempfile::tempdir().unwrap();
     let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());

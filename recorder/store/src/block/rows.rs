@@ -70,9 +70,9 @@ impl Rows {
     /// Appends a sample. The caller seals before `payload` reaches 4 GiB.
     pub fn push(&mut self, head: &SampleHead, payload: &[u8]) {
         if self.source.is_empty() {
-            self.first_seq = head.seq;
+            (self.first_seq, self.last_seq) = (head.seq, head.seq);
         }
-        self.last_seq = head.seq;
+        self.last_seq = self.last_seq.max(head.seq);
         self.sorted &= self.source.last().is_none_or(|&last| last <= head.source_time);
         self.source.push(head.source_time);
         self.reception.push(head.reception_time);

@@ -10,6 +10,7 @@ use super::marks::{add, source_of};
 use super::{Ranges, Rollup};
 use crate::store::state::Shared;
 use crate::tables::Tables;
+use crate::tables::index::Kind;
 use crate::{Store, StoreError};
 
 /// Rows of a table, or samples of a topic, that are about to expire.
@@ -77,7 +78,9 @@ impl Shared {
         let mut rolled_up = Vec::with_capacity(all.len());
         for rows in all {
             let rollups = tables.rolled_up(rows)?;
-            if !must && rollups.iter().any(|(_, has)| !has) {
+            if !must
+                && (rollups.iter().any(|(_, has)| !has) || self.has_late_samples(&tables, rows))
+            {
                 return Ok(false);
             }
             rolled_up.push(rollups);
@@ -110,6 +113,20 @@ impl Shared {
             }
         })?;
         Ok(true)
+    }
+
+    /// Whether a file may have samples that came after a rollup, in the windows of some that are about to expire. Those windows are dirty.
+    fn has_late_samples(&self, tables: &Tables, rows: &Expiring) -> bool {
+        let rollups = configured(&tables.rollups, &rows.table.name);
+        rows.is_topic
+            && rollups.into_iter().any(|(every, rollup)| {
+                let windows = Ranges::from(rows.times.clone()).outward(every);
+                self.index.lock().listing.parts.iter().any(|file| {
+                    file.kind == Kind::Samples
+                        && file.seq > rollup.through
+                        && windows.overlaps(&(file.min..file.max.saturating_add(1)))
+                })
+            })
     }
 
     /// Marks what is older than it is kept in the volumes of other recorders: they remove it without a word.

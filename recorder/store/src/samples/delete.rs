@@ -4,9 +4,8 @@ use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use super::{SampleFile, unpack};
+use super::{SampleFile, select};
 use crate::block::encode::{Sealed, encode};
-use crate::block::rows::Rows;
 use crate::shard::key::BlockKey;
 use crate::shard::path;
 use crate::shard::read::content;
@@ -140,14 +139,9 @@ impl Shared {
         let plan = self.plan_of(series);
         let rows = crate::block::decode::rows(header, data, plan.as_deref());
         let rows = rows.map_err(|what| StoreError::damaged(&self.dir, 0, what))?;
-        let mut rest = Rows::new(series, (0, 0));
-        unpack(&rows, series, header, |head, payload| {
-            let (meta, point) = &own[&series];
-            if !times.contains(&head.source_time)
-                || which.is_some_and(|it| !it(meta, point, payload))
-            {
-                rest.push(head, payload);
-            }
+        let (meta, point) = &own[&series];
+        let rest = select(&rows, series, header, |head, payload| {
+            !times.contains(&head.source_time) || which.is_some_and(|it| !it(meta, point, payload))
         });
         Ok((rest.len() > 0).then(|| encode(&rest, plan.as_deref())))
     }

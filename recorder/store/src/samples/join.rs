@@ -39,6 +39,25 @@ pub fn unpack(
     }
 }
 
+/// Those samples of a block that pass a test.
+///
+/// IMPORTANT: they keep the seqs of the whole block. With a lower last seq, a rollup would take new samples for ones that it has.
+pub fn select(
+    rows: &Decoded,
+    series: u32,
+    header: &BlockHeader,
+    mut test: impl FnMut(&SampleHead, &[u8]) -> bool,
+) -> Rows {
+    let mut own = Rows::new(series, (0, 0));
+    unpack(rows, series, header, |head, payload| {
+        if test(head, payload) {
+            own.push(head, payload);
+        }
+    });
+    (own.first_seq, own.last_seq) = (header.first_seq, header.last_seq);
+    own
+}
+
 /// The blocks that some files have together, the oldest file first, each with at least `enough`
 /// payload bytes if there are so many. `None` if it was interrupted.
 pub fn join(

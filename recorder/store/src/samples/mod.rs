@@ -11,5 +11,5 @@ mod write;
 
 pub use directory::{Block, Named, Total};
 pub use file::{SampleFile, image, mend};
-pub use join::{join, unpack};
+pub use join::{join, select, unpack};
 pub use output::Output;

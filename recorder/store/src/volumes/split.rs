@@ -6,8 +6,7 @@ use std::sync::Arc;
 use crate::StoreError;
 use crate::block::encode::{Sealed, encode};
 use crate::block::plan::Plan;
-use crate::block::rows::Rows;
-use crate::samples::{SampleFile, unpack};
+use crate::samples::{SampleFile, select};
 use crate::store::state::Shared;
 use crate::tables::File;
 use crate::tables::index::{Entry, Kind};
@@ -70,12 +69,8 @@ impl Shared {
             let rows = file.rows(at, plan.as_deref())?;
             let is_late = |source: i64| source >= time;
             for (half, late) in halves.iter_mut().zip([false, true]) {
-                let mut own = Rows::new(series, (0, 0));
-                unpack(&rows, series, header, |head, payload| {
-                    if is_late(head.source_time) == late {
-                        own.push(head, payload);
-                    }
-                });
+                let own =
+                    select(&rows, series, header, |head, _| is_late(head.source_time) == late);
                 half.push((series, encode(&own, plan.as_deref())));
             }
         }

@@ -259,8 +259,8 @@ impl World {
     }
 }
 
-/// The number of the step after which a result is wrong, and what is wrong.
-fn run(size: usize, script: &[(Step, u64)]) -> Result<(), (usize, String)> {
+/// The number of the step after which a result is wrong, and what is wrong. With `keeps` the recordings stay then.
+fn run(size: usize, script: &[(Step, u64)], keeps: bool) -> Result<(), (usize, String)> {
     let mut world = World::new(size);
     for (number, (step, choice)) in script.iter().enumerate() {
         let (at, mut random) = (*choice as usize % size, StdRng::seed_from_u64(*choice));
@@ -271,6 +271,10 @@ fn run(size: usize, script: &[(Step, u64)]) -> Result<(), (usize, String)> {
                 check::groups(&world.nodes[(at + next) % size], &world.model, &mut random)
             })
         });
+        if checked.is_err() && keeps {
+            world.root.disable_cleanup(true);
+            println!("after step {number} the recordings are in {}", world.root.path().display());
+        }
         checked.map_err(|what| (number, what))?;
     }
     Ok(())
@@ -292,12 +296,12 @@ fn explore(size: usize, seeds: u64) {
     {
         let mut script = generate(seed, 80);
         println!("seed {seed}");
-        let Err((last, mut what)) = run(size, &script) else { continue };
+        let Err((last, mut what)) = run(size, &script, true) else { continue };
         script.truncate(last + 1);
         let began = Instant::now();
         for at in (0..last).rev().take_while(|_| began.elapsed() < Duration::from_secs(20)) {
             let shorter = [&script[..at], &script[at + 1..]].concat();
-            if let Err((_, now)) = run(size, &shorter) {
+            if let Err((_, now)) = run(size, &shorter, false) {
                 (script, what) = (shorter, now);
             }
         }
@@ -312,6 +316,14 @@ fn explore(size: usize, seeds: u64) {
 #[test]
 fn one_recorder_equals_the_model() {
     explore(1, 4);
+}
+
+/// A deleted sample hid a new one from the rollup; samples expired from a window with late ones.
+#[test]
+fn one_recorder_equals_the_model_on_seeds_that_have_failed() {
+    for seed in [1_798_348_537, 1_798_351_644] {
+        assert_eq!(run(1, &generate(seed, 80), false), Ok(()), "seed {seed}");
+    }
 }
 
 #[test]
