@@ -29,6 +29,8 @@ use times::Times;
 /// A `SELECT` that can be answered.
 pub(crate) struct Query<'s> {
     pub inputs: Vec<Input<'s>>,
+    /// Whether another query or the caller computes with its rows.
+    pub is_input: bool,
     /// All fields and tags it needs.
     pub reads: Vec<Read>,
     /// Those that stand in a column outside of functions, as places in `reads`.
@@ -134,6 +136,7 @@ pub(crate) fn plan<'s>(
     }
     Ok(Query {
         inputs,
+        is_input: options.computes || outer.descending.is_some(),
         reads,
         direct: compiled.direct,
         leaves: compiled.leaves,

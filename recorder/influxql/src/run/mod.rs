@@ -43,6 +43,9 @@ pub struct Options {
     pub most_rows: usize,
     /// The same for the values and texts of an answer or a subquery, in bytes.
     pub most_bytes: usize,
+    /// The caller computes with the rows of the result, so the source is told of rows that it
+    /// [misses](crate::Table::miss), as for a function or a subquery.
+    pub computes: bool,
 }
 
 impl Default for Options {
@@ -55,6 +58,7 @@ impl Default for Options {
             strict: false,
             most_rows: 10_000_000,
             most_bytes: usize::MAX,
+            computes: false,
         }
     }
 }

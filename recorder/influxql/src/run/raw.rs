@@ -88,6 +88,9 @@ impl Found<'_> {
             enough: (limited && exact).then_some(self.wanted),
             sketches: false,
         };
+        if query.is_input && !limited {
+            bound.table.miss(&scan).map_err(QueryError::Read)?;
+        }
         let mut present = (usize::MAX, 0);
         let mut too_many = false;
         bound

@@ -136,7 +136,7 @@ fn a_text_alone() {
 }
 
 #[test]
-fn a_result_of_flux_that_a_rollup_approximates_has_a_note() {
+fn a_result_of_flux_or_of_a_subquery_over_expired_rows_has_a_note() {
     use tidewire_query::rollup::{Maker, Wanted};
     let door = Door::open();
     assert_eq!(door.write("m v=1 1\nm v=3 2").status, 204);
@@ -144,8 +144,10 @@ fn a_result_of_flux_that_a_rollup_approximates_has_a_note() {
         Wanted { tables: "m".into(), every: std::time::Duration::from_secs(60), keep: None };
     let mut maker = Maker::new(door.store.clone(), vec![wanted]);
     assert_eq!([maker.turn().unwrap(), maker.turn().unwrap()], [1, 0]);
-    let median = || {
-        let flux = r#"from(bucket: "tidewire") |> range(start: 0) |> filter(fn: (r) => r._measurement == "m") |> median()"#;
+    let ask = |function: &str| {
+        let flux = &*format!(
+            r#"from(bucket: "tidewire") |> range(start: 0) |> filter(fn: (r) => r._measurement == "m") |> {function}()"#
+        );
         curl(
             &[
                 "-H",
@@ -157,9 +159,17 @@ fn a_result_of_flux_that_a_rollup_approximates_has_a_note() {
             b"",
         )
     };
-    assert_eq!(median().header("tidewire-notes"), None);
+    assert_eq!(ask("median").header("tidewire-notes"), None);
+    assert_eq!(ask("stddev").header("tidewire-notes"), None);
     door.ask(r#"DELETE FROM "autogen"."m""#);
-    let answer = median();
+    let lacking = ask("stddev");
+    assert!(
+        lacking.header("tidewire-notes").is_some_and(|it| it.contains("cannot answer")),
+        "{lacking:?}"
+    );
+    let outer = door.ask("SELECT sum(v) FROM (SELECT v FROM m)");
+    assert!(format!("{outer:?}").contains("cannot answer"), "{outer:?}");
+    let answer = ask("median");
     assert!(
         answer.header("tidewire-notes").is_some_and(|it| it.contains("come from a rollup")),
         "{answer:?}"

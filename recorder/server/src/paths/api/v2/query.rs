@@ -78,6 +78,7 @@ async fn answer(
         let options = Options {
             most_rows: shared.options.max_answer_rows,
             most_bytes: shared.options.max_answer_bytes,
+            computes: true,
             ..Options::default()
         };
         let stop = || wanted.is_over();
