@@ -288,9 +288,10 @@ fn quoted(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
 }
 
-/// Package and name of a message, as ROS 2 writes it.
+/// Package and name of a message, also of one that belongs to an action or a service.
 fn ros_name(name: &str) -> Option<(&str, &str)> {
-    let (package, own) = name.split_once("::msg::dds_::")?;
+    let (scope, own) = name.split_once("::dds_::")?;
+    let (package, "msg" | "action" | "srv") = scope.split_once("::")? else { return None };
     Some((package, own.strip_suffix('_')?))
 }
 

@@ -35,6 +35,15 @@ impl Guid {
     pub fn is_keyed(&self) -> bool {
         matches!(self.0[15] & 0x3f, 0x02 | 0x07)
     }
+
+    /// The first byte of the entity id of a writer that stands for a channel of an imported file. All writers with its prefix share one
+    /// series of sequence numbers, which is the order of the file.
+    pub const IMPORTED: u8 = 0xff;
+
+    /// Whether it is such a writer.
+    pub fn is_imported(&self) -> bool {
+        self.0[12] == Self::IMPORTED
+    }
 }
 
 impl fmt::Display for Guid {

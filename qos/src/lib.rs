@@ -21,6 +21,7 @@ mod inherit;
 pub mod library;
 mod load;
 pub mod matching;
+pub mod names;
 mod octets;
 pub mod policy;
 pub mod profile;

@@ -90,9 +90,30 @@ pub fn profiles(offered: &Qos) -> String {
 }
 
 impl Qos {
-    /// One of two offers: the one that also serves the readers of the other, if there is such a one.
+    /// One of two offers: the one that also serves the readers of the other, if there is such a one. Else the other one, with the
+    /// stronger reliability and durability of both.
     pub fn or_stronger(self, other: Self) -> Self {
-        if check(&self, &other).is_empty() { self } else { other }
+        if check(&self, &other).is_empty() {
+            return self;
+        }
+        let reliability =
+            if other.reliability.is_reliable() { other.reliability } else { self.reliability };
+        let durability =
+            if self.durability > other.durability { self.durability } else { other.durability };
+        Self { reliability, durability, ..other }
+    }
+
+    /// The hash of its type that an endpoint of ROS 2 announces since Iron (REP 2011), such as `RIHS01_df66…`.
+    pub fn ros_type_hash(&self) -> Option<&str> {
+        let mut entries = std::str::from_utf8(&self.user_data).ok()?.split(';');
+        entries
+            .find_map(|entry| entry.strip_prefix("typehash="))
+            .filter(|hash| hash.starts_with("RIHS01_"))
+    }
+
+    /// Announces such a hash, in place of other USER_DATA.
+    pub fn set_ros_type_hash(&mut self, hash: &str) {
+        self.user_data = format!("typehash={hash};").into_bytes();
     }
 }
 

@@ -34,6 +34,7 @@ mod generated {
 }
 
 pub mod line;
+pub mod ros;
 
 pub use generated::tidewire::{bench, event, market, replay, sensor};
 
@@ -66,6 +67,16 @@ pub const ROS2_IDL: [(&str, &str); 13] = [
     ("action_msgs.idl", include_str!("../ros2/action_msgs.idl")),
 ];
 
+/// The other packages of ROS 2's `common_interfaces`, in the same way. They include those of [`ROS2_IDL`].
+pub const ROS2_COMMON_IDL: &[(&str, &str)] = &[
+    ("actionlib_msgs.idl", include_str!("../ros2/actionlib_msgs.idl")),
+    ("shape_msgs.idl", include_str!("../ros2/shape_msgs.idl")),
+    ("std_srvs.idl", include_str!("../ros2/std_srvs.idl")),
+    ("stereo_msgs.idl", include_str!("../ros2/stereo_msgs.idl")),
+    ("trajectory_msgs.idl", include_str!("../ros2/trajectory_msgs.idl")),
+    ("visualization_msgs.idl", include_str!("../ros2/visualization_msgs.idl")),
+];
+
 /// A registry of all shipped types, to which others can be added. A ROS 2 message that is added takes
 /// the place of a shipped one of the same name.
 pub fn registry() -> TypeRegistry {
@@ -73,7 +84,7 @@ pub fn registry() -> TypeRegistry {
     SHIPPED
         .get_or_init(|| {
             let mut types = TypeRegistry::new();
-            for (name, text) in ROS2_IDL {
+            for (name, text) in ROS2_IDL.iter().chain(ROS2_COMMON_IDL) {
                 types.add_str(name, &alone(text)).expect("tested with every build");
             }
             types.may_be_replaced();

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use tidewire_idl::{Codec, Encoding, TypeRegistry, decode, encode, serde_json};
-use tidewire_types::{ROS2_IDL, registry};
+use tidewire_types::{ROS2_COMMON_IDL, ROS2_IDL, registry};
 
 const COMMON: [&str; 36] = [
     "builtin_interfaces/msg/Time",
@@ -71,7 +71,7 @@ fn the_files_stand_on_their_own_for_other_idl_compilers() {
         assert_eq!(types.get(&name), shipped.get(&name), "{name}");
     }
     let files = std::fs::read_dir(&folder).unwrap().count();
-    assert_eq!(files, ROS2_IDL.len(), "a file is not embedded");
+    assert_eq!(files, ROS2_IDL.len() + ROS2_COMMON_IDL.len(), "a file is not embedded");
 }
 
 #[test]

@@ -36,7 +36,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tidewire_idl::Guid;
 use tidewire_qos::Qos;
-use tidewire_qos::fnmatch::fnmatch;
+use tidewire_qos::names::matches;
 use tidewire_transport::dds::{DdsEvent, RemoteEndpoint};
 use tidewire_transport::{EndpointSpec, Prefix};
 
@@ -235,7 +235,7 @@ impl Followers {
         let told = self.told.get(core, markers);
         let relays = told.iter().any(|told| told.sign == RELAYS && told.follower == core.prefix);
         let names = |told: &&Told| match told.sign {
-            LEAVES => told.pattern == topic || fnmatch(&told.pattern, topic),
+            LEAVES => matches(&told.pattern, topic),
             _ => selects(&told.pattern, topic),
         };
         let (take, leave): (Vec<_>, Vec<_>) =

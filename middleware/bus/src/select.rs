@@ -7,12 +7,12 @@
 //! ```
 //! use tidewire_bus::select::selects;
 //!
-//! assert!(selects("*", "rt/chatter"));
+//! assert!(selects("*", "rt/chatter") && selects("/chat*", "rt/chatter"));
 //! assert!(!selects("*", "rq/brakeRequest") && !selects("r?/*", "rr/brakeReply"));
 //! assert!(selects("rq/*", "rq/brakeRequest"));
 //! ```
 
-use tidewire_qos::fnmatch::fnmatch;
+use tidewire_qos::names::matches;
 
 /// Whether a name or a pattern is of the topics of ROS 2's services and actions.
 pub fn is_ros_service(name: &str) -> bool {
@@ -22,5 +22,5 @@ pub fn is_ros_service(name: &str) -> bool {
 /// Whether a name or a shell pattern selects `topic`.
 pub fn selects(pattern: &str, topic: &str) -> bool {
     pattern == topic
-        || (is_ros_service(pattern) || !is_ros_service(topic)) && fnmatch(pattern, topic)
+        || (is_ros_service(pattern) || !is_ros_service(topic)) && matches(pattern, topic)
 }

@@ -1,6 +1,7 @@
 # Made by `python -m tidewire.stubs`.
 
 from . import action_msgs as action_msgs
+from . import actionlib_msgs as actionlib_msgs
 from . import bench as bench
 from . import builtin_interfaces as builtin_interfaces
 from . import diagnostic_msgs as diagnostic_msgs
@@ -16,6 +17,11 @@ from . import rosgraph_msgs as rosgraph_msgs
 from . import sensor as sensor
 from . import sensor_msgs as sensor_msgs
 from . import service_msgs as service_msgs
+from . import shape_msgs as shape_msgs
 from . import std_msgs as std_msgs
+from . import std_srvs as std_srvs
+from . import stereo_msgs as stereo_msgs
 from . import tf2_msgs as tf2_msgs
+from . import trajectory_msgs as trajectory_msgs
 from . import unique_identifier_msgs as unique_identifier_msgs
+from . import visualization_msgs as visualization_msgs

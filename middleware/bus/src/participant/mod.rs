@@ -268,6 +268,11 @@ impl Participant {
         self.core.dds.as_ref().is_some_and(crate::backend::DdsParticipant::reads_types)
     }
 
+    /// Whether its endpoints can have USER_DATA, TOPIC_DATA and GROUP_DATA. On RustDDS they cannot.
+    pub fn announces_data(&self) -> bool {
+        self.core.dds.is_none() || self.reads_types()
+    }
+
     /// Every topic of the domain with a writer or reader, by name: what DDS discovery and shared memory
     /// have found, and our own.
     pub fn topics(&self) -> Vec<TopicInfo> {

@@ -1,0 +1,26 @@
+# Made by `python -m tidewire.stubs`.
+# ruff: noqa
+import builtins as _b
+import dataclasses as _d
+import enum as _e
+import typing as _t
+
+import numpy as _np
+import numpy.typing as _npt
+
+import tidewire as _tw
+
+from ..sensor_msgs.msg import Image as _sensor_msgs_msg_Image
+from ..sensor_msgs.msg import RegionOfInterest as _sensor_msgs_msg_RegionOfInterest
+from ..std_msgs.msg import Header as _std_msgs_msg_Header
+
+@_d.dataclass
+class DisparityImage(_tw.Struct):
+    header: _std_msgs_msg_Header = ...
+    image: _sensor_msgs_msg_Image = ...
+    f: float = ...
+    t: float = ...
+    valid_window: _sensor_msgs_msg_RegionOfInterest = ...
+    min_disparity: float = ...
+    max_disparity: float = ...
+    delta_d: float = ...

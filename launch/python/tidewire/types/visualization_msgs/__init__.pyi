@@ -1,0 +1,3 @@
+# Made by `python -m tidewire.stubs`.
+
+from . import msg as msg

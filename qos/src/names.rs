@@ -1,0 +1,65 @@
+//! Names of topics and types as ROS 2 writes them: `/scan` of `sensor_msgs/msg/LaserScan` is `rt/scan` of
+//! `sensor_msgs::msg::dds_::LaserScan_` on the bus. Wherever users name a topic, both forms are valid.
+//!
+//! ```
+//! use tidewire_qos::names::{is_called, matches};
+//!
+//! assert!(is_called("rt/scan", "/scan") && !is_called("rt/scan", "scan"));
+//! assert!(matches("/arm/*", "rt/arm/joints") && matches("rt/*", "rt/scan"));
+//! ```
+
+use crate::fnmatch::fnmatch;
+
+/// The topic on which ROS 2 participants list their nodes.
+pub const ROS_GRAPH: &str = "ros_discovery_info";
+
+/// The topic with the simulated time of ROS 2.
+pub const ROS_CLOCK: &str = "rt/clock";
+
+/// What ROS 2 calls a topic of the bus, if it is one of its topics.
+pub fn ros_topic(topic: &str) -> Option<&str> {
+    topic.strip_prefix("rt").filter(|rest| rest.starts_with('/'))
+}
+
+/// The same for a type.
+pub fn ros_type(type_name: &str) -> Option<String> {
+    let (head, name) = type_name.split_once("::dds_::")?;
+    let (package, kind) = head.split_once("::")?;
+    Some(format!("{package}/{kind}/{}", name.strip_suffix('_')?))
+}
+
+/// What the bus calls a type of ROS 2: `std_msgs/msg/String`, or `std_msgs/String`.
+pub fn dds_type(ros_name: &str) -> Option<String> {
+    match ros_name.split('/').collect::<Vec<_>>()[..] {
+        [package, kind @ ("msg" | "srv" | "action"), name] => {
+            Some(format!("{package}::{kind}::dds_::{name}_"))
+        }
+        [package, name] => Some(format!("{package}::msg::dds_::{name}_")),
+        _ => None,
+    }
+}
+
+/// Whether a topic and its type both have names of ROS 2.
+pub fn is_ros(topic: &str, type_name: &str) -> bool {
+    ros_topic(topic).is_some() && ros_type(type_name).is_some()
+}
+
+/// Whether a name means a topic of the bus.
+pub fn is_called(topic: &str, name: &str) -> bool {
+    topic == name || ros_topic(topic) == Some(name)
+}
+
+/// Whether a name or a shell pattern means a topic of the bus.
+pub fn matches(pattern: &str, topic: &str) -> bool {
+    is_called(topic, pattern)
+        || fnmatch(pattern, topic)
+        || pattern.starts_with('/') && ros_topic(topic).is_some_and(|own| fnmatch(pattern, own))
+}
+
+/// The one of some topics that a name means. One that is spelled so goes first.
+pub fn find<'t>(topics: impl Iterator<Item = &'t str> + Clone, name: &str) -> Option<&'t str> {
+    topics
+        .clone()
+        .find(|topic| *topic == name)
+        .or_else(|| topics.into_iter().find(|topic| is_called(topic, name)))
+}
