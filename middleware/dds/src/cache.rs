@@ -10,10 +10,18 @@ const BYTES: usize = 16 << 20;
 const SAMPLES: usize = 8192;
 
 /// Room for samples of any size.
-const LEAST: usize = 64;
+const LEAST: usize = 16;
 
 /// Room while the size of samples is unknown: four times what a writer of ours has under way.
 const UNKNOWN: i32 = 1024;
+
+/// Types of ROS 2 whose samples have no bound, and take megabytes as a rule.
+const LARGE: [&str; 4] = [
+    "sensor_msgs::msg::dds_::Image_",
+    "sensor_msgs::msg::dds_::CompressedImage_",
+    "sensor_msgs::msg::dds_::PointCloud2_",
+    "nav_msgs::msg::dds_::OccupancyGrid_",
+];
 
 /// For each sample that came there is room for so many of at most twice the size of the largest.
 const TELLING: usize = 32;
@@ -38,6 +46,11 @@ impl Room {
     /// For payloads of `payload` bytes, if that is known.
     pub fn new(payload: Option<usize>) -> Self {
         Self { samples: payload.map_or(UNKNOWN, ordinary), seen: 0, largest: 0 }
+    }
+
+    /// The same for a type. The cache never shrinks, so it starts small where samples are likely to be large.
+    pub fn of_type(type_name: &str, payload: Option<usize>) -> Self {
+        Self::new(payload.or(LARGE.contains(&type_name).then_some(BYTES)))
     }
 
     pub fn samples(&self) -> i32 {
@@ -73,7 +86,9 @@ mod tests {
     #[test]
     fn large_samples_get_a_smaller_cache() {
         let room = |payload| Room::new(Some(payload)).samples();
-        assert_eq!([room(16), room(4096), room(1 << 20), room(1 << 30)], [8192, 3855, 64, 64]);
+        assert_eq!([room(16), room(4096), room(1 << 20), room(1 << 30)], [8192, 3855, 16, 16]);
+        let mut camera = Room::of_type(LARGE[0], None);
+        assert_eq!((camera.grown(1, 6 << 20), camera.grown(1000, 6 << 20)), (None, Some(21)));
     }
 
     #[test]
@@ -104,7 +119,7 @@ mod tests {
         assert_eq!(room.grown(4000, 64), Some(16_000));
         assert_eq!(room.grown(100_000, 64), Some(1 << 16));
         let mut room = Room::new(Some(1 << 20));
-        assert_eq!(room.grown(16, 1 << 20), None);
+        assert_eq!(room.grown(4, 1 << 20), None);
         assert_eq!(room.grown(20, 1 << 20), Some(80));
         assert_eq!(room.grown(1000, 1 << 20), Some(127));
     }

@@ -192,7 +192,7 @@ impl DdsParticipant {
             reason: error.to_string(),
         };
         let payload = spec.plain_size.map(|size| size + 4).or(spec.max_payload);
-        let room = Room::new(payload);
+        let room = Room::of_type(&spec.type_name, payload);
         let policies = reader_policies(&spec.qos, room.samples());
         let topic_handle = topic(&self.rust, spec, &policies).map_err(fail)?;
         let (made, first) = (Timestamp::now(), self.inner.is_first(&spec.topic));
