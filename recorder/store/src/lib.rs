@@ -40,6 +40,7 @@ pub(crate) mod samples;
 mod shard;
 pub mod store;
 pub mod tables;
+mod topic;
 pub mod verify;
 pub mod volumes;
 
@@ -50,7 +51,9 @@ pub use gate::{Gate, Inspect};
 pub use load::Load;
 pub use manifest::{FORMAT_VERSION, Manifest};
 pub use options::{PartitionBy, StoreOptions};
-pub use reader::{Chunk, Leaf, Leaves, Merged, Scan, StoreReader, Texts, TopicSummary};
+pub use reader::{
+    Chunk, Leaf, Leaves, Merged, Order, Position, Scan, StoreReader, Texts, TopicSummary,
+};
 pub use rollups::Rollup;
 pub use store::{Feed, News, Recovery, Store, StoreStats, TopicStats};
 pub use tables::Tables;
@@ -58,4 +61,5 @@ pub use tidewire_table::{
     Batch, Cells, DATABASE, Field, Kind, Layer, POLICY, Piece, Rows, Series, TableName, TableView,
     Value, Values, Want,
 };
+pub use topic::{Offers, Schema};
 pub use verify::{Problem, Scrub, VerifyReport, verify};

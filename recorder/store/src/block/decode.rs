@@ -45,6 +45,22 @@ pub fn times(header: &BlockHeader, data: &[u8]) -> Result<Vec<i64>, Bad> {
     open(header, data)?.numbers(header.count as usize)
 }
 
+/// Bytes at the beginning of a block that have all its times.
+pub fn times_len(header: &BlockHeader) -> usize {
+    (header.data_len as usize).min(2 * (8 * header.count as usize + 5))
+}
+
+/// Decodes the reception times from that beginning. The checksum is of the whole block, so only a whole one is checked.
+pub fn receptions(header: &BlockHeader, data: &[u8]) -> Result<Vec<i64>, Bad> {
+    let n = (header.count as usize).min(MAX_ROWS);
+    let mut streams = match data.len() < header.data_len as usize {
+        true => Streams::new(data, n, header.payload_bytes),
+        false => open(header, data)?,
+    };
+    let (source, delay): (Vec<i64>, Vec<i64>) = (streams.numbers(n)?, streams.numbers(n)?);
+    Ok(source.iter().zip(delay).map(|(source, delay)| source.wrapping_add(delay)).collect())
+}
+
 /// Decodes the writers alone, each with its own count.
 pub fn writers(header: &BlockHeader, data: &[u8]) -> Result<Vec<(Guid, u64)>, Bad> {
     let (mut streams, n) = (open(header, data)?, header.count as usize);
@@ -166,7 +182,7 @@ impl Decoded {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::block::encode::encode;
+    use crate::block::encode::{encode, encode_uncompressed};
     use crate::block::rows::Rows;
     use crate::journal::record::SampleHead;
 
@@ -184,6 +200,8 @@ mod tests {
             state: InstanceState::Alive,
         };
         rows.push(&head, payload);
+        let plain = encode_uncompressed(&rows);
+        assert_eq!(read(&plain.header, &plain.data).unwrap().payload, payload);
         let sealed = encode(&rows, None);
         (sealed.header, sealed.data)
     }

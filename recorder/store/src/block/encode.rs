@@ -4,7 +4,7 @@ use super::decode::{self, Decoded};
 use super::header::{BlockHeader, Encoding, Stats};
 use super::plan::{Plan, head_of};
 use super::rows::Rows;
-use tidewire_table::stream::{put_numbers, put_octets, put_texts};
+use tidewire_table::stream::{put_numbers, put_octets, put_texts, put_texts_uncompressed};
 
 /// Row kinds in a columnar block's first payload column.
 pub const SPLIT: u8 = 0;
@@ -30,6 +30,15 @@ pub fn encode(rows: &Rows, plan: Option<&Plan>) -> Sealed {
     let mut data = Vec::new();
     put_info(&mut data, rows);
     put_texts(&mut data, &rows.ends, &rows.payload);
+    seal(rows, rows.payload.len(), Encoding::Raw, data, Vec::new())
+}
+
+/// Encodes rows with their payloads as they are.
+pub fn encode_uncompressed(rows: &Rows) -> Sealed {
+    let sorted = rows.sorted();
+    let (rows, mut data) = (sorted.as_ref().unwrap_or(rows), Vec::new());
+    put_info(&mut data, rows);
+    put_texts_uncompressed(&mut data, &rows.ends, &rows.payload);
     seal(rows, rows.payload.len(), Encoding::Raw, data, Vec::new())
 }
 

@@ -1,19 +1,20 @@
-//! All topics as one stream in source-time order: what replay plays.
+//! All topics as one stream in order of time: what replay plays.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BinaryHeap, VecDeque};
 use std::sync::Arc;
 use std::vec;
 
-use tidewire_idl::{Guid, Sample};
+use tidewire_idl::Sample;
 
+use super::order::{Order, Position, Receptions};
 use super::scan::{Chunk, Range, file_chunks, files_in, periods, sealed_chunks, tail_chunks};
 use super::snapshot::Snapshot;
 use crate::shard::path::ShardKey;
 use crate::volumes::Stored;
 use crate::{StoreError, TopicMeta};
 
-/// Samples in source-time order; see [`crate::StoreReader::merged`].
+/// Samples in order of time; see [`crate::StoreReader::merged`].
 ///
 /// A block is decoded when the stream reaches its first sample. Files are looked at when it reaches
 /// theirs, and periods (of shards of format 1, and of the journal) when they begin. An error leaves
@@ -23,9 +24,14 @@ pub struct Merged {
     snapshot: Arc<Snapshot>,
     /// Series wanted with the index of their topic.
     series: Vec<(u32, usize)>,
+    order: Order,
+    /// Of the time that orders.
+    wanted: Range,
+    /// Of the source time.
     range: Range,
     periods: VecDeque<(i64, Vec<ShardKey>)>,
-    files: VecDeque<Stored>,
+    /// Each with its first time.
+    files: VecDeque<(i64, Stored)>,
     /// Chunks that have not begun, the one that begins first on top.
     waiting: BinaryHeap<Reverse<Waiting>>,
     heads: BinaryHeap<Reverse<Head>>,
@@ -68,7 +74,7 @@ impl Ord for Waiting {
 /// The next sample of a running chunk.
 #[derive(Debug)]
 struct Head {
-    place: (i64, Guid, u64, usize),
+    place: (Position, usize),
     topic: usize,
     slot: usize,
     sample: Sample,
@@ -101,8 +107,13 @@ impl Merged {
         points: Option<&[String]>,
         start: Option<i64>,
         end: Option<i64>,
+        receptions: Option<&Receptions>,
     ) -> Self {
-        let range = Range::new(start, end);
+        let wanted = Range::new(start, end);
+        let (order, range) = match receptions {
+            Some(_) => (Order::Reception, Range::new(None, None)),
+            None => (Order::Source, wanted),
+        };
         let mut series = Vec::new();
         for (index, topic) in topics.iter().enumerate() {
             series.extend(snapshot.series_of(topic, points).into_iter().map(|s| (s, index)));
@@ -112,13 +123,20 @@ impl Merged {
         let (mut files, mut errors) = (VecDeque::new(), VecDeque::new());
         for file in files_in(&snapshot, &ids, range) {
             match file {
-                Ok(file) => files.push_back(file),
+                Ok(file) => {
+                    let own = (file.entry().min, file.entry().max);
+                    let (first, last) = receptions.map_or(own, |all| all.of_file(&file));
+                    files.extend(wanted.overlaps(first, last).then_some((first, file)));
+                }
                 Err(error) => errors.push_back(error),
             }
         }
+        files.make_contiguous().sort_by_key(|(first, _)| *first);
         Self {
             snapshot,
             series,
+            order,
+            wanted,
             range,
             periods,
             files,
@@ -138,18 +156,22 @@ impl Merged {
 
     /// The first time of what has not been looked at yet.
     fn next_source(&self) -> Option<i64> {
-        let period =
-            self.periods.front().map(|(period, _)| period.saturating_mul(self.snapshot.period_ns));
-        period.into_iter().chain(self.files.front().map(|file| file.entry().min)).min()
+        self.next_period().into_iter().chain(self.files.front().map(|(first, _)| *first)).min()
+    }
+
+    /// Periods are of source time, so they may have samples of any reception time.
+    fn next_period(&self) -> Option<i64> {
+        self.periods.front().map(|(period, _)| match self.order {
+            Order::Source => period.saturating_mul(self.snapshot.period_ns),
+            Order::Reception => i64::MIN,
+        })
     }
 
     /// Lists the chunks of the next file or period.
     fn begin(&mut self) {
         let ids: Vec<u32> = self.series.iter().map(|(id, _)| *id).collect();
-        let period =
-            self.periods.front().map(|(period, _)| period.saturating_mul(self.snapshot.period_ns));
         let chunks = match self.files.front() {
-            Some(file) if period.is_none_or(|period| file.entry().min <= period) => {
+            Some((first, file)) if self.next_period().is_none_or(|period| *first <= period) => {
                 let file = file.open();
                 self.files.pop_front();
                 match file {
@@ -173,7 +195,19 @@ impl Merged {
             }
         };
         for chunk in chunks {
-            let place = (chunk.header().min_time, chunk.header().first_seq, self.waiting.len());
+            let times = match self.order {
+                Order::Source => Ok((chunk.header().min_time, chunk.header().max_time)),
+                Order::Reception => chunk.receptions(),
+            };
+            let first = match times {
+                Ok((first, last)) if self.wanted.overlaps(first, last) => first,
+                Ok(_) => continue,
+                Err(error) => {
+                    self.errors.push_back(error);
+                    continue;
+                }
+            };
+            let place = (first, chunk.header().first_seq, self.waiting.len());
             let topic = self.topic_of(&chunk);
             self.waiting.push(Reverse(Waiting { place, topic, chunk }));
         }
@@ -190,7 +224,7 @@ impl Merged {
     /// Decodes every chunk that may hold a sample before the next head.
     fn start_due(&mut self) {
         loop {
-            let next = self.heads.peek().map(|Reverse(head)| head.place.0);
+            let next = self.heads.peek().map(|Reverse(head)| head.place.0.time);
             let chunk = self.waiting.peek().map(|Reverse(waiting)| waiting.place.0);
             let source = self.next_source();
             if source.is_some_and(|source| {
@@ -205,8 +239,8 @@ impl Merged {
             let Some(Reverse(Waiting { topic, chunk, .. })) = self.waiting.pop() else { return };
             match chunk.samples() {
                 Ok(mut samples) => {
-                    // They come in the order of their arrival where they are of one time.
-                    samples.sort_by_key(place);
+                    samples.retain(|sample| self.wanted.contains(self.order.time(&sample.info)));
+                    samples.sort_by_key(|sample| self.order.position(&sample.info));
                     let samples = (samples.into_iter(), chunk.topic().clone());
                     let slot = match self.free.pop() {
                         Some(slot) => {
@@ -228,8 +262,7 @@ impl Merged {
     fn advance(&mut self, slot: usize, topic: usize) {
         match self.running[slot].0.next() {
             Some(sample) => {
-                let (time, writer, number) = place(&sample);
-                let place = (time, writer, number, slot);
+                let place = (self.order.position(&sample.info), slot);
                 self.heads.push(Reverse(Head { place, topic, slot, sample }));
             }
             None => {
@@ -239,14 +272,6 @@ impl Merged {
             }
         }
     }
-}
-
-/// Its time, writer and number.
-fn place(sample: &Sample) -> (i64, Guid, u64) {
-    let info = &sample.info;
-    // What came without a number is the end of what came with it, and of the same time.
-    let number = if info.sequence == 0 { u64::MAX } else { info.sequence };
-    (info.source_time, info.writer, number)
 }
 
 impl Iterator for Merged {

@@ -31,6 +31,7 @@
 //! ```
 
 mod merge;
+mod order;
 mod refresh;
 mod scan;
 mod since;
@@ -56,6 +57,7 @@ use snapshot::Snapshot;
 
 pub use crate::block::pick::{Leaf, Leaves, Texts};
 pub use merge::Merged;
+pub use order::{Order, Position};
 pub use scan::{Chunk, Chunks, Scan};
 pub use topics::TopicSummary;
 
@@ -65,6 +67,8 @@ pub use topics::TopicSummary;
 pub struct StoreReader {
     manifest: Manifest,
     snapshot: Arc<Snapshot>,
+    /// Set for the order of reception.
+    receptions: Option<Arc<order::Receptions>>,
     follower: Follower,
     problems: Vec<Problem>,
 }
@@ -114,6 +118,7 @@ impl StoreReader {
         let mut reader = Self {
             manifest,
             snapshot: Arc::new(snapshot),
+            receptions: None,
             follower: Follower::default(),
             problems: Vec::new(),
         };
@@ -123,6 +128,7 @@ impl StoreReader {
 
     /// Takes in what was written since. Iterators made before keep their snapshot.
     pub fn refresh(&mut self) -> Result<(), StoreError> {
+        self.receptions = None;
         let snapshot = Arc::make_mut(&mut self.snapshot);
         self.follower.refresh(snapshot, &mut self.problems)
     }
@@ -150,7 +156,34 @@ impl StoreReader {
     /// The topics in order of registration, counts exact for the snapshot unless
     /// [`Self::require_whole`] says otherwise.
     pub fn topics(&self) -> Vec<TopicSummary> {
-        topics::summaries(&self.snapshot)
+        let mut all = topics::summaries(&self.snapshot);
+        for (topic, receptions) in all.iter_mut().zip(self.receptions.iter().cycle()) {
+            (topic.first, topic.last) = receptions.topics.get(&topic.meta.name).copied().unzip();
+        }
+        all
+    }
+
+    /// The order that users expect of some topics: that of reception if one of them is of ROS 2.
+    pub fn usual_order(&self, is_meant: impl Fn(&str) -> bool) -> Order {
+        let mut topics = self.snapshot.topics.iter().map(|topic| &topic.meta);
+        if topics.any(|meta| meta.is_ros() && is_meant(&meta.name)) {
+            Order::Reception
+        } else {
+            Order::Source
+        }
+    }
+
+    /// Sets which time [`Self::merged`] and [`Self::topics`] go by, until the next [`Self::refresh`]. For the order of reception it
+    /// reads the beginning of each block, also in a tier. A recording without reception times keeps the order of source times.
+    pub fn set_order(&mut self, order: Order) {
+        let receptions = (order == Order::Reception).then(|| order::Receptions::of(&self.snapshot));
+        self.receptions =
+            receptions.filter(|it| it.topics.values().any(|span| *span != (0, 0))).map(Arc::new);
+    }
+
+    /// The time that it goes by.
+    pub fn order(&self) -> Order {
+        if self.receptions.is_some() { Order::Reception } else { Order::Source }
     }
 
     /// Each description that a topic had, in the order in which they came: more than one where its type, or what is
@@ -200,8 +233,7 @@ impl StoreReader {
         Ok(Chunks::new(self.snapshot.clone(), scan))
     }
 
-    /// All samples of these topics in order of source time, then writer and sequence, where 0 is no
-    /// number and comes last; with the topic's index in `topics`. An empty list means every topic,
+    /// All samples of these topics in [order](Self::set_order), by default of source time; with the topic's index in `topics`. An empty list means every topic,
     /// in the order of [`Self::topics`]. `start` is inclusive, `end` exclusive: ns since the Unix
     /// epoch.
     ///
@@ -235,6 +267,13 @@ impl StoreReader {
         for name in &names {
             topics::require(&self.snapshot, name)?;
         }
-        Ok(Merged::new(self.snapshot.clone(), &names, points, start, end))
+        Ok(Merged::new(
+            self.snapshot.clone(),
+            &names,
+            points,
+            start,
+            end,
+            self.receptions.as_deref(),
+        ))
     }
 }

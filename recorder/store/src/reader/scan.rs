@@ -63,7 +63,7 @@ impl Range {
         !self.empty && self.low <= min && max <= self.high
     }
 
-    fn contains(&self, time: i64) -> bool {
+    pub fn contains(&self, time: i64) -> bool {
         self.covers(time, time)
     }
 
@@ -218,6 +218,19 @@ impl Chunk {
                 file.read(*block, |block, data| decode::times(&block.header, data))
             }
         }
+    }
+
+    /// The first and the last reception time of the whole chunk.
+    pub(super) fn receptions(&self) -> Result<(i64, i64), StoreError> {
+        let decode = |data: &[u8]| decode::receptions(&self.header, data);
+        let times = match &self.source {
+            Source::Tail(tail) => tail.iter().map(|it| it.sample.info.reception_time).collect(),
+            Source::Block { snapshot, shard, key } => read_block(snapshot, shard, key, decode)?,
+            Source::File { file, block, .. } => {
+                file.read_start(*block, decode::times_len(&self.header), |_, data| decode(data))?
+            }
+        };
+        Ok(times.iter().map(|time| (*time, *time)).fold((i64::MAX, i64::MIN), super::order::hull))
     }
 
     /// Who wrote the samples of the whole chunk, each with the writer's own count. Of a block nothing of the payloads is decoded.

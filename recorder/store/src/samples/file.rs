@@ -143,8 +143,18 @@ impl SampleFile {
         block: usize,
         decode: impl FnOnce(&Block, &[u8]) -> Result<R, &'static str>,
     ) -> Result<R, StoreError> {
+        self.read_start(block, self.directory.blocks[block].header.data_len as usize, decode)
+    }
+
+    /// The same for the first bytes of a block.
+    pub fn read_start<R>(
+        &self,
+        block: usize,
+        len: usize,
+        decode: impl FnOnce(&Block, &[u8]) -> Result<R, &'static str>,
+    ) -> Result<R, StoreError> {
         let block = &self.directory.blocks[block];
-        let mut data = vec![0; block.header.data_len as usize];
+        let mut data = vec![0; len];
         let read = match &self.file {
             Some(file) => file.read_at(&mut data, block.offset),
             None => File::open(&self.path).and_then(|file| file.read_at(&mut data, block.offset)),

@@ -347,6 +347,12 @@ impl Store {
         self.shared.wait(seq)
     }
 
+    /// The descriptions of its topics in the order in which they came, without the first `skipped`.
+    pub fn topics_from(&self, skipped: usize) -> Vec<Arc<TopicMeta>> {
+        let state = self.shared.state.lock();
+        state.topics.iter().skip(skipped).map(|topic| topic.meta.clone()).collect()
+    }
+
     /// Whether a topic of this name was recorded.
     pub fn has_topic(&self, name: &str) -> bool {
         self.shared.state.lock().topics.iter().any(|topic| topic.meta.name == name)

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::state::{Refusal, Shared, State, rows_cost};
 use crate::StoreError;
-use crate::block::encode::{Sealed, encode};
+use crate::block::encode::{Sealed, encode, encode_uncompressed};
 use crate::block::plan::Plan;
 use crate::block::rows::Rows;
 use crate::samples::Named;
@@ -18,6 +18,9 @@ const RETRY: Duration = Duration::from_millis(200);
 const SPARE: usize = 256;
 /// Samples wait for others so many times longer than `block_age` says.
 const PATIENCE: u32 = 3;
+
+/// Larger samples are not compressed while compression falls behind: a camera does not wait, so its frames would be lost.
+const LARGE_SAMPLE_BYTES: usize = 1 << 20;
 
 pub struct Sealer {
     shared: Arc<Shared>,
@@ -118,7 +121,12 @@ impl Sealer {
     }
 
     fn encode(&mut self, rows: Rows, plan: Option<&Plan>) {
-        let sealed = encode(&rows, plan);
+        let is_behind =
+            || self.shared.state.lock().unsealed > self.shared.options.max_unsealed_bytes / 2;
+        let sealed = match rows.payload.len() > LARGE_SAMPLE_BYTES * rows.len() && is_behind() {
+            true => encode_uncompressed(&rows),
+            false => encode(&rows, plan),
+        };
         let bytes = sealed.data.len();
         self.pending.push((rows.series, sealed));
         let mut state = self.shared.state.lock();

@@ -14,8 +14,9 @@ use super::merge::Gone;
 use super::parts::File;
 use super::{Free, Keep};
 use crate::StoreError;
+use crate::block::encode::Sealed;
 use crate::rollups::{Expiring, Rollup};
-use crate::samples::{Named, SampleFile};
+use crate::samples::{Block, Named, SampleFile};
 use crate::shard::path::{self, ShardKey, format_utc};
 use crate::shard::read::read;
 use crate::store::disk_bytes;
@@ -27,6 +28,9 @@ const PATIENCE: Duration = Duration::from_secs(300);
 /// Less than this beyond its age is no reason to write a file again.
 const DAY: i64 = 86_400_000_000_000;
 
+/// Between two looks at a file of latched samples, in ns.
+const LATCHED_INTERVAL: i64 = DAY / 24;
+
 /// Why something goes that is not too old.
 const NO_ROOM: &str = "the oldest, and there is no more room";
 
@@ -36,6 +40,8 @@ pub struct Memo {
     awaited: Option<Awaited>,
     /// Numbers of files that cannot be written again, since they are damaged.
     stuck: HashSet<u64>,
+    /// Files that have latched samples alone, and when to look again whether later ones have replaced these.
+    latched: HashMap<u64, i64>,
     /// The topics of each period of format 1: its shards never change.
     topics: HashMap<i64, Vec<String>>,
 }
@@ -112,8 +118,21 @@ impl Shared {
         let mut fates = fates(all, now, excess);
         // What was written first goes first, so that no row that was overwritten comes back.
         fates.sort_by_key(|(old, ..)| old.seq());
+        memo.latched.retain(|_, until| now < *until);
         for (old, fate, why) in fates {
             let (bytes, number) = (old.bytes, old.number());
+            if number.is_some_and(|number| memo.latched.contains_key(&number)) {
+                continue;
+            }
+            let latched = self.latched_of(&old, &fate);
+            let kept: u64 = latched.iter().map(|(_, block)| u64::from(block.header.count)).sum();
+            if let What::File(entry) = old.what
+                && kept > 0
+                && kept == entry.rows
+            {
+                memo.latched.insert(entry.number, now.saturating_add(LATCHED_INTERVAL));
+                continue;
+            }
             let rows = self.expiring(&keep, &old, &fate, now);
             let must = why == NO_ROOM;
             if !must && self.hides_older(&rows, now) || !self.release(&rows, must)? {
@@ -124,7 +143,7 @@ impl Shared {
                     if let Fate::Cut(before) = fate { before } else { old.max.saturating_add(1) };
                 self.gone.fetch_max(to.min(now), Ordering::AcqRel);
             }
-            match self.remove(old, &fate, why, now) {
+            match self.remove(old, (&fate, &latched), why, now) {
                 Ok(()) => gone += if matches!(fate, Fate::Goes) { bytes } else { 0 },
                 // The others go all the same.
                 Err(error) => {
@@ -204,7 +223,37 @@ impl Shared {
         })
     }
 
-    fn remove(&self, old: Old, fate: &Fate, why: &str, now: i64) -> Result<(), StoreError> {
+    /// What stays of a file that expires as a whole.
+    fn latched_of(&self, old: &Old, fate: &Fate) -> Vec<(u32, Sealed)> {
+        match (&old.what, fate) {
+            (What::File(entry), Fate::Goes) if entry.kind == Kind::Samples => {
+                let file = SampleFile::open(&self.dir, *entry, false);
+                file.map(|file| self.latched(&file, &|_| true)).unwrap_or_default()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// Puts some blocks in the place of a file.
+    fn replace(&self, entry: Entry, blocks: &[(u32, Sealed)]) -> Result<(), StoreError> {
+        let kept: Vec<_> = blocks.iter().map(|(series, sealed)| (*series, sealed)).collect();
+        let entries = self.write_samples(entry.seq, &[entry.number], &kept)?;
+        self.publish(
+            |listing| {
+                listing.parts.retain(|other| *other != entry);
+                listing.parts.extend(entries);
+            },
+            |_| {},
+        )
+    }
+
+    fn remove(
+        &self,
+        old: Old,
+        (fate, latched): (&Fate, &[(u32, Sealed)]),
+        why: &str,
+        now: i64,
+    ) -> Result<(), StoreError> {
         let time = |ns: i64| format_utc(ns.div_euclid(1_000_000_000));
         let to = if let Fate::Cut(before) = fate { *before } else { old.max };
         let mut names;
@@ -215,7 +264,7 @@ impl Shared {
             }
             (What::File(entry), Fate::Goes) => {
                 names = self.names(entry);
-                self.publish(|listing| listing.parts.retain(|other| *other != entry), |_| {})?;
+                self.replace(entry, latched)?;
             }
             (What::File(entry), Fate::Cut(before)) => {
                 names = self.names(entry);
@@ -277,26 +326,21 @@ impl Shared {
         if entry.kind == Kind::Samples {
             let file = SampleFile::open(&self.dir, entry, true)?;
             let before_of = self.cutoffs_of_samples(&file, now);
-            let all = file.directory.blocks.iter().enumerate();
-            let stay = all.filter(|(_, block)| {
+            let expires = |block: &Block| {
                 let own = before_of.get(&block.series).copied().unwrap_or(i64::MIN);
-                block.header.max_time >= before.max(own)
-            });
-            if stay.clone().count() == file.directory.blocks.len() {
+                block.header.max_time < before.max(own)
+            };
+            let mut blocks = self.latched(&file, &expires);
+            let all = || file.directory.blocks.iter().enumerate();
+            let expired: u32 =
+                all().filter(|(_, it)| expires(it)).map(|(_, it)| it.header.count).sum();
+            if expired == blocks.iter().map(|(_, it)| it.header.count).sum::<u32>() {
                 return Ok(false);
             }
-            let stay = stay.map(|(number, block)| Ok((block.series, file.copy(number)?)));
-            let blocks = stay.collect::<Result<Vec<_>, StoreError>>()?;
-            let kept: Vec<_> = blocks.iter().map(|(series, sealed)| (*series, sealed)).collect();
-            let entries = self.write_samples(entry.seq, &[entry.number], &kept)?;
-            self.publish(
-                |listing| {
-                    listing.parts.retain(|other| *other != entry);
-                    listing.parts.extend(entries);
-                },
-                |_| {},
-            )?;
-            return Ok(true);
+            for (number, block) in all().filter(|(_, it)| !expires(it)) {
+                blocks.push((block.series, file.copy(number)?));
+            }
+            return self.replace(entry, &blocks).map(|()| true);
         }
         let parts = self.state.lock().tables.parts.clone();
         let Some(file) = parts.files.iter().find(|file| file.entry == entry) else {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidewire_qos::fnmatch::fnmatch;
+use tidewire_qos::names::{matches, ros_topic};
 
 /// What may go, and when: whole files, the oldest first. By default everything stays.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -74,7 +74,7 @@ impl Keep {
 
 /// Whether a name, or a shell pattern as `tidewire record` takes it, selects a topic or table.
 pub(crate) fn selects(pattern: &str, name: &str) -> bool {
-    pattern == "*" || pattern == name || fnmatch(pattern, name)
+    pattern == "*" || matches(pattern, name)
 }
 
 /// Whether a pattern for tables names a database: it is `*`, or its part before a dot fits.
@@ -89,8 +89,9 @@ pub fn names_database(pattern: &str, database: &str) -> bool {
     pattern == "*" || pattern.match_indices('.').any(|(at, _)| fits(&pattern[..at], database))
 }
 
-/// Whether a pattern with `*` fits the name of a topic or table.
+/// Whether a pattern with `*` fits the name of a topic or table, or what ROS 2 calls it.
 pub fn fits(pattern: &str, name: &str) -> bool {
+    let name = ros_topic(name).filter(|_| pattern.starts_with('/')).unwrap_or(name);
     let Some((head, rest)) = pattern.split_once('*') else { return pattern == name };
     let Some(mut name) = name.strip_prefix(head) else { return false };
     let mut parts: Vec<&str> = rest.split('*').collect();

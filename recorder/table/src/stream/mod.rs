@@ -23,6 +23,11 @@ const DICTIONARY: u8 = 4;
 /// Below pco's own default of 8: columns here hold about 1 k values, too few for more effort to pay.
 const PCO_LEVEL: usize = 4;
 const ZSTD_LEVEL: i32 = 1;
+/// A longer text that is alone in its column, such as a point cloud, is compressed.
+const MAX_CONSTANT_BYTES: usize = 256;
+/// Pieces of long texts that are compressed on trial, and the size of each.
+const TRIALS: usize = 8;
+const TRIAL_BYTES: usize = 8 << 10;
 /// More distinct values than this are not a dictionary.
 const MAX_DICTIONARY: usize = 255;
 /// No block decodes to more than this, whatever a damaged length says.
@@ -76,6 +81,17 @@ fn put_stream(out: &mut Vec<u8>, codec: u8, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
+/// Whether some pieces of many bytes get smaller by a twentieth. Those of JPEG and of noise do not.
+fn may_compress(bytes: &[u8]) -> bool {
+    if bytes.len() < 4 * TRIALS * TRIAL_BYTES {
+        return true;
+    }
+    let parts = bytes.chunks_exact(bytes.len() / TRIALS);
+    let pieces = parts.map(|part| &part[part.len() / 2..][..TRIAL_BYTES]);
+    let trial = zstd::bulk::compress(&pieces.collect::<Vec<_>>().concat(), ZSTD_LEVEL);
+    trial.is_ok_and(|small| small.len() < TRIALS * TRIAL_BYTES / 20 * 19)
+}
+
 fn put_compressed(out: &mut Vec<u8>, bytes: &[u8]) {
     match zstd::bulk::compress(bytes, ZSTD_LEVEL) {
         Ok(small) if small.len() < bytes.len() => put_stream(out, ZSTD, &small),
@@ -127,7 +143,8 @@ pub fn put_texts(out: &mut Vec<u8>, ends: &[u32], bytes: &[u8]) {
         return put_stream(out, PLAIN, &[]);
     };
     let first = &bytes[..first as usize];
-    if texts(ends, bytes).all(|text| text == first) {
+    let is_single = ends.len() == 1 && first.len() > MAX_CONSTANT_BYTES;
+    if !is_single && texts(ends, bytes).all(|text| text == first) {
         return put_stream(out, CONST, first);
     }
     if let Some((entries, indices)) = dictionary(ends, bytes) {
@@ -139,11 +156,24 @@ pub fn put_texts(out: &mut Vec<u8>, ends: &[u32], bytes: &[u8]) {
         put_octets(&mut body, &indices);
         return put_stream(out, DICTIONARY, &body);
     }
+    // Repetitions between many short texts would escape the trial.
+    put_joined(out, ends, bytes, bytes.len() / ends.len() < TRIAL_BYTES || may_compress(bytes));
+}
+
+/// As [`put_texts`], at the speed of a copy. There is at least one text.
+pub fn put_texts_uncompressed(out: &mut Vec<u8>, ends: &[u32], bytes: &[u8]) {
+    put_joined(out, ends, bytes, false);
+}
+
+fn put_joined(out: &mut Vec<u8>, ends: &[u32], bytes: &[u8], compresses: bool) {
     let mut body = Vec::new();
     let mut start = 0;
     let lens: Vec<u32> = ends.iter().map(|&end| end - std::mem::replace(&mut start, end)).collect();
     put_numbers(&mut body, &lens);
-    put_compressed(&mut body, bytes);
+    match compresses {
+        true => put_compressed(&mut body, bytes),
+        false => put_stream(&mut body, PLAIN, bytes),
+    }
     put_stream(out, PLAIN, &body);
 }
 

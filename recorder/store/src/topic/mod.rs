@@ -1,0 +1,8 @@
+//! What follows from the description of a topic: its writers' QoS, its schema for other programs, and its latched samples.
+
+mod latched;
+mod offers;
+mod schema;
+
+pub use offers::Offers;
+pub use schema::Schema;
