@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use tidewire_csv::LABELS;
 use tidewire_idl::{InstanceState, Sample, TypeHandle, TypeRegistry, TypeSupport};
-use tidewire_qos::fnmatch::{fnmatch, has_wildcard};
+use tidewire_qos::fnmatch::has_wildcard;
+use tidewire_qos::names;
 use tidewire_replay::{Damage, Selection, Source, Timeline};
 use tidewire_store::{DATABASE, Kind, StoreReader, TableName};
 use tidewire_types::line::Row;
@@ -50,7 +51,8 @@ impl<'a> Recording<'a> {
         if let Ok(Source::Table(_)) = self.find(name, Some(type_name)) {
             return Some(Row::descriptor());
         }
-        let recorded = self.reader.topics().into_iter().find(|t| t.meta.name == name);
+        let recorded =
+            self.reader.topics().into_iter().find(|t| names::is_called(&t.meta.name, name));
         let recorded = recorded.and_then(|t| t.meta.descriptor.clone().map(Arc::new));
         recorded.or_else(|| self.types.get(type_name))
     }
@@ -66,14 +68,15 @@ impl<'a> Recording<'a> {
         for wanted in topics.iter().filter(|wanted| !has_wildcard(wanted)) {
             let source = self.find(wanted, None)?.clone();
             let (ty, fields) = self.describe(&source, fields)?;
-            found.push((source, open(wanted, ty, &fields)?));
+            let name = if wanted.starts_with('/') { source.name() } else { wanted.clone() };
+            found.push((source, open(&name, ty, &fields)?));
         }
         let mut failed = None;
         let patterns = || topics.iter().filter(|wanted| has_wildcard(wanted));
         for source in self.sources.clone() {
             let name = source.name();
             let is_known = found.iter().any(|(known, _)| *known == source);
-            if is_known || !patterns().any(|pattern| fnmatch(pattern, &name)) {
+            if is_known || !patterns().any(|pattern| names::matches(pattern, &name)) {
                 continue;
             }
             let opened = self.describe(&source, fields).and_then(|(ty, fields)| {
@@ -159,5 +162,5 @@ impl<'a> Recording<'a> {
 fn is_called(source: &Source, name: &str) -> bool {
     let short = name.strip_prefix(DATABASE).and_then(|rest| rest.strip_prefix('.'));
     let is_table = matches!(source, Source::Table(table) if table.database == DATABASE);
-    source.name() == name || is_table && short == Some(&source.name())
+    names::is_called(&source.name(), name) || is_table && short == Some(&source.name())
 }

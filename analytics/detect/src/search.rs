@@ -48,7 +48,8 @@ impl<'a> Search<'a> {
             return Ok(found);
         }
         for info in participant.topics() {
-            let named = self.topics.contains(&info.name);
+            let named =
+                self.topics.iter().any(|name| tidewire_qos::names::is_called(&info.name, name));
             let like = || self.topics.iter().any(|it| selects(it, &info.name));
             let asked = self.known.iter().position(|(name, _)| *name == info.name);
             let over = asked.is_some_and(|at| self.known[at].1 >= ASKED);

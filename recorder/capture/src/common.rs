@@ -186,6 +186,8 @@ impl Common {
         }
         let new = || Queue { topic, id, waiting: VecDeque::new(), missed: 0 };
         let queue = self.queues.entry(sample.info.writer).or_insert_with(new);
+        // It changes when a node describes the type.
+        queue.id = id;
         self.bytes += sample.payload.len();
         self.count += 1;
         let (sample, since) = (sample.clone(), Instant::now());

@@ -40,8 +40,10 @@ mod error;
 mod history;
 pub mod latency;
 mod options;
+mod rate;
 mod recent;
 mod recorder;
+mod ros;
 mod rows;
 mod stats;
 mod topic;
@@ -49,5 +51,6 @@ mod types;
 
 pub use error::CaptureError;
 pub use options::{CaptureOptions, DurableOptions, SnapshotOptions, TopicFilter};
+pub use rate::RateLimit;
 pub use recorder::{Recorder, StatsHandle};
 pub use stats::{CaptureStats, DurableStats, SnapshotStats, TopicStats};

@@ -5,7 +5,9 @@ use std::time::Duration;
 use serde::Deserialize;
 use tidewire_bus::Filter;
 use tidewire_bus::select::selects;
-use tidewire_qos::fnmatch::fnmatch;
+use tidewire_qos::names::matches;
+
+use crate::rate::RateLimit;
 
 /// Topics of the infrastructure itself begin so; they are never recorded.
 const RESERVED: &str = "_tidewire/";
@@ -39,6 +41,10 @@ pub struct CaptureOptions {
     pub exclude: Vec<String>,
     /// Topics of which only some samples are taken; the first that names a topic counts.
     pub filters: Vec<TopicFilter>,
+    /// Topics of which only so many samples a second are taken; the first that names a topic counts.
+    pub max_hz: Vec<RateLimit>,
+    /// Record the simulated time of ROS 2 as reception time. Nothing is recorded before the first message on `/clock`.
+    pub use_sim_time: bool,
     /// Be the durability service of TRANSIENT and PERSISTENT topics, too.
     pub durable: Option<DurableOptions>,
     /// Keep the last samples in memory, and write them when asked: see
@@ -72,7 +78,7 @@ impl SnapshotOptions {
 }
 
 fn named(patterns: &[String], topic: &str) -> bool {
-    patterns.iter().any(|pattern| pattern == topic || fnmatch(pattern, topic))
+    patterns.iter().any(|pattern| matches(pattern, topic))
 }
 
 /// How the recorder serves late readers of TRANSIENT and PERSISTENT topics.
@@ -87,7 +93,7 @@ pub struct DurableOptions {
 impl CaptureOptions {
     /// The filter expression on a topic's samples, if there is one.
     pub fn filter(&self, topic: &str) -> Option<&str> {
-        let names = |f: &&TopicFilter| f.topic == topic || fnmatch(&f.topic, topic);
+        let names = |f: &&TopicFilter| matches(&f.topic, topic);
         self.filters.iter().find(names).map(|filter| filter.expression.as_str())
     }
 

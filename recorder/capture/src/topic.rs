@@ -6,6 +6,7 @@ use std::sync::Arc;
 use tidewire_bus::latency::{Stage, Stopwatch};
 use tidewire_bus::{EndpointInfo, Filter, Participant, RawReader, RawTopic, TopicInfo, now_ns};
 use tidewire_idl::{Guid, InstanceState, KeyHash, KeyReader, Sample, TypeHandle, TypeSupport};
+use tidewire_qos::names::ros_topic;
 use tidewire_qos::{Durability, Profile};
 use tidewire_store::{Store, TableName, TopicId, TopicMeta};
 use tidewire_types::line::Row;
@@ -15,6 +16,8 @@ use crate::durable::{Durable, DurableTopic, Fed};
 use crate::error::CaptureError;
 use crate::history::Recorded;
 use crate::latency::Histogram;
+use crate::rate::Throttle;
+use crate::ros::{Ros, SimClock};
 use crate::stats::TopicStats;
 
 /// Samples taken from one reader before the next one gets its turn.
@@ -22,6 +25,9 @@ const TURN: usize = 512;
 
 /// Instances whose point is remembered; past it the table starts anew.
 const MAX_INSTANCES: usize = 1 << 16;
+
+/// Bytes of samples that wait for the name of their node, or for their type.
+const MAX_WAITING_BYTES: usize = 64 << 20;
 
 /// A reader and the writers it stands for.
 struct Slot {
@@ -37,7 +43,12 @@ pub(crate) struct TopicRecorder {
     id: Option<TopicId>,
     /// Where they do then.
     pub(crate) table: TableName,
-    ty: Option<TypeHandle>,
+    pub(crate) ty: Option<TypeHandle>,
+    /// Whether a node is being asked for its type.
+    pub(crate) lacks_type: bool,
+    pub(crate) throttle: Option<Throttle>,
+    /// Samples that were taken and are not recorded yet, and their bytes.
+    waiting: (VecDeque<Sample>, usize),
     /// Which samples are taken, if not all.
     filter: Option<String>,
     key: Option<KeyReader>,
@@ -53,8 +64,10 @@ pub(crate) struct TopicRecorder {
     before: Recorded,
     /// Samples that neither this recorder nor another one of its cluster could keep.
     pub(crate) missed: u64,
-    /// What others have to know of the topic.
-    pub(crate) meta: Option<TopicMeta>,
+    /// As the store has it; `None` if its samples become rows.
+    meta: Option<TopicMeta>,
+    /// Whether the others of a cluster have heard of it.
+    is_announced: bool,
     /// Whether a writer keeps samples for late readers.
     pub(crate) is_durable: bool,
     /// Where a writer offers TRANSIENT or PERSISTENT.
@@ -77,14 +90,16 @@ impl TopicRecorder {
             check(info, known.as_ref(), expression)?;
         }
         let key = if info.keyed { known.as_ref().and_then(|ty| KeyReader::new(ty)) } else { None };
-        let qos = info.writers.first().map(|w| &w.qos);
         // A row that comes again is the same row.
-        let meta = (info.type_name != Row::TYPE_NAME).then(|| TopicMeta {
-            name: info.name.clone(),
-            type_name: info.type_name.clone(),
-            keyed: info.keyed,
-            descriptor: known.as_deref().cloned(),
-            qos: qos.and_then(|q| serde_json::to_value(q).ok()).unwrap_or_default(),
+        let meta = (info.type_name != Row::TYPE_NAME).then(|| {
+            let raw = TopicMeta::raw(&*info.name, &*info.type_name);
+            let mut meta = store.with_known_offers(TopicMeta {
+                keyed: info.keyed,
+                descriptor: known.as_deref().cloned(),
+                ..raw
+            });
+            info.writers.first().map(|writer| meta.add_writer(writer.guid, &writer.qos));
+            meta
         });
         let id = meta.as_ref().map(|meta| store.register_topic(meta)).transpose()?;
         let before = if id.is_some() { Recorded::of(info, store)? } else { Recorded::default() };
@@ -103,6 +118,9 @@ impl TopicRecorder {
             id,
             table: TableName::new(&info.name),
             ty: known,
+            lacks_type: false,
+            throttle: None,
+            waiting: Default::default(),
             filter: filter.map(str::to_owned),
             key,
             slots: Vec::new(),
@@ -115,9 +133,42 @@ impl TopicRecorder {
             before,
             missed: 0,
             meta,
+            is_announced: false,
             is_durable: false,
             durable: None,
         })
+    }
+
+    /// Its description, if that has changed since the last call.
+    pub(crate) fn take_meta(&mut self) -> Option<TopicMeta> {
+        self.meta.as_ref().filter(|_| !std::mem::replace(&mut self.is_announced, true)).cloned()
+    }
+
+    /// Records further samples as of this type.
+    pub(crate) fn set_type(&mut self, ty: TypeHandle, store: &Store) -> Result<(), CaptureError> {
+        let Some(meta) = &mut self.meta else { return Ok(()) };
+        meta.descriptor = Some((*ty).clone());
+        self.id = Some(store.register_topic(meta)?);
+        (self.ty, self.stats.known_type, self.is_announced) = (Some(ty), true, false);
+        Ok(())
+    }
+
+    /// Stores the QoS of writers that are new. Call it before [`Self::follow`].
+    pub(crate) fn note_offers(
+        &mut self,
+        writers: &[EndpointInfo],
+        store: &Store,
+    ) -> Result<(), CaptureError> {
+        let new: Vec<_> = writers
+            .iter()
+            .filter(|it| self.has_type_of(it) && !self.writers.contains_key(&it.guid))
+            .collect();
+        let Some(meta) = &mut self.meta else { return Ok(()) };
+        if new.iter().filter(|writer| meta.add_writer(writer.guid, &writer.qos)).count() > 0 {
+            store.register_topic(meta)?;
+            self.is_announced = false;
+        }
+        Ok(())
     }
 
     /// The first writer that uses the topic's name for another type.
@@ -174,10 +225,11 @@ impl TopicRecorder {
 
     /// Takes what has arrived, up to a turn's worth per reader, and hands each sample received by
     /// `cutoff_ns` to `append`, and what others are to get of it to `durable`. Returns how many were
-    /// taken, without those that came later.
+    /// taken, without those that came later. Until there is a cutoff, samples of ROS 2 may wait for what `ros` has yet to learn.
     pub(crate) fn drain(
         &mut self,
         cutoff_ns: i64,
+        ros: &mut Ros,
         durable: Option<&Durable>,
         append: &mut Append<'_>,
     ) -> Result<usize, CaptureError> {
@@ -187,41 +239,52 @@ impl TopicRecorder {
         let durable = durable.zip(self.durable.clone());
         for index in 0..self.slots.len() {
             taken += self.slots[index].reader.take_into(&mut batch, TURN);
-            for mut sample in batch.drain(..) {
+            for sample in batch.drain(..) {
                 if sample.info.reception_time > cutoff_ns {
                     taken -= 1;
                     continue;
                 }
-                if !self.is_mine(&sample.info.writer, index) {
-                    continue;
+                if self.is_mine(&sample.info.writer, index)
+                    && self.throttle.as_mut().is_none_or(|it| it.passes(&sample.info))
+                {
+                    self.waiting.1 += sample.payload.len();
+                    self.waiting.0.push_back(sample);
                 }
-                if self.before.holds(&sample) {
-                    self.stats.repeated += 1;
-                    if let Some((durable, topic)) = &durable {
-                        self.identify(&mut sample);
-                        durable.feed(Fed { topic: topic.clone(), sample, again: true });
-                    }
-                    continue;
-                }
-                // A row says by itself where it belongs.
-                if self.id.is_some() || durable.is_some() {
-                    self.identify(&mut sample);
-                }
-                self.stats.received += 1;
-                self.stats.disposes += u64::from(sample.info.state != InstanceState::Alive);
-                // The source time is whatever the writer says.
-                let info = &sample.info;
-                self.latency.record(info.reception_time.saturating_sub(info.source_time));
-                let appended = append(self.id, &sample)?;
-                self.count(&sample, appended);
-                match appended {
-                    Appended::At(seq) => last = Some((seq, sample.info.reception_time)),
-                    Appended::Later => {}
-                    Appended::Rejected => continue,
-                }
+            }
+        }
+        if !self.waiting.0.is_empty() {
+            ros.clock.iter_mut().for_each(SimClock::update);
+        }
+        while let Some(mut sample) = self.next(ros, cutoff_ns == i64::MAX) {
+            if self.before.holds(&sample) {
+                self.stats.repeated += 1;
                 if let Some((durable, topic)) = &durable {
-                    durable.feed(Fed { topic: topic.clone(), sample, again: false });
+                    self.identify(&mut sample);
+                    durable.feed(Fed { topic: topic.clone(), sample, again: true });
                 }
+                continue;
+            }
+            // A row says by itself where it belongs.
+            if self.id.is_some() || durable.is_some() {
+                self.identify(&mut sample);
+            }
+            self.stats.received += 1;
+            self.stats.disposes += u64::from(sample.info.state != InstanceState::Alive);
+            // The source time is whatever the writer says.
+            let info = &sample.info;
+            self.latency.record(info.reception_time.saturating_sub(info.source_time));
+            let received = info.reception_time;
+            sample.info.reception_time =
+                ros.clock.as_ref().and_then(|it| it.at(received)).unwrap_or(received);
+            let appended = append(self.id, &sample)?;
+            self.count(&sample, appended);
+            match appended {
+                Appended::At(seq) => last = Some((seq, received)),
+                Appended::Later => {}
+                Appended::Rejected => continue,
+            }
+            if let Some((durable, topic)) = &durable {
+                durable.feed(Fed { topic: topic.clone(), sample, again: false });
             }
         }
         self.batch = batch;
@@ -229,6 +292,25 @@ impl TopicRecorder {
             self.settle(seq, reception_time);
         }
         Ok(taken)
+    }
+
+    /// The next sample that need not wait, with the name of its ROS 2 node as its collection point.
+    fn next(&mut self, ros: &Ros, may_wait: bool) -> Option<Sample> {
+        let (queue, bytes) = &mut self.waiting;
+        let is_ros = ros_topic(&self.raw.name).is_some();
+        if is_ros
+            && may_wait
+            && *bytes < MAX_WAITING_BYTES
+            && ros.is_awaited(queue.front()?, self.lacks_type)
+        {
+            return None;
+        }
+        let mut sample = queue.pop_front()?;
+        *bytes -= sample.payload.len();
+        if let Some(node) = is_ros.then(|| ros.graph.node_of(&sample.info.writer)).flatten() {
+            sample.info.point = node.clone();
+        }
+        Some(sample)
     }
 
     /// Counts a sample by what became of it.
@@ -333,6 +415,7 @@ impl TopicRecorder {
     pub(crate) fn balance(&mut self, acknowledged: u64) {
         self.acknowledge(acknowledged, now_ns());
         self.stats.filtered = self.slots.iter().map(|slot| slot.reader.filtered()).sum();
+        self.stats.filtered += self.throttle.as_ref().map_or(0, |throttle| throttle.dropped);
         let lost: u64 = self.slots.iter().map(|slot| slot.reader.lost()).sum();
         self.stats.lost = lost + self.missed;
         self.stats.latency = self.latency.summary();

@@ -7,6 +7,8 @@ use std::time::Duration;
 use tidewire_bus::{Participant, TopicInfo};
 use tidewire_idl::{TypeHandle, TypeRegistry};
 
+use crate::ros::Descriptions;
+
 /// How long a topic waits at most for the type that a writer has announced to be described. Its samples are
 /// not recorded meanwhile: a topic's type is settled with its first one.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -33,7 +35,8 @@ impl Types {
         topic: &TopicInfo,
         participant: &Participant,
     ) -> Option<Option<TypeHandle>> {
-        if !participant.reads_types() {
+        // Its node is asked instead, while it is recorded.
+        if !participant.reads_types() || Descriptions::hash_of(topic).is_some() {
             return Some(self.known.get(&topic.type_name));
         }
         let (name, participant) = (topic.name.clone(), participant.clone());

@@ -42,7 +42,7 @@ pub mod rows;
 pub use draft::Draft;
 pub use harm::unharmed;
 pub use import::{Import, Imported, LeftOut, TopicCount, import, import_with};
-pub use messages::{Export, Exported, export, is_bag};
+pub use messages::{Export, Exported, export, export_bag, is_bag};
 
 use std::path::{Path, PathBuf};
 

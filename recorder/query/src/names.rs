@@ -10,6 +10,7 @@ use datafusion::sql::sqlparser::ast::{
     AccessExpr, Expr, Ident, ObjectName, ObjectNamePart, Query, Statement as SqlStatement,
     Subscript, TableFactor, Value, VisitMut, VisitorMut, visit_relations_mut,
 };
+use tidewire_qos::names::is_called;
 
 /// Rewrites `statement` in place; what it resolves becomes quoted, the rest stays as it is.
 ///
@@ -51,7 +52,7 @@ pub(crate) fn inner(statement: &mut Statement) -> Option<&mut SqlStatement> {
     }
 }
 
-/// The topic a relation means: as written, folded to lower case, or the only one that differs in
+/// The topic a relation means: as written or as ROS 2 calls it, folded to lower case, or the only one that differs in
 /// case alone.
 fn topic_of<'a>(
     name: &ObjectName,
@@ -60,7 +61,8 @@ fn topic_of<'a>(
 ) -> Option<&'a String> {
     let parts: Vec<&Ident> = name.0.iter().filter_map(ObjectNamePart::as_ident).collect();
     let written = parts.iter().map(|p| p.value.as_str()).collect::<Vec<_>>().join(".");
-    if let Some(topic) = topics.iter().find(|t| **t == written) {
+    let as_ros = || topics.iter().find(|topic| is_called(topic, &written));
+    if let Some(topic) = topics.iter().find(|t| **t == written).or_else(as_ros) {
         return Some(topic);
     }
     let mut found = topics.iter().filter(|t| alike(t, &written));
@@ -172,6 +174,7 @@ impl Columns<'_> {
         }
         let exact = self.topics.iter().find(|topic| **topic == step.text);
         exact
+            .or_else(|| self.topics.iter().find(|topic| is_called(topic, &step.text)))
             .or_else(|| self.topics.iter().find(|topic| alike(topic, &step.text)))
             .map(|topic| Ident::with_quote('"', topic))
     }

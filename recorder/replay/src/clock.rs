@@ -6,11 +6,10 @@ use std::time::{Duration, Instant};
 use tidewire_bus::{Participant, RawTopic, RawWriter, now_ns};
 use tidewire_qos::policy::{History, Reliability};
 use tidewire_qos::{Duration as Span, Qos};
+use tidewire_types::ros::{CLOCK_TYPE, type_hash};
 
 use crate::error::ReplayError;
 use crate::options::ReplayOptions;
-
-const TYPE: &str = "rosgraph_msgs::msg::dds_::Clock_";
 
 /// Writes where the replay is as `rosgraph_msgs/msg/Clock`.
 pub(crate) struct Clock {
@@ -29,10 +28,16 @@ impl Clock {
     ) -> Result<Self, ReplayError> {
         // A time that is late is worth nothing: nobody waits for a reader.
         let reliability = Reliability::Reliable { max_blocking_time: Span::ZERO };
-        let qos = Qos { reliability, history: History::KeepLast(1), ..Qos::reliable() };
+        let mut qos = Qos { reliability, history: History::KeepLast(1), ..Qos::reliable() };
         let topic = &options.clock_topic;
-        let raw = RawTopic::new(topic, TYPE, false);
-        let writer = match tidewire_types::registry().get(TYPE) {
+        let raw = RawTopic::new(topic, CLOCK_TYPE, false);
+        let ty = tidewire_types::registry().get(CLOCK_TYPE);
+        if let Some(hash) =
+            ty.as_deref().and_then(type_hash).filter(|_| participant.announces_data())
+        {
+            qos.set_ros_type_hash(&hash);
+        }
+        let writer = match ty {
             Some(ty) => participant.raw_writer_of(&raw, &ty, &qos),
             None => participant.raw_writer(&raw, &qos),
         };

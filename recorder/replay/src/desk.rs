@@ -51,7 +51,10 @@ impl<'a> Desk<'a> {
         progress: &'a mut dyn FnMut(Progress),
     ) -> Result<Self, ReplayError> {
         let remote = options.control.as_deref().map(|topic| Remote::new(participant, topic));
-        let clock = options.clock.map(|hz| Clock::new(participant, options, hz));
+        let clock = options
+            .clock
+            .filter(|_| !plan.plays_clock)
+            .map(|hz| Clock::new(participant, options, hz));
         Ok(Self {
             report: Report::new(progress, plan.end.saturating_sub(plan.start).max(0)),
             stop,

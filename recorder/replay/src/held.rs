@@ -4,6 +4,7 @@ use std::collections::{HashMap, VecDeque};
 
 use bytes::Bytes;
 use tidewire_idl::{Guid, InstanceState, KeyHash, Sample};
+use tidewire_qos::Durability;
 use tidewire_store::StoreError;
 
 use crate::error::ReplayError;
@@ -27,9 +28,11 @@ pub(crate) fn held(
     start: i64,
     tell: &mut dyn FnMut(StoreError),
 ) -> Result<Vec<(usize, Sample)>, ReplayError> {
-    let depth = |track: &Track| if track.is_table() { 0 } else { offers.held(track) };
-    let depths: Vec<usize> = tracks.iter().map(depth).collect();
-    let durable = tracks.iter().enumerate().filter(|(track, _)| depths[*track] > 0);
+    let depths: Vec<Vec<usize>> = tracks.iter().map(|track| offers.held(track)).collect();
+    let durable = tracks
+        .iter()
+        .enumerate()
+        .filter(|(track, _)| depths[*track].iter().any(|depth| *depth > 0));
     let mut last: HashMap<(usize, KeyHash), HashMap<Guid, Last>> = HashMap::new();
     for (order, item) in recordings.timeline(durable, None, Some(start))?.enumerate() {
         let (track, mut sample) = match item {
@@ -46,10 +49,9 @@ pub(crate) fn held(
                 sample.payload = Bytes::copy_from_slice(&sample.payload);
                 let writers = last.entry(instance).or_default();
                 let own = writers.entry(sample.info.writer).or_default();
-                if own.len() == depths[track] {
-                    own.pop_front();
-                }
+                let depth = depths[track][tracks[track].offer_of(&sample.info.writer)];
                 own.push_back((order, sample));
+                own.drain(..own.len().saturating_sub(depth));
             }
             InstanceState::Disposed => _ = last.remove(&instance),
             // Its writer has left; who had the sample then, has it still.
@@ -62,4 +64,41 @@ pub(crate) fn held(
     }
     held.sort_by_key(|(order, ..)| *order);
     Ok(held.into_iter().map(|(_, track, sample)| (track, sample)).collect())
+}
+
+/// Silence after latched samples that a replay does not wait out, in ns.
+const MAX_LEAD: i64 = 10_000_000_000;
+
+/// Latched samples that are looked through for such a silence.
+const MAX_LEADING: usize = 1024;
+
+/// Where a replay begins if latched samples are far older than everything else, and those samples. They were written long before the
+/// recorder started, or retention has kept them.
+pub(crate) fn leading(
+    recordings: &Recordings,
+    tracks: &[Track],
+) -> Option<(i64, Vec<(usize, Sample)>)> {
+    let is_durable = |qos: &tidewire_qos::Qos| qos.durability > Durability::Volatile;
+    if !tracks.iter().flat_map(|track| &track.offers).any(is_durable) {
+        return None;
+    }
+    let (order, mut samples, mut start) = (recordings.order(), Vec::<(usize, Sample)>::new(), None);
+    for (track, sample) in
+        recordings.timeline(tracks.iter().enumerate(), None, None).ok()?.flatten().take(MAX_LEADING)
+    {
+        let time = order.time(&sample.info);
+        if samples
+            .last()
+            .is_some_and(|(_, last)| time.saturating_sub(order.time(&last.info)) > MAX_LEAD)
+        {
+            start = Some((time, samples.len()));
+        }
+        if !is_durable(&tracks[track].offers[tracks[track].offer_of(&sample.info.writer)]) {
+            let (start, count) = start?;
+            samples.truncate(count);
+            return Some((start, samples));
+        }
+        samples.push((track, sample));
+    }
+    None
 }

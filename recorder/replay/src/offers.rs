@@ -1,7 +1,9 @@
 //! What the replay's writers offer: as recorded, unless the options say otherwise.
 
-use tidewire_qos::policy::{Durability, History, Reliability};
+use tidewire_bus::Participant;
+use tidewire_qos::policy::{Durability, History, Policy, Reliability};
 use tidewire_qos::{Duration, Profile, Qos};
+use tidewire_types::ros::type_hash;
 
 use crate::error::ReplayError;
 use crate::options::ReplayOptions;
@@ -34,22 +36,44 @@ impl Offers {
         Ok(Self { profile: profile.transpose()?, overrides, keep_timestamps })
     }
 
-    pub(crate) fn of(&self, track: &Track) -> Qos {
-        let mut qos = match &self.profile {
-            Some(profile) => profile.writer_qos(&track.topic),
-            None => offer(&track.qos, self.keep_timestamps),
-        };
-        self.overrides.apply(track, &mut qos);
-        qos
+    /// Whether writers offer what the recorded ones did, and not a profile.
+    pub(crate) fn are_recorded(&self) -> bool {
+        self.profile.is_none()
     }
-}
 
-impl Offers {
-    /// How many samples of an instance its recorded writer still had for late readers: none if it kept none.
-    pub(crate) fn held(&self, track: &Track) -> usize {
+    /// What is offered in the place of each of [`Track::offers`].
+    pub(crate) fn of(&self, track: &Track, participant: &Participant) -> Vec<Qos> {
+        let announced = track.offers.iter().find_map(|qos| qos.ros_type_hash().map(str::to_owned));
+        let hash = announced.or_else(|| type_hash(track.ty.as_deref().filter(|_| track.is_ros())?));
+        let of = |recorded| {
+            let mut qos = match &self.profile {
+                Some(profile) => profile.writer_qos(&track.topic),
+                None => offer(recorded, self.keep_timestamps),
+            };
+            self.overrides.apply(track, &mut qos);
+            if let Some(hash) =
+                hash.as_ref().filter(|_| qos.user_data.is_empty() && participant.announces_data())
+            {
+                qos.set_ros_type_hash(hash);
+            }
+            qos
+        };
+        track.offers.iter().map(of).collect()
+    }
+
+    /// How many samples of an instance its recorded writers still had for late readers, for each of [`Track::offers`]: none if they kept none.
+    pub(crate) fn held(&self, track: &Track) -> Vec<usize> {
+        track
+            .offers
+            .iter()
+            .map(|qos| if track.is_table() { 0 } else { self.depth(track, qos) })
+            .collect()
+    }
+
+    fn depth(&self, track: &Track, recorded: &Qos) -> usize {
         let mut qos = match &self.profile {
             Some(profile) => profile.writer_qos(&track.topic),
-            None => track.qos.clone(),
+            None => recorded.clone(),
         };
         self.overrides.apply(track, &mut qos);
         match (qos.durability, qos.history) {
@@ -80,4 +104,24 @@ fn offer(recorded: &Qos, keep_timestamps: bool) -> Qos {
         qos.lifespan = Duration::INFINITE;
     }
     qos
+}
+
+/// The same offer with the default of one policy; `None` if that changes nothing.
+pub(crate) fn without(qos: &Qos, policy: Policy) -> Option<Qos> {
+    let (mut new, default) = (qos.clone(), Qos::reliable());
+    match policy {
+        Policy::UserData => new.user_data.clear(),
+        Policy::TopicData => new.topic_data.clear(),
+        Policy::GroupData => new.group_data.clear(),
+        Policy::Partition => new.partition.clear(),
+        Policy::Liveliness => new.liveliness = default.liveliness,
+        Policy::Presentation => new.presentation = default.presentation,
+        Policy::EntityFactory => new.entity_factory = default.entity_factory,
+        Policy::ReaderDataLifecycle => new.reader_data_lifecycle = default.reader_data_lifecycle,
+        Policy::History | Policy::ResourceLimits => {
+            (new.history, new.resource_limits) = (default.history, default.resource_limits)
+        }
+        _ => {}
+    }
+    (new != *qos).then_some(new)
 }

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use serde::Deserialize;
+use tidewire_qos::names::ROS_CLOCK;
+use tidewire_store::Order;
 
 use crate::controls::Controls;
 
@@ -40,6 +42,14 @@ pub struct ReplayOptions {
     pub start_offset: f64,
     /// Stop this many seconds after the recording's first sample.
     pub end_offset: Option<f64>,
+    /// Begin at this time, in ns since the Unix epoch, if it is after `start_offset`.
+    #[serde(skip)]
+    pub from: Option<i64>,
+    /// Stop before this time.
+    #[serde(skip)]
+    pub to: Option<i64>,
+    /// The time by which samples are played. By default it is that of reception if a topic of ROS 2 is played, and else the source time.
+    pub order: Option<Order>,
     /// Play only these: names or shell patterns (`*`, `?`, `[ab]`). Empty plays all.
     pub topics: Vec<String>,
     /// Play also (with `topics` empty: only) topics in which this regular expression is found.
@@ -89,6 +99,9 @@ impl Default for ReplayOptions {
             loop_: false,
             start_offset: 0.0,
             end_offset: None,
+            from: None,
+            to: None,
+            order: None,
             topics: Vec::new(),
             regex: None,
             exclude: Vec::new(),
@@ -99,7 +112,7 @@ impl Default for ReplayOptions {
             qos_profile_overrides_path: None,
             lockstep: false,
             clock: None,
-            clock_topic: "rt/clock".to_owned(),
+            clock_topic: ROS_CLOCK.to_owned(),
             control: None,
             start_paused: false,
             paused: None,

@@ -3,10 +3,11 @@
 use std::path::Path;
 
 use tidewire_qos::Qos;
+use tidewire_qos::names::is_called;
 use tidewire_qos::ros::Changes;
 use tidewire_yaml::{Content, Problem, Problems, Source, Unreadable, read};
 
-use crate::plan::{Track, is_called};
+use crate::plan::Track;
 
 /// Topics as the file names them, and what changes for each.
 #[derive(Debug, Default)]

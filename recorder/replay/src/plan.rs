@@ -4,15 +4,18 @@ use std::sync::Arc;
 
 use regex::Regex;
 use tidewire_bus::select::{is_ros_service, selects};
-use tidewire_idl::{Sample, TypeHandle, TypeSupport};
+use tidewire_idl::{Guid, Sample, TypeHandle, TypeSupport};
 use tidewire_qos::Qos;
-use tidewire_qos::fnmatch::{fnmatch, has_wildcard};
+use tidewire_qos::fnmatch::has_wildcard;
+use tidewire_qos::names::{ROS_GRAPH, is_called, is_ros, matches};
 use tidewire_qos::policy::DataRepresentation;
+use tidewire_store::Offers as RecordedOffers;
 use tidewire_types::line::Row;
+use tidewire_types::ros::clock_time;
 
 use crate::damage::Damage;
 use crate::error::ReplayError;
-use crate::held::held;
+use crate::held::{held, leading};
 use crate::offers::Offers;
 use crate::options::ReplayOptions;
 use crate::recorded::{Found, Recorded, recorded};
@@ -21,8 +24,8 @@ use crate::remote::status_topic;
 use crate::timeline::Source;
 use crate::voice::representation;
 
-/// ROS 2 puts it before the names of its topics.
-const ROS: &str = "rt";
+/// A recorded `/clock` that is further from the recording's own time, in ns, is of a simulation.
+const MAX_CLOCK_SKEW: u64 = 1_000_000_000;
 
 /// One topic to play, or a table.
 #[derive(Clone, Debug)]
@@ -37,7 +40,10 @@ pub(crate) struct Track {
     pub(crate) keyed: bool,
     /// What may be announced.
     pub(crate) ty: Option<TypeHandle>,
-    pub(crate) qos: Qos,
+    /// What its recorded writers offered; never none.
+    pub(crate) offers: Vec<Qos>,
+    /// For each of `sources`: its offers, and the place of each in `offers`.
+    recorded_offers: Vec<(RecordedOffers, Vec<usize>)>,
     /// Of the first sample that is played: writers of both may have been recorded.
     pub(crate) representation: DataRepresentation,
 }
@@ -55,6 +61,8 @@ pub(crate) struct Plan {
     pub(crate) first: i64,
     pub(crate) start: i64,
     pub(crate) end: i64,
+    /// Whether the recorded `/clock` is played, in the place of one that follows the replay.
+    pub(crate) plays_clock: bool,
 }
 
 impl Plan {
@@ -75,8 +83,9 @@ impl Plan {
         for remap in &options.remap {
             find(&recorded, "remap", &remap.from)?;
         }
-        let named =
-            |patterns: &[String], topic: &str| patterns.iter().any(|pattern| fits(topic, pattern));
+        let named = |patterns: &[String], topic: &str| {
+            patterns.iter().any(|pattern| matches(pattern, topic))
+        };
         let selected = |topic: &str| {
             let all = options.topics.is_empty() && regex.is_none();
             let found = regex.as_ref().is_some_and(|r| r.is_match(topic));
@@ -95,8 +104,20 @@ impl Plan {
                 "not played: {count} topic(s) of ROS 2's services and actions; to call those again, name them: 'rq/*'"
             );
         }
-        let selected = |topic: &str| selected(topic) && !is_held_back(topic);
-        let own = own_topics(options);
+        // It would bring back the recorded nodes.
+        let selected = |topic: &str| selected(topic) && !is_held_back(topic) && topic != ROS_GRAPH;
+        let clock = recorded
+            .iter()
+            .find(|it| selected(&it.name) && on_bus(it, options) == options.clock_topic);
+        let plays_clock = options.clock.is_some()
+            && clock.is_some_and(|it| is_simulated(recordings, &track(it, options)));
+        if plays_clock {
+            tracing::warn!(
+                "the recording has a simulated time on {}: that is played",
+                options.clock_topic
+            );
+        }
+        let own = own_topics(options, plays_clock);
         let is_own = |topic: &Recorded| own.contains(&on_bus(topic, options));
         let (left_out, played): (Vec<&Recorded>, Vec<&Recorded>) =
             recorded.iter().filter(|topic| selected(&topic.name)).partition(|topic| is_own(topic));
@@ -118,12 +139,13 @@ impl Plan {
                 damage.tell(&error);
             }
         }
-        let first = recorded.iter().filter_map(|t| t.first).min().unwrap_or(0);
+        let (lead, leading) = leading(recordings, &tracks).unwrap_or((i64::MIN, Vec::new()));
+        let first = recorded.iter().filter_map(|t| t.first).min().unwrap_or(0).max(lead);
         let last = recorded.iter().filter_map(|t| t.last).max().unwrap_or(0);
         // Offsets count from the recording's start, whatever is played of it. Without them nobody waits for
         // topics that are not played.
         let start = match options.start_offset {
-            0.0 => played.iter().filter_map(|t| t.first).min().unwrap_or(first),
+            0.0 => played.iter().filter_map(|t| t.first).min().unwrap_or(first).max(lead),
             offset => first.saturating_add(nanoseconds(offset)),
         };
         let end = played.iter().filter_map(|t| t.last).max().unwrap_or(last);
@@ -145,11 +167,28 @@ impl Plan {
                 ),
             });
         }
+        let is_skipped =
+            options.start_offset > 0.0 || options.from.is_some_and(|from| from > start);
+        let (start, end) = match (options.from.unwrap_or(i64::MIN), options.to.unwrap_or(i64::MAX))
+        {
+            (from, to) if from > last || to <= first || to <= from => {
+                let what = format!(
+                    "nothing was recorded then: the recording is from {} to {}",
+                    date(first),
+                    date(last)
+                );
+                return Err(ReplayError::Option {
+                    option: if to <= first { "to" } else { "from" },
+                    what,
+                });
+            }
+            (from, to) => (start.max(from), end.min(to - 1)),
+        };
         let offers = Offers::new(options, &tracks)?;
-        let held = if options.start_offset > 0.0 {
+        let held = if is_skipped {
             held(recordings, &tracks, &offers, start, &mut |error| damage.tell(&error))?
         } else {
-            Vec::new()
+            leading
         };
         for (i, track) in tracks.iter_mut().enumerate().filter(|(_, track)| !track.is_table()) {
             let before = held.iter().find(|(of, _)| *of == i).map(|(_, sample)| sample);
@@ -159,7 +198,7 @@ impl Plan {
             };
             track.representation = encoded.unwrap_or(track.representation);
         }
-        Ok(Self { tracks, offers, held, damage, first, start, end })
+        Ok(Self { tracks, offers, held, damage, first, start, end, plays_clock })
     }
 }
 
@@ -168,22 +207,60 @@ impl Track {
         matches!(self.sources[..], [(_, Source::Table(_)), ..])
     }
 
+    pub(crate) fn is_ros(&self) -> bool {
+        is_ros(&self.topic, &self.type_name)
+    }
+
+    /// Which of its offers a recorded writer made.
+    pub(crate) fn offer_of(&self, writer: &Guid) -> usize {
+        if self.offers.len() == 1 {
+            return 0;
+        }
+        // A recording lists only the writers that did not make its first offer.
+        let own =
+            self.recorded_offers.iter().map(|(offers, places)| (offers.index_of(writer), places));
+        own.max_by_key(|(at, _)| *at).map_or(0, |(at, places)| places[at])
+    }
+
     fn is_topic_of(&self, recording: usize) -> bool {
         !self.is_table() && self.sources.iter().any(|(of, _)| *of == recording)
     }
 }
 
 /// What the replay writes or reads for itself.
-fn own_topics(options: &ReplayOptions) -> Vec<String> {
-    let clock = options.clock.map(|_| options.clock_topic.clone());
+fn own_topics(options: &ReplayOptions, plays_clock: bool) -> Vec<String> {
+    let clock = options.clock.filter(|_| !plays_clock).map(|_| options.clock_topic.clone());
     let control = options.control.iter().flat_map(|topic| [topic.clone(), status_topic(topic)]);
     clock.into_iter().chain(control).collect()
+}
+
+/// Whether a recorded `/clock` tells another time than that of the recording.
+fn is_simulated(recordings: &Recordings, clock: &Track) -> bool {
+    let first = recordings
+        .timeline(std::iter::once((0, clock)), None, None)
+        .ok()
+        .and_then(|it| it.flatten().next());
+    first.is_some_and(|(_, Sample { info, payload })| {
+        let time = clock_time(&payload).filter(|_| clock.is_ros());
+        time.is_some_and(|time| time.abs_diff(recordings.order().time(&info)) > MAX_CLOCK_SKEW)
+    })
+}
+
+fn date(time: i64) -> String {
+    jiff::Timestamp::from_nanosecond(time.into()).map(|time| time.to_string()).unwrap_or_default()
 }
 
 /// The name to write it under.
 fn on_bus(recorded: &Recorded, options: &ReplayOptions) -> String {
     let remap = options.remap.iter().find(|remap| is_called(&recorded.name, &remap.from));
-    remap.map_or_else(|| recorded.name.clone(), |remap| remap.to.clone())
+    match remap {
+        // `/scan:=/front` names both as ROS 2 does.
+        Some(remap) if remap.from != recorded.name && remap.to.starts_with('/') => {
+            format!("rt{}", remap.to)
+        }
+        Some(remap) => remap.to.clone(),
+        None => recorded.name.clone(),
+    }
 }
 
 fn track(recorded: &Recorded, options: &ReplayOptions) -> Track {
@@ -201,12 +278,13 @@ fn track(recorded: &Recorded, options: &ReplayOptions) -> Track {
             type_name: Row::TYPE_NAME.to_owned(),
             keyed: true,
             ty: Some(Row::descriptor()),
-            qos: Qos::reliable(),
+            offers: vec![Qos::reliable()],
+            recorded_offers: Vec::new(),
             representation: DataRepresentation::Xcdr1,
         };
     };
     let meta = &summary.meta;
-    let qos = offered(&recorded.from);
+    let (offers, recorded_offers) = offered(&recorded.from);
     Track {
         recorded: meta.name.clone(),
         sources,
@@ -215,21 +293,31 @@ fn track(recorded: &Recorded, options: &ReplayOptions) -> Track {
         keyed: meta.keyed,
         // A type of which only the minimal TypeObject was heard has no name, nor have its members.
         ty: meta.descriptor.clone().filter(|ty| ty.name == meta.type_name).map(Arc::new),
-        representation: qos.representations()[0],
-        qos,
+        representation: offers[0].representations()[0],
+        offers,
+        recorded_offers,
     }
 }
 
-/// What the writers of the recordings offered; where they differ, what serves the readers of each.
-fn offered(from: &[(usize, Found)]) -> Qos {
-    let qos = from.iter().filter_map(|(_, found)| match found {
-        // A recording without QoS, such as an imported one: nothing may get lost.
-        Found::Topic(topic) => {
-            Some(serde_json::from_value(topic.meta.qos.clone()).unwrap_or_else(|_| Qos::reliable()))
-        }
+/// What the writers of the recordings offered. The first offers of all recordings become one that serves the readers of each.
+fn offered(from: &[(usize, Found)]) -> (Vec<Qos>, Vec<(RecordedOffers, Vec<usize>)>) {
+    let recorded = from.iter().filter_map(|(_, found)| match found {
+        Found::Topic(topic) => Some(topic.meta.offers()),
         Found::Table(_) => None,
     });
-    qos.reduce(Qos::or_stronger).unwrap_or_else(Qos::reliable)
+    let recorded: Vec<RecordedOffers> = recorded.collect();
+    // A recording without QoS, such as an imported one: nothing may get lost.
+    let first =
+        recorded.iter().map(|offers| offers.all().first().cloned().unwrap_or_else(Qos::reliable));
+    let mut all = vec![first.reduce(Qos::or_stronger).unwrap_or_else(Qos::reliable)];
+    let with_places = |offers: RecordedOffers| {
+        let others = offers.all().get(1..).unwrap_or_default();
+        let places = std::iter::once(0).chain(all.len()..all.len() + others.len()).collect();
+        all.extend_from_slice(others);
+        (offers, places)
+    };
+    let recorded = recorded.into_iter().map(with_places).collect();
+    (all, recorded)
 }
 
 /// How the first sample to be played is encoded; `None` if there is none, or it does not say. What
@@ -273,24 +361,12 @@ fn check(options: &ReplayOptions) -> Result<(), ReplayError> {
     Ok(())
 }
 
-/// Whether a name is a topic's: as recorded, or as ROS 2 calls it.
-pub(crate) fn is_called(topic: &str, name: &str) -> bool {
-    topic == name || name.starts_with('/') && topic.strip_prefix(ROS) == Some(name)
-}
-
 /// Whether `regex` is found in a topic of ROS 2's services because of its `rq/` or `rr/`.
 fn names_service(regex: &Regex, topic: &str) -> bool {
     let (prefix, rest) = topic.split_at("rq/".len());
     regex.as_str().contains(prefix)
         && regex.is_match(topic)
         && !regex.is_match(&format!("rt/{rest}"))
-}
-
-/// As [`is_called`], for a pattern.
-fn fits(topic: &str, pattern: &str) -> bool {
-    let own = topic.strip_prefix(ROS).filter(|_| pattern.starts_with('/'));
-    is_called(topic, pattern)
-        || [Some(topic), own].into_iter().flatten().any(|it| fnmatch(pattern, it))
 }
 
 fn find(recorded: &[Recorded], option: &'static str, name: &str) -> Result<(), ReplayError> {

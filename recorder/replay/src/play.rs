@@ -8,6 +8,8 @@ use tidewire_bus::{Participant, WriteError, now_ns};
 use tidewire_capture::latency::Histogram;
 use tidewire_idl::{InstanceState, KeyHash, Sample};
 use tidewire_qos::policy::DataRepresentation;
+use tidewire_ros::Node;
+use tidewire_store::Order;
 
 use crate::ahead::{self, AHEAD, Portion};
 use crate::damage::Damage;
@@ -37,7 +39,7 @@ const ACKNOWLEDGE: Duration = Duration::from_secs(10);
 /// times a second, and when something was asked of the replay. Returns once the readers have acknowledged what was
 /// written.
 ///
-/// Every sample keeps its bytes, its instance and its place in the order of source times. What is damaged is
+/// Every sample keeps its bytes, its instance and its place in the [order](ReplayOptions::order) of time. What is damaged is
 /// left out: a warning names it, and the summary counts it.
 pub fn run(
     participant: &Participant,
@@ -48,10 +50,12 @@ pub fn run(
     let recordings = Recordings::open(options)?;
     let plan = Plan::new(&recordings, options)?;
     let mut player = Player::new(participant, &plan, options, stop, progress)?;
+    let _node = player.ros_node(participant);
     player.await_readers(|voices| {
         // All of them are asked at once: each gives its followers time of their own.
-        let followed = voices.iter().flat_map(|v| &v.writers).filter(|w| w.is_followed()).count();
-        followed == voices.len() && voices.iter().all(|voice| voice.readers() > 0)
+        let unfollowed =
+            voices.iter().flat_map(|v| &v.writers).filter(|w| !w.is_followed()).count();
+        unfollowed == 0 && voices.iter().all(|voice| voice.readers() > 0)
     });
     let begun = Instant::now();
     let _precise = Precise::new();
@@ -124,7 +128,7 @@ impl<'a> Player<'a> {
         stop: &'a AtomicBool,
         progress: &'a mut dyn FnMut(Progress),
     ) -> Result<Self, ReplayError> {
-        let voice = |track: &'a Track| Voice::new(participant, track, plan.offers.of(track));
+        let voice = |track: &'a Track| Voice::new(participant, track, &plan.offers);
         Ok(Self {
             voices: plan.tracks.iter().map(voice).collect::<Result<_, ReplayError>>()?,
             pace: Pace::new(options.rate, plan.start, options.start_paused),
@@ -135,6 +139,18 @@ impl<'a> Player<'a> {
             damage: plan.damage.clone(),
             late: Histogram::default(),
         })
+    }
+
+    /// Lists the writers of ROS 2 topics as one node, if there are some.
+    fn ros_node(&self, participant: &Participant) -> Option<Node> {
+        let writers = self.voices.iter().filter(|it| it.track.is_ros()).flat_map(|it| &it.writers);
+        let clock = self.desk.clock.iter().map(|clock| clock.writer().guid());
+        let writers: Vec<_> = writers.map(|writer| writer.guid()).chain(clock).collect();
+        let name = participant.name().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+        let node = (!writers.is_empty())
+            .then(|| Node::start(participant, &format!("tidewire_{name}"), writers))?;
+        node.inspect_err(|error| tracing::warn!(%error, "ROS 2 does not list the replay as a node"))
+            .ok()
     }
 
     /// A reader that was there first must not miss the first samples for want of discovery: waits
@@ -154,11 +170,11 @@ impl<'a> Player<'a> {
     /// are waited for the recording's time stands.
     fn open(
         &mut self,
-        track: usize,
+        (track, offer): (usize, usize),
         representation: DataRepresentation,
     ) -> Result<usize, ReplayError> {
         let begun = Instant::now();
-        let writer = self.voices[track].open(representation)?;
+        let writer = self.voices[track].open(offer, representation)?;
         if self.voices[track].awaited(writer) > 0 {
             self.await_readers(|voices| {
                 // Those there now: one may leave meanwhile.
@@ -180,12 +196,17 @@ impl<'a> Player<'a> {
         std::thread::scope(|scope| {
             let (sender, portions) = sync_channel(AHEAD);
             scope.spawn(move || ahead::read(recordings, plan, start, &sender));
-            self.play(&portions, start)
+            self.play(&portions, start, recordings.order())
             // Dropping `portions` ends the reading thread if it is not done.
         })
     }
 
-    fn play(&mut self, portions: &Receiver<Portion>, start: i64) -> Result<Turn, ReplayError> {
+    fn play(
+        &mut self,
+        portions: &Receiver<Portion>,
+        start: i64,
+        order: Order,
+    ) -> Result<Turn, ReplayError> {
         let mut has_begun = false;
         loop {
             let portion = match portions.recv_timeout(PAUSE) {
@@ -207,7 +228,7 @@ impl<'a> Player<'a> {
                     }
                 };
                 // What was held at the start belongs to it, also in a pause.
-                let time = sample.info.source_time;
+                let time = order.time(&sample.info);
                 if time >= start {
                     // To find what was held took time that was not recorded.
                     if !std::mem::replace(&mut has_begun, true) {
@@ -282,9 +303,10 @@ impl<'a> Player<'a> {
             return Ok(());
         }
         let representation = representation(&sample.payload);
-        let writer = match self.voices[track].find(representation) {
+        let offer = self.voices[track].track.offer_of(&info.writer);
+        let writer = match self.voices[track].find(offer, representation) {
             Some(writer) => writer,
-            None => self.open(track, representation)?,
+            None => self.open((track, offer), representation)?,
         };
         let Voice { writers, done, .. } = &mut self.voices[track];
         let writer = &writers[writer];

@@ -3,7 +3,8 @@
 use std::iter::Peekable;
 use std::path::{Path, PathBuf};
 
-use tidewire_store::{StoreError, StoreReader};
+use tidewire_qos::names::matches;
+use tidewire_store::{Order, StoreError, StoreReader};
 
 use crate::error::ReplayError;
 use crate::options::ReplayOptions;
@@ -20,7 +21,34 @@ impl Recordings {
             Err(source) => Err(ReplayError::Store { dir: dir.clone(), source }),
         };
         let dirs = std::iter::once(&options.dir).chain(&options.with);
-        Ok(Self(dirs.map(open).collect::<Result<_, _>>()?))
+        let mut all: Vec<(PathBuf, StoreReader)> = dirs.map(open).collect::<Result<_, _>>()?;
+        let named = |patterns: &[String], topic: &str| patterns.iter().any(|it| matches(it, topic));
+        let may_be_played = |topic: &str| {
+            (options.topics.is_empty() || options.regex.is_some() || named(&options.topics, topic))
+                && !named(&options.exclude, topic)
+        };
+        let usual = all
+            .iter()
+            .map(|(_, reader)| reader.usual_order(may_be_played))
+            .find(|it| *it == Order::Reception);
+        all.iter_mut()
+            .for_each(|(_, reader)| reader.set_order(options.order.or(usual).unwrap_or_default()));
+        // One of them may have no reception times.
+        if all.iter().any(|(_, it)| {
+            it.order() == Order::Source && it.topics().iter().any(|it| it.samples > 0)
+        }) {
+            all.iter_mut().for_each(|(_, reader)| reader.set_order(Order::Source));
+        }
+        Ok(Self(all))
+    }
+
+    /// The time by which samples are played.
+    pub(crate) fn order(&self) -> Order {
+        self.0
+            .iter()
+            .map(|(_, reader)| reader.order())
+            .find(|it| *it == Order::Reception)
+            .unwrap_or_default()
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &(PathBuf, StoreReader)> {
@@ -31,7 +59,7 @@ impl Recordings {
         &self.0[recording].0
     }
 
-    /// The samples of some tracks between two times, the second exclusive, in order of time, writer and number; each with
+    /// The samples of some tracks between two times, the second exclusive, in order; each with
     /// the place of its track.
     pub(crate) fn timeline<'t>(
         &self,
@@ -57,12 +85,12 @@ impl Recordings {
                 .map_err(|source| ReplayError::Store { dir: dir.clone(), source })?;
             all.push((places, timeline.peekable()));
         }
-        Ok(Merged(all))
+        Ok(Merged(all, self.order()))
     }
 }
 
 /// The next sample of each recording, and which track its sources are of.
-pub(crate) struct Merged(Vec<(Vec<usize>, Peekable<Timeline>)>);
+pub(crate) struct Merged(Vec<(Vec<usize>, Peekable<Timeline>)>, Order);
 
 impl Iterator for Merged {
     type Item = Result<(usize, tidewire_idl::Sample), StoreError>;
@@ -73,11 +101,7 @@ impl Iterator for Merged {
             let place = match timeline.peek() {
                 // Errors come at once.
                 Some(Err(_)) => None,
-                // What came without a number is the end of what came with it.
-                Some(Ok((_, sample))) => {
-                    let info = &sample.info;
-                    Some((info.source_time, info.writer, info.sequence.wrapping_sub(1)))
-                }
+                Some(Ok((_, sample))) => Some(self.1.position(&sample.info)),
                 None => continue,
             };
             if first.is_none_or(|(before, _)| place < before) {

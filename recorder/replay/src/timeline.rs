@@ -6,7 +6,7 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread::{JoinHandle, spawn};
 
 use tidewire_idl::Sample;
-use tidewire_store::{StoreError, StoreReader, TableName};
+use tidewire_store::{Order, StoreError, StoreReader, TableName};
 
 use crate::rows::{Window, Windows};
 
@@ -52,7 +52,7 @@ pub struct Selection {
 /// A sample with the place of its source in [`Selection::sources`].
 pub(crate) type Item = Result<(usize, Sample), StoreError>;
 
-/// The samples of some topics and tables in order of source time, each with the place of its source in
+/// The samples of some topics and tables in the reader's order of time, each with the place of its source in
 /// [`Selection::sources`]. A row that fits no sample has an empty payload.
 ///
 /// An error leaves out the column, block or file that it names, and the stream goes on. It may come
@@ -86,6 +86,7 @@ pub(crate) type Item = Result<(usize, Sample), StoreError>;
 pub struct Timeline {
     topics: Peekable<Box<dyn Iterator<Item = Item>>>,
     tables: Peekable<Box<dyn Iterator<Item = Item>>>,
+    order: Order,
 }
 
 impl Timeline {
@@ -122,7 +123,7 @@ impl Timeline {
             }
             _ => Box::new(empty()),
         };
-        Ok(Self { topics: samples.peekable(), tables: rows.peekable() })
+        Ok(Self { topics: samples.peekable(), tables: rows.peekable(), order: reader.order() })
     }
 }
 
@@ -131,7 +132,7 @@ impl Iterator for Timeline {
 
     fn next(&mut self) -> Option<Item> {
         // Errors come at once.
-        let time = |item: &Item| item.as_ref().map_or(i64::MIN, |(_, s)| s.info.source_time);
+        let time = |item: &Item| item.as_ref().map_or(i64::MIN, |(_, s)| self.order.time(&s.info));
         match (self.topics.peek(), self.tables.peek()) {
             (Some(one), Some(other)) if time(other) < time(one) => self.tables.next(),
             (None, _) => self.tables.next(),

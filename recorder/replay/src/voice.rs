@@ -1,54 +1,85 @@
 //! What a track is written with.
 
-use tidewire_bus::{EndpointInfo, Participant, RawTopic, RawWriter, representation_of};
+use tidewire_bus::{BusError, EndpointInfo, Participant, RawTopic, RawWriter, representation_of};
 use tidewire_qos::policy::{DataRepresentation, Ownership};
 use tidewire_qos::{Qos, check};
 
 use crate::error::ReplayError;
+use crate::offers::{Offers, without};
 use crate::plan::Track;
 use crate::report::TopicSummary;
 
-/// A track's writers and their count. There is one writer for each data representation that the
+/// A track's writers and their count. There is one writer for each recorded offer of QoS, and for each data representation that the
 /// samples have: readers are told which one they get, and some take only one of them.
 pub(crate) struct Voice<'a> {
     participant: &'a Participant,
     pub(crate) track: &'a Track,
-    /// What each of them offers, but for the representation.
-    qos: Qos,
+    /// In the place of each recorded offer, but for the representation.
+    offers: Vec<Qos>,
+    /// Whether a policy that cannot be offered is left out.
+    is_lenient: bool,
+    /// The offer and the representation of each of `writers`.
+    kinds: Vec<(usize, DataRepresentation)>,
     pub(crate) writers: Vec<RawWriter>,
     pub(crate) done: TopicSummary,
 }
 
 impl<'a> Voice<'a> {
-    /// With the writer of the first sample.
+    /// With the writers for the representation of the first sample.
     pub(crate) fn new(
         participant: &'a Participant,
         track: &'a Track,
-        qos: Qos,
+        offers: &Offers,
     ) -> Result<Self, ReplayError> {
         let done = TopicSummary {
             recorded: track.recorded.clone(),
             topic: track.topic.clone(),
             ..TopicSummary::default()
         };
-        let mut voice = Self { participant, track, qos, writers: Vec::new(), done };
-        voice.open(track.representation)?;
+        let (is_lenient, offers) = (offers.are_recorded(), offers.of(track, participant));
+        let mut voice = Self {
+            participant,
+            track,
+            offers,
+            is_lenient,
+            kinds: Vec::new(),
+            writers: Vec::new(),
+            done,
+        };
+        for offer in 0..voice.offers.len() {
+            if voice.find(offer, track.representation).is_none() {
+                voice.open(offer, track.representation)?;
+            }
+        }
         Ok(voice)
     }
 
-    /// Makes the writer for a representation, and says which it is.
+    /// Makes the writer for an offer and a representation, and says which it is.
     pub(crate) fn open(
         &mut self,
+        offer: usize,
         representation: DataRepresentation,
     ) -> Result<usize, ReplayError> {
         let Track { topic, type_name, keyed, .. } = self.track;
         let raw = RawTopic::new(topic, type_name, *keyed);
-        let qos = Qos { data_representation: vec![representation], ..self.qos.clone() };
-        let writer = match &self.track.ty {
-            Some(ty) => self.participant.raw_writer_of(&raw, ty, &qos),
-            None => self.participant.raw_writer(&raw, &qos),
+        let writer = loop {
+            let qos =
+                Qos { data_representation: vec![representation], ..self.offers[offer].clone() };
+            let writer = match &self.track.ty {
+                Some(ty) => self.participant.raw_writer_of(&raw, ty, &qos),
+                None => self.participant.raw_writer(&raw, &qos),
+            };
+            let Err(BusError::Policy { policy, value, remedy, .. }) = &writer else { break writer };
+            let Some(rest) = without(&self.offers[offer], *policy).filter(|_| self.is_lenient)
+            else {
+                break writer;
+            };
+            tracing::warn!("{topic} is played without its recorded {policy} ({value}): {remedy}");
+            self.offers[offer] = rest;
         };
-        if !self.writers.is_empty() && qos.ownership == Ownership::Exclusive {
+        if self.kinds.iter().any(|(own, _)| *own == offer)
+            && self.offers[offer].ownership == Ownership::Exclusive
+        {
             tracing::warn!(
                 %topic,
                 "has samples in XCDR1 and XCDR2: of an instance in both, a reader hears the writer of one"
@@ -56,12 +87,14 @@ impl<'a> Voice<'a> {
         }
         let failed = |source| ReplayError::Writer { topic: topic.clone(), source };
         self.writers.push(writer.map_err(failed)?);
+        self.kinds.push((offer, representation));
         Ok(self.writers.len() - 1)
     }
 
-    /// Which writer is for a representation, if there is one yet.
-    pub(crate) fn find(&self, representation: DataRepresentation) -> Option<usize> {
-        self.writers.iter().position(|w| w.qos().data_representation == [representation])
+    /// Which writer is for an offer and a representation, if there is one yet. Options can make offers equal.
+    pub(crate) fn find(&self, offer: usize, representation: DataRepresentation) -> Option<usize> {
+        let is_same = |own: usize| own == offer || self.offers[own] == self.offers[offer];
+        self.kinds.iter().position(|(own, kind)| *kind == representation && is_same(*own))
     }
 
     /// Readers of the writer that has most: many take every representation.

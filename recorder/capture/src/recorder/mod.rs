@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use tidewire_bus::{Participant, TopicFollower, now_ns};
 use tidewire_idl::TypeRegistry;
 use tidewire_qos::Profile;
+use tidewire_qos::names::ROS_CLOCK;
 use tidewire_store::{Store, StoreReader};
 
 use crate::common::Common;
@@ -19,6 +20,7 @@ use crate::durable::Durable;
 use crate::error::CaptureError;
 use crate::options::CaptureOptions;
 use crate::recent::Recent;
+use crate::ros::{Ros, SimClock};
 use crate::rows::Waiting;
 use crate::stats::CaptureStats;
 use crate::types::Types;
@@ -134,7 +136,11 @@ impl Recorder {
             None => None,
         };
         let recent = options.snapshot.clone().map(Recent::new);
+        let clock = options.use_sim_time.then(|| SimClock::new(participant)).transpose();
+        let clock =
+            clock.map_err(|source| CaptureError::Reader { topic: ROS_CLOCK.into(), source })?;
         let worker = Worker {
+            ros: Ros { clock, graph: Default::default(), descriptions: Default::default() },
             common: Common::of(&store, participant)?,
             _follower: follow(participant, &options),
             participant: participant.clone(),

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use tidewire_bus::{Participant, Sample, TopicFollower, TopicInfo, now_ns};
 use tidewire_qos::Profile;
+use tidewire_qos::names::{matches, ros_topic};
 use tidewire_store::{Store, StoreError};
 
 use super::Shared;
@@ -14,7 +15,9 @@ use crate::common::{Common, Turn};
 use crate::durable::Durable;
 use crate::error::CaptureError;
 use crate::options::CaptureOptions;
+use crate::rate::Throttle;
 use crate::recent::{Held, Recent};
+use crate::ros::{Described, Ros};
 use crate::rows::{self, NoRow, Waiting};
 use crate::topic::{Appended, TopicRecorder};
 use crate::types::Types;
@@ -48,6 +51,7 @@ pub(super) struct Worker {
     pub store: Arc<Store>,
     pub options: CaptureOptions,
     pub types: Types,
+    pub ros: Ros,
     pub profile: Option<Profile>,
     pub shared: Arc<Shared>,
     pub topics: Vec<TopicRecorder>,
@@ -100,6 +104,8 @@ impl Worker {
                 self.discover();
                 discovery = now + DISCOVERY;
             }
+            // Read before the samples are: none of them waits once it is set.
+            let ending = self.shared.ending();
             let moved = self.drain()? | self.write_snapshot()?;
             let (acknowledged, at) = (self.store.acknowledged(), now_ns());
             self.topics.iter_mut().for_each(|topic| topic.acknowledge(acknowledged, at));
@@ -112,7 +118,7 @@ impl Worker {
                 busy = now;
             }
             let is_done = self.common.as_ref().is_none_or(Common::is_done);
-            if let Some(ending) = self.shared.ending()
+            if let Some(ending) = ending
                 && (ending.is_overdue(now)
                     || (!moved && is_done && now >= ending.cutoff.min(busy + QUIET)))
             {
@@ -130,7 +136,19 @@ impl Worker {
 
     /// Follows every topic that is to be recorded and has a writer.
     fn discover(&mut self) {
-        for mut info in self.participant.topics() {
+        if let Some(clock) = &mut self.ros.clock {
+            clock.update();
+            if clock.at(i64::MAX).is_none() {
+                return;
+            }
+        }
+        let all = self.participant.topics();
+        if all.iter().any(|it| ros_topic(&it.name).is_some() && self.options.takes(&it.name))
+            && let Err(error) = self.ros.graph.take(&self.participant, &all)
+        {
+            self.report(format!("the nodes of ROS 2 are not known: {error}"));
+        }
+        for mut info in all {
             rows::without_copies(&mut info);
             if info.writers.is_empty() && !self.by_name.contains_key(&info.name) {
                 continue;
@@ -154,23 +172,71 @@ impl Worker {
                     if writer.guid.is_keyed() { " (keyed)" } else { " (unkeyed)" },
                 )
             });
-            let failed =
-                topic.follow(&info.writers, &self.participant, self.profile.as_ref()).err();
-            for problem in stranger.into_iter().chain(failed.map(|error| error.to_string())) {
+            let noted = topic.note_offers(&info.writers, &self.store);
+            let failed = topic
+                .follow(&info.writers, &self.participant, self.profile.as_ref())
+                .and(noted)
+                .err();
+            let undescribed = self.describe(index, &info).err();
+            if let Some(common) = &mut self.common {
+                self.topics[index].take_meta().into_iter().for_each(|meta| common.begin(meta));
+            }
+            for problem in
+                [stranger, failed.map(|error| error.to_string()), undescribed].into_iter().flatten()
+            {
                 self.report(problem);
             }
         }
     }
 
+    /// Gives a topic of ROS 2 the type that its node has described.
+    fn describe(&mut self, index: usize, info: &TopicInfo) -> Result<(), String> {
+        let (topic, Ros { graph, descriptions, .. }) = (&mut self.topics[index], &mut self.ros);
+        if info.type_name != topic.stats.type_name {
+            return Ok(());
+        }
+        let described = descriptions.of(info, topic.ty.as_ref(), graph, &self.participant);
+        topic.lacks_type = matches!(described, Described::Pending);
+        match described {
+            Described::Type(ty)
+                if topic
+                    .ty
+                    .as_ref()
+                    .is_none_or(|own| !Arc::ptr_eq(own, &ty) && !own.is_same(&ty)) =>
+            {
+                topic
+                    .set_type(ty, &self.store)
+                    .map_err(|error| format!("topic \"{}\": {error}", info.name))
+            }
+            Described::Failed(why) if topic.ty.is_none() => Err(format!(
+                "topic \"{}\" is recorded without its type, since {why}: give its definition with --types",
+                info.name
+            )),
+            _ => Ok(()),
+        }
+    }
+
     /// Begins to record a topic; `None` if it cannot be, or its type is still being asked for.
     fn begin(&mut self, info: &TopicInfo) -> Option<usize> {
-        let ty = self.types.of(info, &self.participant)?;
-        match TopicRecorder::new(info, ty, self.options.filter(&info.name), &self.store) {
+        let (known, filter) =
+            (self.types.of(info, &self.participant)?, self.options.filter(&info.name));
+        let ty = match self.ros.descriptions.of(
+            info,
+            known.as_ref(),
+            &self.ros.graph,
+            &self.participant,
+        ) {
+            Described::Type(ty) => Some(ty),
+            // A filter is compiled for one type.
+            Described::Pending if filter.is_some() => return None,
+            _ => known,
+        };
+        match TopicRecorder::new(info, ty, filter, &self.store) {
             Ok(mut topic) => {
                 tracing::info!(topic = info.name, ty = info.type_name, "recording");
-                if let (Some(common), Some(meta)) = (&mut self.common, topic.meta.take()) {
-                    common.begin(meta);
-                }
+                let limit =
+                    self.options.max_hz.iter().find(|limit| matches(&limit.topic, &info.name));
+                topic.throttle = limit.map(Throttle::new);
                 if let Some(recent) = &mut self.recent {
                     recent.begin(self.topics.len(), &info.name);
                 }
@@ -200,7 +266,7 @@ impl Worker {
 
     /// One turn of every topic. Returns whether anything came that is to be recorded.
     fn drain(&mut self) -> Result<bool, CaptureError> {
-        let Self { topics, store, shared, durable, rows, common, recent, .. } = self;
+        let Self { topics, store, shared, durable, rows, common, recent, ros, .. } = self;
         let cutoff_ns = shared.ending().map_or(i64::MAX, |ending| ending.cutoff_ns);
         let mut moved = 0;
         for (at, topic) in topics.iter_mut().enumerate() {
@@ -220,7 +286,7 @@ impl Worker {
                     }
                 }
             };
-            moved += topic.drain(cutoff_ns, durable.as_ref(), &mut append)?;
+            moved += topic.drain(cutoff_ns, ros, durable.as_ref(), &mut append)?;
         }
         if rows.patience().is_some_and(|left| left.is_zero()) {
             self.write_rows()?;

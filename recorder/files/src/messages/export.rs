@@ -9,11 +9,13 @@ use std::sync::Arc;
 
 use mcap::records::MessageHeader;
 use mcap::{McapError, WriteOptions, Writer};
-use tidewire_idl::InstanceState;
-use tidewire_qos::ros;
-use tidewire_store::{StoreReader, TopicMeta};
+use tidewire_idl::{InstanceState, Sample};
+use tidewire_qos::names::{self, ROS_GRAPH};
+use tidewire_qos::{Qos, ros};
+use tidewire_store::{Offers, StoreReader, TopicMeta};
+use tidewire_types::ros::type_hash;
 
-use super::names;
+use super::metadata::Metadata;
 use crate::{Draft, FilesError, LeftOut};
 
 /// Metadata of a channel: what the recording calls its topic, type and collection point.
@@ -24,15 +26,19 @@ pub const POINT: &str = "point";
 /// The same and the column of a ROS 2 bag: the QoS of a topic's publishers.
 pub const QOS: &str = "offered_qos_profiles";
 
+/// The hash of a ROS 2 type.
+pub const HASH: &str = "topic_type_hash";
+
 /// Messages between two words of progress.
 const TELL: u64 = 10_000;
 
 /// What to write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Export {
-    /// Topics; none: all.
+    /// Topics; none: all but the discovery data of ROS 2.
     pub topics: Vec<String>,
-    /// The first source time, in ns since the Unix epoch.
+    /// The first time in the reader's [order](StoreReader::set_order), in ns since the Unix epoch. Latched topics of ROS 2 begin with their
+    /// last samples before it.
     pub start: Option<i64>,
     /// The first one that is no longer wanted.
     pub end: Option<i64>,
@@ -58,28 +64,85 @@ pub fn export(
     what: &Export,
     told: &mut dyn FnMut(u64),
 ) -> Result<Exported, FilesError> {
+    write(reader, path, &chosen(reader, what), what, told).map(|(written, _)| written)
+}
+
+/// The same as a bag of ROS 2: a folder with one MCAP file and `metadata.yaml`. Topics that are not of ROS 2 are left out.
+///
+/// # Errors
+/// As [`export`], or the folder has files already.
+pub fn export_bag(
+    reader: &StoreReader,
+    dir: &Path,
+    what: &Export,
+    told: &mut dyn FnMut(u64),
+) -> Result<Exported, FilesError> {
+    let (mut topics, mut others) = (chosen(reader, what), reader.topics());
+    others.retain(|it| !it.meta.is_ros() && topics.contains(&it.meta.name));
+    topics.retain(|name| others.iter().all(|it| it.meta.name != *name));
+    let refuse =
+        |what: &str| Err(FilesError::Unknown { path: dir.to_owned(), what: what.to_owned() });
+    if topics.is_empty() {
+        return refuse("a bag has topics of ROS 2, and here are none: write an .mcap file");
+    }
+    if std::fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some()) {
+        return refuse("the folder is not empty: name a new one");
+    }
+    std::fs::create_dir_all(dir).map_err(FilesError::io("create", dir))?;
+    let name =
+        format!("{}_0.mcap", dir.file_name().map_or("bag".into(), |name| name.to_string_lossy()));
+    let (mut written, metadata) = write(reader, &dir.join(&name), &topics, what, told)?;
+    let path = dir.join("metadata.yaml");
+    std::fs::write(&path, metadata.to_yaml(&name)).map_err(FilesError::io("write", &path))?;
+    let why = "a bag has topics of ROS 2 alone";
+    written.left_out.extend(others.iter().map(|it| LeftOut {
+        topic: it.meta.name.clone(),
+        messages: it.alive,
+        why: why.into(),
+    }));
+    Ok(written)
+}
+
+fn chosen(reader: &StoreReader, what: &Export) -> Vec<String> {
     let all = reader.topics();
-    let topics: Vec<String> = match what.topics.is_empty() {
-        true => all.iter().map(|topic| topic.meta.name.clone()).collect(),
-        false => what.topics.clone(),
-    };
+    let all = all.iter().map(|topic| &*topic.meta.name);
+    match what.topics.is_empty() {
+        true => all.filter(|name| *name != ROS_GRAPH).map(str::to_owned).collect(),
+        false => what
+            .topics
+            .iter()
+            .map(|name| names::find(all.clone(), name).unwrap_or(name).to_owned())
+            .collect(),
+    }
+}
+
+fn write(
+    reader: &StoreReader,
+    path: &Path,
+    topics: &[String],
+    what: &Export,
+    told: &mut dyn FnMut(u64),
+) -> Result<(Exported, Metadata), FilesError> {
+    let all = reader.topics();
     let metas = topics.iter().map(|name| all.iter().find(|topic| topic.meta.name == *name));
     let metas: Vec<Option<Arc<TopicMeta>>> =
         metas.map(|topic| topic.map(|topic| topic.meta.clone())).collect();
-    let is_ros = |meta: &Option<Arc<TopicMeta>>| {
-        meta.as_ref().is_some_and(|meta| names::to_ros(&meta.name, &meta.type_name).is_some())
-    };
+    let is_ros = |meta: &Option<Arc<TopicMeta>>| meta.as_ref().is_some_and(|meta| meta.is_ros());
+    let offers: Vec<Offers> =
+        metas.iter().map(|meta| meta.as_ref().map(|it| it.offers()).unwrap_or_default()).collect();
+    let mut metadata = Metadata::new(&metas);
     let profile = if !metas.is_empty() && metas.iter().all(is_ros) { "ros2" } else { "" };
     let draft = Draft::new(path).map_err(FilesError::io("write", path))?;
     let failed = |source: McapError| FilesError::Write { path: path.to_owned(), source };
     let options = WriteOptions::new().profile(profile);
     let out = draft.file().try_clone().map_err(FilesError::io("write", path))?;
     let mut writer = options.create(BufWriter::with_capacity(1 << 20, out)).map_err(failed)?;
-    let mut channels: HashMap<(*const TopicMeta, Arc<str>), u16> = HashMap::new();
+    let mut channels: HashMap<(*const TopicMeta, Arc<str>, usize), u16> = HashMap::new();
     let mut written = Exported::default();
     let mut left: BTreeMap<(String, &str), u64> = BTreeMap::new();
-    let mut merged = reader.merged_at(&topics, None, what.start, what.end)?;
-    while let Some(item) = merged.next() {
+    let mut merged = reader.merged_at(topics, None, what.start, what.end)?;
+    let mut latched = latched(reader, &metas, what.start)?.into_iter();
+    while let Some(item) = latched.next().map(Ok).or_else(|| merged.next()) {
         let (at, sample) = item?;
         let times = [sample.info.reception_time, sample.info.source_time].map(u64::try_from);
         let why = match (sample.info.state, &times) {
@@ -91,21 +154,24 @@ pub fn export(
             *left.entry((topics[at].clone(), why)).or_default() += 1;
             continue;
         }
-        let (Some(recorded), Some(newest)) = (merged.last_type(), &metas[at]) else { continue };
+        let Some(newest) = &metas[at] else { continue };
+        let recorded = merged.last_type().unwrap_or(newest);
         // A channel has one schema. What was recorded before the definition was known takes the newest.
         let is_newest = recorded.type_name == newest.type_name
             && (recorded.descriptor.is_none() || Arc::ptr_eq(recorded, newest));
         let meta = if is_newest { newest } else { recorded };
-        let channel = match channels.entry((Arc::as_ptr(meta), sample.info.point.clone())) {
+        let (point, offer) = (&sample.info.point, offers[at].index_of(&sample.info.writer));
+        let channel = match channels.entry((Arc::as_ptr(meta), point.clone(), offer)) {
             Entry::Occupied(channel) => *channel.get(),
-            Entry::Vacant(place) => {
-                *place.insert(add(&mut writer, meta, &sample.info.point).map_err(failed)?)
-            }
+            Entry::Vacant(place) => *place.insert(
+                add(&mut writer, meta, point, offers[at].all().get(offer)).map_err(failed)?,
+            ),
         };
         let [log_time, publish_time] = times.map(Result::unwrap_or_default);
         let sequence = sample.info.sequence as u32;
         let head = MessageHeader { channel_id: channel, sequence, log_time, publish_time };
         writer.write_to_known_channel(&head, &sample.payload).map_err(failed)?;
+        metadata.count(at, log_time);
         written.messages += 1;
         if written.messages % TELL == 0 {
             told(written.messages);
@@ -118,31 +184,49 @@ pub fn export(
     written.left_out =
         left.map(|((topic, why), messages)| LeftOut { topic, messages, why: why.into() }).collect();
     told(written.messages);
-    Ok(written)
+    Ok((written, metadata))
 }
 
-/// A channel for what a topic has from one point.
+/// What the latched topics of ROS 2 have at the start, as if it was received then.
+fn latched(
+    reader: &StoreReader,
+    metas: &[Option<Arc<TopicMeta>>],
+    start: Option<i64>,
+) -> Result<Vec<(usize, Sample)>, FilesError> {
+    let mut all = Vec::new();
+    for (at, meta) in metas.iter().enumerate() {
+        let Some((meta, start)) = meta.as_ref().zip(start) else { continue };
+        if meta.is_ros() && meta.is_latched() {
+            for mut sample in reader.latest(meta, None, Some(start))? {
+                sample.info.reception_time = sample.info.reception_time.max(start);
+                all.push((at, sample));
+            }
+        }
+    }
+    Ok(all)
+}
+
+/// The hash of a ROS 2 type: as its writers announced it, or else of its definition.
+pub fn hash_of(meta: &TopicMeta) -> Option<String> {
+    let announced =
+        meta.offers().all().iter().find_map(|qos| qos.ros_type_hash().map(str::to_owned));
+    announced.or_else(|| type_hash(meta.descriptor.as_ref()?))
+}
+
+/// A channel for what a topic has from one point, with one offer of QoS.
 fn add(
     writer: &mut Writer<BufWriter<File>>,
     meta: &TopicMeta,
     point: &str,
+    qos: Option<&Qos>,
 ) -> Result<u16, McapError> {
-    let ros = names::to_ros(&meta.name, &meta.type_name);
-    let ty = meta.descriptor.as_ref();
-    let text = ros.as_ref().and_then(|_| ty?.to_ros());
-    let (topic, name) = ros.unwrap_or_else(|| (meta.name.clone(), meta.type_name.clone()));
-    let schema = match (text, ty) {
-        (Some(text), _) => writer.add_schema(&name, "ros2msg", text.as_bytes())?,
-        // What `.msg` cannot say keeps the name that `ros2 bag` knows it by.
-        (None, Some(ty)) => writer.add_schema(&name, "omgidl", ty.to_idl().as_bytes())?,
-        // A type without a definition still has a name, and `ros2 bag` reads no topic without one.
-        (None, None) => writer.add_schema(&name, "", &[])?,
-    };
+    let schema = meta.schema();
+    // A type without a definition still has a name, and `ros2 bag` reads no topic without one.
+    let id = writer.add_schema(&schema.name, schema.encoding, schema.text.as_bytes())?;
     let said = [(TOPIC, &*meta.name), (TYPE, &*meta.type_name), (POINT, point)];
     let mut said: BTreeMap<String, String> =
         said.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-    if let Ok(qos) = serde_json::from_value(meta.qos.clone()) {
-        said.insert(QOS.to_owned(), ros::profiles(&qos));
-    }
-    writer.add_channel(schema, &topic, "cdr", &said)
+    said.extend(qos.map(|qos| (QOS.to_owned(), ros::profiles(qos))));
+    said.extend(hash_of(meta).map(|hash| (HASH.to_owned(), hash)));
+    writer.add_channel(id, &schema.topic, "cdr", &said)
 }

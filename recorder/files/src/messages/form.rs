@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tidewire_idl::{
-    Codec, Definition, Encoding, Extensibility, Member, Primitive, TypeDescriptor, TypeHandle,
-    TypeRef, TypeRegistry,
+    CdrErrorKind, Codec, Definition, Encoding, Extensibility, Member, Primitive, TypeDescriptor,
+    TypeHandle, TypeRef, TypeRegistry,
 };
 
 use super::intake::About;
@@ -15,6 +15,11 @@ use super::{ZSTD, json, schema};
 
 /// The largest message that a recording takes.
 const MAX: usize = 256 << 20;
+
+/// Bytes that a writer may add to a message.
+const PADDING: usize = 8;
+
+const UNREAD: &str = "its schema does not fit its messages";
 
 /// How messages become payloads.
 pub enum Form {
@@ -48,15 +53,22 @@ impl Form {
     ) -> Found {
         if about.encoding.eq_ignore_ascii_case("cdr") {
             let found = match about.schema.filter(|schema| !schema.data.is_empty()) {
-                Some(schema) => schema::find(schema, &type_name),
+                Some(schema) => schema::find(schema, &type_name).and_then(|ty| believed(ty, first)),
                 None => Err("the file does not define its type".to_owned()),
             };
-            let found = found.or_else(|why| known(types, &type_name, first).ok_or(why));
+            let mut lacks = Vec::new();
+            let found = found.or_else(|why| {
+                let ty = known(types, &type_name, first);
+                if ty.is_some() && why.starts_with(UNREAD) {
+                    lacks.push(format!("{why}; the known type of that name is used"));
+                }
+                ty.ok_or(why)
+            });
             let (ty, opaque) = match found {
                 Ok(ty) => (Some(ty), None),
                 Err(why) => (None, Some(why)),
             };
-            return Found { form: Self::Cdr, type_name, ty, opaque, lacks: Vec::new() };
+            return Found { form: Self::Cdr, type_name, ty, opaque, lacks };
         }
         let made = match (about.encoding, about.schema) {
             ("protobuf", Some(schema)) if schema.encoding == "protobuf" => Translator::new(schema)
@@ -121,9 +133,31 @@ fn plain(data: Bytes) -> Result<Bytes, String> {
 /// A type that we know by its name, if a message fits it: there may be others of that name.
 fn known(types: &TypeRegistry, type_name: &str, first: &Bytes) -> Option<TypeHandle> {
     let ty = types.get(type_name)?;
-    let first = plain(first.clone()).ok()?;
-    Codec::new(&ty).ok()?.decode(&first).ok()?;
-    Some(ty)
+    Codec::new(&ty).ok()?.decode(&plain(first.clone()).ok()?).ok()?;
+    believed(ty, first).ok()
+}
+
+/// A definition that leaves most of a message unread is of another type. A mutable one may skip members.
+fn believed(ty: TypeHandle, first: &Bytes) -> Result<TypeHandle, String> {
+    let is_positional = |it: &Definition| {
+        !matches!(it, Definition::Struct { extensibility: Extensibility::Mutable, .. })
+    };
+    let lengths = || {
+        let (codec, payload) = (Codec::new(&ty).ok()?, plain(first.clone()).ok()?);
+        let read = match codec.decode(&payload).as_ref().map_err(|error| error.kind()) {
+            Ok(value) => codec.encode(value, Encoding::XCDR1).ok()?.len(),
+            Err(CdrErrorKind::Trailing { left }) => payload.len().saturating_sub(*left),
+            Err(_) => return None,
+        };
+        // Of XCDR1, without the encapsulation header.
+        (payload.get(1)? < &2).then(|| (read.saturating_sub(4), payload.len() - 4))
+    };
+    match lengths() {
+        Some((read, all)) if all > 2 * read + PADDING && ty.types.values().all(is_positional) => {
+            Err(format!("{UNREAD}: it explains {read} of {all} bytes"))
+        }
+        _ => Ok(ty),
+    }
 }
 
 /// A struct that has bytes alone.

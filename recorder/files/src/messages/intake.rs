@@ -6,17 +6,21 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use serde_json::{Value, json};
 use tidewire_idl::{Guid, InstanceState, KeyReader, Sample, SampleInfo, TypeRegistry};
-use tidewire_qos::ros;
+use tidewire_qos::{Durability, History, names, ros};
 use tidewire_store::{Load, Store, TopicId, TopicMeta};
 
-use super::export::{POINT, TOPIC, TYPE};
+use super::bag;
+use super::export::{HASH, POINT, TOPIC, TYPE};
 use super::form::Form;
 use super::known::{Known, Numbers};
 use super::schema::Schema;
-use super::{bag, names};
 use crate::{FilesError, Import, Imported, LeftOut, TopicCount};
+
+const TRANSFORMS: &str = "tf2_msgs::msg::dds_::TFMessage_";
+
+/// Messages with static transforms that count as the state of a bag.
+const MAX_TRANSFORMS: u32 = 64;
 
 /// Messages between two words of progress.
 const TELL: u64 = 10_000;
@@ -52,6 +56,8 @@ pub struct Messages<'i, 'a> {
     intake: &'i mut Intake<'a>,
     file: String,
     own: [u8; 12],
+    /// Messages of all channels so far.
+    read: u64,
     channels: Vec<Option<Channel>>,
 }
 
@@ -64,7 +70,7 @@ struct Channel {
     point: Arc<str>,
     /// Those that are in the recording.
     known: Numbers,
-    /// How many the file had so far.
+    /// The sequence number of its last message.
     read: u64,
     /// Those that could not be taken, by reason.
     refused: BTreeMap<String, u64>,
@@ -100,7 +106,7 @@ impl<'a> Intake<'a> {
     /// Begins a file; `own` tells it from all others.
     pub fn file(&mut self, own: [u8; 12], path: &Path) -> Messages<'_, 'a> {
         let file = path.display().to_string();
-        Messages { intake: self, file, own, channels: Vec::new() }
+        Messages { intake: self, file, own, read: 0, channels: Vec::new() }
     }
 
     /// A file cannot be read.
@@ -150,7 +156,8 @@ impl<'a> Messages<'_, 'a> {
             Some(channel) => channel,
             free => free.insert(self.intake.channel(number, self.own, &about(), &data)?),
         };
-        channel.read += 1;
+        self.read += 1;
+        channel.read = if channel.writer.is_imported() { self.read } else { channel.read + 1 };
         if channel.known.has(channel.read) {
             channel.count.messages += 1;
             self.intake.all.known += 1;
@@ -223,17 +230,14 @@ impl Intake<'_> {
         let said = |name: &str| about.metadata.and_then(|metadata| metadata.get(name));
         let (topic, type_name) = match said(TOPIC).zip(said(TYPE)) {
             Some((topic, type_name)) => (topic.clone(), type_name.clone()),
-            None => names::to_dds(about.topic, about.type_name),
+            None => match names::dds_type(about.type_name) {
+                Some(ty) => (format!("rt/{}", about.topic.trim_start_matches('/')), ty),
+                None => (about.topic.to_owned(), about.type_name.to_owned()),
+            },
         };
         let found = Form::find(about, type_name, &self.types, first);
         let type_name = found.type_name;
         let key = found.ty.as_ref().and_then(|ty| KeyReader::new(ty));
-        let id = self.store.register_topic(&TopicMeta {
-            keyed: key.is_some(),
-            descriptor: found.ty.as_deref().cloned(),
-            qos: about.qos.and_then(ros::offered).map_or(Value::Null, |qos| json!(qos)),
-            ..TopicMeta::raw(&*topic, &*type_name)
-        })?;
         for why in found.lacks {
             let why = format!("{topic}: {why}");
             let left = LeftOut { topic: String::new(), messages: 0, why };
@@ -246,13 +250,34 @@ impl Intake<'_> {
         writer[..12].copy_from_slice(&own);
         // The kind of a writer, with or without a key (RTPS 2.5, 9.3.1.2).
         writer[12..].copy_from_slice(&[0, high, low, if key.is_some() { 2 } else { 3 }]);
+        // An import that an earlier release began continues with its writer and its numbers.
+        let mut known = self.known.of(&topic, Guid(writer))?;
+        if known.is_empty() {
+            writer[12] = Guid::IMPORTED;
+            known = self.known.of(&topic, Guid(writer))?;
+        }
         let writer = Guid(writer);
+        let mut meta = self.store.with_known_offers(TopicMeta {
+            keyed: key.is_some(),
+            descriptor: found.ty.as_deref().cloned(),
+            ..TopicMeta::raw(&*topic, &*type_name)
+        });
+        if let Some(mut qos) = about.qos.and_then(ros::offered) {
+            said(HASH)
+                .filter(|hash| hash.starts_with("RIHS01_"))
+                .inspect(|hash| qos.set_ros_type_hash(hash));
+            // A channel stands for all publishers of a topic, and each static transform is needed.
+            if type_name == TRANSFORMS && qos.durability > Durability::Volatile {
+                qos.history = History::KeepLast(MAX_TRANSFORMS);
+            }
+            meta.add_writer(writer, &qos);
+        }
         Ok(Channel {
-            id,
+            id: self.store.register_topic(&meta)?,
             form: found.form,
             key,
             writer,
-            known: self.known.of(&topic, writer)?,
+            known,
             read: 0,
             refused: BTreeMap::new(),
             point: said(POINT).map_or_else(|| self.point.clone(), |own| (**own).into()),

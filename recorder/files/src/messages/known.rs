@@ -75,6 +75,10 @@ impl Numbers {
         }
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.runs.is_empty()
+    }
+
     fn settle(&mut self) {
         self.runs.sort_unstable();
         let mut joined: Vec<(u64, u64)> = Vec::new();

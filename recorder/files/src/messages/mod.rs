@@ -1,8 +1,8 @@
 //! Messages: MCAP, the container of ROS 2, Foxglove and Rerun, and ROS 2's bags in SQLite files.
 //!
 //! [`import`] takes them into a recording. `bag` finds the files, `mcap` and `sqlite` read them (`chunks` does most of an MCAP file), and
-//! `intake` puts what they have where it belongs: `names` says what a topic is called on either side, `schema` finds its type, `form`
-//! makes its payloads. [`export`] writes topics as MCAP.
+//! `intake` puts what they have where it belongs: `schema` finds its type, `form`
+//! makes its payloads. [`export`] writes topics as MCAP, and `metadata` makes a bag of that.
 
 mod bag;
 mod chunks;
@@ -13,7 +13,7 @@ mod intake;
 mod json;
 mod known;
 mod mcap;
-mod names;
+mod metadata;
 mod protobuf;
 mod schema;
 mod sqlite;
@@ -25,7 +25,7 @@ use std::path::Path;
 use tidewire_store::Store;
 
 pub use bag::is_bag;
-pub use export::{Export, Exported, export};
+pub use export::{Export, Exported, export, export_bag};
 
 use crate::{FilesError, Import, Imported};
 use intake::Intake;

@@ -34,6 +34,7 @@
 
 mod change;
 mod database;
+mod names;
 mod pieces;
 pub(crate) mod table;
 mod watched;
@@ -52,6 +53,7 @@ use crate::{Sight, measurement};
 
 pub use change::{Gone, deletion_from, gone};
 pub(crate) use database::Database;
+pub(crate) use names::with_bus_names;
 pub(crate) use watched::Watched;
 pub use watched::{Stop, Stopped};
 
@@ -138,6 +140,10 @@ impl Influx {
         stop: &Stop<'_>,
     ) -> Result<Answer, QueryError> {
         let database = statement.database().or(database).unwrap_or(DATABASE);
+        let is_topic =
+            |name: &str| database == DATABASE && sight.sees(name) && self.store.has_topic(name);
+        let is_table = |name: &str| self.store.catalog().tables.contains(&TableName::new(name));
+        let statement = &*with_bus_names(statement, &is_topic, &is_table);
         match statement {
             Statement::Show(show) if show.what == Listing::Databases => {
                 let tables = sight.tables(self.store.tables());

@@ -78,6 +78,9 @@ pub(crate) fn answer(
     if let Statement::Show(Show { what: Listing::Databases, .. }) = statement {
         return known.databases();
     }
+    let is_topic = |name: &str| known.topics.iter().any(|topic| topic.meta.name == name);
+    let is_table = |name: &str| known.named.iter().any(|table| table.name.name == name);
+    let statement = &*crate::influx::with_bus_names(statement, &is_topic, &is_table);
     let database = statement.database().or(snapshot.database());
     let recording = Recording::new(known, database, memory)?;
     if let Statement::Show(show) = statement {

@@ -23,10 +23,10 @@ const DAY: i64 = 86_400_000_000_000;
 /// What one snapshot of a recording has.
 pub(super) struct Known {
     snapshot: Arc<Snapshot>,
-    topics: Vec<TopicSummary>,
+    pub(super) topics: Vec<TopicSummary>,
     tables: Tables,
     /// The tables as SQL calls them.
-    named: Vec<Named>,
+    pub(super) named: Vec<Named>,
 }
 
 impl Known {

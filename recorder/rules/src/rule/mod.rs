@@ -11,7 +11,7 @@ mod script;
 
 use std::rc::Rc;
 
-use tidewire_qos::fnmatch::fnmatch;
+use tidewire_qos::names::matches;
 use tidewire_store::{DATABASE, TableName};
 use tidewire_yaml::{Node, Problems, suggest};
 
@@ -145,7 +145,7 @@ pub(crate) struct Names(pub Vec<String>);
 
 impl Names {
     pub fn mean(&self, name: &str) -> bool {
-        self.0.is_empty() || self.0.iter().any(|known| known == name || fnmatch(known, name))
+        self.0.is_empty() || self.0.iter().any(|known| matches(known, name))
     }
 
     /// Those that mean nothing.

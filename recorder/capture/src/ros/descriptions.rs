@@ -1,0 +1,117 @@
+//! Definitions of types that are not known, or are known in another version, from the nodes that publish them.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use tidewire_bus::{Participant, TopicInfo};
+use tidewire_idl::TypeHandle;
+use tidewire_qos::names::is_ros;
+use tidewire_ros::{Graph, describe};
+use tidewire_types::ros::type_hash;
+
+/// How long a node may take. One that does not spin never responds.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Nodes that are asked for one type.
+const MAX_ATTEMPTS: usize = 4;
+
+/// What there is to know of a topic's type beyond the known one.
+pub(crate) enum Described {
+    /// The known type is right, or no node can tell.
+    Nothing,
+    Pending,
+    Type(TypeHandle),
+    /// Why there is none.
+    Failed(String),
+}
+
+struct Request {
+    since: Instant,
+    asked: Vec<Arc<str>>,
+    thread: Option<JoinHandle<Result<TypeHandle, String>>>,
+    result: Option<Result<TypeHandle, String>>,
+}
+
+#[derive(Default)]
+pub(crate) struct Descriptions {
+    /// By the hash of the type.
+    requests: HashMap<String, Request>,
+    /// Requests end once it is dropped.
+    alive: Arc<()>,
+}
+
+impl Descriptions {
+    /// The hash that a topic's writers announce, if their nodes can be asked for its type.
+    pub fn hash_of(topic: &TopicInfo) -> Option<&str> {
+        let is_message = is_ros(&topic.name, &topic.type_name);
+        let mut writers =
+            topic.writers.iter().filter(|it| is_message && it.type_name == topic.type_name);
+        writers.find_map(|writer| writer.qos.ros_type_hash())
+    }
+
+    /// It never waits.
+    pub fn of(
+        &mut self,
+        topic: &TopicInfo,
+        known: Option<&TypeHandle>,
+        graph: &Graph,
+        bus: &Participant,
+    ) -> Described {
+        let Some(hash) = Self::hash_of(topic) else { return Described::Nothing };
+        let request = self.requests.entry(hash.to_owned()).or_insert_with(|| {
+            let known = known.filter(|ty| type_hash(ty).as_deref() == Some(hash));
+            Request {
+                since: Instant::now(),
+                asked: Vec::new(),
+                thread: None,
+                result: known.cloned().map(Ok),
+            }
+        });
+        if let Some(thread) = request.thread.take_if(|thread| thread.is_finished()) {
+            request.result = thread.join().ok();
+        }
+        let is_open = !matches!(request.result, Some(Ok(_))) && request.asked.len() < MAX_ATTEMPTS;
+        let writers =
+            topic.writers.iter().filter(|writer| writer.qos.ros_type_hash() == Some(hash));
+        let node = writers
+            .filter_map(|writer| graph.node_of(&writer.guid))
+            .find(|it| !request.asked.contains(it));
+        if let Some(node) = node.filter(|_| is_open && request.thread.is_none()).cloned() {
+            request.asked.push(node.clone());
+            let (bus, name, hash, alive) = (
+                bus.clone(),
+                topic.type_name.clone(),
+                hash.to_owned(),
+                Arc::downgrade(&self.alive),
+            );
+            let ask = move || {
+                let ty =
+                    describe(&bus, &node, (&name, &hash), (TIMEOUT, &|| alive.strong_count() == 0));
+                ty.map(Arc::new).map_err(|error| error.to_string())
+            };
+            request.thread =
+                std::thread::Builder::new().name("tidewire-type".into()).spawn(ask).ok();
+        }
+        match &request.result {
+            Some(Ok(ty)) => Described::Type(ty.clone()),
+            Some(Err(why)) => Described::Failed(why.clone()),
+            None if request.thread.is_some() || request.since.elapsed() < Graph::TIMEOUT => {
+                Described::Pending
+            }
+            None => Described::Nothing,
+        }
+    }
+}
+
+impl Drop for Descriptions {
+    /// Their threads hold the participant.
+    fn drop(&mut self) {
+        self.alive = Arc::default();
+        self.requests
+            .values_mut()
+            .filter_map(|request| request.thread.take())
+            .for_each(|it| _ = it.join());
+    }
+}
