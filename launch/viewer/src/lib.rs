@@ -1,10 +1,8 @@
 //! Shows live buses and recordings in Rerun.
 //!
-//! The room knows Rerun and nobody else does: it reads raw samples of every topic whose type is
-//! known, turns numbers into scalars and anomalies into annotated text, groups them by site and
-//! collection point, and lays them out in a blueprint. It may touch `store`, `bus`, `types`, `idl` and
-//! `qos`. Start reading at [`run`], or at [`Recorded`] for what lies in a recording; [`sink`] decides where
-//! the pictures go.
+//! No other crate knows Rerun. This one reads raw samples of every topic whose type is known. It turns numbers into scalars, anomalies
+//! into text, and the messages of ROS 2 into images and shapes (`robot`), and lays them out in a blueprint. Start reading at [`run`], or at
+//! [`Recorded`] for what lies in a recording; [`sink`] decides where the pictures go.
 //!
 //! ```
 //! use tidewire_viewer::{Target, ViewOptions};
@@ -16,6 +14,7 @@
 //! assert_eq!(options.max_hz, 100.0);
 //! ```
 
+mod arm;
 mod courier;
 mod curve;
 mod error;
@@ -24,6 +23,7 @@ pub mod page;
 mod picture;
 mod plots;
 mod recorded;
+mod robot;
 mod run;
 mod scene;
 mod series;

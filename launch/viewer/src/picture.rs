@@ -1,16 +1,21 @@
-//! How the samples of a topic are shown: as curves, or as lines of text where they tell what happened.
+//! How the samples of a topic are shown: as curves, as parts of a robot, or as lines of text where they tell what happened.
 
 use rerun::{RecordingStream, Scalars, TextLog, TextLogLevel};
 use tidewire_idl::{Sample, TypeHandle, TypeSupport};
 use tidewire_types::event::{Anomaly, FaultTruth, Forecast};
+use tidewire_types::sensor::JointState;
 
 use crate::ViewError;
+use crate::arm::Arms;
+use crate::robot::Robot;
 use crate::scene::{Scene, TIMELINE, topic_path};
 use crate::series::TopicCurves;
 
 /// A topic on its way to a viewer.
 pub enum Picture {
-    Curves(Box<TopicCurves>),
+    /// With the arms in 3D, where it has their joints.
+    Curves(Box<TopicCurves>, Option<Arms>),
+    Robot(Box<Robot>),
     /// Of the site of this name.
     Anomalies(String),
     /// The same.
@@ -24,7 +29,13 @@ impl Picture {
             Anomaly::TYPE_NAME => Self::Anomalies(site.to_owned()),
             FaultTruth::TYPE_NAME => Self::Truths(site.to_owned()),
             Forecast::TYPE_NAME => Self::Forecasts(site.to_owned()),
-            _ => Self::Curves(Box::new(TopicCurves::new(site, topic, ty, max_hz))),
+            name => match Robot::new(site, topic, ty) {
+                Some(robot) => Self::Robot(Box::new(robot)),
+                None => {
+                    let arms = (name == JointState::TYPE_NAME).then(|| Arms::new(site, max_hz));
+                    Self::Curves(Box::new(TopicCurves::new(site, topic, ty, max_hz)), arms)
+                }
+            },
         }
     }
 
@@ -35,7 +46,9 @@ impl Picture {
     pub fn show(&mut self, sample: &Sample, out: &RecordingStream) -> Result<bool, ViewError> {
         let payload = &sample.payload;
         match self {
-            Self::Curves(curves) => {
+            Self::Robot(robot) => robot.show(sample, out),
+            Self::Curves(curves, arms) => {
+                arms.iter_mut().try_for_each(|arms| arms.show(sample, out))?;
                 Ok(curves.push(&sample.info.point, sample.info.source_time, payload).is_ok())
             }
             Self::Anomalies(site) => match Anomaly::decode(payload) {
@@ -56,7 +69,8 @@ impl Picture {
     /// How many points of curves were sent.
     pub fn sent(&self) -> usize {
         match self {
-            Self::Curves(curves) => curves.sent(),
+            Self::Curves(curves, _) => curves.sent(),
+            Self::Robot(robot) => robot.sent(),
             Self::Anomalies(_) | Self::Truths(_) | Self::Forecasts(_) => 0,
         }
     }
@@ -71,9 +85,14 @@ impl Picture {
         scene: &mut Scene,
         at_once: bool,
     ) -> Result<(), ViewError> {
-        if let Self::Curves(curves) = self {
-            curves.flush(out, at_once)?;
-            curves.lay_out(scene, at_once);
+        match self {
+            Self::Curves(curves, arms) => {
+                curves.flush(out, at_once)?;
+                curves.lay_out(scene, at_once);
+                arms.iter().for_each(|arms| arms.lay_out(scene));
+            }
+            Self::Robot(robot) => robot.lay_out(scene),
+            Self::Anomalies(_) | Self::Truths(_) | Self::Forecasts(_) => {}
         }
         Ok(())
     }

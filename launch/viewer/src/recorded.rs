@@ -5,6 +5,7 @@ use std::path::Path;
 
 use rerun::RecordingStream;
 use tidewire_idl::{Column, ColumnType, InstanceState, TypeHandle, TypeRegistry};
+use tidewire_qos::names::ROS_GRAPH;
 use tidewire_store::{
     Kind, Layer, StoreReader, TableName, TableView, Tables, TopicSummary, Value, Want,
 };
@@ -17,6 +18,11 @@ use crate::{ViewError, sink};
 
 /// Samples between two parts that are sent.
 const PART: usize = 100_000;
+const PART_BYTES: usize = 32 << 20;
+
+/// Where the points of curves are limited, samples of this size are thinned to so many bytes of a topic in all.
+const LARGE_BYTES: usize = 16 << 10;
+const MAX_TOPIC_BYTES: f64 = 64e6;
 
 /// What to show of a recording.
 ///
@@ -102,6 +108,18 @@ impl<'a> Recorded<'a> {
         self.max_hz.min(self.max_points / seconds)
     }
 
+    /// How long a topic shows no other large sample after one, in ns.
+    fn pause_after(&self, topic: &TopicSummary, bytes: usize) -> i64 {
+        let (first, last) =
+            (topic.first.max(Some(*self.times.start())), topic.last.min(Some(*self.times.end())));
+        let span = last.zip(first).map_or(0, |(last, first)| last.saturating_sub(first));
+        if self.max_points.is_finite() {
+            (span as f64 * bytes as f64 / MAX_TOPIC_BYTES) as i64
+        } else {
+            0
+        }
+    }
+
     fn go_on(&self, sent: usize) -> Result<(), ViewError> {
         if (self.goes_on)(sent) { Ok(()) } else { Err(ViewError::Unwanted) }
     }
@@ -114,7 +132,7 @@ impl<'a> Recorded<'a> {
         scene: &mut Scene,
     ) -> Result<(usize, u64), ViewError> {
         let mut topics = recording.topics();
-        topics.retain(|topic| (self.sees)(&topic.meta.name));
+        topics.retain(|topic| (self.sees)(&topic.meta.name) && topic.meta.name != ROS_GRAPH);
         let picture = |topic: &TopicSummary| {
             let name = &topic.meta.name;
             let types = recording.types(name);
@@ -130,8 +148,20 @@ impl<'a> Recorded<'a> {
             |pictures: &[Option<Picture>]| pictures.iter().flatten().map(Picture::sent).sum();
         let end = self.times.end().checked_add(1);
         let samples = recording.merged_at(&names, None, Some(*self.times.start()), end)?;
-        let mut unknown = 0;
-        for (count, sample) in samples.enumerate() {
+        // What is latched belongs to every later time.
+        let mut held = Vec::new();
+        for (at, topic) in
+            topics.iter().enumerate().filter(|(_, it)| it.meta.is_ros() && it.meta.is_latched())
+        {
+            held.extend(
+                recording
+                    .latest(&topic.meta, None, Some(*self.times.start()))?
+                    .into_iter()
+                    .map(|it| Ok((at, it))),
+            );
+        }
+        let (mut unknown, mut due, mut bytes) = (0, vec![i64::MIN; topics.len()], 0);
+        for (count, sample) in held.into_iter().chain(samples).enumerate() {
             let (topic, sample) = match sample {
                 Ok(sample) => sample,
                 Err(error) => {
@@ -139,11 +169,21 @@ impl<'a> Recorded<'a> {
                     continue;
                 }
             };
+            if sample.payload.len() >= LARGE_BYTES {
+                let time = recording.order().time(&sample.info);
+                if time < due[topic] {
+                    continue;
+                }
+                due[topic] =
+                    time.saturating_add(self.pause_after(&topics[topic], sample.payload.len()));
+            }
+            bytes += sample.payload.len();
             if sample.info.state == InstanceState::Alive {
                 let shown = pictures[topic].as_mut().map(|picture| picture.show(&sample, out));
                 unknown += u64::from(!shown.transpose()?.unwrap_or(false));
             }
-            if count % PART == PART - 1 {
+            if count % PART == PART - 1 || bytes >= PART_BYTES {
+                bytes = 0;
                 for picture in pictures.iter_mut().flatten() {
                     picture.flush(out, scene, false)?;
                 }

@@ -6,6 +6,7 @@ use rerun::RecordingStream;
 use tidewire_bus::select::is_ros_service;
 use tidewire_bus::{EndpointInfo, Participant, RawReader, RawTopic, STEPS_TOPIC};
 use tidewire_idl::{InstanceState, Sample, TypeRegistry};
+use tidewire_qos::names::{ROS_GRAPH, is_called, is_ros};
 use tidewire_qos::{Durability, History, Profile, Qos};
 
 use crate::picture::Picture;
@@ -166,7 +167,8 @@ impl Site {
         self.looked = Some(Instant::now());
         for topic in self.participant.topics() {
             let unseen = !self.topics.contains_key(&topic.name);
-            let is_left_out = self.exclude.contains(&topic.name)
+            let is_left_out = self.exclude.iter().any(|name| is_called(&topic.name, name))
+                || topic.name == ROS_GRAPH
                 || topic.name == STEPS_TOPIC
                 || is_ros_service(&topic.name);
             if topic.writers.is_empty() || !unseen || is_left_out {
@@ -184,6 +186,14 @@ impl Site {
                             Durability::TransientLocal
                         } else {
                             Durability::Volatile
+                        },
+                        // Fast DDS gives history to reliable readers alone, and one lost fragment would cost a whole image.
+                        reliability: if is_ros(&topic.name, &topic.type_name)
+                            && topic.writers.iter().all(|it| it.qos.reliability.is_reliable())
+                        {
+                            Qos::reliable().reliability
+                        } else {
+                            Qos::sensor_data().reliability
                         },
                         // Must be the same on both sides.
                         ownership: topic.writers[0].qos.ownership,
@@ -220,7 +230,7 @@ impl Site {
                     break;
                 }
                 let alive = |sample: &&Sample| sample.info.state == InstanceState::Alive;
-                let is_fast = matches!(feed.picture, Picture::Curves(_)) && self.batch.len() > FEW;
+                let is_fast = matches!(feed.picture, Picture::Curves(..)) && self.batch.len() > FEW;
                 for sample in self.batch.iter().filter(alive) {
                     if is_fast && !is_chosen(sample, every) {
                         continue;

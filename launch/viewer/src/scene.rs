@@ -1,17 +1,18 @@
 //! The layout: a part per site, a place per point and topic, what went wrong below. A topic whose fields
 //! need several plots has a tab for each.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rerun::blueprint::{
-    Blueprint, BlueprintActivation, BlueprintPanel, ContainerLike, Grid, SelectionPanel, Tabs,
-    TextLogView, TimePanel, TimeSeriesView, Vertical,
+    Blueprint, BlueprintActivation, BlueprintPanel, ContainerLike, Grid, SelectionPanel,
+    Spatial3DView, Tabs, TextLogView, TimePanel, TimeSeriesView, Vertical,
 };
 use rerun::external::re_sdk_types::blueprint::components::PanelState;
-use rerun::{EntityPath, RecordingStream};
+use rerun::{CoordinateFrame, EntityPath, RecordingStream};
 
 use crate::ViewError;
 use crate::plots::Plot;
+use crate::robot::Layout;
 
 /// The timeline all entities are on: source time.
 pub const TIMELINE: &str = "time";
@@ -20,6 +21,10 @@ pub const TIMELINE: &str = "time";
 #[derive(Default)]
 pub struct Scene {
     sites: BTreeMap<String, BTreeMap<String, BTreeMap<String, Vec<Plot>>>>,
+    /// By site, with the frame that its 3D view was last given.
+    robots: BTreeMap<String, (Layout, Option<String>)>,
+    /// The entities of each site's arms.
+    arms: BTreeMap<String, BTreeSet<String>>,
     changed: bool,
 }
 
@@ -31,12 +36,32 @@ impl Scene {
         self.changed |= topics.insert(topic.to_owned(), plots).is_none();
     }
 
+    /// Notes what topics of ROS 2 have shown.
+    pub fn add_robot(&mut self, site: &str, layout: Layout) {
+        self.sites.entry(site.to_owned()).or_default();
+        self.changed |= self.robots.entry(site.to_owned()).or_default().0.merge(layout);
+    }
+
+    /// Notes the entity of an arm.
+    pub fn add_arm(&mut self, site: &str, path: String) {
+        self.changed |= self.arms.entry(site.to_owned()).or_default().insert(path);
+    }
+
     /// Sends the layout where something new appeared since the last call. Only then: it replaces
     /// what a person has arranged by hand.
     ///
     /// # Errors
     /// Rerun refused the blueprint.
     pub fn send(&mut self, stream: &RecordingStream) -> Result<(), ViewError> {
+        for (site, (layout, sent)) in &mut self.robots {
+            if let Some(root) = layout.root().filter(|root| sent.as_deref() != Some(root)) {
+                stream.log_static(
+                    EntityPath::from_single_string(&**site),
+                    &CoordinateFrame::new(root),
+                )?;
+                *sent = Some(root.to_owned());
+            }
+        }
         if !std::mem::take(&mut self.changed) {
             return Ok(());
         }
@@ -46,8 +71,12 @@ impl Scene {
 
     fn blueprint(&self) -> Blueprint {
         let sites: Vec<ContainerLike> = self.sites.keys().map(|site| self.site(site)).collect();
-        let log: ContainerLike =
-            TextLogView::new("anomalies and injected faults").with_contents(["/**"]).into();
+        let title = if self.robots.is_empty() {
+            "anomalies and injected faults"
+        } else {
+            "log and anomalies"
+        };
+        let log: ContainerLike = TextLogView::new(title).with_contents(["/**"]).into();
         let plots: ContainerLike =
             if sites.len() > 1 { Vertical::new(sites).into() } else { Tabs::new(sites).into() };
         Blueprint::new(Vertical::new([plots, log]).with_row_shares(vec![4.0, 1.0]))
@@ -59,14 +88,25 @@ impl Scene {
     }
 
     fn site(&self, site: &str) -> ContainerLike {
+        let arm = |path: &String| Spatial3DView::new(&path[1..]).with_origin(&**path).into();
         let plots: Vec<ContainerLike> = self.sites[site]
             .iter()
             .flat_map(|(point, topics)| {
                 topics.iter().map(|(topic, plots)| place(site, point, topic, plots))
             })
+            .chain(self.arms.get(site).into_iter().flatten().map(arm))
             .collect();
+        let robot = self.robots.get(site).and_then(|(layout, _)| layout.views(site));
+        let has_plots = !plots.is_empty();
         let columns = (plots.len() as f64).sqrt().ceil().clamp(1.0, 5.0) as u32;
-        Grid::new(plots).with_name(site).with_grid_columns(columns).into()
+        let plots = Grid::new(plots).with_grid_columns(columns);
+        match robot {
+            Some(robot) if has_plots => {
+                Tabs::new([robot, plots.with_name("curves").into()]).with_name(site).into()
+            }
+            Some(robot) => robot,
+            None => plots.with_name(site).into(),
+        }
     }
 }
 

@@ -93,6 +93,17 @@ impl Wrist {
 
 /// Rotation and position of the wrist, and each joint's axis, in the base's frame.
 fn forward(q: &[f64; JOINTS]) -> (Matrix, Vector, [Vector; JOINTS]) {
+    walk(q, &mut |_| {})
+}
+
+/// Where the base and the end of each link are, in m.
+pub fn outline(q: &[f64; JOINTS]) -> Vec<[f64; 3]> {
+    let mut points = vec![[0.0; 3]];
+    walk(q, &mut |point| points.push(point));
+    points
+}
+
+fn walk(q: &[f64; JOINTS], link_end: &mut dyn FnMut(Vector)) -> (Matrix, Vector, [Vector; JOINTS]) {
     let mut r: Matrix = [[1.0, 0.0, 0.0], [0.0, 1.0, 0.0], [0.0, 0.0, 1.0]];
     let mut p = [0.0; 3];
     let mut axes = [[0.0; 3]; JOINTS];
@@ -105,6 +116,7 @@ fn forward(q: &[f64; JOINTS]) -> (Matrix, Vector, [Vector; JOINTS]) {
         for i in 0..3 {
             p[i] += (0..3).map(|k| r[i][k] * shift[k]).sum::<f64>();
         }
+        link_end(p);
         r = std::array::from_fn(|i| {
             std::array::from_fn(|k| (0..3).map(|m| r[i][m] * step[m][k]).sum())
         });

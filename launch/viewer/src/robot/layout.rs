@@ -1,0 +1,111 @@
+//! The views of a robot: one in 3D, one for each camera, a map, and plots.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rerun::EntityPath;
+use rerun::blueprint::{
+    ContainerLike, Grid, Horizontal, MapView, Spatial2DView, Spatial3DView, Tabs, TimeSeriesView,
+};
+
+/// What the topics of one site have shown.
+#[derive(Clone, Default, PartialEq)]
+pub struct Layout {
+    /// Topics in the 3D view, each with its first frame.
+    shapes: BTreeMap<EntityPath, String>,
+    /// Topics of images, with their frames.
+    pub(super) images: BTreeMap<EntityPath, String>,
+    /// Frames of calibrated cameras.
+    pub(super) cameras: BTreeSet<String>,
+    /// The parent of each frame.
+    pub(super) parents: BTreeMap<String, String>,
+    pub(super) fixes: BTreeSet<EntityPath>,
+    pub(super) plots: BTreeSet<EntityPath>,
+    pub(super) has_log: bool,
+}
+
+impl Layout {
+    pub(super) fn add_shape(&mut self, topic: &EntityPath, frame: &str) {
+        if !self.shapes.contains_key(topic) {
+            self.shapes.insert(topic.clone(), frame.to_owned());
+        }
+    }
+
+    /// Returns whether there are other views now.
+    pub fn merge(&mut self, new: Self) -> bool {
+        let size = |it: &Self| {
+            [
+                it.shapes.len(),
+                it.images.len(),
+                it.cameras.len(),
+                it.fixes.len(),
+                it.plots.len(),
+                it.has_log.into(),
+            ]
+        };
+        let before = size(self);
+        new.shapes.iter().for_each(|(topic, frame)| self.add_shape(topic, frame));
+        self.images.extend(new.images);
+        self.cameras.extend(new.cameras);
+        self.parents.extend(new.parents);
+        self.fixes.extend(new.fixes);
+        self.plots.extend(new.plots);
+        self.has_log |= new.has_log;
+        size(self) != before
+    }
+
+    /// The frame of the 3D view: the root of the tree that most frames and topics belong to.
+    pub fn root(&self) -> Option<&str> {
+        let mut counts = BTreeMap::<&str, usize>::new();
+        for frame in self.shapes.values().chain(self.parents.keys()) {
+            // A wrong tree may have a cycle.
+            let ancestors = std::iter::successors(Some(frame), |it| self.parents.get(*it))
+                .take(self.parents.len() + 1);
+            *counts.entry(ancestors.last()?).or_default() += 1;
+        }
+        counts.into_iter().max_by_key(|(_, count)| *count).map(|(frame, _)| frame)
+    }
+
+    pub fn views(&self, site: &str) -> Option<ContainerLike> {
+        let title = |path: &EntityPath| {
+            path.iter().skip(1).map(|part| format!("/{}", part.unescaped_str())).collect::<String>()
+        };
+        let image = |path: &EntityPath| {
+            Spatial2DView::new(title(path))
+                .with_origin(path.clone())
+                .with_contents([path.to_string()])
+                .into()
+        };
+        let mut beside: Vec<ContainerLike> = self.images.keys().map(image).collect();
+        if !self.fixes.is_empty() {
+            beside.push(
+                MapView::new("position")
+                    .with_contents(self.fixes.iter().map(EntityPath::to_string).collect::<Vec<_>>())
+                    .into(),
+            );
+        }
+        let plot = |path: &EntityPath| {
+            TimeSeriesView::new(title(path))
+                .with_origin(path.clone())
+                .with_contents([format!("{path}/**")])
+                .into()
+        };
+        if !self.plots.is_empty() {
+            beside.push(
+                Tabs::new(self.plots.iter().map(plot).collect::<Vec<ContainerLike>>()).into(),
+            );
+        }
+        let beside = (!beside.is_empty()).then(|| ContainerLike::from(Grid::new(beside)));
+        let images = self
+            .images
+            .iter()
+            .filter(|(_, frame)| self.cameras.contains(*frame))
+            .map(|(path, _)| path.to_string());
+        let contents: Vec<String> =
+            self.shapes.keys().map(|path| format!("{path}/**")).chain(images).collect();
+        let origin = EntityPath::from_single_string(site);
+        let space = (!contents.is_empty())
+            .then(|| Spatial3DView::new(site).with_origin(origin).with_contents(contents).into());
+        let all: Vec<ContainerLike> = space.into_iter().chain(beside).collect();
+        (!all.is_empty()).then(|| Horizontal::new(all).with_name(site).into())
+    }
+}

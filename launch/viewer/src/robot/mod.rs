@@ -1,0 +1,198 @@
+//! The messages of ROS 2 as what they are: images, point clouds, frames, maps, markers and log lines.
+//!
+//! Archetypes and the names of frames are those of Rerun's own MCAP importer, so that layouts made for it fit
+//! (`docs/decisions/0022-ros-in-rerun.md`).
+
+mod cloud;
+mod fields;
+mod geometry;
+mod image;
+mod layout;
+mod marker;
+
+use std::collections::BTreeSet;
+
+use rerun::{
+    AsComponents, CoordinateFrame, EntityPath, GeoPoints, RecordingStream, Scalars, TextLog,
+    TextLogLevel,
+};
+use tidewire_idl::{Codec, Sample, TypeHandle, Value};
+use tidewire_qos::names::{ros_topic, ros_type};
+
+use crate::ViewError;
+use crate::scene::{Scene, TIMELINE};
+use fields::Fields;
+pub use layout::Layout;
+
+/// Bytes of a message that count as one point of a curve.
+const POINT_BYTES: usize = 50;
+
+/// `None` if the message lacks something, or contradicts itself.
+type Draw = fn(&mut Canvas<'_>, &Value) -> Option<()>;
+
+/// How a type is drawn, by its name.
+fn draw_of(type_name: &str) -> Option<Draw> {
+    Some(match &*ros_type(type_name)? {
+        "sensor_msgs/msg/Image" => image::raw,
+        "sensor_msgs/msg/CompressedImage" => image::compressed,
+        "sensor_msgs/msg/CameraInfo" => image::camera,
+        "nav_msgs/msg/OccupancyGrid" => image::grid,
+        "sensor_msgs/msg/PointCloud2" => cloud::points,
+        "sensor_msgs/msg/LaserScan" => cloud::scan,
+        "tf2_msgs/msg/TFMessage" => geometry::transforms,
+        "geometry_msgs/msg/PoseStamped" => {
+            |canvas, message| geometry::poses(canvas, message, "pose")
+        }
+        "geometry_msgs/msg/PoseArray" => {
+            |canvas, message| geometry::poses(canvas, message, "poses")
+        }
+        "geometry_msgs/msg/PoseWithCovarianceStamped" => {
+            |canvas, message| geometry::poses(canvas, message, "pose.pose")
+        }
+        "nav_msgs/msg/Odometry" => geometry::odometry,
+        "nav_msgs/msg/Path" => geometry::path,
+        "visualization_msgs/msg/Marker" => marker::one,
+        "visualization_msgs/msg/MarkerArray" => marker::many,
+        "sensor_msgs/msg/NavSatFix" => fix,
+        "sensor_msgs/msg/JointState" => joints,
+        "rcl_interfaces/msg/Log" => log_line,
+        _ => return None,
+    })
+}
+
+/// A topic of ROS 2 on its way to a viewer.
+pub struct Robot {
+    site: String,
+    path: EntityPath,
+    is_static: bool,
+    codec: Codec,
+    draw: Draw,
+    /// What the layout has not heard of yet.
+    layout: Layout,
+    /// The markers that are shown.
+    markers: BTreeSet<EntityPath>,
+    bytes: usize,
+}
+
+/// Where one message is drawn.
+struct Canvas<'a> {
+    topic: &'a mut Robot,
+    out: &'a RecordingStream,
+    /// Rerun's first error.
+    result: Result<(), ViewError>,
+}
+
+impl Robot {
+    /// `None` for a type that is shown as curves.
+    pub fn new(site: &str, topic: &str, ty: &TypeHandle) -> Option<Self> {
+        let parts = [site].into_iter().chain(ros_topic(topic).unwrap_or(topic).split('/'));
+        Some(Self {
+            draw: draw_of(&ty.name)?,
+            codec: Codec::new(ty).ok()?,
+            site: site.to_owned(),
+            path: parts
+                .filter(|part| !part.is_empty())
+                .fold(EntityPath::root(), |path, part| child(&path, part)),
+            is_static: topic.ends_with("tf_static"),
+            layout: Layout::default(),
+            markers: BTreeSet::new(),
+            bytes: 0,
+        })
+    }
+
+    /// Returns whether the sample could be shown.
+    pub fn show(&mut self, sample: &Sample, out: &RecordingStream) -> Result<bool, ViewError> {
+        let (Ok(message), draw) = (self.codec.decode(&sample.payload), self.draw) else {
+            return Ok(false);
+        };
+        self.bytes += sample.payload.len();
+        out.set_timestamp_nanos_since_epoch(TIMELINE, sample.info.source_time);
+        let mut canvas = Canvas { topic: self, out, result: Ok(()) };
+        let drawn = draw(&mut canvas, &message);
+        canvas.result.map(|()| drawn.is_some())
+    }
+
+    /// What was sent, as so many points of a curve.
+    pub fn sent(&self) -> usize {
+        self.bytes / POINT_BYTES
+    }
+
+    pub fn lay_out(&mut self, scene: &mut Scene) {
+        scene.add_robot(&self.site, std::mem::take(&mut self.layout));
+    }
+}
+
+/// Any text is one part of a path.
+fn child(path: &EntityPath, name: &str) -> EntityPath {
+    path.join(&EntityPath::from_single_string(name))
+}
+
+impl Canvas<'_> {
+    fn log_at(&mut self, path: &EntityPath, what: &dyn AsComponents) {
+        if self.result.is_ok() {
+            self.result = self
+                .out
+                .log_with_static(path.clone(), self.topic.is_static, what)
+                .map_err(Into::into);
+        }
+    }
+
+    fn log(&mut self, what: &dyn AsComponents) {
+        self.log_at(&self.topic.path.clone(), what);
+    }
+
+    /// Puts an entity into the 3D view, in the frame of a message's header.
+    fn place_at(&mut self, path: &EntityPath, message: &Value) -> Option<()> {
+        let frame = message.frame()?;
+        self.topic.layout.add_shape(&self.topic.path, frame);
+        self.log_at(path, &CoordinateFrame::new(frame));
+        Some(())
+    }
+
+    fn place(&mut self, message: &Value) -> Option<()> {
+        self.place_at(&self.topic.path.clone(), message)
+    }
+
+    /// One value of a curve in a plot.
+    fn plot(&mut self, plot: &str, curve: &str, value: f64) {
+        let plot = child(&self.topic.path, plot);
+        self.log_at(&child(&plot, curve), &Scalars::single(value));
+        self.topic.layout.plots.insert(plot);
+    }
+}
+
+fn fix(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
+    let place = (message.number("latitude")?, message.number("longitude")?);
+    // A status below 0 is no fix.
+    if message.number("status.status")? >= 0.0 && place.0.is_finite() && place.1.is_finite() {
+        canvas
+            .log(&GeoPoints::from_lat_lon([place]).with_radii([rerun::Radius::new_ui_points(6.0)]));
+        canvas.topic.layout.fixes.insert(canvas.topic.path.clone());
+    }
+    Some(())
+}
+
+fn joints(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
+    for quantity in ["position", "velocity", "effort"] {
+        for (name, value) in message.list("name")?.iter().zip(message.list(quantity)?) {
+            canvas.plot(quantity, name.as_str()?, value.as_f64()?);
+        }
+    }
+    Some(())
+}
+
+fn log_line(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
+    let level = match message.get("level")?.as_i64()? {
+        ..20 => TextLogLevel::DEBUG,
+        20..30 => TextLogLevel::INFO,
+        30..40 => TextLogLevel::WARN,
+        40..50 => TextLogLevel::ERROR,
+        _ => TextLogLevel::CRITICAL,
+    };
+    canvas.log(
+        &TextLog::new(format!("[{}] {}", message.text("name")?, message.text("msg")?))
+            .with_level(level),
+    );
+    canvas.topic.layout.has_log = true;
+    Some(())
+}
