@@ -71,7 +71,7 @@ fn requests() -> Vec<(Needs, String, &'static str, Vec<u8>)> {
     let collectd = r#"[{"values": [1], "dstypes": ["gauge"], "dsnames": ["value"], "time": 1, "host": "a", "plugin": "secret", "type": "t"}]"#;
     let flux = r#"from(bucket: "tidewire") |> range(start: 0)"#;
     let (plain, protobuf) = ("accept: */*", "content-type: application/x-protobuf");
-    let routes: [(Needs, &str, &str, &[u8]); 30] = [
+    let routes: [(Needs, &str, &str, &[u8]); 31] = [
         (Needs::Nothing, "GET /ping", plain, b""),
         (Needs::Nothing, "GET /health", plain, b""),
         (Needs::Read, "GET /metrics", plain, b""),
@@ -80,6 +80,7 @@ fn requests() -> Vec<(Needs, String, &'static str, Vec<u8>)> {
         (Needs::Read, "GET /api/v1/cluster", plain, b""),
         (Needs::Read, "GET /api/v1/recording.rrd", plain, b""),
         (Needs::Read, "GET /api/v1/subscribe?table=*", plain, b""),
+        (Needs::Read, "GET /api/v1/foxglove", plain, b""),
         (Needs::Read, "GET /api/v1/sql?q=SHOW+TABLES", plain, b""),
         (Needs::Read, "POST /api/v1/sql", plain, b"SELECT * FROM information_schema.columns"),
         (Needs::Read, "POST /api/v1/sql", plain, b"SELECT * FROM secre"),

@@ -33,6 +33,16 @@ pub struct Board {
 }
 
 impl Board {
+    /// Gives the topics that it names as ROS 2 does their names in the recording.
+    pub fn resolve(&mut self, has_topic: impl Fn(&str) -> bool) {
+        for pick in self.charts.iter_mut().flatten().filter(|pick| pick.table.starts_with('/')) {
+            let topic = format!("rt{}", pick.table);
+            if has_topic(&topic) && !has_topic(&pick.table) {
+                pick.table = topic;
+            }
+        }
+    }
+
     /// Leaves out the tables that a caller may not read. Whether anything is left.
     pub fn narrow(&mut self, may_read: impl Fn(&str) -> bool) -> bool {
         self.charts.iter_mut().for_each(|chart| chart.retain(|pick| may_read(&pick.table)));

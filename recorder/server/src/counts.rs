@@ -91,7 +91,7 @@ impl Default for Counts {
 }
 
 /// Paths that are told apart. There are no others, but people ask for them.
-const PATHS: [&str; 20] = [
+const PATHS: [&str; 21] = [
     "/ingest",
     "/write",
     "/query",
@@ -101,6 +101,7 @@ const PATHS: [&str; 20] = [
     "/openapi.json",
     "/api/v1/sql",
     "/api/v1/subscribe",
+    "/api/v1/foxglove",
     "/api/v1/boards",
     "/api/v1/recording.rrd",
     "/api/v1/collectd",

@@ -32,6 +32,7 @@ mod boards;
 mod connection;
 mod counts;
 mod error;
+mod foxglove;
 mod gate;
 mod grpc;
 mod live;

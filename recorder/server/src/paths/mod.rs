@@ -61,6 +61,8 @@ pub struct Shared {
     pub hub: Hub,
     /// How many may subscribe.
     pub watchers: Arc<Semaphore>,
+    /// How many clients of Foxglove may connect.
+    pub viewers: Arc<Semaphore>,
     pub room: Arc<Room>,
     pub options: ServerOptions,
     pub stopping: Stopping,
@@ -118,6 +120,7 @@ impl Door {
             queries: Gate::new(options.max_queries),
             streams: Gate::new(options.max_streams),
             watchers: Arc::new(Semaphore::new(options.max_streams)),
+            viewers: Arc::new(Semaphore::new(api::foxglove::MAX_CLIENTS)),
             room: Room::new(options.max_waiting_bytes),
             options,
             stopping,
@@ -150,6 +153,7 @@ impl Door {
 
     /// Answers a request. Its connection is busy until the response is complete.
     pub async fn answer(&self, peer: SocketAddr, mut request: Request, busy: Busy) -> Response {
+        api::foxglove::route(&mut request);
         if let Some(file) = page::find(&request, self.shared.options.viewer.as_deref()) {
             return file;
         }
@@ -190,12 +194,16 @@ impl Door {
     fn admit(&self, peer: SocketAddr, request: &Request) -> Result<(Caller, Parameters), Problem> {
         let headers = request.headers();
         let harmless = request.method() == Method::GET && !headers.contains_key(UPGRADE);
-        if !harmless && is_from_elsewhere(headers) {
+        let parameters = Parameters::new(request.uri().query());
+        let is_viewer = || {
+            request.uri().path() == api::foxglove::PATH
+                && api::foxglove::admits_origin(headers, &parameters)
+        };
+        if !harmless && is_from_elsewhere(headers) && !is_viewer() {
             return Err(Problem::new(403, "a web page of another site may not send this"));
         }
         let host = headers.get(HOST).and_then(|host| host.to_str().ok());
         let host = host.or(request.uri().authority().map(|authority| authority.as_str()));
-        let parameters = Parameters::new(request.uri().query());
         let is_synced =
             || self.shared.store.others().is_none_or(|others| others.trouble().is_none());
         let caller = self.guard.admit(peer.ip(), host, headers, &parameters, is_synced)?;

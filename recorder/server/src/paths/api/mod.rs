@@ -6,6 +6,7 @@ mod v3;
 
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+pub use v1::foxglove;
 
 pub fn router() -> OpenApiRouter {
     OpenApiRouter::new()
@@ -14,6 +15,7 @@ pub fn router() -> OpenApiRouter {
         .routes(routes!(v1::prom::write::post))
         .routes(routes!(v1::prom::read::post))
         .routes(routes!(v1::subscribe::get))
+        .routes(routes!(v1::foxglove::get))
         .routes(routes!(v1::boards::get, v1::boards::post))
         .routes(routes!(v1::recording::get))
         .routes(routes!(v1::cluster::get, v1::cluster::post, v1::cluster::delete))

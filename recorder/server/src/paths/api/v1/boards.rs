@@ -25,6 +25,8 @@ pub async fn get(Authorized { shared, caller, .. }: Authorized<Read>) -> Result<
         boards::all(&folder).map_err(failed)
     });
     let mut all = read.await.map_err(|error| Problem::new(500, error.to_string()))??;
+    let has_topic = |name: &str| caller.may_read(name) && shared.store.has_topic(name);
+    all.iter_mut().filter_map(|entry| entry.board.as_mut()).for_each(|it| it.resolve(has_topic));
     if !caller.reads_all() {
         all.retain_mut(|entry| {
             entry.board.as_mut().is_some_and(|it| it.narrow(|table| caller.may_read(table)))
@@ -44,10 +46,11 @@ pub async fn get(Authorized { shared, caller, .. }: Authorized<Read>) -> Result<
     )
 )]
 pub async fn post(
-    Authorized { shared, .. }: Authorized<Read>,
+    Authorized { shared, caller, .. }: Authorized<Read>,
     request: Request,
 ) -> Result<Response, Problem> {
     let received = shared.receive(request).await?;
+    let store = shared.store.clone();
     let read = move || {
         let body = received.whole()?;
         if body.len() > boards::MOST_BYTES {
@@ -57,7 +60,9 @@ pub async fn post(
         let text = std::str::from_utf8(&body);
         let text = text.map_err(|_| Problem::new(400, "a board is a text in UTF-8"))?;
         let board = boards::parse(&Source::new("board.yaml", text));
-        Ok(reply::value(&board.map_err(|error| Problem::new(400, error))?))
+        let mut board = board.map_err(|error| Problem::new(400, error))?;
+        board.resolve(|name| caller.may_read(name) && store.has_topic(name));
+        Ok(reply::value(&board))
     };
     shared.queries.turn().await?.work(read).await?
 }

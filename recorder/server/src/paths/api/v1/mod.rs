@@ -3,6 +3,7 @@
 pub mod boards;
 pub mod cluster;
 pub mod collectd;
+pub mod foxglove;
 pub mod prom;
 pub mod recording;
 pub mod sql;

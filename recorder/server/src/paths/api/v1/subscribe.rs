@@ -20,13 +20,13 @@ use crate::request::Parameters;
 use crate::who::{Authorized, Caller, Read};
 
 /// How often a silent connection is tried.
-const PING: Duration = Duration::from_secs(20);
+pub const PING: Duration = Duration::from_secs(20);
 
 /// How long a client may take for a message.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A client has nothing to send but pings.
-const MAX_MESSAGE_BYTES: usize = 64 << 10;
+pub const MAX_MESSAGE_BYTES: usize = 64 << 10;
 
 /// What a client follows.
 enum Wish {

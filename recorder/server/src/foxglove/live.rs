@@ -1,0 +1,43 @@
+//! Samples as they reach the disk.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tidewire_store::{News, Store};
+
+use super::session::{Change, End, Session, open};
+use super::wire;
+
+/// Between two looks at the client's requests.
+const INTERVAL: Duration = Duration::from_millis(20);
+
+pub(super) fn run(store: &Store, session: &mut Session) -> Result<(), End> {
+    let feed = store.follow();
+    session.send(wire::server_info(None))?;
+    let mut known = 0;
+    loop {
+        // A topic is listed before its first sample, with its latest type.
+        let new = store.topics_from(known);
+        known += new.len();
+        let latest: BTreeMap<_, _> =
+            new.iter().filter(|it| session.shows(it)).map(|it| (&it.name, it)).collect();
+        session.advertise(latest.into_values())?;
+        while let Some(change) = session.receive(Duration::ZERO)? {
+            if let Change::Subscriptions(mut new) = change {
+                new.retain(|meta| meta.is_latched());
+                if !new.is_empty() {
+                    session.deliver_latest(&open(store)?, &new, (i64::MAX, i64::MAX))?;
+                }
+            }
+        }
+        for news in feed.next(INTERVAL).iter().flat_map(|news| news.iter()) {
+            if let News::Sample(meta, sample) = news {
+                session.advertise([meta])?;
+                session.deliver(&meta.name, sample.info.reception_time, sample)?;
+            }
+        }
+        if feed.take_lost() > 0 && !session.subscribed().is_empty() {
+            session.send(wire::warning("the connection is too slow: messages were left out"))?;
+        }
+    }
+}

@@ -1,0 +1,205 @@
+//! One client: the channels that it knows, and those that it has subscribed to.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::Duration;
+
+use axum::extract::ws::Message as Frame;
+use serde_json::json;
+use tidewire_idl::{InstanceState, Sample};
+use tidewire_qos::names::ROS_GRAPH;
+use tidewire_store::{Store, StoreError, StoreReader, TopicMeta};
+use tokio::sync::mpsc::Sender;
+
+use super::wire::{self, Control, Request};
+use super::{live, playback};
+use crate::who::Caller;
+
+/// A latched topic with more samples is not searched for its last ones.
+const MAX_LATCHED_SAMPLES: u64 = 100_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
+    Live,
+    Playback,
+}
+
+/// Why a session ends.
+pub(super) enum End {
+    Closed,
+    Store(StoreError),
+}
+
+impl From<StoreError> for End {
+    fn from(error: StoreError) -> Self {
+        Self::Store(error)
+    }
+}
+
+/// What a request has changed.
+pub(super) enum Change {
+    /// With the topics that are new.
+    Subscriptions(Vec<Arc<TopicMeta>>),
+    Control(Control),
+}
+
+pub(super) struct Session {
+    caller: Caller,
+    requests: Receiver<Request>,
+    frames: Sender<Frame>,
+    /// By the name of the topic.
+    channels: BTreeMap<String, Channel>,
+    next_id: u32,
+}
+
+struct Channel {
+    id: u32,
+    meta: Arc<TopicMeta>,
+    subscription: Option<u32>,
+}
+
+/// Serves a client until it has gone.
+pub fn run(
+    store: &Store,
+    mode: Mode,
+    caller: Caller,
+    requests: Receiver<Request>,
+    frames: Sender<Frame>,
+) {
+    let mut session = Session { caller, requests, frames, channels: BTreeMap::new(), next_id: 1 };
+    let ended = match mode {
+        Mode::Live => live::run(store, &mut session),
+        Mode::Playback => playback::run(store, &mut session),
+    };
+    if let Err(End::Store(error)) = ended {
+        tracing::warn!(%error, "a client of Foxglove cannot be served");
+        let _ = session.send(wire::warning("the recording cannot be read: see the server's log"));
+    }
+}
+
+/// The recording as it is now.
+pub(super) fn open(store: &Store) -> Result<StoreReader, StoreError> {
+    StoreReader::open_among(store.dir(), store.others())
+}
+
+impl Session {
+    pub fn send(&self, frame: Frame) -> Result<(), End> {
+        self.frames.blocking_send(frame).map_err(|_| End::Closed)
+    }
+
+    /// Whether the client may see a topic, and can decode it.
+    pub fn shows(&self, meta: &TopicMeta) -> bool {
+        meta.descriptor.is_some() && meta.name != ROS_GRAPH && self.caller.may_read(&meta.name)
+    }
+
+    /// Announces those of some topics that are new, or have another type now.
+    pub fn advertise<'m>(
+        &mut self,
+        topics: impl IntoIterator<Item = &'m Arc<TopicMeta>>,
+    ) -> Result<(), End> {
+        let mut new = Vec::new();
+        for meta in topics {
+            let known = self.channels.get_mut(&meta.name);
+            if let Some(known) = known
+                .filter(|it| Arc::ptr_eq(&it.meta, meta) || it.meta.descriptor == meta.descriptor)
+            {
+                known.meta = meta.clone();
+            } else if self.shows(meta) {
+                let (id, schema) = (self.next_id, meta.schema());
+                self.next_id += 1;
+                new.push(json!({
+                    "id": id, "topic": schema.topic, "encoding": "cdr",
+                    "schemaName": schema.name, "schemaEncoding": schema.encoding, "schema": schema.text,
+                }));
+                let channel = Channel { id, meta: meta.clone(), subscription: None };
+                if let Some(old) = self.channels.insert(meta.name.clone(), channel) {
+                    self.send(wire::text(&json!({"op": "unadvertise", "channelIds": [old.id]})))?;
+                }
+            }
+        }
+        if new.is_empty() {
+            Ok(())
+        } else {
+            self.send(wire::text(&json!({"op": "advertise", "channels": new})))
+        }
+    }
+
+    /// The topics that it has subscribed to.
+    pub fn subscribed(&self) -> Vec<Arc<TopicMeta>> {
+        self.channels
+            .values()
+            .filter(|it| it.subscription.is_some())
+            .map(|it| it.meta.clone())
+            .collect()
+    }
+
+    /// Sends a sample, if the client has subscribed to its topic.
+    pub fn deliver(&self, topic: &str, time: i64, sample: &Sample) -> Result<(), End> {
+        match self.channels.get(topic).and_then(|channel| channel.subscription) {
+            Some(id) if sample.info.state == InstanceState::Alive => {
+                self.send(wire::message(id, time, &sample.payload))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Sends the last samples of some topics before `end`: of latched ones however old they are, of others from `recent` on.
+    pub fn deliver_latest(
+        &self,
+        reader: &StoreReader,
+        topics: &[Arc<TopicMeta>],
+        (recent, end): (i64, i64),
+    ) -> Result<(), End> {
+        for summary in
+            reader.topics().iter().filter(|it| topics.iter().any(|own| own.name == it.meta.name))
+        {
+            let is_latched = summary.meta.is_latched() && summary.samples <= MAX_LATCHED_SAMPLES;
+            for sample in
+                reader.latest(&summary.meta, Some(recent).filter(|_| !is_latched), Some(end))?
+            {
+                self.deliver(&summary.meta.name, reader.order().time(&sample.info), &sample)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes the next request, if one comes in time.
+    pub fn receive(&mut self, timeout: Duration) -> Result<Option<Change>, End> {
+        let request = match self.requests.recv_timeout(timeout) {
+            Err(RecvTimeoutError::Timeout) => return Ok(None),
+            request => request.map_err(|_| End::Closed)?,
+        };
+        let mut new = Vec::new();
+        match request {
+            Request::Subscribe { subscriptions } => {
+                for wanted in subscriptions {
+                    match self.channels.values_mut().find(|it| it.id == wanted.channel_id) {
+                        Some(channel) => {
+                            channel.subscription = Some(wanted.id);
+                            new.push(channel.meta.clone());
+                        }
+                        None => self.send(wire::warning(&format!(
+                            "there is no channel {}",
+                            wanted.channel_id
+                        )))?,
+                    }
+                }
+            }
+            Request::Unsubscribe { subscription_ids } => {
+                for channel in self.channels.values_mut() {
+                    channel.subscription.take_if(|id| subscription_ids.contains(id));
+                }
+            }
+            Request::Control(control) => return Ok(Some(Change::Control(control))),
+            Request::Unsupported => {
+                return self
+                    .send(wire::warning(
+                        "this server takes subscriptions and playback control alone",
+                    ))
+                    .map(|()| None);
+            }
+        }
+        Ok(Some(Change::Subscriptions(new)))
+    }
+}
