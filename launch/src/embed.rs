@@ -39,7 +39,7 @@ pub fn run(host: Host, args: Vec<OsString>) -> u8 {
     node::memory::share();
     process::comes_by(host.again);
     node::python::runs_by(host.python);
-    let cli = cli::Cli::parse_from(args);
+    let cli = cli::Cli::parse_from(cli::ros::with_environment(args));
     process::prepare(cli.verbose, cli.dds);
     let code = match cli.run(host.benches) {
         Ok(()) => cli::output::is_incomplete().into(),

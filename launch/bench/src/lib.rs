@@ -2,7 +2,7 @@
 //!
 //! Each benchmark alternates the contenders run by run, so that a busy machine slows both, and
 //! reports the medians of at least five runs and of the ratios of neighbours. The room may touch everything below `launch`; start
-//! at [`bus::run`], [`dds::run`], [`store::run`], [`files::run`], [`ingress::run()`], [`server::run()`], [`tsdb::run`], [`cluster::run`], [`sites::run`], [`path::run`], [`python::run`] or [`detect::run`]. Figures are printed, never asserted.
+//! at [`bus::run`], [`dds::run`], [`store::run`], [`robot::run`], [`files::run`], [`ingress::run()`], [`server::run()`], [`tsdb::run`], [`cluster::run`], [`sites::run`], [`path::run`], [`python::run`] or [`detect::run`]. Figures are printed, never asserted.
 //!
 //! ```
 //! use tidewire_bench::{Figure, median};
@@ -26,6 +26,7 @@ pub mod path;
 mod port;
 mod process;
 pub mod python;
+pub mod robot;
 pub mod server;
 mod side;
 pub mod sites;

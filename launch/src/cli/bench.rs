@@ -37,7 +37,7 @@ pub struct Args {
     /// Samples per run (store)
     #[arg(long, default_value_t = 200_000)]
     pub samples: usize,
-    /// Folder for scratch files (store, files, server, cluster, sites, path, tsdb, python); its disk is what is measured
+    /// Folder for scratch files (store, robot, files, server, cluster, sites, path, tsdb, python); its disk is what is measured
     #[arg(long, value_name = "DIR", default_value = ".")]
     pub dir: PathBuf,
     /// Folder with the public data (detect)
@@ -56,6 +56,8 @@ pub enum Name {
     Dds,
     /// Recording beside MCAP
     Store,
+    /// A recorder of two 1080p cameras, a lidar and an IMU beside MCAP with zstd
+    Robot,
     /// An import of MCAP beside reading alone
     Files,
     /// UDP by every way beside blocking recv, between network namespaces (takes root)
@@ -109,6 +111,7 @@ pub fn measure(args: &Args, json: bool) -> anyhow::Result<()> {
     if let Some(job) = &args.far_end {
         match args.name {
             Name::Dds => tidewire_bench::dds::far_end(job)?,
+            Name::Robot => tidewire_bench::robot::write_mcap(job.as_ref())?,
             _ => tidewire_bench::bus::far_end(job)?,
         }
         return Ok(());
@@ -133,6 +136,7 @@ pub fn measure(args: &Args, json: bool) -> anyhow::Result<()> {
         Name::Store => {
             tidewire_bench::store::run(&args.dir, args.samples, args.runs, &mut progress)?
         }
+        Name::Robot => tidewire_bench::robot::run(&this, &args.dir, args.runs, &mut progress)?,
         Name::Files => tidewire_bench::files::run(&args.dir, args.runs, &mut progress)?,
         Name::Ingress => {
             let mut note = |what: &str| output::note(&format!("note: {what}"));

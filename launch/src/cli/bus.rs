@@ -120,6 +120,11 @@ pub fn registry(dirs: &[PathBuf]) -> anyhow::Result<TypeRegistry> {
     for dir in dirs {
         let cannot = || format!("cannot use the types in {}", dir.display());
         let loaded = registry.load(dir).with_context(cannot)?;
+        // An installed package of ROS 2 may use types of one that comes later, and its user cannot correct it.
+        if dir.parent().is_some_and(|share| share.join("ament_index").is_dir()) {
+            loaded.unusable.iter().for_each(|error| tracing::info!("{}", error.brief()));
+            continue;
+        }
         let mut unusable = loaded.unusable.into_iter();
         if !dir.is_dir() || loaded.types.is_empty() {
             // There is nothing else to go on with.

@@ -116,12 +116,12 @@ fn counts(
 /// The topic or table that is called so, and whether it is a topic.
 fn find(reader: &StoreReader, name: &str) -> anyhow::Result<(TableName, bool)> {
     let (topics, tables) = (reader.topics(), reader.tables());
-    if topics.iter().any(|topic| topic.meta.name == name) {
-        return Ok((TableName::new(name), true));
-    }
     let named = tables.catalog().named(topics.iter().map(|topic| &*topic.meta.name));
     if let Some(table) = named.iter().find(|table| table.title == name) {
         return Ok((table.name.clone(), false));
+    }
+    if let Some(topic) = tidewire_qos::names::find(topics.iter().map(|it| &*it.meta.name), name) {
+        return Ok((TableName::new(topic), true));
     }
     let mut known: Vec<&str> = named.iter().map(|table| &*table.title).collect();
     known.extend(topics.iter().map(|topic| &*topic.meta.name));

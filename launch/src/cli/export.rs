@@ -4,17 +4,19 @@ mod encode;
 mod lines;
 mod rows;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::Context;
 use parking_lot::Mutex;
 use serde_json::json;
 use tidewire_files::Export;
+use tidewire_qos::names::is_called;
 use tidewire_store::StoreReader;
 use tidewire_viewer::Recorded;
 
 use super::import::{left, tell};
 use super::output::{self, count};
+use super::period::Period;
 use super::progress::Progress;
 use super::recorded;
 use encode::Format;
@@ -23,6 +25,7 @@ use encode::Format;
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  tidewire export -d run1 -o run1.mcap\n  \
                   tidewire export -d run1 -o arm.mcap --topic imu --topic joint_states\n  \
+                  tidewire export -d run1 -o incident --bag --from 2026-11-22T10:00:00Z --to 2026-11-22T10:05:00Z\n  \
                   tidewire export -d run1 -o tank.parquet --table tank\n  \
                   tidewire export -d run1 -o all --format parquet\n  \
                   tidewire export -d run1 -o high.csv --sql 'SELECT time, level FROM tank WHERE level > 4'\n\n\
@@ -38,17 +41,23 @@ pub struct Args {
     #[arg(long, visible_alias = "table", value_name = "TOPIC")]
     pub topic: Vec<String>,
     /// Write the answer to this SQL statement
-    #[arg(long, value_name = "STATEMENT", conflicts_with = "topic")]
+    #[arg(long, value_name = "STATEMENT", conflicts_with_all = ["topic", "from", "to", "order"])]
     pub sql: Option<String>,
     /// Write each topic and table to a file of its own, in the folder that --output names
     #[arg(long, value_enum, conflicts_with = "sql")]
     pub format: Option<Format>,
+    /// Write a bag of ROS 2: --output names a new folder for an MCAP file and metadata.yaml
+    #[arg(long, conflicts_with_all = ["sql", "format"])]
+    pub bag: bool,
+    #[command(flatten)]
+    pub period: Period,
 }
 
 /// Writes it.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let args = &Args { dir: recorded::folder(&args.dir, json)?, ..args.clone() };
     match (args.format, Format::of(&args.output)) {
+        _ if args.bag => messages(args, json),
         (Some(format), _) => rows::all(args, format, json),
         (None, Some(format)) => rows::one(args, format, json),
         (None, None) if args.sql.is_some() => anyhow::bail!(
@@ -67,19 +76,20 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
                 "{}: its ending does not say what to write: take .mcap for topics, .rrd for Rerun, and .parquet, .arrow, .csv, .json, .jsonl or .lp for tables",
                 args.output.display()
             );
-            messages(&args.dir, &args.output, &args.topic, json)
+            messages(args, json)
         }
     }
 }
 
-/// Every number as a point of a curve in Rerun.
+/// Every number as a point of a curve in Rerun, and the messages of ROS 2 as what they are.
 fn curves(args: &Args, json: bool) -> anyhow::Result<()> {
-    let (reader, file) = (StoreReader::open(&args.dir)?, &args.output);
+    let (reader, file, (from, to)) = (open(args)?, &args.output, args.period.times()?);
     let chosen = rows::chosen(&reader, &args.topic)?;
     let name = crate::node::rerun::name(&args.dir);
     let progress = Mutex::new(Progress::new(json));
     let all = Recorded {
         sees: &|title| chosen.iter().any(|source| source.title == title),
+        times: from.unwrap_or(i64::MIN)..=to.map_or(i64::MAX, |to| to - 1),
         max_hz: 0.0,
         goes_on: &|points| {
             progress.lock().show(|| format!("{} points", count(points as u64)));
@@ -94,19 +104,43 @@ fn curves(args: &Args, json: bool) -> anyhow::Result<()> {
         return output::json(&json!({"file": file, "left_out": unknown}));
     }
     let what = chosen.iter().map(|source| &*source.title).collect::<Vec<_>>().join(", ");
-    output::say(&format!("{}: the numbers of {}, as curves", file.display(), output::plain(&what)));
-    output::note("texts and long sequences are left out: MCAP and Parquet files have all");
+    let how = if reader.topics().iter().any(|it| it.meta.is_ros()) {
+        ", or as pictures and shapes"
+    } else {
+        ""
+    };
+    output::say(&format!(
+        "{}: the numbers of {}, as curves{how}",
+        file.display(),
+        output::plain(&what)
+    ));
+    output::note(
+        "texts and long sequences that Rerun cannot show are left out: MCAP and Parquet files have all",
+    );
     if unknown > 0 {
-        output::note(&format!("{} of unknown type left out", output::number(unknown, "sample")));
+        output::note(&format!(
+            "{} of unknown type or encoding left out",
+            output::number(unknown, "sample")
+        ));
     }
     Ok(())
 }
 
-fn messages(dir: &Path, file: &Path, topic: &[String], json: bool) -> anyhow::Result<()> {
-    let reader = StoreReader::open(dir)?;
-    let what = Export { topics: topic.to_vec(), ..Export::default() };
+/// The recording, in the order of the options.
+fn open(args: &Args) -> anyhow::Result<StoreReader> {
+    let mut reader = StoreReader::open(&args.dir)?;
+    let is_meant =
+        |topic: &str| args.topic.is_empty() || args.topic.iter().any(|name| is_called(topic, name));
+    reader.set_order(args.period.order().unwrap_or_else(|| reader.usual_order(is_meant)));
+    Ok(reader)
+}
+
+fn messages(args: &Args, json: bool) -> anyhow::Result<()> {
+    let (Args { dir, output: file, topic, .. }, (start, end)) = (args, args.period.times()?);
+    let (reader, what) = (open(args)?, Export { topics: topic.clone(), start, end });
+    let export = if args.bag { tidewire_files::export_bag } else { tidewire_files::export };
     let mut progress = Progress::new(json);
-    let written = tidewire_files::export(&reader, file, &what, &mut |written| {
+    let written = export(&reader, file, &what, &mut |written| {
         progress.show(|| format!("{} messages", count(written)));
     });
     progress.clear();
@@ -119,6 +153,11 @@ fn messages(dir: &Path, file: &Path, topic: &[String], json: bool) -> anyhow::Re
     }
     output::say(&format!("{}: {}", file.display(), output::number(written.messages, "message")));
     tell(&written.left_out);
+    if written.messages == 0 && (start.is_some() || end.is_some()) {
+        output::note(
+            "nothing was recorded then; topics of ROS 2 go by their time of reception, unless --order says otherwise",
+        );
+    }
     if tables > 0 {
         output::note(&format!(
             "{} left out: an MCAP file has topics only; `--format parquet -o DIR` writes tables, too",

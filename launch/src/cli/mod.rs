@@ -32,6 +32,7 @@ pub mod man;
 pub mod model;
 pub mod node;
 pub mod output;
+pub mod period;
 pub mod progress;
 pub mod qos;
 pub mod query;

@@ -8,7 +8,7 @@ use tidewire_bus::{EndpointInfo, Participant, ParticipantInfo, TopicInfo};
 
 use super::bus::Bus;
 use super::output::{self, plain};
-use super::ros::Graph;
+use super::ros::{Graph, await_graph, read_graph};
 use super::time;
 use super::topic::watch;
 use crate::node::Stop;
@@ -133,7 +133,7 @@ fn list(args: &List, json: bool) -> anyhow::Result<()> {
         });
     }
     let topics = watch::settled(&participant, args.timeout, &stop);
-    let graph = Graph::read(&participant, &topics, &stop)?;
+    let graph = read_graph(&participant, &topics, &stop)?;
     let members = members(&participant, &topics, &graph);
     if json {
         return output::json(&values(&members));
@@ -189,7 +189,7 @@ fn info(args: &Info, json: bool) -> anyhow::Result<()> {
         outcome.is_err() || participant.participants().iter().any(is_it)
     });
     outcome?;
-    graph.wait(&participant, &topics, &stop)?;
+    await_graph(&mut graph, &participant, &topics, &stop)?;
     let members = members(&participant, &topics, &graph);
     let is_it = |member: &&Member| is_called(&args.node, &member.info, &graph);
     let found: Vec<&Member> = members.iter().filter(is_it).collect();

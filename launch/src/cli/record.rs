@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tidewire_capture::TopicFilter;
+use tidewire_capture::{RateLimit, TopicFilter};
 
 use super::access::Access;
 use super::bus::Bus;
@@ -46,6 +46,12 @@ pub struct Args {
     /// Record only samples of a topic for which the expression is true; may be given again
     #[arg(long, value_name = "TOPIC:=EXPR")]
     pub filter: Vec<String>,
+    /// Record at most so many samples a second of each writer and instance of a topic; may be given again
+    #[arg(long, value_name = "TOPIC:=HZ")]
+    pub max_hz: Vec<String>,
+    /// Record the time of ROS 2's /clock as reception time, and begin with its first message
+    #[arg(long, conflicts_with_all = ["snapshot_duration", "max_cache_size", "snapshot_on"])]
+    pub use_sim_time: bool,
     /// Be the durability service: serve late readers of TRANSIENT and PERSISTENT topics
     #[arg(long)]
     pub durable: bool,
@@ -84,6 +90,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             return Err(Usage(format!("--filter: {wrong}")).into());
         }
     }
+    for limit in &args.max_hz {
+        limit.parse::<RateLimit>().map_err(|wrong| Usage(format!("--max-hz: {wrong}")))?;
+    }
     args.retention.check()?;
     args.snapshots.check()?;
     if args.access.boards.is_some() && args.http.is_none() {
@@ -93,6 +102,10 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let on_bus = |topics: &[String]| -> Vec<String> {
         topics.iter().map(|topic| args.names.on_bus(topic)).collect()
     };
+    let of_topic = |text: &String| match text.split_once(":=") {
+        Some((topic, rest)) => format!("{}:={rest}", args.names.on_bus(topic.trim())),
+        None => text.clone(),
+    };
     let spec = NodeSpec::of(
         &args.bus,
         "record",
@@ -101,7 +114,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             "dir": args.output,
             "topics": on_bus(&args.topics),
             "exclude": on_bus(&args.exclude),
-            "filters": args.filter,
+            "filters": args.filter.iter().map(of_topic).collect::<Vec<_>>(),
+            "max_hz": args.max_hz.iter().map(of_topic).collect::<Vec<_>>(),
+            "use_sim_time": args.use_sim_time,
             "drain_ms": DRAIN_MS,
             "durable": args.durable,
             "durable_depth": args.durable_depth,
@@ -150,6 +165,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             if let Some(held) = snapshot::held(&report.details) {
                 return format!("{:.0} s  {held}", elapsed.as_secs_f64());
             }
+            if args.use_sim_time && report.topics.is_empty() {
+                return format!("{:.0} s  waiting for /clock", elapsed.as_secs_f64());
+            }
             let recorded: u64 = report.topics.values().map(|t| t.recorded).sum();
             format!(
                 "{:.0} s  {} samples on disk, {}, of {} topics",
@@ -170,13 +188,11 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         return outcome;
     }
     if report.topics.is_empty() {
-        output::say(&format!(
-            "no topic with a writer appeared in domain {}: nothing recorded",
-            args.bus.domain
-        ));
+        let what = if args.use_sim_time { "message on /clock" } else { "topic with a writer" };
+        output::say(&format!("no {what} appeared in domain {}: nothing recorded", args.bus.domain));
         return Ok(());
     }
-    let filtered = !args.filter.is_empty();
+    let filtered = !args.filter.is_empty() || !args.max_hz.is_empty();
     let refused = report.topics.values().any(|t| t.refused > 0);
     let rows = report.topics.iter().map(|(name, t)| {
         let mut row = vec![

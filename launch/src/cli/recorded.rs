@@ -25,7 +25,7 @@ const IN_USE: Duration = Duration::from_secs(24 * 3600);
 const FORMER: Duration = Duration::from_secs(600);
 
 /// Another way to read a file needs another name.
-const VERSION: u32 = 3;
+const VERSION: u32 = 4;
 
 /// The folder of a recording. If `path` is a file or a bag of ROS 2, that is a recording with what the file has. It is made when it is
 /// asked for first, and kept for the next time.

@@ -17,19 +17,22 @@ use crate::up::plan::NodeSpec;
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire view --domain 42\n  tidewire view --site plant=42 --site exchange=43\n  \
-                  tidewire view -d run1\n  tidewire view -d run1 --save run1.rrd\n\n\
+                  tidewire view --ros\n  tidewire view bag.mcap\n  tidewire view -d run1 --save run1.rrd\n\n\
                   Opens an installed Rerun viewer of the right version, else hosts Rerun's web viewer on 127.0.0.1 \
                   and prints\nthe link."
 )]
 pub struct Args {
-    /// Play this recording and show it, instead of a live domain
-    #[arg(short, long, value_name = "DIR")]
+    /// A recording, an MCAP file or a bag to play and show, instead of a live domain
+    #[arg(value_name = "RECORDING", group = "recorded")]
+    pub recording: Option<PathBuf>,
+    /// The same as RECORDING
+    #[arg(short, long, value_name = "DIR", group = "recorded")]
     pub dir: Option<PathBuf>,
     /// How many times faster than recorded to play it; `inf`: at once
-    #[arg(long, default_value_t = 1.0, requires = "dir")]
+    #[arg(long, default_value_t = 1.0, requires = "recorded")]
     pub rate: f64,
     /// A site to show, may be given again [default: the one of --domain]
-    #[arg(long, value_name = "NAME=DOMAIN", conflicts_with = "dir")]
+    #[arg(long, value_name = "NAME=DOMAIN", conflicts_with = "recorded")]
     pub site: Vec<String>,
     /// Write an .rrd file instead
     #[arg(long, value_name = "FILE", group = "target")]
@@ -53,6 +56,8 @@ pub struct Args {
     #[arg(short = 'x', long, value_name = "TOPIC")]
     pub exclude: Vec<String>,
     #[command(flatten)]
+    pub names: super::ros::Names,
+    #[command(flatten)]
     pub bus: Bus,
 }
 
@@ -65,15 +70,21 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         ))
         .into());
     }
-    if let (Some(dir), Some(file)) = (&args.dir, &args.save) {
-        return save(dir, file, args, json);
+    let path = args.recording.as_ref().or(args.dir.as_ref());
+    let dir = path.map(|path| super::recorded::folder(path, json)).transpose()?;
+    let name = path.map(|path| {
+        rerun::name(&if path.is_file() { path.with_extension("") } else { path.clone() })
+    });
+    let name = name.unwrap_or_default();
+    if let (Some(dir), Some(file)) = (&dir, &args.save) {
+        return save((dir, &name), file, args, json);
     }
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
-    let sites = match &args.dir {
+    let sites = match &dir {
         // Nobody but this process is there.
-        Some(dir) => {
-            vec![json!({ "name": rerun::name(dir), "domain": private_domain(), "peers": [] })]
+        Some(_) => {
+            vec![json!({ "name": name, "domain": private_domain(), "peers": [] })]
         }
         None => args.site.iter().map(|s| site(s)).collect::<Result<_, _>>()?,
     };
@@ -93,7 +104,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             "name": args.bus.name,
         }),
     );
-    match &args.dir {
+    match &dir {
         Some(dir) => play(&spec, dir, args, &stop, &counts)?,
         None => kinds::run(&spec, &stop, &counts)?,
     }
@@ -104,16 +115,17 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 }
 
 /// A file needs nobody to play it.
-fn save(dir: &Path, file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
+fn save((dir, name): (&Path, &str), file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     let recording = tidewire_store::StoreReader::open(dir)?;
-    let sees = |topic: &str| !args.exclude.iter().any(|other| other == topic);
-    let name = rerun::name(dir);
+    let sees = |topic: &str| {
+        !args.exclude.iter().any(|other| tidewire_qos::names::is_called(topic, other))
+    };
     let types = args.bus.registry()?;
-    let unknown = Recorded { sees: &sees, types, ..Recorded::all(&name) }.save(&recording, file)?;
+    let unknown = Recorded { sees: &sees, types, ..Recorded::all(name) }.save(&recording, file)?;
     let mut note = format!("wrote {}", file.display());
     if unknown > 0 {
         note.push_str(&format!(
-            " ({unknown} samples of unknown types not shown: name them with --types)"
+            " ({unknown} samples not shown: they are malformed, or their types are unknown and need --types)"
         ));
     }
     output::note(&note);

@@ -117,6 +117,7 @@ fn report(
     if readers <= models && !topics.is_empty() {
         let written = own.iter().filter(|topic| !topic.writers.is_empty()).map(|it| &*it.name);
         let near = topics.iter().find_map(|topic| nearest(topic, written.clone()));
+        let near = near.filter(|near| topics.iter().all(|topic| topic != near));
         let near = near.map(|near| format!("; did you mean {near}?")).unwrap_or_default();
         notes.push(format!("waiting for a writer of {}{near}", topics.join(", ")));
     }

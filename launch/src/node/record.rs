@@ -30,8 +30,9 @@ use crate::cli::bus;
 use crate::up::control::{Report, SOCKET_ENV, TopicReport};
 use crate::up::plan::NodeSpec;
 
-/// How long a stopping recorder waits for samples still on their way from sources that have ended.
-const DRAIN: Duration = Duration::from_secs(5);
+/// How long a stopping recorder waits for samples still on their way from sources that have ended. It is well below the
+/// default `stop_timeout`, since other programs may go on writing.
+const DRAIN: Duration = Duration::from_secs(3);
 
 /// Nothing is under way for an hour.
 const STRANGE_NS: i64 = 3_600_000_000_000;
@@ -49,6 +50,10 @@ pub struct Params {
     /// `topic:=expression`: which samples of a topic to record; not in launch files, whose books
     /// balance what was written with what was recorded.
     pub filters: Vec<TopicFilter>,
+    /// `topic:=hz`: how many samples a second to record; not in launch files either.
+    pub max_hz: Vec<tidewire_capture::RateLimit>,
+    /// Record the time of ROS 2's `/clock` as reception time; only on the command line.
+    pub use_sim_time: bool,
     /// Longest wait for a group commit, ms.
     pub commit_ms: Option<u64>,
     /// Be the durability service of TRANSIENT and PERSISTENT topics.
@@ -165,6 +170,8 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
         topics: params.topics,
         exclude: params.exclude,
         filters: params.filters,
+        max_hz: params.max_hz,
+        use_sim_time: params.use_sim_time,
         durable: params.durable.then_some(DurableOptions { depth: params.durable_depth }),
         snapshot,
     };

@@ -100,7 +100,9 @@ fn report(stats: &ViewStats, place: Option<&str>) -> Report {
         note.push_str(", which does not answer");
     }
     if undecoded > 0 {
-        note.push_str(&format!(" ({undecoded} samples of unknown types not shown)"));
+        note.push_str(&format!(
+            " ({undecoded} samples of unknown types, or malformed ones, not shown)"
+        ));
     }
     Report { ready: place.is_some(), note, ..Report::default() }
 }

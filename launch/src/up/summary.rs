@@ -48,7 +48,7 @@ pub struct Book {
 }
 
 impl Book {
-    /// Whether all four counts agree.
+    /// Whether all four counts agree. What only programs outside the launch file write has no count of written samples.
     pub fn balances(&self) -> bool {
         let found = match self.table {
             _ if self.ruled => self.queried <= self.recorded,
@@ -57,7 +57,7 @@ impl Book {
         };
         let kept =
             self.received == self.recorded || self.snapshots && self.recorded < self.received;
-        self.written == self.received && kept && found
+        (self.written == self.received || self.written == 0) && kept && found
     }
 }
 
@@ -240,7 +240,8 @@ mod tests {
     #[test]
     fn books_balance_to_the_sample() {
         let book = Book { written: 5, received: 5, recorded: 5, queried: 5, ..Book::default() };
-        assert!(book.balances());
+        assert!(book.balances() && Book { written: 0, ..book.clone() }.balances());
+        assert!(!Book { written: book.written + 1, ..book.clone() }.balances());
         assert!(!Book { queried: 4, ..book.clone() }.balances());
         assert!(Book { queried: 0, ruled: true, ..book.clone() }.balances());
         let part = Book { recorded: 3, queried: 3, ..book.clone() };

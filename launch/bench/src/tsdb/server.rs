@@ -1,7 +1,6 @@
 //! One database at work: a process with a folder of its own.
 
 use std::fs::File;
-use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};

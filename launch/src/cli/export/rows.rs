@@ -8,9 +8,10 @@ use std::sync::Arc;
 use anyhow::{Context, bail};
 use serde_json::json;
 use tidewire_files::Draft;
+use tidewire_qos::names::find;
 use tidewire_query::arrow::datatypes::{Field, Schema, SchemaRef};
 use tidewire_query::{Engine, Sight};
-use tidewire_store::{StoreReader, TableName};
+use tidewire_store::{Order, StoreReader, TableName};
 
 use super::Args;
 use super::encode::{Format, Writer};
@@ -64,15 +65,8 @@ pub fn one(args: &Args, format: Format, json: bool) -> anyhow::Result<()> {
     }
     let engine = Engine::open(&args.dir)?;
     let mut progress = Progress::new(json);
-    let written = write(
-        &engine,
-        &reader,
-        source.as_ref(),
-        args.sql.as_deref(),
-        format,
-        &args.output,
-        &mut progress,
-    )?;
+    let written =
+        write(&engine, &reader, source.as_ref(), args, format, &args.output, &mut progress)?;
     tell(&[written], &args.dir, json)
 }
 
@@ -90,18 +84,26 @@ pub fn all(args: &Args, format: Format, json: bool) -> anyhow::Result<()> {
             name.push('_');
         }
         let file = dir.join(format!("{name}.{}", format.ending()));
-        all.push(write(&engine, &reader, Some(&source), None, format, &file, &mut progress)?);
+        all.push(write(&engine, &reader, Some(&source), args, format, &file, &mut progress)?);
     }
     tell(&all, &args.dir, json)
 }
 
 /// The tables and topics of these names; all if there are none.
 pub fn chosen(reader: &StoreReader, names: &[String]) -> anyhow::Result<Vec<Source>> {
-    let topics = reader.topics();
+    let (topics, catalog) = (reader.topics(), reader.tables().catalog().clone());
+    let on_bus = |name: &String| {
+        let topic = find(topics.iter().map(|it| &*it.meta.name), name);
+        topic
+            .filter(|_| !catalog.tables.contains(&TableName::new(&**name)))
+            .unwrap_or(name)
+            .to_owned()
+    };
+    let names: Vec<String> = names.iter().map(on_bus).collect();
     let topics =
         topics.iter().filter(|topic| topic.samples > 0 || names.contains(&topic.meta.name));
     let topics: Vec<String> = topics.map(|topic| topic.meta.name.clone()).collect();
-    let tables = reader.tables().catalog().named(topics.iter().map(String::as_str));
+    let tables = catalog.named(topics.iter().map(String::as_str));
     let tables =
         tables.into_iter().map(|named| Source { title: named.title, table: Some(named.name) });
     let topics = topics.into_iter().map(|title| Source { title, table: None });
@@ -123,14 +125,24 @@ fn write(
     engine: &Engine,
     reader: &StoreReader,
     source: Option<&Source>,
-    sql: Option<&str>,
+    args: &Args,
     format: Format,
     file: &Path,
     progress: &mut Progress,
 ) -> anyhow::Result<Written> {
-    let (sql, tags) = match (source, sql) {
+    if args.period.order() == Some(Order::Reception) {
+        bail!("rows are written by their column `time`: leave out --order, or use --sql");
+    }
+    let (from, to) = args.period.times()?;
+    let limits = [(">=", from), ("<", to)].into_iter();
+    let limits: Vec<String> = limits
+        .filter_map(|(op, time)| Some(format!("time {op} to_timestamp_nanos({})", time?)))
+        .collect();
+    let period =
+        if limits.is_empty() { String::new() } else { format!(" WHERE {}", limits.join(" AND ")) };
+    let (sql, tags) = match (source, args.sql.as_deref()) {
         (Some(source), _) => (
-            format!("SELECT * FROM {} ORDER BY time", output::quoted(&source.title)),
+            format!("SELECT * FROM {}{period} ORDER BY time", output::quoted(&source.title)),
             tags(engine, reader, source)?,
         ),
         (None, sql) => (sql.unwrap_or_default().to_owned(), BTreeSet::new()),

@@ -9,15 +9,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use super::bus::Bus;
 use super::failure::{self, Usage};
 use super::output;
+use super::period::Period;
 use super::progress::Progress;
 use super::recorded;
+use super::ros::Names;
 use super::time;
 use crate::node::Stop;
 use keyboard::Keyboard;
+use tidewire_qos::names::ROS_CLOCK;
 use tidewire_replay::{Controls, Progress as Now, Remap, ReplayError, ReplayOptions, Summary};
-
-/// ROS 2's.
-const CLOCK: &str = "rt/clock";
 
 /// `tidewire replay`.
 #[derive(Debug, clap::Args)]
@@ -76,7 +76,7 @@ pub struct Args {
     #[arg(long, num_args = 0..=1, default_missing_value = "40", value_name = "HZ")]
     pub clock: Option<f64>,
     /// Topic of --clock
-    #[arg(long, default_value = CLOCK, value_name = "TOPIC")]
+    #[arg(long, default_value = ROS_CLOCK, value_name = "TOPIC")]
     pub clock_topic: String,
     /// Write a sample only when all RELIABLE readers are done with the one before
     #[arg(long)]
@@ -84,6 +84,10 @@ pub struct Args {
     /// QoS by topic, in a YAML file as `ros2 bag play` takes it
     #[arg(long, value_name = "FILE")]
     pub qos_profile_overrides_path: Option<PathBuf>,
+    #[command(flatten)]
+    pub period: Period,
+    #[command(flatten)]
+    pub names: Names,
     #[command(flatten)]
     pub bus: Bus,
 }
@@ -99,6 +103,15 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     }
     let (controls, paused) = (Controls::default(), Arc::new(AtomicBool::new(args.start_paused)));
     let options = options(args, &controls, json)?;
+    if let Ok(domain) = std::env::var("ROS_DOMAIN_ID")
+        && !args.names.ros
+        && args.bus.domain == 0
+        && domain.parse::<u16>().is_ok_and(|domain| domain != 0)
+    {
+        output::note(&format!(
+            "note: this plays into domain 0; with --ros it is ROS_DOMAIN_ID, {domain}"
+        ));
+    }
     let keyboard = match args.disable_keyboard_controls {
         true => None,
         false => Keyboard::new(&controls, &paused)?,
@@ -108,7 +121,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             "--start-paused: nobody could end the pause, as no keys are read; add --control TOPIC";
         return Err(Usage(text.to_owned()).into());
     }
-    if args.clock.is_none() && args.clock_topic != CLOCK {
+    if args.clock.is_none() && args.clock_topic != ROS_CLOCK {
         output::note("--clock-topic does nothing without --clock");
     }
     let stop = keyboard.as_ref().map_or_else(Stop::at_keyboard, |keys| Ok(keys.stop()))?;
@@ -155,17 +168,26 @@ fn options(args: &Args, controls: &Controls, json: bool) -> anyhow::Result<Repla
     let remap: Result<Vec<Remap>, String> = args.remap.iter().map(|text| text.parse()).collect();
     let dirs = args.dirs.iter().map(|dir| recorded::folder(dir, json));
     let mut dirs = dirs.collect::<anyhow::Result<Vec<_>>>()?.into_iter();
+    let (from, to) = args.period.times()?;
+    let on_bus = |names: &[String]| names.iter().map(|name| args.names.on_bus(name)).collect();
+    let mut remap = remap.map_err(Usage)?;
+    for Remap { from, to } in &mut remap {
+        (*from, *to) = (args.names.on_bus(from), args.names.on_bus(to));
+    }
     Ok(ReplayOptions {
+        from,
+        to,
+        order: args.period.order(),
         dir: dirs.next().unwrap_or_default(),
         with: dirs.collect(),
         rate: args.rate,
         loop_: args.loop_,
         start_offset: args.start_offset,
         end_offset: args.end_offset,
-        topics: args.topics.clone(),
+        topics: on_bus(&args.topics),
         regex: args.regex.clone(),
-        exclude: args.exclude.clone(),
-        remap: remap.map_err(Usage)?,
+        exclude: on_bus(&args.exclude),
+        remap,
         qos: args.bus.qos.clone(),
         qos_profile_overrides_path: args.qos_profile_overrides_path.clone(),
         keep_timestamps: args.keep_timestamps,

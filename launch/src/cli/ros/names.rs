@@ -3,6 +3,7 @@
 
 use tidewire_bus::TopicInfo;
 use tidewire_bus::select::is_ros_service;
+use tidewire_qos::names::{ros_topic, ros_type};
 
 /// Before the topics of ROS 2; services and actions have other prefixes.
 const PREFIX: &str = "rt/";
@@ -10,7 +11,7 @@ const PREFIX: &str = "rt/";
 /// Whether names are ROS 2's.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub struct Names {
-    /// Names are ROS 2's: /chatter for rt/chatter
+    /// Names are ROS 2's: /chatter for rt/chatter; ROS_DOMAIN_ID and AMENT_PREFIX_PATH count
     #[arg(long)]
     pub ros: bool,
 }
@@ -26,21 +27,12 @@ impl Names {
 
     /// A topic's name as a person sees it.
     pub fn topic(self, name: &str) -> String {
-        match name.strip_prefix(PREFIX) {
-            Some(rest) if self.ros => format!("/{rest}"),
-            _ => name.to_owned(),
-        }
+        ros_topic(name).filter(|_| self.ros).unwrap_or(name).to_owned()
     }
 
     /// A type's name as a person sees it.
     pub fn ty(self, name: &str) -> String {
-        let parts: Vec<&str> = name.split("::").collect();
-        match parts.as_slice() {
-            [package, kind, "dds_", name] if self.ros => {
-                format!("{package}/{kind}/{}", name.strip_suffix('_').unwrap_or(name))
-            }
-            _ => name.to_owned(),
-        }
+        ros_type(name).filter(|_| self.ros).unwrap_or_else(|| name.to_owned())
     }
 
     /// The bus's name of a type that its IDL calls `name`.

@@ -10,7 +10,7 @@ use super::{TYPE_PATIENCE, budget, watch};
 use crate::cli::bus::Bus;
 use crate::cli::idl::describe;
 use crate::cli::output::{self, paint, plain, plain_lines};
-use crate::cli::ros::{Graph, Names};
+use crate::cli::ros::{Names, read_graph};
 use crate::cli::time;
 use crate::node::Stop;
 
@@ -41,7 +41,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         let others = watch::others(&topics, &name);
         bail!("no topic `{name}` in domain {}; {others}", args.bus.domain);
     }
-    let graph = Graph::read(&participant, &topics, &stop)?;
+    let graph = read_graph(&participant, &topics, &stop)?;
     let alone = found.len() == 1;
     let mut values = Vec::new();
     for topic in found {

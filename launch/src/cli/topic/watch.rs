@@ -196,16 +196,7 @@ fn distance(a: &str, b: &str) -> usize {
 }
 
 /// A reader that matches the topic's first writer, unless a profile says otherwise.
-pub fn reader(
-    participant: &Participant,
-    info: &TopicInfo,
-    profile: Option<&Profile>,
-) -> anyhow::Result<RawReader> {
-    let (raw, qos) = wanted(info, profile);
-    Ok(participant.raw_reader(&raw, &qos)?)
-}
-
-/// As [`reader`], one that tells instances apart where the type is known.
+/// It tells instances apart where the type is known.
 pub fn reader_of(
     participant: &Participant,
     info: &TopicInfo,
