@@ -6,6 +6,11 @@ bag DIR [HOW]   a bag of ROS 2 in an SQLite file: thirty texts and ten points.
                 torn            its writer dies: the last ten texts are in the log beside the file alone
 events FILE     MCAP with two events of a service, described by the text of the service
 many FILE       MCAP with 40,000 texts of 1 KB in two topics
+latched FILE    MCAP with 20 texts, 50 ms apart, after a /tf_static that was written an hour before it was recorded
+mounts FILE     the same with two messages on /tf_static
+ties FILE       MCAP with 20 texts of one time, in two topics by turns
+short FILE      MCAP with a message on /rosout whose schema has its first byte alone
+read DIR        the messages of a bag, a JSON list in each line: topic, type, type hash
 protobuf FILE   MCAP with three Protobuf messages, one in JSON that a schema describes, and one of which nothing is said
 """
 
@@ -25,7 +30,7 @@ from google.protobuf import (
     timestamp_pb2,
 )
 from mcap.writer import Writer as McapWriter
-from rosbags.rosbag2 import CompressionFormat, CompressionMode, Writer
+from rosbags.rosbag2 import CompressionFormat, CompressionMode, Reader, Writer
 from rosbags.typesys import Stores, get_types_from_msg, get_typestore
 
 START = 1_700_000_000_000_000_000
@@ -114,6 +119,60 @@ def many(path: str) -> None:
         writer.finish()
 
 
+LATCHED = """\
+- {history: 1, depth: 1, reliability: 1, durability: 1, deadline: {sec: 0, nsec: 0}, lifespan: {sec: 0, nsec: 0}, liveliness: 1,
+   liveliness_lease_duration: {sec: 0, nsec: 0}, avoid_ros_namespace_conventions: false}
+"""
+
+
+def ros_mcap(path: str, messages: list[tuple[str, Any, int, int]], schema: str = "") -> None:
+    """Writes messages, each with its topic, its time of reception and that of publication."""
+    with open(path, "wb") as file:
+        writer, channels = McapWriter(file), {}
+        writer.start("ros2")
+        for topic, message, logged, published in messages:
+            name = message.__msgtype__
+            if topic not in channels:
+                known = writer.register_schema(name, "ros2msg", (schema or STORE.generate_msgdef(name, ros_version=2)[0]).encode())
+                qos = {"offered_qos_profiles": LATCHED} if topic == "/tf_static" else {}
+                channels[topic] = writer.register_channel(topic, "cdr", known, qos)
+            writer.add_message(channels[topic], logged, bytes(STORE.serialize_cdr(message, name)), published)
+        writer.finish()
+
+
+def latched(path: str, statics: int = 1) -> None:
+    kinds: Any = STORE.types
+    static = ("/tf_static", kinds["tf2_msgs/msg/TFMessage"]([]), START, START - 3600 * 10**9)
+    times = [START + at * 50_000_000 for at in range(1, 21)]
+    ros_mcap(path, [*[static] * statics, *(("/chatter", kinds["std_msgs/msg/String"](str(at)), time, time) for at, time in enumerate(times, 1))])
+
+
+def mounts(path: str) -> None:
+    latched(path, 2)
+
+
+def ties(path: str) -> None:
+    kinds: Any = STORE.types
+    ros_mcap(path, [(("/b", "/a")[at % 2], kinds["std_msgs/msg/String"](str(at)), START, START - at) for at in range(20)])
+
+
+def short(path: str) -> None:
+    kinds: Any = STORE.types
+    line = kinds["rcl_interfaces/msg/Log"](kinds["builtin_interfaces/msg/Time"](7, 8), 20, "talker", "hello", "talker.cpp", "main", 3)
+    ros_mcap(path, [("/rosout", line, START, START)], "uint8 level")
+
+
+def read(path: str) -> None:
+    """Decodes each message by the definition in the bag alone."""
+    with Reader(path) as reader:
+        store = get_typestore(Stores.EMPTY)
+        for connection in reader.connections:
+            store.register(get_types_from_msg(connection.msgdef.data, connection.msgtype))
+        for connection, _, data in reader.messages():
+            store.deserialize_cdr(data, connection.msgtype)
+            print(json.dumps([connection.topic, connection.msgtype, connection.digest]))
+
+
 NOTE = {
     "type": "object",
     "properties": {
@@ -178,4 +237,4 @@ def protobuf(path: str) -> None:
 
 
 if __name__ == "__main__":
-    {"bag": bag, "events": events, "many": many, "protobuf": protobuf}[sys.argv[1]](*sys.argv[2:])
+    {it.__name__: it for it in (bag, events, many, latched, mounts, ties, short, read, protobuf)}[sys.argv[1]](*sys.argv[2:])

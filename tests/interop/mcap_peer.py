@@ -41,7 +41,7 @@ def plain(value: Any) -> Any:
     """A message as JSON has it."""
     if hasattr(value, "__slots__"):
         return {name: plain(getattr(value, name)) for name in value.__slots__}
-    if isinstance(value, (list, tuple)):
+    if isinstance(value, (list, tuple, bytes)):
         return [plain(item) for item in value]
     return value
 

@@ -2,10 +2,12 @@
 
 write FILE   what a robot logs
 read FILE    the points of all curves, a JSON list in each line: entity, time in ns since 1970, value
+last FILE    the last value of each entity and component, as one JSON object; bytes and many points by their checksum
 """
 
 import json
 import sys
+import zlib
 
 import numpy as np
 import rerun as rr
@@ -39,4 +41,22 @@ def read(file):
                 print(json.dumps([str(chunk.entity_path), time.as_py(), *values.as_py()]))
 
 
-{"write": write, "read": read}[sys.argv[1]](sys.argv[2])
+def last(file):
+    found = {}
+    for chunk in rr.experimental.RrdReader(file).stream():
+        batch, entity = chunk.to_record_batch(), str(chunk.entity_path).split("/", 2)[-1]
+        times = batch["time"].cast("int64").to_pylist() if "time" in batch.schema.names else [0] * len(batch)
+        for name in (field.name for field in batch.schema if field.metadata[b"rerun:kind"] == b"data"):
+            rows = [(time, values) for time, values in zip(times, batch[name], strict=True) if values.is_valid]
+            key = f"{entity} {name}"
+            found[key] = [max(rows + found.get(key, []), key=lambda it: it[0])]
+
+    def plain(name, values):
+        if name.endswith((":buffer", ":blob", ":data")):
+            return zlib.crc32(bytes(values[0]))
+        return zlib.crc32(np.array(values, "<f4").tobytes()) if len(values) > 1000 else values
+
+    print(json.dumps({name: plain(name, values.as_py()) for name, [(_, values)] in found.items()}, default=str))
+
+
+{"write": write, "read": read, "last": last}[sys.argv[1]](sys.argv[2])

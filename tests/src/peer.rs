@@ -30,7 +30,7 @@ impl Peer {
     /// # Panics
     /// That release is not installed.
     pub fn ros_command(release: &str, domain: u16, args: &[&str]) -> Command {
-        let python = Self::venv().join(format!("ros-{release}/bin/python"));
+        let python = Self::ros_prefix(release).join("bin/python");
         assert!(python.exists(), "{} is missing; run deploy/setup.sh test", python.display());
         let mut command = Command::new(python);
         command.arg("-B").arg(root().join("tests/interop/ros/nodes.py")).args(args);
@@ -39,6 +39,11 @@ impl Peer {
         // Fast DDS leaves its shared memory behind when it is killed, and Tidewire does not use it.
         command.env("FASTDDS_BUILTIN_TRANSPORTS", "UDPv4");
         command
+    }
+
+    /// Where a release of ROS 2 is installed.
+    pub fn ros_prefix(release: &str) -> PathBuf {
+        Self::venv().join(format!("ros-{release}"))
     }
 
     /// A program of the system, or one that `deploy/setup.sh test` has unpacked; `None` if there is neither.

@@ -1,4 +1,4 @@
-"""Nodes of real ROS 2: `nodes.py robot`, `nodes.py panel`, `nodes.py listener TOPIC...`.
+"""Nodes of real ROS 2: `nodes.py ROLE ARGUMENT...`, with a role of `ROLES`.
 
 Each prints JSON lines, the first with the event `ready`, and runs the commands on its standard input until that ends.
 """
@@ -13,10 +13,14 @@ import zlib
 
 import numpy
 import rclpy
-from geometry_msgs.msg import TransformStamped
+import scene
+from geometry_msgs.msg import PointStamped, TransformStamped
 from rclpy.action import ActionClient, ActionServer
 from rclpy.duration import Duration
-from rclpy.qos import DurabilityPolicy, QoSProfile
+from rclpy.qos import DurabilityPolicy, QoSProfile, qos_profile_sensor_data
+from rclpy.serialization import serialize_message
+from rclpy.time import Time
+from rosgraph_msgs.msg import Clock
 from sensor_msgs.msg import Image, Imu, JointState
 from std_msgs.msg import String
 from std_srvs.srv import SetBool
@@ -89,6 +93,16 @@ def result(future):
     return future.result()
 
 
+def await_subscribers(publishers, count=1):
+    until("subscribers", lambda: all(it.get_subscription_count() >= count for it in publishers))
+    # A match on this side does not tell that the subscriber has matched too, and ROS 2 cannot wait for that.
+    time.sleep(2)
+
+
+def await_acknowledgements(publishers):
+    assert all(it.wait_for_all_acked(Duration(seconds=TIMEOUT)) for it in publishers)
+
+
 def robot(node):
     calls = []
 
@@ -118,14 +132,12 @@ def robot(node):
 
     def publish(*topics):
         topics = topics or list(TOPICS)
-        until("subscribers", lambda: all(publishers[it].get_subscription_count() for it in topics))
-        # A match on this side does not tell that the subscriber has matched too, and ROS 2 cannot wait for that.
-        time.sleep(2)
+        await_subscribers([publishers[it] for it in topics])
         for topic in topics:
             while len(sent[topic]) < TOPICS[topic][2]:
                 send(topic)
                 time.sleep(0.1 if topic == "/camera" else 0.005)
-        assert all(it.wait_for_all_acked(Duration(seconds=TIMEOUT)) for it in publishers.values())
+        await_acknowledgements(publishers.values())
         emit("published", messages=sent)
 
     def silence():
@@ -162,13 +174,150 @@ def listener(node, *topics):
             time.sleep(0.01)
         emit("taken", messages={topic: plain(it) for topic, it in got.items()})
 
+    def graph():
+        """The other nodes, and whether each publisher of the first topic has the type hash of ROS 2."""
+
+        def others():
+            return [it for it in node.get_node_names() if it != node.get_name()]
+
+        def publishes(name):
+            return topics[0] in dict(node.get_publisher_names_and_types_by_node(name, "/"))
+
+        until("a node that publishes", lambda: any(map(publishes, others())))
+        own = node.get_subscriptions_info_by_topic(topics[0])[0].topic_type_hash.value
+        emit("graph", nodes=others(), hashes=[it.topic_type_hash.value == own for it in node.get_publishers_info_by_topic(topics[0])])
+
+    return {"take": take, "graph": graph}
+
+
+def simulator(node):
+    """Its time begins at 1,000 s."""
+    clock, point = node.create_publisher(Clock, "/clock", 10), node.create_publisher(PointStamped, "/point", 50)
+    began = time.monotonic()
+
+    def now():
+        return Time(seconds=1000 + time.monotonic() - began).to_msg()
+
+    node.create_timer(0.01, lambda: clock.publish(Clock(clock=now())))
+
+    def publish(subscribers):
+        await_subscribers([point], int(subscribers))
+        for _ in range(20):
+            made = PointStamped()
+            made.header.stamp = now()
+            point.publish(made)
+            time.sleep(0.05)
+        await_acknowledgements([point])
+        emit("published")
+
+    return {"publish": publish}
+
+
+def follower(node):
+    """It has `use_sim_time`."""
+    node.set_parameters([rclpy.Parameter("use_sim_time", value=True)])
+    points = []
+    node.create_subscription(PointStamped, "/point", points.append, 50)
+
+    def take():
+        until("the points and a time", lambda: len(points) >= 20 and node.get_clock().now().nanoseconds)
+        emit("taken", points=len(points), seconds=node.get_clock().now().nanoseconds / 1e9)
+
     return {"take": take}
+
+
+def mixed(node):
+    """Two publishers with different QoS on each topic; the weaker ones come first."""
+    weak = [node.create_publisher(String, "/state", qos_profile_sensor_data), node.create_publisher(String, "/frames", 10)]
+
+    def publish():
+        await_subscribers(weak)
+        strong = [node.create_publisher(String, "/state", 100), node.create_publisher(String, "/frames", LATCHED)]
+        await_subscribers(strong)
+        for number in range(20):
+            weak[0].publish(String(data=f"best effort {number}"))
+            strong[0].publish(String(data=f"reliable {number}"))
+            time.sleep(0.01)
+        weak[1].publish(String(data="volatile"))
+        strong[1].publish(String(data="latched"))
+        await_acknowledgements(strong)
+        emit("published")
+
+    return {"publish": publish}
+
+
+def demanding(node):
+    """It asks for the stronger QoS of `mixed`."""
+    state, frames = [], []
+    node.create_subscription(String, "/state", lambda it: state.append(it.data), 100)
+    node.create_subscription(String, "/frames", lambda it: frames.append(it.data), LATCHED)
+
+    def take():
+        until("the messages", lambda: len(state) >= 20 and frames)
+        emit("taken", state=state, frames=frames)
+
+    return {"take": take}
+
+
+def camera(node):
+    publisher = node.create_publisher(Image, "/camera", 10)
+    frame = serialize_message(Image(height=1080, width=1920, step=5760, encoding="rgb8", data=array.array("B", bytes(1080 * 5760))))
+
+    def publish(frames):
+        await_subscribers([publisher])
+        for _ in range(int(frames)):
+            publisher.publish(frame)
+            await_acknowledgements([publisher])
+        emit("published")
+
+    return {"publish": publish}
+
+
+def once(_):
+    def publish(count):
+        """Each from a new participant."""
+        for number in range(int(count)):
+            context = rclpy.Context()
+            rclpy.init(context=context)
+            node = rclpy.create_node("short_lived", context=context)
+            publisher = node.create_publisher(String, "/once", 10)
+            await_subscribers([publisher])
+            publisher.publish(String(data=str(number)))
+            await_acknowledgements([publisher])
+            node.destroy_node()
+            rclpy.shutdown(context=context)
+        emit("published")
+
+    return {"publish": publish}
+
+
+def rover(node):
+    """Every kind of message that the viewer draws."""
+    kinds = {topic: type(made) for topic, made in scene.messages(0, Time().to_msg()).items()}
+    publishers = {topic: node.create_publisher(kind, topic, LATCHED if topic in scene.LATCHED else 100) for topic, kind in kinds.items()}
+
+    def publish(subscribers, steps):
+        await_subscribers(publishers.values(), int(subscribers))
+        for step in range(int(steps)):
+            messages = scene.messages(step, node.get_clock().now().to_msg())
+            for topic, made in messages.items():
+                if step == 0 or topic not in scene.LATCHED:
+                    publishers[topic].publish(made)
+            time.sleep(0.1)
+        node.get_logger().warning("the battery is low")
+        await_acknowledgements(publishers.values())
+        emit("published", last=scene.shapes(messages))
+
+    return {"publish": publish}
+
+
+ROLES = {it.__name__: it for it in (robot, panel, listener, simulator, follower, mixed, demanding, camera, once, rover)}
 
 
 def main():
     rclpy.init()
     node = rclpy.create_node(sys.argv[1])
-    commands = {"robot": robot, "panel": panel, "listener": listener}[sys.argv[1]](node, *sys.argv[2:])
+    commands = ROLES[sys.argv[1]](node, *sys.argv[2:])
     threading.Thread(target=rclpy.spin, args=[node], daemon=True).start()
     emit("ready")
     for line in sys.stdin:

@@ -24,6 +24,12 @@ macro_rules! beside_both_releases {
     };
 }
 
+mod bags;
+mod foxglove;
+mod record;
+mod replay;
+mod view;
+
 beside_both_releases!(
     a_robot_is_recorded_queried_and_replayed,
     a_robot_that_keeps_to_localhost_is_found,
@@ -51,6 +57,19 @@ fn sql(dir: &Path, statement: &str) -> Value {
     say(&["query", "-d", text(dir), "--json", statement]).fine().json()
 }
 
+/// The lines of JSON that a script of `tests/interop` prints.
+fn python(script: &str, args: &[&str]) -> Vec<Value> {
+    let said = Said::of(Peer::python(script).args(args)).fine();
+    said.out.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+/// A file that `bag_peer.py` writes.
+fn bag(scratch: &Path, case: &str) -> String {
+    let file = text(&scratch.join(format!("{case}.mcap"))).to_owned();
+    python("bag_peer.py", &[case, &file]);
+    file
+}
+
 fn call(panel: &Child) {
     let called = ask(panel, "call", "called");
     assert_eq!((&called["braked"], &called["counted"]), (&json!(true), &json!([0, 1, 1, 2])));
@@ -67,12 +86,13 @@ fn assert_heard(listener: &Child, topics: &[&str], sent: &Value) {
     }
 }
 
-/// Topics of services on which a participant that is not ROS 2's has an endpoint.
+/// Topics of services on which a participant that is not ROS 2's has an endpoint. A recorder is a proper client of one.
 fn services_touched(bus: &Participant) -> Vec<String> {
     const FAST_DDS: [u8; 2] = [1, 15];
     let topics = bus.topics().into_iter().filter(|topic| {
         let mut endpoints = topic.readers.iter().chain(&topic.writers);
         ["rq/", "rr/"].iter().any(|prefix| topic.name.starts_with(prefix))
+            && !topic.name.contains("/get_type_description")
             && endpoints.any(|it| it.guid.prefix()[..2] != FAST_DDS)
     });
     topics.map(|topic| topic.name).collect()
@@ -99,6 +119,10 @@ fn a_robot_is_recorded_queried_and_replayed(release: &str) {
     let chatter = r#"SELECT data FROM "rt/chatter" ORDER BY time"#;
     assert_eq!(sql(&dir, chatter), sent["/chatter"]);
     assert_eq!(sql(&dir, r#"SELECT count(*) n FROM "rt/tf_static""#), json!([{ "n": 1 }]));
+    // Its type comes from the node.
+    let custom = r#"SELECT point, sum(alignment_check) n FROM "/custom" GROUP BY point"#;
+    assert_eq!(sql(&dir, custom), json!([{ "point": "/robot", "n": 190 }]));
+    assert_exports_open(&dir, &sent);
     let listed = say(&["info", text(&dir), "--json"]).fine().out;
     assert!(!listed.contains("\"rq/") && !listed.contains("\"rr/"), "{listed}");
 
@@ -109,6 +133,28 @@ fn a_robot_is_recorded_queried_and_replayed(release: &str) {
     call(&panel);
     let calls = ask(&robot, "calls", "calls");
     assert_eq!(calls["calls"], json!(["brake", "count", "brake", "count"]), "the panel's alone");
+}
+
+/// In `mcap-ros2-support` and in `rosbags`, with nothing but the definitions in the files.
+fn assert_exports_open(dir: &Path, sent: &Value) {
+    let (file, bag) = (dir.with_extension("mcap"), dir.with_file_name("bag"));
+    say(&["export", "-d", text(dir), "-o", text(&bag), "--bag"]).fine();
+    let read = python("bag_peer.py", &["read", text(&bag)]);
+    for topic in TOPICS {
+        let own: Vec<&Value> = read.iter().filter(|message| message[0] == topic).collect();
+        assert_eq!(own.len(), sent[topic].as_array().unwrap().len(), "{topic}");
+        assert!(own[0][2].as_str().unwrap().starts_with("RIHS01_"), "{}", own[0]);
+    }
+    let (again, feedback) = (dir.with_file_name("again"), "/count/_action/feedback");
+    say(&["import", text(&bag), "-d", text(&again)]).fine();
+    let all = format!(r#"SELECT * FROM "{feedback}""#);
+    assert_eq!(sql(&again, &all), sql(dir, &all));
+    let topics = ["--topic", "/custom", "--topic", "/imu"];
+    say(&[&["export", "-d", text(dir), "-o", text(&file)], &topics[..]].concat()).fine();
+    let read = python("mcap_peer.py", &["read", text(&file)]);
+    let values = |topic| read.iter().filter(move |it| it["topic"] == topic).map(|it| &it["value"]);
+    assert_eq!(json!(values("/imu").collect::<Vec<_>>()), sent["/imu"]);
+    assert_eq!(values("/custom").nth(7).unwrap()["int32_values"], json!([7, -1]));
 }
 
 fn a_robot_that_keeps_to_localhost_is_found(release: &str) {

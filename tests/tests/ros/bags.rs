@@ -1,0 +1,92 @@
+//! Bags that other programs wrote, and the types that Tidewire ships.
+
+use serde_json::{Value, json};
+use tidewire_tests::{Peer, Web, say, text, until};
+
+use super::{bag, python, sql};
+
+#[test]
+fn messages_of_one_time_keep_the_order_of_the_file() {
+    let scratch = tempfile::tempdir().unwrap();
+    let (file, copy) = (bag(scratch.path(), "ties"), scratch.path().join("copy.mcap"));
+    let dir = scratch.path().join("run");
+    say(&["import", &file, "-d", text(&dir)]).fine();
+    let exported = |more: &[&str]| -> Vec<u32> {
+        say(&[&["export", "-d", text(&dir), "-o", text(&copy)], more].concat()).fine();
+        let read = python("mcap_peer.py", &["read", text(&copy)]);
+        read.iter().map(|it| it["value"]["data"].as_str().unwrap().parse().unwrap()).collect()
+    };
+    assert_eq!(exported(&[]), (0..20).collect::<Vec<_>>());
+    assert_eq!(exported(&["--order", "source"]), (0..20).rev().collect::<Vec<_>>());
+}
+
+#[test]
+fn a_schema_that_leaves_most_of_a_message_unread_is_not_believed() {
+    let scratch = tempfile::tempdir().unwrap();
+    let dir = scratch.path().join("run");
+    say(&["import", &bag(scratch.path(), "short"), "-d", text(&dir)]).tells(&["does not fit"]);
+    let line = sql(&dir, r#"SELECT level, msg FROM "/rosout""#);
+    assert_eq!(line, json!([{ "level": 20, "msg": "hello" }]));
+}
+
+#[test]
+fn retention_keeps_the_static_transforms() {
+    let scratch = tempfile::tempdir().unwrap();
+    let dir = scratch.path().join("run");
+    say(&["import", &bag(scratch.path(), "mounts"), "-d", text(&dir)]).fine();
+    say(&["compact", text(&dir)]).fine();
+    let count =
+        |topic: &str| sql(&dir, &format!(r#"SELECT count(*) n FROM "{topic}""#))[0]["n"].take();
+    let _server = Web::serve_with(&dir, &["--http", "127.0.0.1:0", "--keep", "/*=1d"]);
+    until("the texts have expired", || count("/chatter") == 0);
+    assert_eq!(count("/tf_static"), 2);
+}
+
+#[test]
+fn a_part_of_a_bag_has_the_static_transforms() {
+    let scratch = tempfile::tempdir().unwrap();
+    let (dir, part) = (scratch.path().join("run"), scratch.path().join("part"));
+    say(&["import", &bag(scratch.path(), "mounts"), "-d", text(&dir)]).fine();
+    say(&[
+        "export",
+        "-d",
+        text(&dir),
+        "-o",
+        text(&part),
+        "--bag",
+        "--from",
+        "2023-11-14T22:13:21Z",
+    ])
+    .fine();
+    let topics: Vec<Value> =
+        python("bag_peer.py", &["read", text(&part)]).iter().map(|it| it[0].clone()).collect();
+    assert_eq!(topics, ["/tf_static", "/tf_static", "/chatter"]);
+    assert_eq!(
+        sql(&dir, r#"SELECT max("/chatter".data) AS "last" FROM "/chatter""#),
+        json!([{ "last": "9" }])
+    );
+}
+
+#[test]
+fn the_shipped_messages_have_the_hashes_of_ros() {
+    let (types, mut compared) = (tidewire_types::registry(), 0);
+    for package in std::fs::read_dir(Peer::ros_prefix("kilted").join("share")).unwrap() {
+        let files = std::fs::read_dir(package.unwrap().path().join("msg")).into_iter().flatten();
+        for file in files.map(|it| it.unwrap().path()).filter(|it| text(it).ends_with(".json")) {
+            let own: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
+            let own = &own["type_hashes"][0];
+            let name = own["type_name"].as_str().unwrap();
+            // Discovery data is matched without a hash.
+            if let Some(ty) = types.get(name).filter(|_| !name.starts_with("rmw_dds_common/")) {
+                assert_eq!(
+                    json!(tidewire_types::ros::type_hash(&ty)),
+                    own["hash_string"],
+                    "{}",
+                    ty.name
+                );
+                compared += 1;
+            }
+        }
+    }
+    assert!(compared >= 100, "{compared} types");
+}

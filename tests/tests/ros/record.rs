@@ -1,0 +1,64 @@
+//! What `record --ros` takes from its options and its environment, and what it costs.
+
+use serde_json::json;
+use tidewire_bus::testing::free_domain;
+use tidewire_tests::{Child, Peer, say, text, tidewire};
+
+use super::{ask, on, sql, stop};
+
+beside_both_releases!(
+    names_and_variables_are_those_of_ros,
+    nodes_that_send_one_message_and_end_are_recorded,
+    a_camera_takes_bounded_memory
+);
+
+fn names_and_variables_are_those_of_ros(release: &str) {
+    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let dir = scratch.path().join("run");
+    let robot = Peer::ros(release, domain, &["robot"]);
+    let mut record =
+        tidewire(&["record", "--ros", "/imu", "/chatter", "/custom", "-o", text(&dir)]);
+    record.args(["--filter", "/custom:=alignment_check >= 15", "--max-hz", "/imu:=0.001"]);
+    record.env_remove("TIDEWIRE_DOMAIN").env("ROS_DOMAIN_ID", domain.to_string());
+    let recorder = Child::spawn(record.env("AMENT_PREFIX_PATH", Peer::ros_prefix(release)));
+    ask(&robot, "publish /imu /chatter /custom", "published");
+    stop(recorder);
+    let count =
+        |topic: &str| sql(&dir, &format!(r#"SELECT count(*) n FROM "{topic}""#))[0]["n"].take();
+    assert_eq!(["/imu", "/chatter", "/custom"].map(count), [1, 20, 5]);
+}
+
+#[test]
+fn the_recorder_of_a_launch_file_stops_beside_a_node_that_goes_on() {
+    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let (file, dir) = (scratch.path().join("robot.yaml"), scratch.path().join("runs"));
+    let nodes = "nodes:\n  recorder: {kind: record, params: {topics: [/clock]}}\n";
+    std::fs::write(&file, format!("version: 1\ndomain: {domain}\n{nodes}")).unwrap();
+    let _simulator = Peer::ros("kilted", domain, &["simulator"]);
+    let said = say(&["up", text(&file), "--for", "3s", "-o", text(&dir)]).fine();
+    assert!(said.out.contains("rt/clock"), "{said}");
+}
+
+fn nodes_that_send_one_message_and_end_are_recorded(release: &str) {
+    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let dir = scratch.path().join("run");
+    let recorder = Child::spawn(&mut on(domain, &["record", "--ros", "/once", "-o", text(&dir)]));
+    ask(&Peer::ros(release, domain, &["once"]), "publish 2", "published");
+    stop(recorder);
+    assert_eq!(sql(&dir, r#"SELECT count(DISTINCT data) n FROM "/once""#), json!([{ "n": 2 }]));
+}
+
+/// On Cyclone DDS. RustDDS also holds the fragments that came twice in the last seconds (`docs/dds.md`).
+fn a_camera_takes_bounded_memory(release: &str) {
+    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let dir = scratch.path().join("run");
+    let camera = Peer::ros(release, domain, &["camera"]);
+    let recorder = Child::spawn(&mut on(domain, &["record", "--ros", "/camera", "-o", text(&dir)]));
+    // 620 MB.
+    ask(&camera, "publish 100", "published");
+    let status = std::fs::read_to_string(format!("/proc/{}/status", recorder.pid())).unwrap();
+    let heap = status.split("RssAnon:").nth(1).unwrap().split_whitespace().next().unwrap();
+    assert!(heap.parse::<u32>().unwrap() < 500 << 10, "{heap} KiB");
+    stop(recorder);
+    assert_eq!(sql(&dir, r#"SELECT count(*) n FROM "/camera""#), json!([{ "n": 100 }]));
+}

@@ -1,0 +1,118 @@
+//! Time, QoS and the graph of a replay, as the users of rosbag2 expect them.
+
+use serde_json::{Value, json};
+use tidewire_bus::testing::free_domain;
+use tidewire_tests::{Child, PATIENCE, Peer, Said, say, text};
+
+use super::{ask, bag, on, python, stop};
+
+beside_both_releases!(
+    an_old_latched_message_delays_nothing,
+    the_clock_is_the_simulated_one,
+    each_writer_keeps_its_qos,
+    a_replay_is_one_node_with_type_hashes,
+);
+
+fn an_old_latched_message_delays_nothing(release: &str) {
+    let scratch = tempfile::tempdir().unwrap();
+    let dir = scratch.path().join("run");
+    say(&["import", &bag(scratch.path(), "latched"), "-d", text(&dir)]).fine();
+    let period = ["--from", "2023-11-14T22:13:20.5Z", "--to", "2023-11-14T22:13:20.7Z"];
+    for (options, texts) in [(&[][..], 1..21), (&["--order", "source"], 1..21), (&period, 10..14)] {
+        let domain = free_domain();
+        let listener = Peer::ros(release, domain, &["listener", "/chatter", "/tf_static"]);
+        let replay = [&["replay", text(&dir), "--wait", "30"], options].concat();
+        assert!(Child::spawn(&mut on(domain, &replay)).wait(2 * PATIENCE).success());
+        let heard = ask(&listener, &format!("take {} 1", texts.len()), "taken")["messages"].take();
+        let texts: Vec<Value> = texts.map(|it| json!({ "data": it.to_string() })).collect();
+        assert_eq!(
+            heard,
+            json!({ "/chatter": texts, "/tf_static": [{ "transforms": [] }] }),
+            "{options:?}"
+        );
+    }
+}
+
+fn the_clock_is_the_simulated_one(release: &str) {
+    /// The times that the simulator can have.
+    const SECONDS: std::ops::Range<f64> = 1000.0..1600.0;
+    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let dirs = ["simulated", "real"].map(|name| scratch.path().join(name));
+    let simulator = Peer::ros(release, domain, &["simulator"]);
+    let recorders = [
+        Child::spawn(&mut on(
+            domain,
+            &["record", "--ros", "/point", "--use-sim-time", "-o", text(&dirs[0])],
+        )),
+        Child::spawn(&mut on(
+            domain,
+            &["record", "--ros", "/point", "/clock", "-o", text(&dirs[1])],
+        )),
+    ];
+    ask(&simulator, "publish 2", "published");
+    recorders.into_iter().for_each(stop);
+    let file = scratch.path().join("simulated.mcap");
+    say(&["export", "-d", text(&dirs[0]), "-o", text(&file)]).fine();
+    let read = python("mcap_peer.py", &["read", text(&file)]);
+    let is_simulated = |it: &&Value| SECONDS.contains(&(it["logged"].as_f64().unwrap() / 1e9));
+    assert_eq!(read.iter().filter(is_simulated).count(), 20, "{read:?}");
+
+    for dir in &dirs {
+        let domain = free_domain();
+        let follower = Peer::ros(release, domain, &["follower"]);
+        Said::of(&mut on(domain, &["replay", text(dir), "--clock", "100", "--wait", "30"])).fine();
+        let taken = ask(&follower, "take", "taken");
+        assert!(SECONDS.contains(&taken["seconds"].as_f64().unwrap()), "{taken}");
+    }
+}
+
+fn each_writer_keeps_its_qos(release: &str) {
+    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let (dir, file) = (scratch.path().join("run"), scratch.path().join("run.mcap"));
+    let mixed = Peer::ros(release, domain, &["mixed"]);
+    let recorder =
+        Child::spawn(&mut on(domain, &["record", "--ros", "/state", "/frames", "-o", text(&dir)]));
+    ask(&mixed, "publish", "published");
+    stop(recorder);
+    say(&["export", "-d", text(&dir), "-o", text(&file)]).fine();
+
+    let state: Vec<String> = (0..20).map(|number| format!("reliable {number}")).collect();
+    for (path, dds) in [(&dir, "cyclone"), (&file, "cyclone"), (&dir, "rustdds")] {
+        let domain = free_domain();
+        let user = Peer::ros(release, domain, &["demanding"]);
+        let mut replay = on(domain, &["replay", text(path), "--dds", dds, "--wait", "30"]);
+        let said = Said::of(replay.env("XDG_CACHE_HOME", scratch.path())).fine();
+        let taken = ask(&user, "take", "taken");
+        assert_eq!(
+            (&taken["state"], &taken["frames"]),
+            (&json!(state), &json!(["latched"])),
+            "{dds}"
+        );
+        if dds == "rustdds" {
+            said.tells(&["USER_DATA"]);
+        }
+    }
+}
+
+fn a_replay_is_one_node_with_type_hashes(release: &str) {
+    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let dir = scratch.path().join("run");
+    let robot = Peer::ros(release, domain, &["robot"]);
+    // Without `--ros` the discovery data is recorded, too.
+    let recorder = Child::spawn(&mut on(domain, &["record", "-o", text(&dir)]));
+    ask(&robot, "publish /custom", "published");
+    stop(recorder);
+    // It has no hashes.
+    say(&["import", &bag(scratch.path(), "latched"), "-d", text(&scratch.path().join("bag"))])
+        .fine();
+
+    for (name, topic) in [("run", "/custom"), ("bag", "/chatter")] {
+        let (domain, dir) = (free_domain(), scratch.path().join(name));
+        let listener = Peer::ros(release, domain, &["listener", topic]);
+        let replay = Child::spawn(&mut on(domain, &["replay", text(&dir), "--loop"]));
+        let graph = ask(&listener, "graph", "graph");
+        assert_eq!(graph["nodes"], json!(["tidewire_replay"]));
+        assert_eq!(graph["hashes"], json!([true]));
+        stop(replay);
+    }
+}

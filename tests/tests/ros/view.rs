@@ -1,0 +1,36 @@
+//! What Rerun gets of a robot, read with its Python package.
+
+use tidewire_bus::testing::free_domain;
+use tidewire_tests::{Child, Peer, Said, say, text};
+
+use super::{ask, on, python, stop};
+
+beside_both_releases!(rerun_has_the_pixels_points_and_transforms_that_were_published);
+
+fn rerun_has_the_pixels_points_and_transforms_that_were_published(release: &str) {
+    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let path = |name: &str| text(&scratch.path().join(name)).to_owned();
+    let [dir, bag, live, exported, viewed] =
+        ["run", "run.mcap", "live.rrd", "exported.rrd", "viewed.rrd"].map(path);
+    let rover = Peer::ros(release, domain, &["rover"]);
+    let recorder = Child::spawn(&mut on(domain, &["record", "--ros", "-o", &dir]));
+    let viewer = Child::spawn(&mut on(domain, &["view", "--ros", "--save", &live]));
+    let published = ask(&rover, "publish 2 10", "published")["last"].take();
+    stop(recorder);
+    stop(viewer);
+    say(&["export", "-d", &dir, "-o", &exported]).fine();
+    say(&["export", "-d", &dir, "-o", &bag]).fine();
+    let mut view = on(domain, &["view", &bag, "--save", &viewed]);
+    Said::of(view.env("XDG_CACHE_HOME", scratch.path())).fine();
+    for file in [live, exported, viewed] {
+        let shown = python("rerun_peer.py", &["last", &file]).remove(0);
+        for (component, value) in published.as_object().unwrap() {
+            assert_eq!(shown[component], *value, "{component} in {file}");
+        }
+    }
+
+    // Most bytes are of point clouds.
+    let ours = say(&["compact", &dir, "--json"]).fine().json()["bytes_after"].as_u64().unwrap();
+    let theirs = std::fs::metadata(&bag).unwrap().len();
+    assert!(ours < theirs * 13 / 10, "{ours} bytes, and {theirs} as MCAP with zstd");
+}
