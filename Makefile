@@ -69,8 +69,9 @@ model: build ## record the demo's healthy plant and train the shipped models ane
 skab-model: build ## train launch/models/skab.twm from the anomaly-free SKAB recording
 	deploy/train-skab-model.sh "$(TIDEWIRE)"
 
-screenshot: build setup-test ## run the demo, take docs/demo.png from the Rerun viewer and docs/page.png from its page
+screenshot: build setup-test ## run the demo, take docs/demo.png and docs/robot.png from the Rerun viewer and docs/page.png from its page
 	deploy/screenshot.sh "$(TIDEWIRE)" docs/demo.png
+	deploy/robot-picture.sh "$(TIDEWIRE)" docs/robot.png
 	deploy/page-picture.sh "$(TIDEWIRE)" docs/page.png
 
 package: build ## pack the binary, man pages, completions, launch files and a systemd unit into packages/ (.deb, .tar.gz)

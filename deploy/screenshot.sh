@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the demo, then lets the native Rerun viewer draw it without a screen (Mesa's software Vulkan).
 #   deploy/screenshot.sh path/to/tidewire docs/demo.png [ARGUMENT:=VALUE...]
-# LAUNCH_FILE names another launch file than the demo's.
+# LAUNCH_FILE names another launch file than the demo's, and RRD a file to draw instead.
 set -euo pipefail
 tidewire=${1:?path of the tidewire binary}
 picture=$(realpath -m "${2:?path of the picture}")
@@ -30,13 +30,15 @@ if ! ldconfig -p | grep -q libEGL.so.1 || ! compgen -G '/usr/share/vulkan/icd.d/
   "${sudo[@]}" apt-get install -y -qq libegl1 mesa-vulkan-drivers libxkbcommon0 >&2
 fi
 
-say "running the demo for $seconds s"
-"$tidewire" up "${LAUNCH_FILE:-launch/demo.yaml}" --for "${seconds}s" -o "$scratch/recordings" \
-  "target:=save:$scratch/demo.rrd" "$@" >&2
+if [[ -z ${RRD:-} ]]; then
+  say "running the demo for $seconds s"
+  RRD=$scratch/demo.rrd
+  "$tidewire" up "${LAUNCH_FILE:-launch/demo.yaml}" --for "${seconds}s" -o "$scratch/recordings" "target:=save:$RRD" "$@" >&2
+fi
 
 say "drawing it"
 setsid "$venv/bin/rerun" --headless --window-size 1600x1000 --bind 127.0.0.1 --port "$port" \
-  "$scratch/demo.rrd" >"$scratch/viewer.log" 2>&1 &
+  "$RRD" >"$scratch/viewer.log" 2>&1 &
 viewer=$!
 "$venv/bin/python" - "$port" "$picture" <<'PY'
 import sys
