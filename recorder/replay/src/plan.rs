@@ -169,21 +169,19 @@ impl Plan {
         }
         let is_skipped =
             options.start_offset > 0.0 || options.from.is_some_and(|from| from > start);
-        let (start, end) = match (options.from.unwrap_or(i64::MIN), options.to.unwrap_or(i64::MAX))
-        {
-            (from, to) if from > last || to <= first || to <= from => {
-                let what = format!(
-                    "nothing was recorded then: the recording is from {} to {}",
-                    date(first),
-                    date(last)
-                );
-                return Err(ReplayError::Option {
-                    option: if to <= first { "to" } else { "from" },
-                    what,
-                });
-            }
-            (from, to) => (start.max(from), end.min(to - 1)),
-        };
+        let (from, to) = (options.from.unwrap_or(i64::MIN), options.to);
+        if from > last || to.is_some_and(|to| to <= first || to <= from) {
+            let what = format!(
+                "nothing was recorded then: the recording is from {} to {}",
+                date(first),
+                date(last)
+            );
+            return Err(ReplayError::Option {
+                option: if from > last { "from" } else { "to" },
+                what,
+            });
+        }
+        let (start, end) = (start.max(from), to.map_or(end, |to| end.min(to - 1)));
         let offers = Offers::new(options, &tracks)?;
         let held = if is_skipped {
             held(recordings, &tracks, &offers, start, &mut |error| damage.tell(&error))?

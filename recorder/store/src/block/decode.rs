@@ -223,7 +223,7 @@ mod tests {
         let many = BlockHeader { count: u32::MAX, ..header.clone() };
         assert!(read(&many, &data).is_err_and(|why| why.contains("more rows")));
         // A constant payload a thousand times over.
-        let (long, wide) = block(&[7; 20_000]);
+        let (long, wide) = block(&[7; 256]);
         let many = BlockHeader { count: MAX_ROWS as u32, ..long };
         assert!(read(&many, &wide).is_err_and(|why| why.contains("longer than")));
     }
