@@ -19,6 +19,8 @@
 #include <fastdds/dds/subscriber/Subscriber.hpp>
 #include <fastdds/dds/topic/Topic.hpp>
 #include <fastdds/dds/topic/TopicDataType.hpp>
+#include <fastrtps/utils/IPFinder.h>
+#include <fastrtps/utils/IPLocator.h>
 #include <fastrtps/utils/md5.h>
 
 #include "ros.hpp"
@@ -250,6 +252,25 @@ public:
     for (const auto &[name, file] : files) properties.emplace_back(name, "file://" + keys + "/" + file);
   }
 
+  // Debian's Fast DDS 2.9.1 aborts if a writer with history sends to a port before its statistics know that port. They know those
+  // of initial peers from the start.
+  static void name_ports(fdds::DomainParticipantQos &qos, unsigned domain) {
+    auto add = [&](const std::string &address, unsigned offset) {
+      rtps::Locator_t locator;
+      rtps::IPLocator::setIPv4(locator, address);
+      locator.port = 7400 + 250 * domain + offset;
+      qos.wire_protocol().builtin.initialPeersList.push_back(locator);
+    };
+    add("239.255.0.1", 0);
+    add("239.255.0.1", 1);
+    std::vector<rtps::IPFinder::info_IP> own;
+    rtps::IPFinder::getIPs(&own, true);
+    for (const auto &ip : own) {
+      if (ip.type != rtps::IPFinder::IP4 && ip.type != rtps::IPFinder::IP4_LOCAL) continue;
+      for (unsigned offset = 10; offset < 22; ++offset) add(ip.name, offset);
+    }
+  }
+
   void participant(unsigned domain, const std::string &name, const std::string &user_data) override {
     fdds::DomainParticipantQos qos = fdds::PARTICIPANT_QOS_DEFAULT;
     if (!name.empty()) qos.name(name.c_str());
@@ -257,6 +278,8 @@ public:
     // As Fast DDS's manual advises for large samples; the system may allow less.
     qos.transport().listen_socket_buffer_size = 4 << 20;
     if (!keys.empty()) secure(qos);
+    // The tests of ROS 2 have many short-lived participants.
+    if (user_data.rfind("enclave=", 0) == 0) name_ports(qos, domain);
     member = fdds::DomainParticipantFactory::get_instance()->create_participant(domain, qos);
     check(member, "create_participant");
     publisher = member->create_publisher(fdds::PUBLISHER_QOS_DEFAULT);
