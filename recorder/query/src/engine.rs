@@ -361,10 +361,7 @@ impl Drop for Engine {
     fn drop(&mut self) {
         // Statements that still run hold on to their files, also where the process ends before them.
         self.abandon();
-        // A plain drop would panic where the engine is dropped on another runtime's worker.
-        for runtime in self.runtime.take().into_iter().chain(self.hosting.take()) {
-            runtime.shutdown_background();
-        }
+        self.runtime.take().into_iter().chain(self.hosting.take()).for_each(shut_down);
     }
 }
 
@@ -430,6 +427,20 @@ pub(crate) fn threads(cancellation: Cancellation) -> Result<Runtime, QueryError>
         .enable_all()
         .build()
         .map_err(QueryError::Runtime)
+}
+
+/// Ends a runtime without waiting for it, also from a worker of another runtime.
+///
+/// IMPORTANT: not `shutdown_background`. It detaches threads while they exit, and glibc's `pthread_detach` then reads a stack that
+/// may be unmapped (glibc bug 19951). So another thread joins them, and that one is detached before it can exit.
+pub(crate) fn shut_down(runtime: Runtime) {
+    let (sender, receiver) = std::sync::mpsc::channel();
+    let join = move || drop(receiver.recv());
+    drop(std::thread::Builder::new().name("query-shutdown".into()).spawn(join));
+    if let Err(std::sync::mpsc::SendError(runtime)) = sender.send(runtime) {
+        // No thread could be started.
+        Runtime::shutdown_background(runtime);
+    }
 }
 
 /// The task died without an answer, which only a panic in it can cause.

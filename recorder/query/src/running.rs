@@ -9,7 +9,7 @@ use futures::TryStreamExt;
 use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::engine::{Answer, Inner, stopped, threads};
+use crate::engine::{Answer, Inner, shut_down, stopped, threads};
 use crate::limits::Cancellation;
 use crate::{QueryError, Sight};
 
@@ -91,9 +91,7 @@ impl Work {
 impl Drop for Work {
     fn drop(&mut self) {
         self.1.cancel();
-        if let Some(threads) = self.0.take() {
-            threads.shutdown_background();
-        }
+        self.0.take().into_iter().for_each(shut_down);
     }
 }
 
