@@ -177,6 +177,44 @@ fn an_interrupt_ends_cleanly() {
     assert!(summary(&output)["samples_per_s"].as_f64().unwrap() > 0.0);
 }
 
+/// Sends SIGTERM to the recorder and the launcher, and `also_to_program`. Returns how often the program got it.
+fn sigterms_of_a_program(also_to_program: bool, stop_timeout: &str) -> usize {
+    let dir = tempfile::tempdir().unwrap();
+    let at = |name: &str| dir.path().join(name);
+    // A SIGTERM that arrives during the trap runs it again.
+    let script =
+        "trap 'echo >>signals; sleep 2; exit' TERM; echo $$ >pid; while sleep 0.1; do :; done";
+    std::fs::write(at("driver.sh"), script).unwrap();
+    let text = format!(
+        "domain: {}\nnodes:\n  recorder: {{kind: record}}\n  \
+           driver: {{run: [bash, driver.sh], cwd: {}, needs: recorder, stop_timeout: {stop_timeout}}}\n",
+        tidewire_bus::testing::free_domain(),
+        dir.path().display()
+    );
+    std::fs::write(at("plant.yaml"), text).unwrap();
+    let launcher = up(at("plant.yaml").to_str().unwrap(), &at("run"), &["--for", "0"]);
+    let read = |name: &str| std::fs::read_to_string(at(name)).unwrap_or_default();
+    wait_until("the program", || read("pid").ends_with('\n'));
+    let mut pids: Vec<String> = pids_of(&at("run")).iter().map(i32::to_string).collect();
+    assert_eq!(pids.len(), 1);
+    pids.push(launcher.id().to_string());
+    pids.extend(also_to_program.then(|| read("pid").trim().to_owned()));
+    assert!(Command::new("kill").arg("-TERM").args(pids).status().unwrap().success());
+    let output = launcher.wait_with_output().unwrap();
+    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
+    read("signals").lines().count()
+}
+
+#[test]
+fn a_program_gets_no_second_sigterm_when_systemd_signals_every_process() {
+    assert_eq!(sigterms_of_a_program(true, "60s"), 1);
+}
+
+#[test]
+fn a_program_gets_its_sigterm_after_pkill_tidewire() {
+    assert_eq!(sigterms_of_a_program(false, "10s"), 1);
+}
+
 #[test]
 fn a_node_that_cannot_start_is_told_with_its_last_words() {
     let dir = tempfile::tempdir().unwrap();

@@ -12,7 +12,7 @@ use rustix::process::{Signal, set_parent_process_death_signal};
 use tidewire_bus::latency;
 
 use super::{Counts, Stop, kinds, memory, python};
-use crate::up::control::{self, FromNode, NODE_ENV, SOCKET_ENV, ToNode};
+use crate::up::control::{self, FromNode, NODE_ENV, SIGNALLED, SOCKET_ENV, ToNode};
 use crate::up::plan::NodeSpec;
 
 /// How often counts go to the launcher.
@@ -56,9 +56,11 @@ pub fn run(spec: &str) -> anyhow::Result<()> {
     let done = Stop::default();
     let reporter = {
         let (launcher, counts, done) = (launcher.try_clone()?, counts.clone(), done.clone());
+        // A flag of its own, which is never reset.
+        let signalled = Stop::on_signals()?;
         std::thread::Builder::new()
             .name("report".into())
-            .spawn(move || report(&launcher, &counts, &done))?
+            .spawn(move || report(&launcher, &counts, &signalled, &done))?
     };
     let outcome = kinds::run(&spec, &stop, &counts);
     done.set();
@@ -141,7 +143,7 @@ fn send_times(launcher: &UnixStream) -> std::io::Result<()> {
     if measured.is_empty() { Ok(()) } else { control::send(launcher, &FromNode::Latency(measured)) }
 }
 
-fn report(launcher: &UnixStream, counts: &Counts, done: &Stop) {
+fn report(launcher: &UnixStream, counts: &Counts, signalled: &Stop, done: &Stop) {
     let (mut ready, mut timed) = (false, Instant::now());
     loop {
         if timed.elapsed() >= TIMES_EVERY {
@@ -149,8 +151,11 @@ fn report(launcher: &UnixStream, counts: &Counts, done: &Stop) {
             // That the launcher is gone shows below.
             let _ = send_times(launcher);
         }
-        let report = counts.get();
-        let is_ready = report.ready;
+        let mut report = counts.get();
+        let (is_ready, was_signalled) = (report.ready, signalled.is_set());
+        if was_signalled && (report.details.is_null() || report.details.is_object()) {
+            report.details[SIGNALLED] = true.into();
+        }
         // Who hears that it is ready finds its address here.
         if control::send(launcher, &FromNode::Stats(report)).is_err() {
             return;
@@ -162,7 +167,7 @@ fn report(launcher: &UnixStream, counts: &Counts, done: &Stop) {
         let begun = Instant::now();
         // Short naps until ready: others wait for it.
         let pause = if ready { REPORT_EVERY } else { REPORT_EVERY / 10 };
-        done.wait_or(|| begun.elapsed() >= pause);
+        done.wait_or(|| begun.elapsed() >= pause || signalled.is_set() != was_signalled);
         if done.is_set() {
             return;
         }

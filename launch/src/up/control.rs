@@ -30,6 +30,9 @@ pub const SOCKET_ENV: &str = "TIDEWIRE_CONTROL";
 /// Environment variable with the node's full name.
 pub const NODE_ENV: &str = "TIDEWIRE_NODE";
 
+/// In the details of a [`Report`]: the node has got a signal to end.
+pub const SIGNALLED: &str = "signalled";
+
 /// From a node to the launcher.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

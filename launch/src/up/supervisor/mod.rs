@@ -33,8 +33,8 @@ use crate::node::neighbour::Neighbourhood;
 enum Event {
     /// Of the host at this place.
     Of(usize, Word),
-    /// SIGINT or SIGTERM.
-    Interrupted,
+    /// SIGINT, SIGTERM or SIGHUP.
+    Interrupted(i32),
 }
 
 /// Between two words to recorders about the nodes of the graph.
@@ -61,6 +61,7 @@ pub struct Supervisor {
     folders: Folders,
     events: Receiver<Event>,
     told: Instant,
+    got_sigterm: bool,
     keeper: Option<JoinHandle<()>>,
 }
 
@@ -75,7 +76,9 @@ impl Supervisor {
             signal_hook::consts::SIGHUP,
         ])?;
         thread::Builder::new().name("signals".into()).spawn(move || {
-            signals.forever().try_for_each(|_| interrupted.send(Event::Interrupted).ok())
+            signals
+                .forever()
+                .try_for_each(|signal| interrupted.send(Event::Interrupted(signal)).ok())
         })?;
         let (hosts, keeper) = hosts::call(&plan, management, &send)?;
         let mut latencies = Latencies::default();
@@ -94,6 +97,7 @@ impl Supervisor {
             folders: plan.folders,
             events,
             told: Instant::now(),
+            got_sigterm: false,
             keeper: Some(keeper),
         })
     }
@@ -270,7 +274,10 @@ impl Supervisor {
     /// Takes in one event; `true` for an interrupt.
     fn take(&mut self, event: Event) -> bool {
         match event {
-            Event::Interrupted => return true,
+            Event::Interrupted(signal) => {
+                self.got_sigterm = signal == signal_hook::consts::SIGTERM;
+                return true;
+            }
             Event::Of(host, Word::Open(orders)) => self.hosts[host].open(orders),
             Event::Of(host, Word::Lost(why)) => self.lose(host, why),
             Event::Of(host, Word::News(news)) => self.hear(host, news),

@@ -3,9 +3,22 @@
 use std::time::{Duration, Instant};
 
 use super::{Node, State, Supervisor};
-use crate::up::control::ToNode;
+use crate::up::control::{SIGNALLED, ToNode};
 use crate::up::orders::Order;
 use crate::up::plan::{Phase, Program};
+
+/// How long a built-in node may take to report a SIGTERM that it got together with the launcher.
+const SIGNAL_REPORT_TIMEOUT: Duration = Duration::from_millis(500);
+
+impl Node {
+    fn is_local(&self) -> bool {
+        self.alive && self.host == Some(0)
+    }
+
+    fn is_local_program(&self) -> bool {
+        self.is_local() && matches!(self.plan.program, Program::External { .. })
+    }
+}
 
 impl Supervisor {
     /// Stops all nodes, phase by phase, within a bounded time. A second interrupt kills what is left.
@@ -28,7 +41,7 @@ impl Supervisor {
                 self.settle(Duration::from_millis(200));
             }
             if phase == Phase::Recorder {
-                self.await_balance(Duration::from_secs(5));
+                self.wait_until(Duration::from_secs(5), Self::received_all);
             }
             self.tell(phase);
             self.await_end(phase);
@@ -47,14 +60,11 @@ impl Supervisor {
         }
     }
 
-    /// Waits until the recorders have received what was written at their sites.
-    fn await_balance(&mut self, patience: Duration) {
-        let deadline = Instant::now() + patience;
-        while !self.received_all() {
+    /// Takes in events until `done` holds, the timeout has passed or the user interrupts.
+    fn wait_until(&mut self, timeout: Duration, done: impl Fn(&Self) -> bool) {
+        let deadline = Instant::now() + timeout;
+        while !done(self) && Instant::now() < deadline {
             let nap = deadline.min(Instant::now() + Duration::from_millis(50));
-            if Instant::now() >= deadline {
-                return;
-            }
             if let Ok(event) = self.events.recv_deadline(nap)
                 && self.take(event)
             {
@@ -63,6 +73,7 @@ impl Supervisor {
         }
     }
 
+    /// Whether the recorders have received what was written at their sites.
     fn received_all(&self) -> bool {
         self.living(Phase::Recorder).all(|recorder| {
             // After a restart the gap never closes: there is nothing to wait for.
@@ -75,7 +86,6 @@ impl Supervisor {
 
     /// Tells the nodes of a phase to stop.
     fn tell(&mut self, phase: Phase) {
-        self.living(phase).for_each(|node| self.order(node, Order::Stop));
         for node in self.nodes.iter_mut().filter(|n| n.plan.phase == phase) {
             match node.state {
                 State::Starting | State::Ready => {
@@ -85,6 +95,31 @@ impl Supervisor {
                 _ => {}
             }
         }
+        let programs = |this: &Self| {
+            let programs = this.living(phase).filter(|node| node.is_local_program());
+            programs.map(|node| node.plan.patience).min()
+        };
+        let others = self.living(phase).filter(|node| !node.is_local_program());
+        others.for_each(|node| self.order(node, Order::Stop));
+        if let Some(timeout) = programs(self)
+            && self.all_got_sigterm()
+        {
+            // Many programs take a second SIGTERM as the order to quit at once. It follows later: `pkill tidewire` spares them the first.
+            self.wait_until(timeout / 2, |this| programs(this).is_none());
+        }
+        let programs = self.living(phase).filter(|node| node.is_local_program());
+        programs.for_each(|node| self.order(node, Order::Stop));
+    }
+
+    /// Whether the SIGTERM seems to have gone to every process, as systemd sends it by default. Only built-in nodes can tell.
+    fn all_got_sigterm(&mut self) -> bool {
+        let reported = |this: &Self| {
+            this.nodes.iter().any(|node| node.is_local() && node.report.details[SIGNALLED] == true)
+        };
+        if self.got_sigterm {
+            self.wait_until(SIGNAL_REPORT_TIMEOUT, reported);
+        }
+        self.got_sigterm && reported(self)
     }
 
     /// Waits until the nodes of a phase have ended; kills what does not.
