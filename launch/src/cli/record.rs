@@ -183,6 +183,16 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     if outcome.is_err() && report.topics.is_empty() {
         return outcome;
     }
+    for (flag, texts) in [("--filter", &args.filter), ("--max-hz", &args.max_hz)] {
+        for (topic, _) in texts.iter().filter_map(|text| text.split_once(":=")) {
+            let pattern = args.names.on_bus(topic.trim());
+            if !report.topics.keys().any(|name| tidewire_qos::names::matches(&pattern, name)) {
+                output::note(&format!(
+                    "note: {flag} had no effect: no recorded topic is `{topic}`"
+                ));
+            }
+        }
+    }
     if json {
         output::json(&report)?;
         return outcome;

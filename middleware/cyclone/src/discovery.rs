@@ -18,7 +18,7 @@ use crate::name::from_wire;
 use crate::security;
 use crate::shared::{Note, Shared};
 use crate::sys::{check, guid_shown, vendor_of};
-use crate::{alias, qos, types};
+use crate::{alias, first_sample, qos, types};
 
 /// Samples taken at a time.
 const BATCH: usize = 32;
@@ -96,7 +96,14 @@ unsafe extern "C" fn participants(reader: dds_entity_t, argument: *mut c_void) {
         }
         shared.discover(if alive {
             // SAFETY: a sample with data has policies.
-            let name = unsafe { qos::entity_name(participant.qos) };
+            let (name, locators) = unsafe {
+                (qos::entity_name(participant.qos), qos::discovery_locators(participant.qos))
+            };
+            // A secured writer ignores what is not signed.
+            if vendor_of(&prefix) == first_sample::FAST_DDS && !shared.secured {
+                let locators = first_sample::user_locators(&locators.unwrap_or_default());
+                shared.fast_dds.lock().insert(prefix, locators);
+            }
             DdsEvent::ParticipantFound(RemoteParticipant {
                 prefix,
                 name: name.map(Into::into),
@@ -104,6 +111,7 @@ unsafe extern "C" fn participants(reader: dds_entity_t, argument: *mut c_void) {
             })
         } else {
             shared.types.lock().retain(|guid, _| guid.prefix() != prefix);
+            shared.fast_dds.lock().remove(&prefix);
             DdsEvent::ParticipantLost(prefix)
         });
     });

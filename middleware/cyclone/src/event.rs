@@ -11,6 +11,7 @@ use tidewire_transport::dds::{DdsEvent, DdsStatus};
 
 use crate::alias::Naming;
 use crate::batch::Due;
+use crate::first_sample::Requests;
 use crate::shared::{Note, Shared};
 use crate::sys::{guid_of_entity, guid_shown};
 
@@ -42,13 +43,14 @@ impl Drop for EventThread {
 }
 
 fn run(shared: &Shared, notes: &Receiver<Note>) {
-    let mut due = Due::default();
+    let (mut due, mut requests) = (Due::default(), Requests::default());
     loop {
-        let note = match due.next() {
+        let note = match due.next().into_iter().chain(requests.next()).min() {
             Some(at) => notes.recv_deadline(at),
             None => notes.recv().map_err(RecvTimeoutError::from),
         };
         due.flush();
+        requests.send_due();
         let note = match note {
             Ok(note) => note,
             Err(RecvTimeoutError::Timeout) => continue,
@@ -57,7 +59,7 @@ fn run(shared: &Shared, notes: &Receiver<Note>) {
         match note {
             Note::Flush(at, batch) => due.add(at, batch),
             Note::Event(event) => tell(shared, &event),
-            Note::Review(entity) => review(shared, entity),
+            Note::Review(entity) => review(shared, entity, &mut requests),
             Note::Status(entity, status, writer) => {
                 let original = original(shared, entity);
                 // An alias repeats the other statuses of its original.
@@ -94,7 +96,7 @@ fn original(shared: &Shared, entity: dds_entity_t) -> dds_entity_t {
 }
 
 /// Compares whom `entity` is matched with to what we have told, and looks whom its policies keep away.
-fn review(shared: &Shared, entity: dds_entity_t) {
+fn review(shared: &Shared, entity: dds_entity_t, requests: &mut Requests) {
     let entity = original(shared, entity);
     open_alias(shared, entity);
     let own = shared.own.lock().get(&entity).map(|own| (own.guid, own.alias));
@@ -111,6 +113,13 @@ fn review(shared: &Shared, entity: dds_entity_t) {
         let mut discovered = shared.discovered.lock();
         events.retain(|event| discovered.apply(event));
         events.extend(own.incompatible(&discovered));
+        if !own.writer && own.qos.reliability.is_reliable() {
+            for writer in now.difference(&before) {
+                if let Some(locators) = shared.fast_dds.lock().get(&writer.prefix()) {
+                    requests.add(local, *writer, locators.clone());
+                }
+            }
+        }
     }
     for event in events {
         tell(shared, &event);

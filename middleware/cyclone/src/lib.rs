@@ -22,6 +22,7 @@ mod discovery;
 mod domain;
 mod endpoint;
 mod event;
+mod first_sample;
 mod matches;
 mod name;
 mod packer;

@@ -1,6 +1,7 @@
 //! What calls from Cyclone may touch: what is known of the domain, and the way to the event thread.
 
 use std::collections::{HashMap, HashSet};
+use std::net::SocketAddrV4;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
@@ -47,6 +48,8 @@ pub(crate) struct Shared {
     pub types: Mutex<HashMap<Guid, TypeInfo>>,
     /// Endpoints of earlier releases that have announced an escaped topic name.
     pub escaped: Mutex<HashSet<Guid>>,
+    /// Where participants of Fast DDS receive user traffic.
+    pub fast_dds: Mutex<HashMap<Prefix, Vec<SocketAddrV4>>>,
     pub notes: Sender<Note>,
     pub anchor: Anchor,
 }
@@ -63,6 +66,7 @@ impl Shared {
             matches: Matches::default(),
             types: Mutex::default(),
             escaped: Mutex::default(),
+            fast_dds: Mutex::default(),
             notes,
             anchor: Anchor::default(),
         }

@@ -273,7 +273,7 @@ def camera(node):
     return {"publish": publish}
 
 
-def once(_):
+def once(lasting):
     def publish(count):
         """Each from a new participant."""
         for number in range(int(count)):
@@ -288,7 +288,21 @@ def once(_):
             rclpy.shutdown(context=context)
         emit("published")
 
-    return {"publish": publish}
+    def publish_at_once(count):
+        """Each from a new publisher, in the instant of its match."""
+        first = lasting.create_publisher(String, "/once", 10)
+        await_subscribers([first])
+        publishers = []
+        for number in range(int(count)):
+            message = String(data=f"at once {number}")
+            publishers.append(lasting.create_publisher(String, "/once", 10))
+            until("subscribers", publishers[-1].get_subscription_count)
+            publishers[-1].publish(message)
+            time.sleep(0.1)
+        await_acknowledgements(publishers)
+        emit("published")
+
+    return {"publish": publish, "at_once": publish_at_once}
 
 
 def rover(node):

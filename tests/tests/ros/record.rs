@@ -29,6 +29,15 @@ fn names_and_variables_are_those_of_ros(release: &str) {
 }
 
 #[test]
+fn a_rate_limit_for_a_misspelled_topic_is_reported() {
+    let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
+    let (domain, dir) = (domain.to_string(), scratch.path().join("run"));
+    let options = ["--max-hz", "/scna:=1", "--for", "1s", "--domain", &domain, "-o", text(&dir)];
+    let said = say(&[&["record", "--ros"], &options[..]].concat()).fine();
+    assert!(said.err.contains("--max-hz had no effect: no recorded topic is `/scna`"), "{said}");
+}
+
+#[test]
 fn the_recorder_of_a_launch_file_stops_beside_a_node_that_goes_on() {
     let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
     let (file, dir) = (scratch.path().join("robot.yaml"), scratch.path().join("runs"));
@@ -42,10 +51,15 @@ fn the_recorder_of_a_launch_file_stops_beside_a_node_that_goes_on() {
 fn nodes_that_send_one_message_and_end_are_recorded(release: &str) {
     let (domain, scratch) = (free_domain(), tempfile::tempdir().unwrap());
     let dir = scratch.path().join("run");
-    let recorder = Child::spawn(&mut on(domain, &["record", "--ros", "/once", "-o", text(&dir)]));
-    ask(&Peer::ros(release, domain, &["once"]), "publish 2", "published");
+    let mut record = on(domain, &["record", "--ros", "/once", "-o", text(&dir)]);
+    // Tidewire's request for a first sample has to precede this ACKNACK, on a machine of any speed.
+    record
+        .env("CYCLONEDDS_URI", "<Internal><PreEmptiveAckDelay>2s</PreEmptiveAckDelay></Internal>");
+    let (recorder, node) = (Child::spawn(&mut record), Peer::ros(release, domain, &["once"]));
+    ask(&node, "publish 2", "published");
+    ask(&node, "at_once 20", "published");
     stop(recorder);
-    assert_eq!(sql(&dir, r#"SELECT count(DISTINCT data) n FROM "/once""#), json!([{ "n": 2 }]));
+    assert_eq!(sql(&dir, r#"SELECT count(DISTINCT data) n FROM "/once""#), json!([{ "n": 22 }]));
 }
 
 /// On Cyclone DDS. RustDDS also holds the fragments that came twice in the last seconds (`docs/dds.md`).

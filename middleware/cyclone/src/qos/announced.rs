@@ -163,6 +163,18 @@ pub(crate) unsafe fn entity_name(from: *const c::dds_qos_t) -> Option<String> {
     found.then(|| unsafe { take_text(name) }).filter(|name| !name.is_empty())
 }
 
+/// A participant's locators for discovery, as text.
+///
+/// # Safety
+/// `from` is valid.
+pub(crate) unsafe fn discovery_locators(from: *const c::dds_qos_t) -> Option<String> {
+    let (name, mut value) = (c"__NetworkAddresses", ptr::null_mut::<c_char>());
+    // SAFETY: as the caller says.
+    let found = unsafe { c::dds_qget_prop(from, name.as_ptr(), &mut value) } && !value.is_null();
+    // SAFETY: a C string that is ours.
+    found.then(|| unsafe { take_text(value) })
+}
+
 /// # Safety
 /// `text` is a C string that Cyclone has allocated for us.
 unsafe fn take_text(text: *mut c_char) -> String {

@@ -5,7 +5,7 @@ mod made;
 
 use cyclors as c;
 
-pub(crate) use announced::{announced, entity_name};
+pub(crate) use announced::{announced, discovery_locators, entity_name};
 pub(crate) use made::{accepted, reader, topic, writer};
 
 use crate::endpoint::c_string;
