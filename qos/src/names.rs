@@ -21,7 +21,12 @@ pub fn ros_topic(topic: &str) -> Option<&str> {
     topic.strip_prefix("rt").filter(|rest| rest.starts_with('/'))
 }
 
-/// The same for a type.
+/// What the bus calls a topic that is named as in ROS 2, with a leading `/`.
+pub fn dds_topic(ros_name: &str) -> Option<String> {
+    ros_name.starts_with('/').then(|| format!("rt{ros_name}"))
+}
+
+/// What ROS 2 calls a type of the bus, if it is one of its types.
 pub fn ros_type(type_name: &str) -> Option<String> {
     let (head, name) = type_name.split_once("::dds_::")?;
     let (package, kind) = head.split_once("::")?;

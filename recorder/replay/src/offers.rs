@@ -3,15 +3,13 @@
 use tidewire_bus::Participant;
 use tidewire_qos::policy::{Durability, History, Policy, Reliability};
 use tidewire_qos::{Duration, Profile, Qos};
+use tidewire_store::MAX_LATCHED_DEPTH;
 use tidewire_types::ros::type_hash;
 
 use crate::error::ReplayError;
 use crate::options::ReplayOptions;
 use crate::overrides::Overrides;
 use crate::plan::Track;
-
-/// Samples per instance kept for late joiners, at least, where the recorded writer kept some.
-const LATE: u32 = 64;
 
 pub(crate) struct Offers {
     profile: Option<Profile>,
@@ -78,7 +76,7 @@ impl Offers {
         self.overrides.apply(track, &mut qos);
         match (qos.durability, qos.history) {
             (Durability::Volatile, _) => 0,
-            (_, History::KeepLast(depth)) => depth.clamp(1, LATE) as usize,
+            (_, History::KeepLast(depth)) => depth.clamp(1, MAX_LATCHED_DEPTH) as usize,
             // Events rather than a state: the last one tells where things stand.
             (_, History::KeepAll) => 1,
         }
@@ -96,7 +94,9 @@ fn offer(recorded: &Qos, keep_timestamps: bool) -> Qos {
             qos.history = History::KeepAll;
             qos.resource_limits = Qos::reliable().resource_limits;
         }
-        (_, _, History::KeepLast(depth)) => qos.history = History::KeepLast(depth.max(LATE)),
+        (_, _, History::KeepLast(depth)) => {
+            qos.history = History::KeepLast(depth.max(MAX_LATCHED_DEPTH))
+        }
         (_, _, History::KeepAll) => {}
     }
     if keep_timestamps {

@@ -253,8 +253,8 @@ fn on_bus(recorded: &Recorded, options: &ReplayOptions) -> String {
     let remap = options.remap.iter().find(|remap| is_called(&recorded.name, &remap.from));
     match remap {
         // `/scan:=/front` names both as ROS 2 does.
-        Some(remap) if remap.from != recorded.name && remap.to.starts_with('/') => {
-            format!("rt{}", remap.to)
+        Some(remap) if remap.from != recorded.name => {
+            tidewire_qos::names::dds_topic(&remap.to).unwrap_or_else(|| remap.to.clone())
         }
         Some(remap) => remap.to.clone(),
         None => recorded.name.clone(),

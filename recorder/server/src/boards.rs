@@ -35,9 +35,11 @@ pub struct Board {
 impl Board {
     /// Gives the topics that it names as ROS 2 does their names in the recording.
     pub fn resolve(&mut self, has_topic: impl Fn(&str) -> bool) {
-        for pick in self.charts.iter_mut().flatten().filter(|pick| pick.table.starts_with('/')) {
-            let topic = format!("rt{}", pick.table);
-            if has_topic(&topic) && !has_topic(&pick.table) {
+        for pick in self.charts.iter_mut().flatten() {
+            if let Some(topic) = tidewire_qos::names::dds_topic(&pick.table)
+                && has_topic(&topic)
+                && !has_topic(&pick.table)
+            {
                 pick.table = topic;
             }
         }

@@ -61,5 +61,5 @@ pub use tidewire_table::{
     Batch, Cells, DATABASE, Field, Kind, Layer, POLICY, Piece, Rows, Series, TableName, TableView,
     Value, Values, Want,
 };
-pub use topic::{Offers, Schema};
+pub use topic::{MAX_LATCHED_DEPTH, Offers, Schema};
 pub use verify::{Problem, Scrub, VerifyReport, verify};

@@ -19,9 +19,6 @@ use crate::{FilesError, Import, Imported, LeftOut, TopicCount};
 
 const TRANSFORMS: &str = "tf2_msgs::msg::dds_::TFMessage_";
 
-/// Messages with static transforms that count as the state of a bag.
-const MAX_TRANSFORMS: u32 = 64;
-
 /// Messages between two words of progress.
 const TELL: u64 = 10_000;
 
@@ -268,7 +265,7 @@ impl Intake<'_> {
                 .inspect(|hash| qos.set_ros_type_hash(hash));
             // A channel stands for all publishers of a topic, and each static transform is needed.
             if type_name == TRANSFORMS && qos.durability > Durability::Volatile {
-                qos.history = History::KeepLast(MAX_TRANSFORMS);
+                qos.history = History::KeepLast(tidewire_store::MAX_LATCHED_DEPTH);
             }
             meta.add_writer(writer, &qos);
         }

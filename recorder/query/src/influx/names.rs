@@ -13,7 +13,7 @@ pub(crate) fn with_bus_names<'s>(
     is_table: Test<'_>,
 ) -> Cow<'s, Statement> {
     let on_bus = |name: &str| {
-        let topic = name.starts_with('/').then(|| format!("rt{name}"))?;
+        let topic = tidewire_qos::names::dds_topic(name)?;
         (is_topic(&topic) && !is_topic(name) && !is_table(name)).then_some(topic)
     };
     let is_renamed =

@@ -11,8 +11,8 @@ use crate::store::state::Shared;
 use crate::tables::index::Kind;
 use crate::{StoreError, StoreReader, TopicMeta};
 
-/// Samples that are kept of one collection point.
-const MAX_LATCHED: usize = 64;
+/// The depth of a latched topic's history: so many samples of one collection point are retained, and replayed to late readers.
+pub const MAX_LATCHED_DEPTH: u32 = 64;
 
 /// The last sample of each writer. A channel of a bag may stand for several writers, so it keeps as many as its history says.
 struct Latest<T> {
@@ -37,7 +37,7 @@ impl<T> Latest<T> {
         let oldest = if own().count() > depth {
             own().next()
         } else {
-            (self.all.len() > MAX_LATCHED).then_some(0)
+            (self.all.len() > MAX_LATCHED_DEPTH as usize).then_some(0)
         };
         oldest.map(|at| self.all.remove(at));
     }

@@ -4,5 +4,6 @@ mod latched;
 mod offers;
 mod schema;
 
+pub use latched::MAX_LATCHED_DEPTH;
 pub use offers::Offers;
 pub use schema::Schema;
