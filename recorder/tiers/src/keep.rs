@@ -1,5 +1,6 @@
 //! Moving in the background, while a recording is written.
 
+use std::cell::LazyCell;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,7 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tidewire_store::rollups::Expiring;
 use tidewire_store::volumes::Volume;
-use tidewire_store::{Store, TableName};
+use tidewire_store::{Store, StoreReader, TableName};
 
 use crate::lend::Tiers;
 use crate::load::DAY;
@@ -115,7 +116,17 @@ fn nanoseconds(time: Duration) -> i64 {
     i64::try_from(time.as_nanos()).unwrap_or(i64::MAX)
 }
 
-/// Removes the objects of which everything is older than it is kept, and rolled up.
+/// Whether an object has the last sample of a collection point. Without a reader that cannot be ruled out.
+fn has_last_sample(object: &Object, reader: Option<&StoreReader>) -> bool {
+    let has_later = |point: &String, time: i64| {
+        let (points, start) = (std::slice::from_ref(point), time.saturating_add(1));
+        let later = reader?.merged_at(&[object.title()], Some(points), Some(start), None);
+        later.ok()?.next()?.ok()
+    };
+    object.item.series.iter().any(|series| has_later(&series.point, series.last).is_none())
+}
+
+/// Removes the objects of which everything is older than it is kept, and rolled up. Those with the last sample of a latched topic stay.
 ///
 /// # Errors
 /// The place does not answer, or the disk refuses.
@@ -123,6 +134,9 @@ pub fn expire(store: &Store) -> Result<(), TierError> {
     let volumes = store.volumes().into_iter().map(|own| own.volume);
     let away =
         volumes.filter(|it| it.away.is_some_and(|content| content.rows + content.samples > 0));
+    let topics = store.topics_from(0);
+    let latched: HashSet<&str> =
+        topics.iter().filter(|it| it.is_latched()).map(|it| &*it.name).collect();
     for Volume { id, seq, .. } in away {
         // A recorder of a cluster has none.
         let Some(manifest) = Manifest::read(store.dir(), id)? else { continue };
@@ -139,13 +153,21 @@ pub fn expire(store: &Store) -> Result<(), TierError> {
             let times = object.item.first..object.item.last.saturating_add(1);
             (object.item.last < before).then_some(Expiring { table, is_topic, times, seq })
         };
-        if !manifest.objects.iter().any(|object| old(object).is_some()) {
+        let reader = LazyCell::new(|| StoreReader::open(store.dir()).ok());
+        let is_state = |object: &Object| {
+            latched.contains(&*object.title()) && has_last_sample(object, reader.as_ref())
+        };
+        let expired = manifest.objects.iter().filter(|it| old(it).is_some() && !is_state(it));
+        let expired: HashSet<&String> = expired.map(|object| &object.name).collect();
+        drop(reader);
+        if expired.is_empty() {
             continue;
         }
         let tiers = Tiers::of(store.dir());
         store.thin_out(id, || {
             let mut released = HashSet::new();
-            for object in &tiers.manifest(id)?.objects {
+            for object in tiers.manifest(id)?.objects.iter().filter(|it| expired.contains(&it.name))
+            {
                 if old(object).map_or(Ok(false), |rows| store.release(&[rows]))? {
                     released.insert(object.name.clone());
                 }

@@ -13,8 +13,9 @@ use common::{
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tidewire_idl::{InstanceState, Sample};
+use tidewire_store::tables::{Keep, Rule};
 use tidewire_store::{Store, StoreReader, TableName, TopicMeta, Value, Want};
-use tidewire_tiers::{Manifest, Place, bring_back, install, send};
+use tidewire_tiers::{Manifest, Place, bring_back, expire, install, send};
 
 /// Samples by topic, point, time and number.
 type Heard = BTreeMap<(String, String, i64, u64), Sample>;
@@ -234,4 +235,31 @@ fn every_kind_of_value_comes_back_bit_for_bit() {
     let read = view.read(&Want::new(&series, &[0]), &mut |_, _| ControlFlow::Continue(()));
     let error = read.unwrap_err().to_string();
     assert!(error.contains(archive.to_str().unwrap()), "{error}");
+}
+
+#[test]
+fn the_last_sample_of_a_latched_topic_outlives_its_retention() {
+    install();
+    let dir = tempfile::tempdir().unwrap();
+    let place = Place::open(dir.path().join("archive").to_str().unwrap()).unwrap();
+    let store = Store::open(dir.path().join("run"), fast()).unwrap();
+    let qos = serde_json::json!({ "durability": "transient_local" });
+    let latched = TopicMeta { qos, ..TopicMeta::raw("map", "T") };
+    assert!(latched.is_latched());
+    let topics = [latched, TopicMeta::raw("scan", "T")];
+    let topics = topics.map(|meta| store.register_topic(&meta).unwrap());
+    // The lidar's second sample replaces its first, and the arm has no other.
+    for (point, hour) in [("arm", 1), ("lidar", 1_000), ("lidar", 2_000)] {
+        for topic in topics {
+            store.append(topic, &sample(point, hour * HOUR, hour as u64, b"data")).unwrap();
+        }
+        store.seal().unwrap();
+        send(&store, &place, (hour + 500) * HOUR, &|| false, &mut |_| {}).unwrap();
+    }
+    let rule = Rule { tables: "*".into(), age: std::time::Duration::from_secs(60) };
+    store.keep(Keep { rules: vec![rule], ..Keep::default() });
+    expire(&store).unwrap();
+    let left = heard(&StoreReader::open(store.dir()).unwrap());
+    let left: Vec<_> = left.keys().map(|it| (&*it.0, &*it.1, it.3)).collect();
+    assert_eq!(left, [("map", "arm", 1), ("map", "lidar", 2_000)]);
 }
