@@ -90,3 +90,23 @@ fn the_shipped_messages_have_the_hashes_of_ros() {
     }
     assert!(compared >= 100, "{compared} types");
 }
+
+#[test]
+fn every_query_language_takes_the_name_that_ros_has_for_a_topic() {
+    let scratch = tempfile::tempdir().unwrap();
+    let dir = scratch.path().join("run");
+    say(&["import", &bag(scratch.path(), "latched"), "-d", text(&dir)]).fine();
+    let web = Web::serve(&dir);
+    let count = r#"SELECT count(data) FROM "/chatter""#;
+    let flux = r#"from(bucket: "tidewire") |> range(start: 0)
+        |> filter(fn: (r) => r._measurement == "/chatter" and r._field == "data")
+        |> count() |> keep(columns: ["_value", "_measurement"])"#;
+    for (request, kind, query, expected) in [
+        ("POST /api/v1/sql", "text/plain", count, ":20}"),
+        ("POST /query?db=tidewire", "application/vnd.influxql", count, ",20]"),
+        ("POST /api/v2/query", "application/vnd.flux", flux, "20,/chatter"),
+    ] {
+        let (status, body) = web.call(request, &[&format!("content-type: {kind}")], query);
+        assert!(status == 200 && body.contains(expected), "{request}: {body}");
+    }
+}

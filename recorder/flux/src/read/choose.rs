@@ -74,7 +74,7 @@ impl Reader<'_, '_> {
         if names.as_ref().is_some_and(BTreeSet::is_empty) {
             return Ok(Vec::new());
         }
-        let from = match (names, place.policy) {
+        let from = match (&names, place.policy) {
             (Some(names), _) => names.iter().map(|name| place.measurement(name)).collect(),
             (None, None) => Vec::new(),
             (None, Some(_)) => {
@@ -101,7 +101,12 @@ impl Reader<'_, '_> {
             let mut fields: Vec<Field> = series.rows().filter_map(field).collect();
             // Of another type it may be in another retention policy.
             fields.dedup_by(|a, b| a.0 == b.0);
-            (series.name.unwrap_or_default().into(), fields)
+            // The topic `rt/scan` keeps the name `/scan` if the filters have that one.
+            let name = series.name.unwrap_or_default();
+            let asked = names.as_ref().and_then(|names| {
+                names.get(&*name).or_else(|| names.get(tidewire_qos::names::ros_topic(&name)?))
+            });
+            (asked.cloned().unwrap_or_else(|| name.into()), fields)
         };
         Ok(answer.series.into_iter().map(measurement).collect())
     }
