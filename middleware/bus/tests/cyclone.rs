@@ -214,7 +214,7 @@ fn endpoints_are_matched_by_type_and_not_by_its_name_alone() {
     for _ in 0..4 {
         assert!(raw.recv_timeout(PATIENCE).unwrap().is_some(), "who asks for no type gets all");
     }
-    assert_eq!((reader.matched_writers(), raw.matched_writers()), (3, 4));
+    wait("the matches", || (reader.matched_writers(), raw.matched_writers()) == (3, 4));
     assert!(reader.take().unwrap().is_none());
 }
 

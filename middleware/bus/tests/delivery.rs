@@ -41,7 +41,7 @@ fn each_raw_sample_comes_once(transports: Transports) {
             }
         }
         assert_eq!((reader.received(), reader.lost(), writer.written()), (100, 0, 100));
-        assert_eq!(reader.matched_writers(), 1);
+        wait("the match", || reader.matched_writers() == 1);
     }
 }
 

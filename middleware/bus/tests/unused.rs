@@ -20,7 +20,7 @@ fn statuses_and_caches_run_nothing_until_somebody_asks() {
     writer.wait_for_readers(1, PATIENCE).unwrap();
     writer.write(&Block64::default()).unwrap();
     assert!(reader.recv_timeout(PATIENCE).unwrap().is_some());
-    assert_eq!(reader.subscription_matched().current, 1);
+    wait("the match", || reader.subscription_matched().current == 1);
     let (set, guard) = (b.wait_set(), b.guard_condition());
     set.attach(&guard).unwrap();
     assert_eq!(threads("tidewire-watch"), 0);

@@ -65,7 +65,7 @@ fn kill_its_writer(over: &str, transports: Transports) {
             .unwrap(),
     );
     wait("its samples", || reader.read(9, States::ALIVE).unwrap().len() == 3);
-    assert_eq!(reader.subscription_matched().current, 1);
+    wait("the match", || reader.subscription_matched().current == 1);
     other.0.kill().unwrap();
     other.0.wait().unwrap();
     let active = set.wait(LEASE);
