@@ -198,7 +198,13 @@ fn sigterms_of_a_program(also_to_program: bool, stop_timeout: &str) -> usize {
     let mut pids: Vec<String> = pids_of(&at("run")).iter().map(i32::to_string).collect();
     assert_eq!(pids.len(), 1);
     pids.push(launcher.id().to_string());
-    pids.extend(also_to_program.then(|| read("pid").trim().to_owned()));
+    if also_to_program {
+        // First, and handled: two signals that are pending together count as one.
+        assert!(
+            Command::new("kill").args(["-TERM", read("pid").trim()]).status().unwrap().success()
+        );
+        wait_until("its trap", || !read("signals").is_empty());
+    }
     assert!(Command::new("kill").arg("-TERM").args(pids).status().unwrap().success());
     let output = launcher.wait_with_output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
