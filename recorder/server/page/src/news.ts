@@ -27,12 +27,19 @@ export function follow(tables: string[], take: (news: News) => void, signal: Abo
       url.searchParams.set("p", token.get());
     }
     const socket = new WebSocket(url);
+    // Browsers log a failed connection if a socket is closed during its handshake. So that one is closed once it is open.
     const end = (): void => {
-      socket.close();
+      if (socket.readyState !== WebSocket.CONNECTING) {
+        socket.close();
+      }
     };
     signal.addEventListener("abort", end, { once: true });
     socket.onopen = (): void => {
-      opened?.();
+      if (signal.aborted) {
+        socket.close();
+      } else {
+        opened?.();
+      }
     };
     socket.onmessage = (message): void => {
       pause = 250;
