@@ -40,7 +40,8 @@ fn lines(text: &str) -> Items {
 
 #[test]
 fn public_rust_items_stay() {
-    let items: Vec<String> = rust::of_workspace().into_iter().collect();
+    let items: Vec<String> =
+        rust::of_crates(&root(), crate::architecture::workspace()).into_iter().collect();
     check("rust.txt", &(items.join("\n") + "\n"), lines);
 }
 

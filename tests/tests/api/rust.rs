@@ -1,187 +1,136 @@
 //! The items that other crates can name, read from the sources: one line for each, under each path that leads to it.
 //!
-//! Stable Rust has no tool for this. Items that macros generate are not seen.
+//! Stable Rust has no tool for this. Items that macros generate are not seen. A type that has a deprecated alias keeps that name
+//! in signatures, so that renaming it changes no line.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use quote::ToTokens;
 use syn::visit_mut::VisitMut;
-use syn::{Attribute, Fields, ImplItem, Item, Signature, TraitItem, Type, UseTree, Visibility};
+use syn::{Attribute, Fields, ImplItem, Item, Signature, TraitItem, Type};
 
-/// From the crate's name on.
-type ItemPath = Vec<String>;
+use crate::modules::{
+    ItemPath, MAX_HOPS, Module, Modules, arguments, child, has, header, is_public, segments,
+};
 
 /// Crates that no program depends on.
 const INTERNAL: [&str; 3] = ["tests", ".ci", "launch/python"];
 
-/// `use` declarations that one name may lead through.
-const MAX_HOPS: usize = 12;
+pub fn of_crates(root: &Path, crates: BTreeMap<String, String>) -> BTreeSet<String> {
+    let mut tree = Modules::default();
+    for (folder, name) in crates {
+        if !INTERNAL.iter().any(|it| folder.starts_with(it)) {
+            tree.add_crate(&name.replace('-', "_"), &root.join(folder).join("src"));
+        }
+    }
+    let (index, mut found) = (Index::of(&tree), BTreeSet::new());
+    for path in tree.modules.keys().filter(|path| path.len() == 1) {
+        index.list(path, &path[0], &mut found);
+    }
+    found
+}
 
-#[derive(Default)]
-struct Index {
-    modules: BTreeMap<ItemPath, Module>,
+struct Index<'a> {
+    tree: &'a Modules,
     /// What follows the path of an item in its lines.
     lines: BTreeMap<ItemPath, Vec<String>>,
-    /// The same of `impl` blocks, by their module and the type as written there.
-    impls: Vec<(ItemPath, ItemPath, Vec<String>)>,
-    /// Type aliases, likewise.
+    /// What type aliases stand for.
     aliases: BTreeMap<ItemPath, ItemPath>,
+    /// The released name of each item that has been renamed or moved.
+    released: BTreeMap<ItemPath, String>,
 }
 
-#[derive(Default)]
-struct Module {
-    /// Whether each is public, and the path as written if it is imported.
-    names: BTreeMap<String, (bool, Option<ItemPath>)>,
-    globs: Vec<(bool, ItemPath)>,
-}
-
-pub fn of_workspace() -> BTreeSet<String> {
-    let (mut index, mut crates) = (Index::default(), Vec::new());
-    for (folder, name) in crate::architecture::workspace() {
-        if !INTERNAL.iter().any(|it| folder.starts_with(it)) {
-            let (src, name) =
-                (tidewire_tests::root().join(folder).join("src"), name.replace('-', "_"));
-            index.read(&parse(&src.join("lib.rs")), &src, std::slice::from_ref(&name));
-            crates.push(name);
-        }
+impl<'a> Index<'a> {
+    fn of(tree: &'a Modules) -> Self {
+        let (lines, aliases, released) = Default::default();
+        let mut index = Self { tree, lines, aliases, released };
+        let items =
+            || tree.modules.iter().flat_map(|(path, it)| it.items.iter().map(move |it| (path, it)));
+        items().for_each(|(module, item)| index.add_aliases(module, item));
+        items().for_each(|(module, item)| index.add_lines(module, item.clone()));
+        index
     }
-    index.public(&crates)
-}
 
-fn parse(file: &Path) -> Vec<Item> {
-    let text = std::fs::read_to_string(file).unwrap_or_else(|error| panic!("{file:?}: {error}"));
-    syn::parse_file(&text).unwrap_or_else(|error| panic!("{file:?}: {error}")).items
-}
-
-fn child(path: &[String], name: &(impl ToString + ?Sized)) -> ItemPath {
-    path.iter().cloned().chain([name.to_string()]).collect()
-}
-
-impl Index {
-    fn read(&mut self, items: &[Item], folder: &Path, path: &[String]) {
-        self.modules.entry(path.to_vec()).or_default();
-        for item in items {
-            let (visibility, name, lines) = match item {
-                Item::Mod(it) if has(&it.attrs, "cfg", "test") => continue,
-                Item::Mod(it) => {
-                    let inner = folder.join(it.ident.to_string());
-                    let file = [inner.with_extension("rs"), inner.join("mod.rs")]
-                        .into_iter()
-                        .find(|it| it.exists());
-                    let items = it.content.as_ref().map(|(_, items)| items.clone());
-                    let items = items.or_else(|| file.as_deref().map(parse)).unwrap_or_default();
-                    self.read(&items, &inner, &child(path, &it.ident));
-                    (&it.vis, &it.ident, Vec::new())
-                }
-                Item::Use(it) => {
-                    self.modules.get_mut(path).unwrap().import(&it.tree, &[], is_public(&it.vis));
-                    continue;
-                }
-                Item::Impl(it) if has(&it.attrs, "cfg", "test") => continue,
-                Item::Impl(it) => {
-                    self.impls
-                        .extend(named(&it.self_ty).map(|ty| (path.to_vec(), ty, of_impl(it))));
-                    continue;
-                }
-                Item::Fn(it) => (&it.vis, &it.sig.ident, vec![signature(&it.sig)]),
-                Item::Const(it) => (&it.vis, &it.ident, vec![format!(": {}", shown(&it.ty))]),
-                Item::Static(it) => (&it.vis, &it.ident, vec![format!(": {}", shown(&it.ty))]),
-                Item::Type(it) => {
-                    self.aliases.extend(named(&it.ty).map(|ty| (child(path, &it.ident), ty)));
-                    (&it.vis, &it.ident, vec![String::new()])
-                }
-                Item::Struct(it) => {
-                    let fields = fields(&it.fields, "", |field| is_public(&field.vis));
-                    (&it.vis, &it.ident, [of_type(&it.attrs), fields].concat())
-                }
-                Item::Enum(it) => {
-                    let variants = it.variants.iter().flat_map(|variant| {
-                        let name = format!("::{}", variant.ident);
-                        fields(&variant.fields, &name, |_| true).into_iter().chain([name])
-                    });
-                    (&it.vis, &it.ident, variants.chain(of_type(&it.attrs)).collect())
-                }
-                Item::Trait(it) => (&it.vis, &it.ident, of_trait(it)),
-                _ => continue,
+    fn add_aliases(&mut self, module: &[String], item: &Item) {
+        let mut imports = Module::default();
+        match item {
+            Item::Use(it) => imports.import(&it.tree, &[], true),
+            Item::Type(it) => _ = imports.names.insert(it.ident.to_string(), (true, named(&it.ty))),
+            _ => return,
+        }
+        for (name, (_, written)) in imports.names {
+            let Some(target) = written.and_then(|it| self.tree.resolve(module, &it, MAX_HOPS))
+            else {
+                continue;
             };
-            // A module and a function may share a name.
-            let module = self.modules.get_mut(path).unwrap();
-            module.names.entry(name.to_string()).or_default().0 |= is_public(visibility);
-            if is_public(visibility) {
-                self.lines.entry(child(path, name)).or_default().extend(lines);
+            if matches!(item, Item::Type(_)) {
+                self.aliases.insert(child(module, &name), target.clone());
+            }
+            if header(item).0.iter().any(|it| it.path().is_ident("deprecated")) {
+                self.released.insert(target, name);
             }
         }
     }
 
-    /// Where what `module` calls `written` is defined; `None` outside the workspace.
-    fn resolve(&self, module: &[String], written: &[String], hops: usize) -> Option<ItemPath> {
-        let mut at = module.to_vec();
-        for (i, name) in written.iter().enumerate() {
-            let is_last = i + 1 == written.len();
-            at = match name.as_str() {
-                "crate" => at[..1].to_vec(),
-                "self" => at,
-                "super" => at[..at.len() - 1].to_vec(),
-                _ if !is_last && self.modules.contains_key(&child(&at, name)) => child(&at, name),
-                _ if i == 0 && self.modules.contains_key(&vec![name.clone()]) => vec![name.clone()],
-                _ => self.find(&at, name, hops.checked_sub(1)?)?,
-            };
-        }
-        Some(at)
-    }
-
-    fn find(&self, path: &[String], name: &str, hops: usize) -> Option<ItemPath> {
-        let module = self.modules.get(path)?;
-        match module.names.get(name) {
-            Some((_, None)) => Some(child(path, name)),
-            Some((_, Some(written))) => self.resolve(path, written, hops),
-            None => module.globs.iter().find_map(|(_, glob)| {
-                let hops = hops.checked_sub(4)?;
-                self.find(&self.resolve(path, glob, hops)?, name, hops)
-            }),
-        }
-    }
-
-    fn public(mut self, crates: &[String]) -> BTreeSet<String> {
-        for (module, ty, lines) in std::mem::take(&mut self.impls) {
-            if let Some(ty) = self.resolve(&module, &ty, MAX_HOPS) {
-                self.lines.entry(ty).or_default().extend(lines);
+    fn add_lines(&mut self, module: &[String], mut item: Item) {
+        let path = match (&item, header(&item).1) {
+            (Item::Impl(it), _) => {
+                named(&it.self_ty).and_then(|it| self.tree.resolve(module, &it, MAX_HOPS))
             }
-        }
-        let mut found = BTreeSet::new();
-        for name in crates {
-            self.list(std::slice::from_ref(name), name, &mut found);
-        }
-        found
+            (_, name) => name.filter(|it| is_public(it.0)).map(|it| child(module, it.1)),
+        };
+        let Some(path) = path else { return };
+        ReleasedNames { index: self, module }.visit_item_mut(&mut item);
+        let lines = match &item {
+            Item::Impl(it) => of_impl(it),
+            Item::Fn(it) => vec![signature(&it.sig)],
+            Item::Const(it) => vec![format!(": {}", shown(&it.ty))],
+            Item::Static(it) => vec![format!(": {}", shown(&it.ty))],
+            Item::Struct(it) => {
+                let fields = fields(&it.fields, "", |field| is_public(&field.vis));
+                [of_type(&it.attrs), fields].concat()
+            }
+            Item::Enum(it) => {
+                let variants = it.variants.iter().flat_map(|variant| {
+                    let name = format!("::{}", variant.ident);
+                    fields(&variant.fields, &name, |_| true).into_iter().chain([name])
+                });
+                variants.chain(of_type(&it.attrs)).collect()
+            }
+            Item::Trait(it) => of_trait(it),
+            _ => vec![String::new()],
+        };
+        self.lines.entry(path).or_default().extend(lines);
     }
 
     fn list(&self, path: &[String], shown: &str, found: &mut BTreeSet<String>) {
-        let module = &self.modules[path];
+        let module = &self.tree.modules[path];
         for (name, _) in module.names.iter().filter(|(_, (is_public, _))| *is_public) {
             let seen_as = format!("{shown}::{name}");
             found.insert(seen_as.clone());
-            // Another crate's items are listed there.
-            let own = self
-                .find(path, name, MAX_HOPS)
-                .filter(|it| shown.split(':').next() == Some(&it[0]));
-            let Some(item) = own else { continue };
-            let aliased = self
-                .aliases
-                .get(&item)
-                .and_then(|ty| self.resolve(&item[..item.len() - 1], ty, MAX_HOPS));
-            let lines = [Some(&item), aliased.as_ref()]
-                .into_iter()
-                .flatten()
-                .filter_map(|it| self.lines.get(it));
-            let lines: Vec<&String> = lines.flatten().collect();
+            let Some(item) = self.tree.find(path, name, MAX_HOPS) else { continue };
+            let lines = [Some(&item), self.aliases.get(&item)].into_iter().flatten();
+            let lines: Vec<&String> = lines.filter_map(|it| self.lines.get(it)).flatten().collect();
+            // Another crate's types and modules are listed there, unless they have moved there.
+            let is_function = lines.first().is_some_and(|line| line.starts_with('('));
+            if shown.split(':').next() != Some(&item[0])
+                && !is_function
+                && !self.released.contains_key(&item)
+            {
+                continue;
+            }
             found.extend(lines.iter().map(|line| format!("{seen_as}{line}")));
-            if lines.is_empty() && self.modules.contains_key(&item) {
+            if lines.is_empty() && self.tree.modules.contains_key(&item) {
                 self.list(&item, &seen_as, found);
             }
         }
         for (_, glob) in module.globs.iter().filter(|(is_public, _)| *is_public) {
-            match self.resolve(path, glob, MAX_HOPS).filter(|it| self.modules.contains_key(it)) {
+            match self
+                .tree
+                .resolve(path, glob, MAX_HOPS)
+                .filter(|it| self.tree.modules.contains_key(it))
+            {
                 Some(other) => self.list(&other, shown, found),
                 None => _ = found.insert(format!("{shown}::* of {}", glob.join("::"))),
             }
@@ -189,44 +138,27 @@ impl Index {
     }
 }
 
-impl Module {
-    fn import(&mut self, tree: &UseTree, from: &[String], is_public: bool) {
-        let (name, original) = match tree {
-            UseTree::Path(it) => return self.import(&it.tree, &child(from, &it.ident), is_public),
-            UseTree::Group(it) => {
-                return it.items.iter().for_each(|it| self.import(it, from, is_public));
-            }
-            UseTree::Glob(_) => return self.globs.push((is_public, from.to_vec())),
-            UseTree::Name(it) if it.ident == "self" => (from[from.len() - 1].clone(), &it.ident),
-            UseTree::Name(it) => (it.ident.to_string(), &it.ident),
-            UseTree::Rename(it) => (it.rename.to_string(), &it.ident),
-        };
-        self.names.insert(name, (is_public, Some(child(from, original))));
+struct ReleasedNames<'a> {
+    index: &'a Index<'a>,
+    module: &'a [String],
+}
+
+impl VisitMut for ReleasedNames<'_> {
+    fn visit_block_mut(&mut self, _: &mut syn::Block) {}
+
+    fn visit_path_mut(&mut self, path: &mut syn::Path) {
+        let item = self.index.tree.resolve(self.module, &segments(path), MAX_HOPS);
+        if let Some(name) = item.and_then(|it| self.index.released.get(&it)) {
+            let last = &mut path.segments.last_mut().unwrap().ident;
+            *last = syn::Ident::new(name, last.span());
+        }
+        syn::visit_mut::visit_path_mut(self, path);
     }
-}
-
-fn is_public(visibility: &Visibility) -> bool {
-    matches!(visibility, Visibility::Public(_))
-}
-
-/// The words in the brackets of the attributes called `name`.
-fn arguments(attributes: &[Attribute], name: &str) -> Vec<String> {
-    let lists = attributes.iter().filter(|it| it.path().is_ident(name));
-    let lists = lists.filter_map(|it| Some(it.meta.require_list().ok()?.tokens.to_string()));
-    let last = |path: &str| path.rsplit(':').next().unwrap().trim().to_owned();
-    lists
-        .flat_map(|list| list.split(',').map(last).collect::<Vec<_>>())
-        .filter(|it| !it.is_empty())
-        .collect()
-}
-
-fn has(attributes: &[Attribute], name: &str, word: &str) -> bool {
-    arguments(attributes, name).iter().any(|it| it == word)
 }
 
 fn named(ty: &Type) -> Option<ItemPath> {
     let Type::Path(ty) = ty else { return None };
-    Some(ty.path.segments.iter().map(|it| it.ident.to_string()).collect())
+    Some(segments(&ty.path))
 }
 
 /// A type without the modules of its parts, which may move.
@@ -305,6 +237,14 @@ fn of_trait(definition: &syn::ItemTrait) -> Vec<String> {
     definition.items.iter().filter_map(line).chain([String::new()]).collect()
 }
 
+#[cfg(test)]
+fn of_source(source: &str) -> BTreeSet<String> {
+    let root = tempfile::tempdir().unwrap();
+    std::fs::create_dir_all(root.path().join("a/src")).unwrap();
+    std::fs::write(root.path().join("a/src/lib.rs"), source).unwrap();
+    of_crates(root.path(), [("a".to_owned(), "a".to_owned())].into())
+}
+
 #[test]
 fn items_are_listed_by_the_paths_that_lead_to_them() {
     let source = "
@@ -316,12 +256,23 @@ fn items_are_listed_by_the_paths_that_lead_to_them() {
         mod other { use crate::Pump; impl Pump { pub fn run(&self, rpm: u32) -> bool { true } fn hidden() {} } }
         pub use inner::{Pump, kinds::*};
         pub type Old = Pump;";
-    let mut index = Index::default();
-    index.read(&syn::parse_file(source).unwrap().items, Path::new("/none"), &["a".to_owned()]);
     let pump = ["", " impl Clone", ".bar: f64", "::run(&self, u32) -> bool"];
     let mut expected =
         BTreeSet::from(["a::Kind", "a::Kind::Big", "a::Kind::Big.0: u8"].map(String::from));
     expected
         .extend(pump.iter().flat_map(|line| [format!("a::Pump{line}"), format!("a::Old{line}")]));
-    assert_eq!(index.public(&["a".to_owned()]), expected);
+    assert_eq!(of_source(source), expected);
+}
+
+#[test]
+fn a_renamed_type_keeps_its_lines_only_through_an_alias() {
+    let before = of_source("pub struct Old; pub fn make() -> Option<Old> { None }");
+    let renamed = "pub struct New; pub fn make() -> Option<New> { None }";
+    assert!(!before.is_subset(&of_source(renamed)));
+    for alias in ["pub type Old = New;", "pub use New as Old;"] {
+        assert!(
+            before.is_subset(&of_source(&format!("{renamed} #[deprecated] {alias}"))),
+            "{alias}"
+        );
+    }
 }
