@@ -12,7 +12,9 @@
 use std::fs::{File, OpenOptions};
 use std::net::{Ipv4Addr, UdpSocket};
 use std::sync::Mutex;
+
 use std::sync::atomic::{AtomicU32, Ordering};
+use tidewire_transport::rtps;
 
 /// The domains of the shipped launch files, which run without asking here.
 const SHIPPED: [u16; 3] = [42, 43, 44];
@@ -48,7 +50,7 @@ impl Domain {
             if lock.try_lock().is_err() {
                 continue;
             }
-            let port = 7400 + 250 * id + 10;
+            let port = rtps::PORT_BASE + rtps::DOMAIN_GAIN * id + rtps::UNICAST_OFFSET;
             if UdpSocket::bind((Ipv4Addr::UNSPECIFIED, port)).is_ok() {
                 return Ok(Self { id, lock });
             }

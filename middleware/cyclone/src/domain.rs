@@ -145,7 +145,7 @@ fn config(options: &DdsOptions, theirs: &str) -> String {
 
 /// The error for a domain that cannot be joined.
 pub(crate) fn joining(options: &DdsOptions, reason: String) -> DdsError {
-    let port = 7400 + 250 * u32::from(options.domain);
+    let port = tidewire_transport::rtps::first_port(options.domain);
     DdsError::Join { domain: options.domain, port, reason }
 }
 

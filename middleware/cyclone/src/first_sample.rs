@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, SocketAddrV4, UdpSocket};
 use std::time::{Duration, Instant};
 
 use tidewire_idl::Guid;
+use tidewire_transport::rtps;
 
 /// The vendor id of eProsima.
 pub(crate) const FAST_DDS: [u8; 2] = [0x01, 0x0f];
@@ -19,8 +20,9 @@ pub(crate) fn user_locators(discovery: &str) -> Vec<SocketAddrV4> {
     let user = |locator: &str| {
         let address: SocketAddrV4 =
             locator.strip_prefix("udp/")?.split('@').next()?.parse().ok()?;
-        let offset = address.port().checked_sub(7400)? % 250;
-        let is_well_known = offset >= 10 && offset % 2 == 0 && !address.ip().is_multicast();
+        let offset = address.port().checked_sub(rtps::PORT_BASE)? % rtps::DOMAIN_GAIN;
+        let is_well_known =
+            offset >= rtps::UNICAST_OFFSET && offset % 2 == 0 && !address.ip().is_multicast();
         let port = address.port().checked_add(1).filter(|_| is_well_known)?;
         Some(SocketAddrV4::new(*address.ip(), port))
     };
@@ -72,8 +74,7 @@ fn acknack(reader: Guid, writer: Guid) -> Vec<u8> {
     let (base_high, base_low, bits, bitmap, count) = (0, 1, 1, 1 << 31, 0);
     let numbers = [base_high, base_low, bits, bitmap, count].map(u32::to_le_bytes);
     let ((from, reader), (to, writer)) = (reader.0.split_at(12), writer.0.split_at(12));
-    let (version, vendor) = ([2, 5], &from[..2]);
-    let header = [b"RTPS", &version[..], vendor, from].concat();
+    let header = rtps::header(5, from);
     [&header[..], &INFO_DST, to, &ACKNACK, reader, writer, numbers.as_flattened()].concat()
 }
 

@@ -62,7 +62,7 @@ impl DdsParticipant {
         }
         let fail = |reason: String| DdsError::Join {
             domain: options.domain,
-            port: 7400 + 250 * u32::from(options.domain),
+            port: tidewire_transport::rtps::first_port(options.domain),
             reason,
         };
         // One at a time, so that each knows its own threads and sockets.

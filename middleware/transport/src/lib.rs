@@ -22,6 +22,7 @@ pub mod history;
 mod latch;
 pub mod latency;
 mod meta;
+pub mod rtps;
 mod waiting;
 
 pub use clock::now_ns;

@@ -9,7 +9,7 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddrV4, UdpSocket};
 
-use tidewire_transport::Prefix;
+use tidewire_transport::{Prefix, rtps};
 
 use super::interfaces;
 
@@ -44,8 +44,7 @@ pub(crate) fn send(domain: u16, chosen: &[IpAddr], dead: &Prefix) {
 pub(crate) fn send_near(domain: u16, dead: &Prefix) -> io::Result<()> {
     let message = message(dead);
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
-    // Well-known ports: RTPS 2.5, 9.6.2.3.
-    let first = 7410 + 250 * u32::from(domain);
+    let first = rtps::first_port(domain) + u32::from(rtps::UNICAST_OFFSET);
     let ports = (0..PARTICIPANTS).map(|participant| first + 2 * participant);
     for port in ports.map_while(|port| u16::try_from(port).ok()) {
         // Most of them are nobody's, which a later datagram may be told of.
@@ -58,8 +57,10 @@ fn multicast(interface: Ipv4Addr, domain: u16, message: &[u8]) -> io::Result<()>
     let socket = UdpSocket::bind((interface, 0))?;
     rustix::net::sockopt::set_ip_multicast_if(&socket, &interface)?;
     socket.set_multicast_loop_v4(true)?;
-    // Well-known ports: RTPS 2.5, 9.6.2.3.
-    let to = SocketAddrV4::new(GROUP, 7400 + 250 * domain);
+    let to = SocketAddrV4::new(
+        GROUP,
+        u16::try_from(rtps::first_port(domain)).map_err(io::Error::other)?,
+    );
     (0..TIMES).try_for_each(|_| socket.send_to(message, to).map(drop))
 }
 
@@ -94,15 +95,6 @@ fn message(dead: &Prefix) -> Vec<u8> {
         &SENTINEL,
     ]
     .concat();
-    let [major, minor] = [2, 3];
     let length = (body.len() as u16).to_le_bytes();
-    [
-        b"RTPS",
-        // A prefix begins with its vendor's id (RTPS 2.5, 9.3.1.5).
-        &[major, minor, dead[0], dead[1]][..],
-        dead,
-        &[DATA, FLAGS, length[0], length[1]],
-        &body,
-    ]
-    .concat()
+    [&rtps::header(3, dead)[..], &[DATA, FLAGS, length[0], length[1]], &body].concat()
 }

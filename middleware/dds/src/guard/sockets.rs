@@ -9,11 +9,9 @@ use std::path::{Path, PathBuf};
 
 use rustix::net::{AddressFamily, SocketType, sockopt};
 
-use super::assembler::Instruction;
+use tidewire_transport::rtps;
 
-/// Ports of a domain (RTPS 2.5, 9.6.2.3).
-const FIRST_PORT: u32 = 7400;
-const PORTS: u32 = 250;
+use super::assembler::Instruction;
 
 /// Handles of our own on another's sockets: while one is kept, its number is not used again. They
 /// are closed with the participant, so that its ports are free.
@@ -114,8 +112,8 @@ fn listens(socket: &OwnedFd, domain: u16) -> io::Result<bool> {
         return Ok(false);
     }
     let port = u32::from(SocketAddrV4::try_from(rustix::net::getsockname(socket)?)?.port());
-    let first = FIRST_PORT + PORTS * u32::from(domain);
-    Ok((first..first + PORTS).contains(&port) || asks_for_interface(socket)?)
+    let first = rtps::first_port(domain);
+    Ok((first..first + u32::from(rtps::DOMAIN_GAIN)).contains(&port) || asks_for_interface(socket)?)
 }
 
 fn asks_for_interface(socket: &OwnedFd) -> io::Result<bool> {
