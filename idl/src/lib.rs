@@ -41,7 +41,6 @@ mod parse;
 mod print;
 pub mod registry;
 pub mod sample;
-mod suggest;
 pub mod typed;
 pub mod value;
 pub mod xtypes;
@@ -52,7 +51,7 @@ pub use descriptor::*;
 pub use error::{Diagnostic, Diagnostics, IdlError};
 pub use registry::{Loaded, TypeRegistry};
 pub use sample::*;
-pub use suggest::nearest;
+pub use tidewire_text::suggest::nearest;
 pub use typed::{CdrType, PlainCdr, TypeSupport};
 pub use value::Value;
 

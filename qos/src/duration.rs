@@ -12,6 +12,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use tidewire_text::duration::parse_duration;
 
 /// `Duration_t` (DDS 1.4, 2.3.2): never negative here, since every policy that carries one forbids it.
 ///
@@ -118,34 +119,14 @@ pub struct ParseDurationError(pub String);
 impl FromStr for Duration {
     type Err = ParseDurationError;
 
-    /// A number with `ns`, `us`, `ms`, `s`, `m` or `h`, or `infinite`/`inf`.
+    /// A number and a unit, such as `250ms` or `2w`, or `infinite`/`inf`.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let wrong = || ParseDurationError(text.to_owned());
         let trimmed = text.trim();
         if matches!(trimmed, "infinite" | "inf" | "INFINITE") {
             return Ok(Self::INFINITE);
         }
-        let split = trimmed.find(|c: char| c.is_ascii_alphabetic()).ok_or_else(wrong)?;
-        let (number, unit) = trimmed.split_at(split);
-        let scale: u64 = match unit {
-            "ns" => 1,
-            "us" => 1_000,
-            "ms" => 1_000_000,
-            "s" => NANOS,
-            "m" | "min" => 60 * NANOS,
-            "h" => 3_600 * NANOS,
-            _ => return Err(wrong()),
-        };
-        let number = number.trim();
-        if let Ok(whole) = number.parse::<u64>() {
-            return whole.checked_mul(scale).map(Self::from_nanos).ok_or_else(wrong);
-        }
-        match number.parse::<f64>() {
-            Ok(value) if value.is_finite() && value >= 0.0 => {
-                Ok(Self::from_nanos((value * scale as f64).round() as u64))
-            }
-            _ => Err(wrong()),
-        }
+        let nanos = parse_duration(trimmed).and_then(|it| u64::try_from(it.as_nanos()).ok());
+        nanos.map(Self::from_nanos).ok_or_else(|| ParseDurationError(text.to_owned()))
     }
 }
 
@@ -174,6 +155,7 @@ mod tests {
         }
         assert_eq!("1.5s".parse(), Ok(Duration::from_millis(1500)));
         assert_eq!("2m".parse(), Ok(Duration::from_secs(120)));
+        assert_eq!("2w".parse(), Ok(Duration::from_secs(14 * 86_400)));
         assert!("-1s".parse::<Duration>().is_err());
         assert!("10".parse::<Duration>().is_err());
         assert!("10 parsecs".parse::<Duration>().is_err());

@@ -16,7 +16,10 @@
 
 pub mod duration;
 pub mod error;
-pub mod fnmatch;
+/// The patterns of partitions and topic filters.
+pub mod fnmatch {
+    pub use tidewire_text::pattern::{fnmatch, has_wildcard};
+}
 mod inherit;
 pub mod library;
 mod load;

@@ -1,7 +1,6 @@
 //! "Did you mean": the nearest of the names that would have been right.
 
-use strsim::osa_distance;
-
+use tidewire_text::suggest::distance;
 pub(crate) use tidewire_text::suggest::{nearest, remedy, told};
 
 /// The candidate that `wrong` is a slip of: a letter or two, other separators, or a part left out or added at the end.
@@ -10,7 +9,7 @@ pub(crate) fn misspelt<'a>(wrong: &str, candidates: &[&'a str]) -> Option<&'a st
     let folded = wrong.to_ascii_lowercase();
     let slip = |candidate: &&&str| {
         let short = folded.len().min(candidate.len());
-        osa_distance(&folded, candidate) <= (1 + short / 6).min(3)
+        distance(&folded, candidate) <= (1 + short / 6).min(3)
             || (short >= 3 && (folded.starts_with(**candidate) || candidate.starts_with(&folded)))
     };
     candidates.iter().find(slip).copied()

@@ -6,7 +6,7 @@ use super::default::default_value;
 use super::error::{CdrError, CdrErrorKind, Within};
 use super::write::Writer;
 use crate::descriptor::{Extensibility, Primitive};
-use crate::suggest::nearest;
+use crate::nearest;
 use crate::value::Value;
 
 fn mismatch(expected: impl Into<String>, found: &Value) -> CdrError {

@@ -8,7 +8,7 @@ use super::lex::{Tok, Token};
 use super::scope::Symbol;
 use super::source::{Problems, Span};
 use crate::descriptor::Definition;
-use crate::suggest::nearest;
+use crate::nearest;
 
 /// Nesting of modules, sequences, expressions.
 pub(crate) const MAX_NESTING: usize = 48;

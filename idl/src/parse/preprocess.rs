@@ -299,7 +299,7 @@ impl Preprocessor<'_, '_> {
             other => {
                 let known =
                     ["include", "define", "undef", "ifdef", "ifndef", "elif", "endif", "pragma"];
-                let near = crate::suggest::nearest(other, known);
+                let near = crate::nearest(other, known);
                 let help = near.map(|n| format!("did you mean `#{n}`?"));
                 let span = hash.span.to(span);
                 self.problems.add(span, format!("unknown directive `#{other}`"), help);

@@ -13,7 +13,7 @@ use crate::cdr::plan::{
 };
 use crate::cdr::{CdrError, CdrErrorKind, Codec, Within};
 use crate::descriptor::{Primitive, TypeDescriptor};
-use crate::suggest::nearest;
+use crate::nearest;
 
 impl Value {
     /// The JSON form: struct members in order, sequences as arrays, bytes as a hexadecimal string,

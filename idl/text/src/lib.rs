@@ -1,5 +1,7 @@
-//! Text files as editors and spreadsheets save them: UTF-8 with or without a byte-order mark, UTF-16 in either byte
-//! order, or a legacy code page that somebody names.
+//! Text that users type: [`duration`]s, [`size`]s, name [`pattern`]s, and suggestions for misspelt names ([`suggest`]).
+//!
+//! Also text files in the encodings of editors and spreadsheets: UTF-8 with or without a byte-order mark, UTF-16 in either
+//! byte order, or a legacy code page that the user names.
 //!
 //! ```
 //! // "Füllstand", saved by an editor on Windows as "Unicode".
@@ -14,6 +16,9 @@
 //!
 //! Bytes that the encoding does not have are an error with their place, never replaced. Line ends stay as they are.
 
+pub mod duration;
+pub mod pattern;
+pub mod size;
 mod stream;
 pub mod suggest;
 mod unpack;

@@ -6,20 +6,33 @@
 //! assert_eq!(remedy("colr", &["size", "color"]), "did you mean `color`? known: size, color");
 //! ```
 
-use strsim::osa_distance;
+/// Longer input gets no suggestion: the distance is quadratic in the length.
+const MAX_NAME_BYTES: usize = 256;
 
-/// The candidate nearest to `wrong`, if one is near enough to be meant.
+/// The edit distance. A transposition counts as one edit.
+pub fn distance(a: &str, b: &str) -> usize {
+    strsim::osa_distance(a, b)
+}
+
+/// The candidate nearest to `wrong`, if one is near enough to be meant. Case is ignored.
 pub fn nearest<'a>(wrong: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let folded = wrong.to_ascii_lowercase();
-    candidates
-        .into_iter()
-        .map(|candidate| (osa_distance(&folded, &candidate.to_ascii_lowercase()), candidate))
-        .filter(|(distance, candidate)| {
-            *distance <= (wrong.len().max(candidate.len()) / 3).max(1)
-                || (wrong.len() >= 4 && candidate.to_ascii_lowercase().contains(&folded))
-        })
-        .min_by_key(|(distance, _)| *distance)
-        .map(|(_, candidate)| candidate)
+    if wrong.len() > MAX_NAME_BYTES {
+        return None;
+    }
+    let wrong = wrong.to_lowercase();
+    let length = wrong.chars().count();
+    let near = |candidate: &'a str| {
+        let folded = candidate.to_lowercase();
+        let other = folded.chars().count();
+        let max_edits = (length.max(other) / 3).max(1);
+        if length >= 4 && folded.contains(&wrong) {
+            return Some(((other - length, other - length), candidate));
+        }
+        let difference = length.abs_diff(other);
+        let edits = (difference <= max_edits).then(|| distance(&wrong, &folded))?;
+        (edits <= max_edits).then_some(((edits, difference), candidate))
+    };
+    candidates.into_iter().filter_map(near).min_by_key(|(rank, _)| *rank).map(|(_, name)| name)
 }
 
 /// `` did you mean `x`? known: a, b, c ``
@@ -50,5 +63,7 @@ mod tests {
             Some("RELIABLE_RELIABILITY_QOS")
         );
         assert_eq!(nearest("colour", known), None);
+        assert_eq!(nearest("dobule", ["double"]), Some("double"));
+        assert_eq!(nearest("FÜLSTAND", ["füllstand"]), Some("füllstand"));
     }
 }

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::duration::parse_duration;
+use crate::parse_duration;
 use crate::place::{Problem, Span};
 use crate::scalar::is_null;
 use crate::suggest;

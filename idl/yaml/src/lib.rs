@@ -20,20 +20,18 @@
 //!   = did you mean `height`? known: colour, height");
 //! ```
 
-mod duration;
 mod fields;
 mod place;
 mod read;
 mod scalar;
-mod size;
 mod tree;
 mod typography;
 
-pub use duration::parse_duration;
 pub use fields::{Fields, Problems};
 pub use place::{Problem, Source, Span, Unreadable};
 pub use read::{Content, read};
 pub use scalar::{is_null, typed};
-pub use size::parse_size;
+pub use tidewire_text::duration::parse_duration;
+pub use tidewire_text::size::parse_size;
 pub use tidewire_text::suggest;
 pub use tree::{Key, Node, Scalar, Value};

@@ -54,7 +54,7 @@ impl Key {
     pub fn create(path: &Path) -> Result<Self, Error> {
         let write = || {
             let mut secret = [0; 32];
-            let random = ring::default_provider().secure_random.fill(&mut secret);
+            let random = tidewire_tls::provider().secure_random.fill(&mut secret);
             random.map_err(|_| io::Error::other("the system has no random numbers"))?;
             let mut file =
                 OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;

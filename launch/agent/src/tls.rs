@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rustls::client::AlwaysResolvesClientRawPublicKeys;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{ring, verify_tls13_signature_with_raw_key};
+use rustls::crypto::verify_tls13_signature_with_raw_key;
 use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::server::AlwaysResolvesServerRawPublicKeys;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -17,16 +17,14 @@ use rustls::{
 use crate::Key;
 
 pub(crate) fn client(key: &Key) -> Result<ClientConfig, Error> {
-    let builder = ClientConfig::builder_with_provider(ring::default_provider().into())
-        .with_protocol_versions(&[&TLS13])?;
+    let builder = tidewire_tls::client(&[&TLS13])?;
     let builder = builder.dangerous().with_custom_certificate_verifier(Same::of(key));
     Ok(builder
         .with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(key.0.clone()))))
 }
 
 pub(crate) fn server(key: &Key) -> Result<ServerConfig, Error> {
-    let builder = ServerConfig::builder_with_provider(ring::default_provider().into())
-        .with_protocol_versions(&[&TLS13])?;
+    let builder = tidewire_tls::server(&[&TLS13])?;
     let builder = builder.with_client_cert_verifier(Same::of(key));
     let mut config =
         builder.with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(key.0.clone())));
@@ -67,7 +65,7 @@ macro_rules! signatures {
             key: &CertificateDer<'_>,
             signed: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
-            let algorithms = ring::default_provider().signature_verification_algorithms;
+            let algorithms = tidewire_tls::provider().signature_verification_algorithms;
             verify_tls13_signature_with_raw_key(
                 message,
                 &SubjectPublicKeyInfoDer::from(&**key),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::{Map, Value};
+use tidewire_text::duration::Backoff;
 use tidewire_yaml::Span;
 
 /// What to run: nodes after those they need.
@@ -188,8 +189,7 @@ impl Default for Respawn {
 impl Respawn {
     /// The wait before restart number `attempt`, from 0.
     pub fn delay(&self, attempt: u32) -> Duration {
-        let factor = 1u32.checked_shl(attempt).unwrap_or(u32::MAX);
-        self.backoff.saturating_mul(factor).min(self.max_backoff)
+        Backoff { initial: self.backoff, max: self.max_backoff }.delay(attempt)
     }
 }
 

@@ -137,17 +137,7 @@ pub fn policies(qos: &Qos) -> String {
     text
 }
 
-/// Bytes in binary units.
-pub fn bytes(count: u64) -> String {
-    let mut value = count as f64;
-    for unit in ["B", "KiB", "MiB", "GiB", "TiB"] {
-        if value < 1024.0 || unit == "TiB" {
-            return if unit == "B" { format!("{count} B") } else { format!("{value:.1} {unit}") };
-        }
-        value /= 1024.0;
-    }
-    unreachable!("the last unit returns")
-}
+pub use tidewire_text::size::format_size as bytes;
 
 /// A count with thousands separated by commas.
 pub fn count(number: u64) -> String {

@@ -2,29 +2,19 @@
 
 use std::time::Duration;
 
+use tidewire_text::duration::parse_duration;
+
 use super::failure::Usage;
 
-/// Reads `10s`, `1.5m`, `500ms`, `2h`, `7d` or plain seconds (`10`).
+/// Parses a duration with a unit, or plain seconds (`10`).
 pub fn duration(text: &str) -> Result<Duration, String> {
     let text = text.trim();
-    let split = text.find(|c: char| !(c.is_ascii_digit() || c == '.')).unwrap_or(text.len());
-    let (number, unit) = text.split_at(split);
-    let wrong = || {
+    let is_number = text.chars().all(|c| c.is_ascii_digit() || c == '.');
+    parse_duration(&format!("{text}{}", if is_number { "s" } else { "" })).ok_or_else(|| {
         format!(
             "`{text}` is no duration; write for example 10s, 500ms, 1.5m, 2h, 7d or plain seconds"
         )
-    };
-    let number: f64 = number.parse().map_err(|_| wrong())?;
-    let seconds = match unit.trim() {
-        "" | "s" => number,
-        "ms" => number / 1e3,
-        "us" | "µs" => number / 1e6,
-        "m" | "min" => number * 60.0,
-        "h" => number * 3600.0,
-        "d" => number * 86_400.0,
-        _ => return Err(wrong()),
-    };
-    Duration::try_from_secs_f64(seconds).map_err(|_| wrong())
+    })
 }
 
 /// A duration in seconds.
@@ -62,6 +52,7 @@ mod tests {
         assert_eq!(ms("500ms"), Ok(500));
         assert_eq!(ms("1.5m"), Ok(90_000));
         assert_eq!(ms("7d"), Ok(604_800_000));
+        assert_eq!(ms("2w"), ms("14d"));
         assert_eq!(ms("0"), Ok(0));
         assert!(ms("soon").unwrap_err().contains("10s"));
         assert!(ms("-1").is_err());

@@ -4,13 +4,14 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crossbeam_channel::Receiver;
+use tidewire_text::duration::Backoff;
 use zenoh::{Config, Session, Wait};
 
 use crate::{BridgeError, BridgeOptions, Mode};
 
 /// How long a client tries each endpoint, in ms. It doubles with each round, for links with slow handshakes.
-const FIRST_TIMEOUT_MS: u64 = 1_000;
-const MAX_TIMEOUT_MS: u64 = 8_000;
+const CONNECT_TIMEOUT: Backoff =
+    Backoff { initial: Duration::from_secs(1), max: Duration::from_secs(8) };
 
 /// A session that is being opened. Dropping it ends the attempts.
 pub(crate) struct Connecting {
@@ -46,8 +47,7 @@ fn connect(
 ) -> zenoh::Result<Session> {
     let mut attempts = 0;
     loop {
-        let round = (attempts / routers.len()).min(8);
-        let timeout = (FIRST_TIMEOUT_MS << round).min(MAX_TIMEOUT_MS);
+        let timeout = CONNECT_TIMEOUT.delay((attempts / routers.len()) as u32).as_millis();
         config.insert_json5("connect/timeout_ms", &timeout.to_string())?;
         config.insert_json5("connect/endpoints", &serde_json::to_string(&routers)?)?;
         match zenoh::open(config.clone()).wait() {

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{CertificateError, ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use rustls::pki_types::ServerName;
+use rustls::sign::SingleCertAndKey;
+use rustls::{CertificateError, ClientConfig, ClientConnection, StreamOwned};
 
 use crate::BridgeOptions;
 
@@ -106,29 +106,13 @@ impl Tls {
     }
 
     fn client(&self) -> Result<ClientConfig, String> {
-        let wrong =
-            |path: &Path, error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
-        let all = |path: &Path| {
-            let all = CertificateDer::pem_file_iter(path)
-                .and_then(Iterator::collect::<Result<Vec<_>, _>>);
-            all.map_err(|error| wrong(path, &error))
-        };
-        let mut roots = RootCertStore::empty();
-        all(&self.ca)?
-            .into_iter()
-            .try_for_each(|root| roots.add(root))
-            .map_err(|error| wrong(&self.ca, &error))?;
-        let key =
-            PrivateKeyDer::from_pem_file(&self.key).map_err(|error| wrong(&self.key, &error))?;
+        let roots = tidewire_tls::roots(&self.ca).map_err(|error| error.to_string())?;
+        let identity =
+            tidewire_tls::identity(&self.cert, &self.key).map_err(|error| error.to_string())?;
         let builder =
-            ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
-        let builder =
-            builder.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
-        builder.with_root_certificates(roots).with_client_auth_cert(all(&self.cert)?, key).map_err(
-            |error| {
-                wrong(&self.key, &format!("it is not the key of {} ({error})", self.cert.display()))
-            },
-        )
+            tidewire_tls::client(rustls::DEFAULT_VERSIONS).map_err(|error| error.to_string())?;
+        let identity = Arc::new(SingleCertAndKey::from(identity));
+        Ok(builder.with_root_certificates(roots).with_client_cert_resolver(identity))
     }
 }
 

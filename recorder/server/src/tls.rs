@@ -3,17 +3,14 @@
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use rustls::ServerConfig;
-use rustls::crypto::ring;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
+use tidewire_tls::PemError;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
@@ -58,25 +55,8 @@ impl TlsFiles {
     }
 
     fn read(&self) -> Result<CertifiedKey, TlsError> {
-        let wrong = |file: &Path| {
-            let file = file.to_owned();
-            move |what: String| TlsError { file, what }
-        };
-        let text = |file: &Path| fs::read(file).map_err(|error| wrong(file)(error.to_string()));
-        let certificates = CertificateDer::pem_slice_iter(&text(&self.certificate)?)
-            .collect::<Result<Vec<_>, _>>()
-            .map_err(|error| wrong(&self.certificate)(error.to_string()))?;
-        if certificates.is_empty() {
-            let what =
-                "it has no certificate: a PEM file has lines such as -----BEGIN CERTIFICATE-----";
-            return Err(wrong(&self.certificate)(what.into()));
-        }
-        let key = PrivateKeyDer::from_pem_slice(&text(&self.key)?).map_err(|error| {
-            wrong(&self.key)(format!("it has no private key in PEM form: {error}"))
-        })?;
-        CertifiedKey::from_der(certificates, key, &ring::default_provider()).map_err(|error| {
-            wrong(&self.key)(format!("not the key of {}: {error}", self.certificate.display()))
-        })
+        tidewire_tls::identity(&self.certificate, &self.key)
+            .map_err(|PemError { file, what }| TlsError { file, what })
     }
 
     /// What tells another content from this one.
@@ -96,8 +76,7 @@ impl Tls {
         let marks = files.marks();
         let key = Arc::new(files.read()?);
         let current = Mutex::new(Current { key, marks, looked: Instant::now() });
-        let mut config = ServerConfig::builder_with_provider(ring::default_provider().into())
-            .with_safe_default_protocol_versions()
+        let mut config = tidewire_tls::server(rustls::DEFAULT_VERSIONS)
             .map_err(|error| TlsError { file: files.certificate.clone(), what: error.to_string() })?
             .with_no_client_auth()
             .with_cert_resolver(Arc::new(Fresh { files, current }));

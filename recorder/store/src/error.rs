@@ -15,7 +15,6 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use crate::manifest::MANIFEST;
-use crate::shard::path::format_utc;
 
 /// An operation on a recording failed.
 #[derive(Debug, thiserror::Error)]
@@ -215,13 +214,9 @@ fn remedy(path: &Path, doing: &str, source: &io::Error) -> String {
     )
 }
 
-/// A time as people write it, to the second.
-fn time(ns: i64) -> String {
-    let text = format_utc(ns.div_euclid(1_000_000_000));
-    let part = |range: std::ops::Range<usize>| text.get(range).unwrap_or_default();
-    let (date, hours) =
-        ([part(0..4), part(4..6), part(6..8)], [part(9..11), part(11..13), part(13..15)]);
-    format!("{}T{}Z", date.join("-"), hours.join(":"))
+/// RFC 3339, to the second.
+fn time(ns: i64) -> jiff::Timestamp {
+    jiff::Timestamp::from_second(ns.div_euclid(1_000_000_000)).unwrap_or_default()
 }
 
 impl StoreError {

@@ -5,6 +5,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
+use tidewire_text::duration::Backoff;
 
 use super::post::{Post, Reply};
 use crate::error::AlertError;
@@ -105,7 +106,8 @@ impl<O: Outbox> Courier<O> {
 
 impl<O: Outbox> Shared<O> {
     fn carry(&self, post: &Post, pauses: Pauses) {
-        let mut pause = pauses.first;
+        let backoff = Backoff { initial: pauses.first, max: pauses.most };
+        let mut retries = 0u32;
         let mut state = self.state.lock();
         loop {
             let Some(body) = state.outbox.next(Instant::now()) else {
@@ -127,15 +129,15 @@ impl<O: Outbox> Shared<O> {
                     if state.stopping {
                         return;
                     }
-                    let until = Instant::now() + pause;
+                    let until = Instant::now() + backoff.delay(retries);
                     while !state.stopping && !self.bell.wait_until(&mut state, until).timed_out() {}
-                    pause = (pause * 2).min(pauses.most);
+                    retries = retries.saturating_add(1);
                     continue;
                 }
             };
             state.outbox.settle(taken, Instant::now());
             self.tell(&mut state, trouble);
-            pause = pauses.first;
+            retries = 0;
         }
     }
 

@@ -5,7 +5,7 @@ use crate::cdr::compile::{Kind, MemberPlan, NodeId, Plan};
 use crate::cdr::decode::Content;
 use crate::cdr::default::{default_node, default_value, discriminator_value};
 use crate::descriptor::{Extensibility, Primitive};
-use crate::suggest::nearest;
+use crate::nearest;
 
 /// A union's discriminator in paths.
 const DISCRIMINATOR: &str = "$discriminator";

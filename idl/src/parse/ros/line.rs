@@ -3,10 +3,10 @@
 use super::literal;
 use super::name::{KINDS, Place, wire};
 use crate::descriptor::{Member, Primitive, TypeRef};
+use crate::nearest;
 use crate::parse::Constant;
 use crate::parse::read::Text;
 use crate::parse::source::{Problems, Span};
-use crate::suggest::nearest;
 
 const BASIC: &[&str] = &[
     "bool", "byte", "char", "int8", "uint8", "int16", "uint16", "int32", "uint32", "int64",

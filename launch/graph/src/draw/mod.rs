@@ -14,6 +14,8 @@ mod mermaid;
 pub use dot::to_dot;
 pub use mermaid::to_mermaid;
 
+use tidewire_qos::names::matches;
+
 use crate::graph::Graph;
 
 /// What both pictures show.
@@ -121,18 +123,4 @@ fn group(graph: &Graph, topics: &[Topic]) -> Vec<Group> {
         }
     }
     groups.into_iter().map(|(_, _, group)| group).filter(|group| !group.nodes.is_empty()).collect()
-}
-
-/// `*` any run and `?` any one character, else equal.
-fn matches(pattern: &str, name: &str) -> bool {
-    let mut pieces = String::from("(?s)^");
-    for c in pattern.chars() {
-        match c {
-            '*' => pieces.push_str(".*"),
-            '?' => pieces.push('.'),
-            c => pieces.push_str(&regex::escape(c.encode_utf8(&mut [0; 4]))),
-        }
-    }
-    pieces.push('$');
-    regex::Regex::new(&pieces).map_or(pattern == name, |regex| regex.is_match(name))
 }

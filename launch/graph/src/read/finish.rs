@@ -1,5 +1,6 @@
 //! The last step: sites, needs and topics looked up, nodes put into the order they start in.
 
+use tidewire_text::pattern::has_wildcard;
 use tidewire_yaml::{Problem, Span, suggest};
 
 use super::context::{Context, Need, PendingNode, join};
@@ -98,7 +99,7 @@ impl Context<'_> {
         pending.node.namespace = namespace;
         if let Some(topics) = pending.topics.take() {
             let on_bus = |name: &String| {
-                if is_pattern(name) { name.clone() } else { pending.node.topic(name) }
+                if has_wildcard(name) { name.clone() } else { pending.node.topic(name) }
             };
             let reads = topics.reads.iter().map(on_bus).collect();
             let writes = topics.writes.iter().map(on_bus).collect();
@@ -192,9 +193,4 @@ enum State {
     New,
     Open,
     Done,
-}
-
-/// Whether a topic is a pattern rather than a name.
-pub(crate) fn is_pattern(topic: &str) -> bool {
-    topic.contains(['*', '?', '['])
 }

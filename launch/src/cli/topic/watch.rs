@@ -8,6 +8,7 @@ use anyhow::bail;
 use tidewire_bus::{BusError, Participant, RawReader, RawTopic, TopicInfo};
 use tidewire_idl::TypeHandle;
 use tidewire_qos::{Profile, Qos, Reliability};
+use tidewire_text::suggest::{distance, nearest};
 
 use crate::cli::live::Screen;
 use crate::cli::output;
@@ -169,30 +170,11 @@ fn suggest(mut names: Vec<&str>, name: &str, how: &str) -> String {
         return format!("no topic is {how} there at all: is `--domain` right?");
     }
     names.sort_by_key(|other| distance(name, other));
-    let nearest = if distance(name, names[0]) <= 1 + name.len() / 3 {
-        format!("did you mean `{}`? ", names[0])
-    } else {
-        String::new()
-    };
+    let nearest = nearest(name, names.iter().copied());
+    let nearest = nearest.map(|near| format!("did you mean `{near}`? ")).unwrap_or_default();
     names.truncate(12);
     names.sort_unstable();
     format!("{nearest}{how} are: {}", names.join(", "))
-}
-
-/// Levenshtein's: single-character edits from `a` to `b`.
-fn distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, y) in b.iter().enumerate() {
-            let cost = diagonal + usize::from(x != *y);
-            diagonal = row[j + 1];
-            row[j + 1] = cost.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[b.len()]
 }
 
 /// A reader that matches the topic's first writer, unless a profile says otherwise.

@@ -309,26 +309,9 @@ const FUNCTIONS: [&str; 23] = [
 
 fn unknown(name: &str) -> Checked {
     let known = FUNCTIONS.iter().copied().chain(Math::ALL.iter().map(|(name, _)| *name));
-    let far = |known: &&str| (distance(name, known), known.len().abs_diff(name.len()));
-    let alike = known.min_by_key(far).unwrap_or("mean");
-    let help = match distance(name, alike) {
-        0..3 => format!("did you mean {alike}()?"),
-        _ => format!("there are {} and those of one value, such as abs", FUNCTIONS.join(", ")),
+    let help = match tidewire_text::suggest::nearest(name, known) {
+        Some(near) => format!("did you mean {near}()?"),
+        None => format!("there are {} and those of one value, such as abs", FUNCTIONS.join(", ")),
     };
     wrong(format!("there is no function {name}()"), help)
-}
-
-/// How many letters must be changed, added or removed.
-pub(super) fn distance(a: &str, b: &str) -> usize {
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.bytes().enumerate() {
-        let mut before = row[0];
-        row[0] = i + 1;
-        for (j, y) in b.bytes().enumerate() {
-            let cost = before + usize::from(x != y);
-            before = row[j + 1];
-            row[j + 1] = cost.min(before + 1).min(row[j] + 1);
-        }
-    }
-    row[b.len()]
 }

@@ -2,7 +2,6 @@
 
 use crate::error::QueryError;
 use crate::plan::Read;
-use crate::plan::check::distance;
 use crate::plan::input::{self, Input};
 
 /// Refuses a name that is neither a field nor a tag, and a group by anything but a tag. The first
@@ -31,9 +30,8 @@ pub(super) fn check(
 
 fn unknown(what: &str, name: &str, known: &[String], maybe_text: bool) -> QueryError {
     const SHOWN: usize = 24;
-    let alike = known.iter().map(|known| (distance(name, known), known)).min();
-    let mut help = match alike {
-        Some((0..3, alike)) => format!("did you mean `{alike}`? there are: "),
+    let mut help = match tidewire_text::suggest::nearest(name, known.iter().map(String::as_str)) {
+        Some(near) => format!("did you mean `{near}`? there are: "),
         _ if maybe_text => format!("write '{name}' if it is a text; there are: "),
         _ => "there are: ".to_owned(),
     };

@@ -40,19 +40,12 @@ fn clock(ns: i128) -> String {
     )
 }
 
-/// Proleptic Gregorian date of a day number (Howard Hinnant, "chrono-compatible low-level date
-/// algorithms", `civil_from_days`).
-fn civil(days: i64) -> (i64, i64, i64) {
-    let z = days + 719_468;
-    let era = z.div_euclid(146_097);
-    let day_of_era = z.rem_euclid(146_097);
-    let year_of_era =
-        (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_index = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_index + 2) / 5 + 1;
-    let month = if month_index < 10 { month_index + 3 } else { month_index - 9 };
-    (year_of_era + era * 400 + i64::from(month <= 2), month, day)
+/// The date of a day since the epoch. Arrow's times go beyond the year 9999, where jiff ends; the calendar repeats after 400 years.
+fn civil(days: i64) -> (i64, i8, i8) {
+    const CYCLE_DAYS: i64 = 146_097;
+    let time = jiff::Timestamp::from_second(days.rem_euclid(CYCLE_DAYS) * 86_400);
+    let date = jiff::tz::Offset::UTC.to_datetime(time.unwrap_or_default());
+    (i64::from(date.year()) + 400 * days.div_euclid(CYCLE_DAYS), date.month(), date.day())
 }
 
 #[cfg(test)]
@@ -63,6 +56,7 @@ mod tests {
     fn prints_known_times() {
         let utc = |ns| rfc3339(ns, Some("UTC"));
         assert_eq!(utc(0), "1970-01-01T00:00:00.000000000Z");
+        assert_eq!(utc(253_402_300_800_000_000_000), "10000-01-01T00:00:00.000000000Z");
         assert_eq!(utc(-1), "1969-12-31T23:59:59.999999999Z");
         assert_eq!(utc(951_782_400_000_000_001), "2000-02-29T00:00:00.000000001Z");
         assert_eq!(utc(1_795_306_550_123_000_000), "2026-11-22T00:15:50.123000000Z");

@@ -504,18 +504,9 @@ fn read(path: &Path) -> Result<String, ClientError> {
 }
 
 fn certificates(path: &Path) -> Result<Vec<Certificate<'static>>, ClientError> {
-    let text = read(path)?;
-    let found: Vec<_> = ureq::tls::parse_pem(text.as_bytes())
-        .filter_map(|item| match item {
-            Ok(ureq::tls::PemItem::Certificate(certificate)) => Some(certificate),
-            _ => None,
-        })
-        .collect();
-    if found.is_empty() {
-        let what = "it holds no certificate: give a file with `-----BEGIN CERTIFICATE-----`";
-        return Err(ClientError::File { path: path.to_owned(), what: what.into() });
-    }
-    Ok(found)
+    let all = tidewire_tls::certificates(path)
+        .map_err(|error| ClientError::File { path: error.file, what: error.what })?;
+    Ok(all.iter().map(|der| Certificate::from_der(der).to_owned()).collect())
 }
 
 fn reply(mut response: Response<Body>) -> Result<Reply, ureq::Error> {

@@ -6,6 +6,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::Offset;
+
 use crate::StoreError;
 
 /// Folder of the shards inside a recording.
@@ -79,41 +83,17 @@ fn folders(dir: &Path) -> Result<Vec<PathBuf>, StoreError> {
     Ok(folders)
 }
 
+const PERIOD_FORMAT: &str = "%Y%m%dT%H%M%SZ";
+
 /// `20261122T150000Z`; every second that an i64 of nanoseconds can name has a four-digit year.
 pub fn format_utc(seconds: i64) -> String {
-    let (days, second) = (seconds.div_euclid(86400), seconds.rem_euclid(86400));
-    let (year, month, day) = civil(days);
-    let (h, m, s) = (second / 3600, second / 60 % 60, second % 60);
-    format!("{year:04}{month:02}{day:02}T{h:02}{m:02}{s:02}Z")
+    Timestamp::from_second(seconds).unwrap_or_default().strftime(PERIOD_FORMAT).to_string()
 }
 
 fn parse_utc(text: &str) -> Option<i64> {
-    let bytes = text.as_bytes();
-    if bytes.len() != 16 || bytes[8] != b'T' || bytes[15] != b'Z' || !text.is_ascii() {
-        return None;
-    }
-    let field = |range: std::ops::Range<usize>| text[range].parse::<i64>().ok();
-    let days = days(field(0..4)?, field(4..6)?, field(6..8)?);
-    Some(days * 86400 + field(9..11)? * 3600 + field(11..13)? * 60 + field(13..15)?)
-}
-
-/// Days since 1970-01-01 to (year, month, day) and back, in the proleptic Gregorian calendar.
-/// Counting years from March puts the leap day last, and 153 days make five months.
-fn civil(days: i64) -> (i64, i64, i64) {
-    let shifted = days + 719_468;
-    let (era, day) = (shifted.div_euclid(146_097), shifted.rem_euclid(146_097));
-    let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    let month = (5 * day + 2) / 153;
-    let day = day - (153 * month + 2) / 5 + 1;
-    let (month, carry) = if month < 10 { (month + 3, 0) } else { (month - 9, 1) };
-    (year + era * 400 + carry, month, day)
-}
-
-fn days(year: i64, month: i64, day: i64) -> i64 {
-    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let (era, year) = (year.div_euclid(400), year.rem_euclid(400));
-    era * 146_097 + year * 365 + year / 4 - year / 100 + (153 * month + 2) / 5 + day - 1 - 719_468
+    let time = DateTime::strptime(PERIOD_FORMAT, text).ok()?;
+    let seconds = Offset::UTC.to_timestamp(time).ok()?.as_second();
+    (text.len() == 16).then_some(seconds)
 }
 
 #[cfg(test)]

@@ -92,36 +92,5 @@ pub fn names_database(pattern: &str, database: &str) -> bool {
 /// Whether a pattern with `*` fits the name of a topic or table, or what ROS 2 calls it.
 pub fn fits(pattern: &str, name: &str) -> bool {
     let name = ros_topic(name).filter(|_| pattern.starts_with('/')).unwrap_or(name);
-    let Some((head, rest)) = pattern.split_once('*') else { return pattern == name };
-    let Some(mut name) = name.strip_prefix(head) else { return false };
-    let mut parts: Vec<&str> = rest.split('*').collect();
-    let tail = parts.pop().unwrap_or_default();
-    for part in parts {
-        match name.find(part) {
-            Some(at) => name = &name[at + part.len()..],
-            None => return false,
-        }
-    }
-    name.ends_with(tail)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::fits;
-
-    #[test]
-    fn stars_stand_for_anything() {
-        for (pattern, name, expected) in [
-            ("*", "", true),
-            ("cpu", "cpu", true),
-            ("cpu", "cpus", false),
-            ("cpu*", "cpus", true),
-            ("*/pump*/flow", "a/pump1/x/flow", true),
-            ("*/pump*/flow", "a/pump1/flow2", false),
-            ("a*a", "a", false),
-            ("a**b", "ab", true),
-        ] {
-            assert_eq!(fits(pattern, name), expected, "{pattern} {name}");
-        }
-    }
+    tidewire_text::pattern::star_match(pattern, name)
 }

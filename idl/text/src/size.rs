@@ -1,9 +1,9 @@
-//! Sizes as people type them.
+//! Sizes in bytes, parsed and printed.
 
 /// Bytes of `100GB` (powers of 1000), `512MiB`, `512Mi` or `1.5G` (powers of 1024) or a plain number.
 ///
 /// ```
-/// assert_eq!(tidewire_yaml::parse_size("1.5 kB"), Some(1500));
+/// assert_eq!(tidewire_text::size::parse_size("1.5 kB"), Some(1500));
 /// ```
 pub fn parse_size(text: &str) -> Option<u64> {
     let text = text.trim();
@@ -29,6 +29,21 @@ pub fn parse_size(text: &str) -> Option<u64> {
     };
     let unit = step.pow(power);
     whole.parse::<u64>().ok()?.checked_mul(unit)?.checked_add(unit * part / 100)
+}
+
+/// Prints bytes in binary units.
+///
+/// ```
+/// assert_eq!([512, 3 << 19].map(tidewire_text::size::format_size), ["512 B", "1.5 MiB"]);
+/// ```
+pub fn format_size(bytes: u64) -> String {
+    const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];
+    match (bytes.max(1).ilog(1024) as usize).min(UNITS.len()) {
+        0 => format!("{bytes} B"),
+        power => {
+            format!("{:.1} {}", bytes as f64 / (1u64 << (10 * power)) as f64, UNITS[power - 1])
+        }
+    }
 }
 
 #[cfg(test)]

@@ -1,0 +1,89 @@
+//! The TLS set-up of all clients and servers: one crypto provider, and certificates and keys from PEM files.
+//!
+//! ```
+//! let error = tidewire_tls::certificates("ca.pem".as_ref()).unwrap_err();
+//! assert!(error.to_string().starts_with("ca.pem: No such file"));
+//! ```
+
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::CertifiedKey;
+use rustls::{
+    ClientConfig, ConfigBuilder, RootCertStore, ServerConfig, SupportedProtocolVersion,
+    WantsVerifier,
+};
+
+/// A certificate or key cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[error("{}: {what}", file.display())]
+pub struct PemError {
+    /// The file.
+    pub file: PathBuf,
+    /// What is wrong with it.
+    pub what: String,
+}
+
+fn error(file: &Path, what: impl Display) -> PemError {
+    PemError { file: file.to_owned(), what: what.to_string() }
+}
+
+/// The crypto provider. It is passed explicitly, since a program that embeds Tidewire may install another default.
+pub fn provider() -> Arc<CryptoProvider> {
+    rustls::crypto::ring::default_provider().into()
+}
+
+/// Begins the configuration of a client.
+pub fn client(
+    versions: &[&'static SupportedProtocolVersion],
+) -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, rustls::Error> {
+    ClientConfig::builder_with_provider(provider()).with_protocol_versions(versions)
+}
+
+/// Begins the configuration of a server.
+pub fn server(
+    versions: &[&'static SupportedProtocolVersion],
+) -> Result<ConfigBuilder<ServerConfig, WantsVerifier>, rustls::Error> {
+    ServerConfig::builder_with_provider(provider()).with_protocol_versions(versions)
+}
+
+/// Reads the certificates of a file. There is at least one.
+pub fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, PemError> {
+    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(file)?).collect();
+    let all = all.map_err(|cause| error(file, cause))?;
+    if all.is_empty() {
+        let what =
+            "it has no certificate: a PEM file has lines such as -----BEGIN CERTIFICATE-----";
+        return Err(error(file, what));
+    }
+    Ok(all)
+}
+
+/// Reads the certificates of trusted authorities.
+pub fn roots(file: &Path) -> Result<RootCertStore, PemError> {
+    let mut roots = RootCertStore::empty();
+    for root in certificates(file)? {
+        roots.add(root).map_err(|cause| error(file, cause))?;
+    }
+    Ok(roots)
+}
+
+/// Reads a certificate chain and its private key, and checks that they belong together.
+pub fn identity(chain: &Path, key: &Path) -> Result<CertifiedKey, PemError> {
+    let certificates = certificates(chain)?;
+    let private = PrivateKeyDer::from_pem_slice(&read(key)?).map_err(|cause| {
+        error(key, format!("it has no private key in PEM, without a password: {cause}"))
+    })?;
+    CertifiedKey::from_der(certificates, private, &provider())
+        .map_err(|cause| error(key, format!("not the key of {}: {cause}", chain.display())))
+}
+
+/// Editors on Windows begin a file with a byte-order mark.
+fn read(file: &Path) -> Result<Vec<u8>, PemError> {
+    let bytes = std::fs::read(file).map_err(|cause| error(file, cause))?;
+    Ok(bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&bytes).to_vec())
+}
