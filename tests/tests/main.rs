@@ -45,6 +45,7 @@ mod stream;
 mod tables;
 mod tiers;
 mod together;
+mod topics_and_tables;
 mod types;
 mod volumes;
 mod wrong_input;

@@ -1,0 +1,199 @@
+//! Every feature on the same data, recorded once as a topic and once as a table: `docs/concepts/topics-and-tables.md`.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
+use tidewire_bus::testing::free_domain;
+use tidewire_tests::{Child, EPOCH, PATIENCE, Recording, Said, Web, say, text, tidewire, until};
+use tidewire_types::sensor::Reading;
+
+const ROWS: u64 = 2880;
+const MINUTE: i64 = 60_000_000_000;
+const TOTALS: &str = "SELECT count(*) AS n, sum(value) AS sum FROM readings";
+
+/// Two days of two series, with a step in the last hours. Sums of the values are exact in any order.
+fn reading(at: u64) -> Reading {
+    let value = (at / 2 % 8) as f64 + if (2600..2700).contains(&at) { 100.0 } else { 0.0 };
+    Reading { point: format!("p{}", at % 2), channel: "flow".into(), value }
+}
+
+/// Two recordings of `readings`: the topic's, then the table's.
+struct Both {
+    dirs: [PathBuf; 2],
+    _scratch: tempfile::TempDir,
+}
+
+impl Both {
+    fn new() -> Self {
+        let scratch = tempfile::tempdir().unwrap();
+        let dirs = ["topic", "table"].map(|kind| scratch.path().join(kind).join("run"));
+        let store = Recording::open(&dirs[0]);
+        Recording::append(&store, "readings", ROWS, MINUTE, reading);
+        store.close().unwrap();
+        let line = |at| {
+            let (Reading { point, channel, value }, time) =
+                (reading(at), EPOCH + at as i64 * MINUTE);
+            format!("readings,point={point},channel={channel} value={value} {time}\n")
+        };
+        let lines = scratch.path().join("readings.lp");
+        std::fs::write(&lines, (0..ROWS).map(line).collect::<String>()).unwrap();
+        say(&["import", text(&lines), "-d", text(&dirs[1])]).fine();
+        Self { dirs, _scratch: scratch }
+    }
+
+    /// Runs a feature on both, and returns the result that they must have in common.
+    #[track_caller]
+    fn same<T: PartialEq + std::fmt::Debug>(&self, feature: impl Fn(&Path) -> T) -> T {
+        let [topic, table] = self.dirs.each_ref().map(|dir| feature(dir));
+        assert_eq!(topic, table, "the topic (left) and the table (right) differ");
+        topic
+    }
+}
+
+/// Runs a command in which `DIR` is the recording, and `DIR.x` a path beside it.
+fn command(dir: &Path, args: &[&str]) -> Said {
+    let args: Vec<String> = args.iter().map(|it| it.replace("DIR", text(dir))).collect();
+    say(&args.iter().map(String::as_str).collect::<Vec<_>>())
+}
+
+fn run(dir: &Path, args: &[&str]) -> String {
+    command(dir, args).fine().out.replace(text(dir), "DIR")
+}
+
+fn sql(dir: &Path, query: &str) -> String {
+    run(dir, &["query", "-d", "DIR", "--format", "csv", query])
+}
+
+fn serve(dir: &Path, options: &[&str]) -> Web {
+    Web::serve_with(dir, &[&["--http", "127.0.0.1:0"], options].concat())
+}
+
+fn post(web: &Web, path: &str, content_type: &str, body: &str) -> String {
+    let header = format!("content-type: {content_type}");
+    let (status, response) = web.call(&format!("POST {path}"), &[&header], body);
+    assert!(status == 200 && !response.contains("error"), "{body}: {response}");
+    response
+}
+
+fn influxql(web: &Web, query: &str) -> String {
+    post(web, "/query", "application/vnd.influxql", query)
+}
+
+#[test]
+fn all_query_languages_give_the_same_results() {
+    let both = Both::new();
+    assert_eq!(both.same(|dir| sql(dir, TOTALS)), "n,sum\n2880,20080\n");
+    let results = both.same(|dir| {
+        let web = serve(dir, &[]);
+        let flux = r#"from(bucket: "tidewire") |> range(start: 2026-01-01T00:00:00Z, stop: 2026-01-03T00:00:00Z)
+            |> filter(fn: (r) => r._measurement == "readings" and r._field == "value") |> max()"#;
+        [
+            web.sql("SELECT time, point, channel, value FROM readings WHERE point = 'p1' AND value > 106 ORDER BY time"),
+            influxql(&web, "SELECT max(value) FROM readings WHERE time < '2026-01-03' GROUP BY time(12h), *"),
+            post(&web, "/api/v2/query", "application/vnd.flux", flux),
+        ]
+    });
+    assert!(results.iter().all(|result| result.contains("107")), "{results:?}");
+}
+
+#[test]
+fn continuous_queries_detection_and_forecasts_give_the_same_results() {
+    let both = Both::new();
+    let hourly = "SELECT date_bin(INTERVAL '1 hour', time) AS time, point, max(value) AS top FROM readings GROUP BY 1, 2";
+    let windows = both.same(|dir| {
+        let stream = Child::spawn(&mut tidewire(&["stream", hourly, "-d", text(dir), "--json"]));
+        // The last hours are not complete.
+        let mut rows: Vec<String> = (0..80).map(|_| stream.line(PATIENCE)).collect();
+        rows.sort();
+        rows
+    });
+    assert!(windows[0].contains(&EPOCH.to_string()), "{windows:?}");
+    // A series is named by the values of a topic's key, and by the names and values of a table's tags.
+    let json = |dir: &Path, args: &[&str]| {
+        run(dir, &[args, &["-d", "DIR", "--json"]].concat()).replace("channel=", "")
+    };
+    let step = (EPOCH + 2600 * MINUTE).to_string();
+    let found = both.same(|dir| json(dir, &["detect"]));
+    assert!(found.contains(&step), "{found}");
+    let forecast = both.same(|dir| json(dir, &["forecast", "--topic", "readings"]));
+    assert!(forecast.contains("p1"), "{forecast}");
+    both.same(|dir| {
+        json(
+            dir,
+            &["train", "--topic", "readings", "--field", "value", "--kind", "pca", "-o", "DIR.twm"],
+        );
+        json(dir, &["detect", "DIR.twm"])
+    });
+}
+
+#[test]
+fn compaction_backup_tiers_and_deletion_give_the_same_results() {
+    let both = Both::new();
+    let totals = both.same(|dir| {
+        let all = sql(dir, TOTALS);
+        run(dir, &["compact", "DIR"]);
+        run(dir, &["backup", "-d", "DIR", "--to", "DIR.backup"]);
+        run(dir, &["restore", "--from", "DIR.backup", "-d", "DIR.restored"]);
+        assert_eq!(sql(&dir.with_extension("restored"), TOTALS), all);
+        run(dir, &["tier", "-d", "DIR", "--to", "DIR.tier", "--older", "1d"]);
+        assert_eq!(sql(dir, TOTALS), all);
+        run(dir, &["delete", "-d", "DIR", "--table", "readings", "--where", "point = 'p0'"]);
+        run(dir, &["tier", "-d", "DIR", "--back"]);
+        run(dir, &["verify", "DIR"]);
+        sql(dir, TOTALS)
+    });
+    assert_eq!(totals, "n,sum\n1440,10040\n");
+}
+
+#[test]
+fn online_deletion_rollups_and_retention_give_the_same_results() {
+    Both::new().same(|dir| {
+        let mut web = serve(dir, &["--rollup", "1h"]);
+        influxql(&web, "DELETE FROM readings WHERE point = 'p0'");
+        let rollup = r#"SELECT sum(sum_value) FROM "tidewire.rollup_1h.readings""#;
+        until("the rollup is complete", || web.sql(rollup) == "10040");
+        web.server.signal(libc::SIGTERM);
+        web.server.wait(PATIENCE);
+        let web = serve(dir, &["--rollup", "1h", "--keep", "2w"]);
+        until("the rows expire", || web.sql("SELECT count(value + 0) FROM readings") == "0");
+        assert_eq!(web.sql("SELECT sum(value) FROM readings"), "10040");
+        influxql(
+            &web,
+            "SELECT max(value) FROM readings WHERE time < '2026-01-03' GROUP BY time(1d)",
+        )
+    });
+}
+
+#[test]
+fn exports_hold_the_same_rows() {
+    let both = Both::new();
+    for format in ["parquet", "arrow", "csv", "jsonl", "lp"] {
+        let totals = both.same(|dir| {
+            let (file, imported) =
+                (format!("DIR.files/readings.{format}"), format!("from-{format}"));
+            run(dir, &["export", "-d", "DIR", "--format", format, "-o", "DIR.files"]);
+            run(dir, &["import", &file, "-d", &format!("DIR.{imported}")]);
+            sql(&dir.with_extension(imported), TOTALS)
+        });
+        assert!(totals.starts_with("n,sum\n2880,20080"), "{format}: {totals}");
+    }
+    both.same(|dir| run(dir, &["export", "-d", "DIR", "-o", "DIR.rrd", "--json"]));
+    // MCAP holds serialised messages, which rows are not.
+    let [topic, table] = both
+        .dirs
+        .each_ref()
+        .map(|dir| command(dir, &["export", "-d", "DIR", "-o", "DIR.mcap"]).fine());
+    assert!(topic.out.contains("2,880 messages"), "{topic}");
+    table.tells(&["1 table left out"]);
+}
+
+#[test]
+fn replay_publishes_every_sample_and_every_row() {
+    let domain = free_domain().to_string();
+    let report = Both::new().same(|dir| {
+        let args = ["replay", "DIR", "--rate", "1000000", "--domain", &domain, "--json"];
+        let report: Value = serde_json::from_str(&run(dir, &args)).unwrap();
+        report["samples"].clone()
+    });
+    assert_eq!(report, json!(ROWS));
+}
