@@ -9,7 +9,7 @@ FOR ?= 60
 CYCLONE ?= yes
 FEATURES := $(if $(filter no,$(CYCLONE)),--no-default-features)
 
-.PHONY: help demo build package wheel release-check test fuzz oracle soak day lint fmt page screenshot model skab-model bench setup-build setup-lint setup-test setup-wheel
+.PHONY: help demo build package wheel release-check test fuzz oracle soak day lint manual fmt page screenshot model skab-model bench setup-build setup-lint setup-manual setup-test setup-wheel
 
 help: ## show this list
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -40,7 +40,7 @@ soak: setup-build ## run the bus for FOR seconds under processes that are killed
 day: build ## a day of a plant in FOR seconds: do memory, disk and the time of a write stay flat?
 	@cargo run --locked --profile demo -p tidewire-soak -- day $(if $(filter command line,$(origin FOR)),--for $(FOR))
 
-lint: setup-build setup-lint ## what checks Rust, TypeScript, Python, licences and the workflow; warnings are errors
+lint: setup-build setup-lint manual ## check Rust, TypeScript, Python, licences, the workflow and the manual; warnings are errors
 	npm --prefix recorder/server/page run --silent check
 	$(TIDEWIRE_VENV)/bin/ruff check
 	$(TIDEWIRE_VENV)/bin/mypy --strict deploy
@@ -52,6 +52,9 @@ lint: setup-build setup-lint ## what checks Rust, TypeScript, Python, licences a
 	cargo deny --offline --log-level error check licenses bans sources
 	cargo clippy --locked --profile demo --workspace --all-targets -- -D warnings
 	cargo clippy --locked --profile demo -p tidewire-bus -p tidewire-bench -p tidewire-unify --all-targets -- -D warnings
+
+manual: setup-manual ## build the manual as a website with search
+	mdbook build docs --dest-dir "$(CARGO_TARGET_DIR)/manual"
 
 fmt: ## format the code
 	cargo fmt --all
@@ -86,6 +89,9 @@ setup-build:
 
 setup-lint:
 	@deploy/setup.sh lint
+
+setup-manual:
+	@deploy/setup.sh manual
 
 setup-test:
 	@deploy/setup.sh test

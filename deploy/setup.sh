@@ -4,6 +4,7 @@
 #   deploy/setup.sh cyclone  cmake, a C++ compiler and OpenSSL's headers, which building Cyclone DDS needs besides
 #   deploy/setup.sh lint     Node.js, what the page is checked and built with, linters for Python in a venv of our own, cargo-deny
 #                            and actionlint
+#   deploy/setup.sh manual   mdBook
 #   deploy/setup.sh wheel    maturin and uv in that venv
 #   deploy/setup.sh test     nextest, Node.js, ROS 2, and other people's DDS: Fast DDS and Cyclone DDS of the system, Cyclone DDS
 #                            and zenoh for Python; clients of InfluxDB; Prometheus' Alertmanager; Chromium; ip, to join network
@@ -103,14 +104,15 @@ install_python() {
 }
 
 # install_tool NAME VERSION: into the venv, unless the system has it. From conda-forge where micromamba is installed; else cargo
-# builds its own subcommands, which takes some minutes, and the rest comes from PyPI.
+# builds its own subcommands and mdBook, which takes some minutes, and the rest comes from PyPI.
 install_tool() {
   ! PATH=$PATH:$venv/bin command -v "$1" >/dev/null || return 0
   say "installing into $venv: $1 $2"
   if command -v micromamba >/dev/null; then
     micromamba create --quiet --yes --prefix "$venv/conda/$1" --channel conda-forge "$1=$2" >&2
+    mkdir -p "$venv/bin"
     ln -sf "$venv/conda/$1/bin/$1" "$venv/bin/$1"
-  elif [[ $1 == cargo-* ]]; then
+  elif [[ $1 == cargo-* || $1 == mdbook ]]; then
     env -u CARGO_TARGET_DIR cargo install --locked --root "$venv" "$1@$2"
   else
     install_python "$1-py"
@@ -160,6 +162,9 @@ lint)
     pyarrow-stubs==20.0.0.20260819
   install_tool cargo-deny 0.19.0
   install_tool actionlint 1.7.12
+  ;;
+manual)
+  install_tool mdbook 0.5.2
   ;;
 wheel)
   install_python maturin==1.17.0 patchelf==0.19.3.0 uv==0.13.15
@@ -220,7 +225,7 @@ test)
   unpack sshd openssh-server libwrap0
   ;;
 *)
-  say "usage: deploy/setup.sh build|cyclone|lint|wheel|test"
+  say "usage: deploy/setup.sh build|cyclone|lint|manual|wheel|test"
   exit 2
   ;;
 esac
