@@ -1,10 +1,17 @@
-//! What the documents say of the command line and of each other is true.
+//! The manual matches the command line, its links resolve, and its tutorial runs as typed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use regex::Regex;
-use tidewire_tests::{HelpPage, root};
+use tidewire_tests::{HelpPage, Said, binary, free_port, root};
+
+/// How the manual links to files outside docs/, which its website does not contain.
+const REPOSITORY: &str = "https://github.com/tidewire/tidewire/blob/main/";
+
+/// Old paths that released binaries print. Each page is one link to the new path.
+const REDIRECTS: [&str; 2] = ["ingress.md", "server.md"];
 
 fn read(path: &Path) -> String {
     std::fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
@@ -27,17 +34,17 @@ fn pages() -> Vec<PathBuf> {
     pages
 }
 
-/// Sections of docs/cli.md whose heading is a command in backticks.
+/// Sections of docs/reference/commands.md whose heading is a command in backticks.
 fn sections() -> BTreeMap<String, String> {
     let mut sections = BTreeMap::<String, String>::new();
     let mut current = None;
-    for line in read(&root().join("docs/cli.md")).lines() {
+    for line in read(&root().join("docs/reference/commands.md")).lines() {
         if line.starts_with('#') {
             let title = line.trim_start_matches('#').trim();
             current = title.strip_prefix("`tidewire").map(|_| title.trim_matches('`').to_owned());
             if let Some(command) = &current {
                 let known = sections.insert(command.clone(), String::new());
-                assert!(known.is_none(), "docs/cli.md has two headings {command}");
+                assert!(known.is_none(), "docs/reference/commands.md has two headings {command}");
             }
         } else if let Some(section) = current.as_ref().and_then(|name| sections.get_mut(name)) {
             section.push_str(line);
@@ -47,10 +54,13 @@ fn sections() -> BTreeMap<String, String> {
     sections
 }
 
-/// The commands in the first column of the table under `## JSON` in docs/cli.md.
+/// The commands in the first column of the table under `## JSON` in docs/reference/commands.md.
 fn commands_with_json() -> BTreeSet<String> {
-    let page = read(&root().join("docs/cli.md"));
-    let table = page.split("\n## JSON\n").nth(1).expect("docs/cli.md tells the JSON of commands");
+    let page = read(&root().join("docs/reference/commands.md"));
+    let table = page
+        .split("\n## JSON\n")
+        .nth(1)
+        .expect("docs/reference/commands.md tells the JSON of commands");
     let table = table.split("\n## ").next().unwrap_or_default();
     let first_cells = table.lines().filter_map(|line| line.strip_prefix("| `")?.split('|').next());
     let names = first_cells.flat_map(|cell| cell.split(','));
@@ -64,13 +74,13 @@ fn the_json_of_every_command_is_told_and_every_heading_has_its_command() {
     assert!(commands.len() > 20, "{commands:?}");
     let headings: BTreeSet<String> = sections().into_keys().collect();
     let unknown: Vec<&String> = headings.difference(&commands).collect();
-    assert!(unknown.is_empty(), "docs/cli.md has headings of {unknown:?}");
+    assert!(unknown.is_empty(), "docs/reference/commands.md has headings of {unknown:?}");
     let doers = help.iter().skip(1).filter(|page| page.does_work());
     let doers: BTreeSet<String> = doers.map(HelpPage::command).collect();
     let told = commands_with_json();
     assert_eq!(
         told, doers,
-        "the JSON table of docs/cli.md (left) and `tidewire --help` (right) differ"
+        "the JSON table of docs/reference/commands.md (left) and `tidewire --help` (right) differ"
     );
 }
 
@@ -158,18 +168,25 @@ fn anchor(heading: &str) -> String {
         .collect()
 }
 
+/// Whether an existing file is below a folder, after resolving `..`.
+fn inside(file: &Path, folder: &Path) -> bool {
+    file.canonicalize().unwrap().starts_with(folder.canonicalize().unwrap())
+}
+
 #[test]
 fn links_lead_somewhere() {
     let link = Regex::new(r"\]\(([^)\s]+)\)").unwrap();
+    let docs = root().join("docs");
     let mut broken = Vec::new();
     for page in pages() {
         for found in link.captures_iter(&read(&page)) {
             let target = &found[1];
-            if target.contains("://") || target.starts_with("mailto:") {
-                continue;
-            }
-            let (path, section) = target.split_once('#').unwrap_or((target, ""));
-            let folder = page.parent().unwrap();
+            let (folder, local) = match target.strip_prefix(REPOSITORY) {
+                Some(local) => (root(), local),
+                None if target.contains("://") || target.starts_with("mailto:") => continue,
+                None => (page.parent().unwrap(), target),
+            };
+            let (path, section) = local.split_once('#').unwrap_or((local, ""));
             let file = if path.is_empty() { page.clone() } else { folder.join(path) };
             let exists = file.exists()
                 && (section.is_empty()
@@ -179,6 +196,8 @@ fn links_lead_somewhere() {
                         .any(|line| line.starts_with('#') && anchor(line) == section));
             if !exists {
                 broken.push(format!("{}: {target}", page.display()));
+            } else if folder.starts_with(&docs) && !inside(&file, &docs) {
+                broken.push(format!("{}: {target} must start with {REPOSITORY}", page.display()));
             }
         }
     }
@@ -186,9 +205,77 @@ fn links_lead_somewhere() {
 }
 
 #[test]
+fn every_page_is_in_the_summary() {
+    let docs = root().join("docs");
+    let summary = read(&docs.join("SUMMARY.md"));
+    let mut missing = Vec::new();
+    for page in pages() {
+        let Ok(name) = page.strip_prefix(&docs) else { continue };
+        let name = name.to_str().unwrap();
+        if REDIRECTS.contains(&name) {
+            assert_eq!(read(&page).lines().count(), 1, "docs/{name} is only a redirect");
+        } else if name != "SUMMARY.md" && !summary.contains(&format!("]({name})")) {
+            missing.push(name.to_owned());
+        }
+    }
+    assert!(missing.is_empty(), "docs/SUMMARY.md lacks {missing:?}");
+}
+
+/// Runs the `sh` blocks of the tutorial in one shell, and returns each with its standard output.
+fn run_tutorial(folder: &Path) -> Vec<(String, String)> {
+    const SEPARATOR: &str = "--- end of a block ---";
+    let page = read(&root().join("docs/tutorial.md"));
+    let page = page.replace("127.0.0.1:8080", &format!("127.0.0.1:{}", free_port()));
+    let blocks: Vec<&str> =
+        page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
+    // A failed command must not leave a server running.
+    let mut script = String::from("trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n");
+    for block in &blocks {
+        script.push_str(&format!("{block}echo '{SEPARATOR}'\n"));
+    }
+    let binary = binary();
+    let path = format!("{}:{}", binary.parent().unwrap().display(), std::env::var("PATH").unwrap());
+    // `timeout` signals the whole process group, and does so before `Said` gives up.
+    let mut shell = Command::new("timeout");
+    shell.args(["--kill-after=3", "85", "bash", "-ec", script.as_str()]);
+    let said = Said::of(shell.current_dir(folder).env("PATH", path)).fine();
+    let outputs = said.out.split(SEPARATOR).map(str::to_owned);
+    blocks.into_iter().map(str::to_owned).zip(outputs).collect()
+}
+
+#[test]
+fn the_tutorial_works_as_typed() {
+    // The demo has fixed domains. The tests of demo.rs take the same lock.
+    let lock = std::fs::File::create(std::env::temp_dir().join("tidewire-demo-test.lock")).unwrap();
+    lock.lock().unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let steps = run_tutorial(folder.path());
+    // The first group of the pattern, in the output of the first block with this command.
+    let find = |command: &str, pattern: &str| -> String {
+        let (_, output) = steps.iter().find(|step| step.0.contains(command)).expect(command);
+        let found = Regex::new(pattern).unwrap().captures(output);
+        let found = found.unwrap_or_else(|| panic!("no {pattern} after `{command}`:\n{output}"));
+        found[1].to_owned()
+    };
+
+    let recorded = find("tidewire demo", r"(?m)^plant +temperature +([\d,]+)");
+    find("tidewire info", "(vibration)");
+    assert_eq!(find("ORDER BY rms DESC", r"(plant/pump\d)"), "plant/pump1");
+    find("--influxql", "(plant/pump3)");
+    // Charts are drawn in Braille patterns.
+    find("\\chart", r"([\x{2801}-\x{28ff}])");
+    assert_eq!(find("curl", r#""pumps": *(\d+)"#), "3");
+    find("--topic current", "(plant/pump2 .*stuck)");
+    find("vibration.twm", "(plant/pump1 +vibration)");
+    find("FROM truth", "(plant/pump1 +bearing)");
+    let replayed = find("tidewire replay", r"(?m)^ *(\d+) *$");
+    assert_eq!(replayed, recorded.replace(',', ""));
+}
+
+#[test]
 fn the_script_that_builds_ddsperf_finds_the_sources_of_the_pinned_version() {
     let script = root().join("deploy/ddsperf.sh");
-    let said = std::process::Command::new(&script).arg("--sources").output().unwrap();
+    let said = Command::new(&script).arg("--sources").output().unwrap();
     let (folder, complaint) =
         (String::from_utf8_lossy(&said.stdout), String::from_utf8_lossy(&said.stderr));
     assert!(said.status.success(), "{complaint}");
@@ -205,7 +292,7 @@ fn the_setup_script_knows_libclang_from_libraries_beside_it() {
         let (linker, folders) = (says(by_linker), says(in_folders));
         let functions =
             format!("set -euo pipefail; ldconfig() {linker}; compgen() {folders}; {script}");
-        std::process::Command::new("bash")
+        Command::new("bash")
             .args(["-c", &functions, "setup"])
             .arg(root().join("deploy/setup.sh"))
             .env_remove("LIBCLANG_PATH")
