@@ -1,4 +1,4 @@
-//! An alert as receivers are told of it.
+//! An alert, and its encodings for receivers.
 
 use std::collections::BTreeMap;
 
@@ -7,26 +7,26 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use tidewire_types::event;
 
-/// Names and texts, in the order of the names.
+/// Label or annotation values, sorted by name.
 pub type Labels = BTreeMap<String, String>;
 
-/// The label that has the rule's name.
+/// The label that holds the rule's name.
 pub(crate) const NAME: &str = "alertname";
 
-/// The annotation that has the text for people.
+/// The annotation that holds the human-readable text.
 pub(crate) const SUMMARY: &str = "summary";
 
-/// Bytes of a collection point in a sample.
+/// Maximum length of a collection point's name in a sample.
 const POINT_BYTES: usize = 63;
 
-/// Something that a rule has found.
+/// An alert raised by a rule.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Alert {
-    /// What it is about and how much it matters. No other alert has the same.
+    /// The labels that identify the alert: no other alert has the same set.
     pub labels: Labels,
-    /// Texts for people.
+    /// Human-readable texts.
     pub annotations: Labels,
-    /// What else the row has that it was found in.
+    /// The other columns of the row that raised it.
     pub values: Map<String, Value>,
     /// When it began to fire, ns since the Unix epoch.
     pub starts: i64,
@@ -35,17 +35,15 @@ pub struct Alert {
 }
 
 impl Alert {
-    /// Name of its rule.
     pub fn rule(&self) -> &str {
         self.labels.get(NAME).map_or("", String::as_str)
     }
 
-    /// What people read first.
+    /// The `summary` annotation.
     pub fn text(&self) -> &str {
         self.annotations.get(SUMMARY).map_or("", String::as_str)
     }
 
-    /// Whether it goes on.
     pub fn fires(&self) -> bool {
         self.ends.is_none()
     }
@@ -55,7 +53,7 @@ impl Alert {
         if self.fires() { "firing" } else { "resolved" }
     }
 
-    /// A hash of the labels: Alertmanager has the same `fingerprint` for it.
+    /// A hash of the labels, equal to Alertmanager's `fingerprint`.
     pub fn id(&self) -> String {
         const PRIME: u64 = 0x100_0000_01b3;
         let parts = self.labels.iter().flat_map(|(name, value)| [name, value]);
@@ -67,7 +65,7 @@ impl Alert {
         format!("{hash:016x}")
     }
 
-    /// As an element of `alerts` in what Alertmanager sends to webhooks.
+    /// Encodes it as an element of `alerts` in Alertmanager's webhook payload.
     pub(crate) fn to_webhook(&self) -> Value {
         json!({
             "status": self.state(),
@@ -81,7 +79,7 @@ impl Alert {
         })
     }
 
-    /// As Alertmanager takes it. It takes an alert for resolved at `until` if it hears no more of it.
+    /// Encodes it for Alertmanager's API, which resolves it at `until` unless it is sent again.
     pub(crate) fn to_alertmanager(&self, until: i64) -> Value {
         json!({
             "labels": self.labels,
@@ -113,7 +111,7 @@ impl Alert {
     }
 }
 
-/// RFC 3339; what lies beyond the year 9999 is its last moment.
+/// Formats a time as RFC 3339, clamped to the end of the year 9999.
 fn time(ns: i64) -> String {
     Timestamp::from_nanosecond(ns.into()).unwrap_or(Timestamp::MAX).to_string()
 }

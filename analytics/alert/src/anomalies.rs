@@ -1,7 +1,7 @@
 //! Anomalies from the bus, as rows.
 //!
-//! A detector writes an anomaly when it begins and again, with the same start, when it is over. So it goes on from its
-//! first sample to its second, or until its detector is gone.
+//! A detector writes an anomaly when it opens and again, with the same start, when it closes. It is
+//! open between these two samples, or until its detector leaves the bus.
 
 use std::collections::BTreeMap;
 
@@ -10,14 +10,14 @@ use tidewire_bus::{Guid, Participant, Reader, now_ns};
 use tidewire_qos::Qos;
 use tidewire_types::event::Anomaly;
 
-use crate::answer::{Answer, Column, Kind};
 use crate::error::AlertError;
+use crate::result::{Column, Kind, ResultSet};
 
-/// The anomalies of a topic that go on.
+/// Tracks the open anomalies of a topic.
 pub(crate) struct Anomalies {
     reader: Reader<Anomaly>,
     open: Open,
-    /// What was written before is history: it changes what goes on, and is no news.
+    /// Earlier samples are history: they update the open set, but raise no alert of their own.
     since: i64,
 }
 
@@ -31,18 +31,18 @@ impl Anomalies {
         self.reader.topic()
     }
 
-    /// What has gone on since the last call, state after state; nothing if nothing has changed.
-    pub fn take(&mut self, participant: &Participant) -> Vec<Answer> {
+    /// Returns the successive states of the open set since the last call; empty if unchanged.
+    pub fn take(&mut self, participant: &Participant) -> Vec<ResultSet> {
         let (mut states, mut history) = (Vec::new(), false);
         loop {
             match self.reader.take() {
                 Ok(Some(sample)) => {
-                    let news = sample.info.source_time >= self.since;
-                    let passed = self.open.note(sample.info.writer, sample.data);
-                    history |= !news;
-                    if news {
+                    let is_live = sample.info.source_time >= self.since;
+                    let passed = self.open.apply(sample.info.writer, sample.data);
+                    history |= !is_live;
+                    if is_live {
                         states.extend(passed);
-                        states.push(self.open.answer());
+                        states.push(self.open.result());
                     }
                 }
                 Ok(None) => break,
@@ -52,45 +52,46 @@ impl Anomalies {
                 }
             }
         }
-        if self.open.end_without(|writer| participant.is_there(writer)) || history {
-            states.push(self.open.answer());
+        if self.open.close_orphans(|writer| participant.is_there(writer)) || history {
+            states.push(self.open.result());
         }
         states
     }
 }
 
-/// Anomalies that have begun and are not over.
+/// Anomalies that have opened and not closed.
 #[derive(Debug, Default)]
 struct Open(BTreeMap<(String, String, Guid, String), Anomaly>);
 
 impl Open {
-    /// Takes a sample. If it ends an anomaly, what went on until then comes back, with its last values.
-    fn note(&mut self, writer: Guid, anomaly: Anomaly) -> Option<Answer> {
-        // Behind the last `/` is the kind of detector that was surest, which may change.
+    /// Applies a sample. If it closes an anomaly, returns the open set just before, with that
+    /// anomaly's final values.
+    fn apply(&mut self, writer: Guid, anomaly: Anomaly) -> Option<ResultSet> {
+        // The kind of the highest-scoring detector follows the last `/`, and may change.
         let model = anomaly.model.rsplit_once('/').map_or(&*anomaly.model, |(model, _)| model);
         let key = (anomaly.point.clone(), anomaly.topic.clone(), writer, model.to_owned());
         let start = anomaly.start_ns;
         let before = self.0.insert(key.clone(), anomaly);
         before.filter(|before| before.start_ns == start).map(|_| {
-            let last = self.answer();
+            let last = self.result();
             self.0.remove(&key);
             last
         })
     }
 
-    /// Ends those whose detector is gone; whether there were any.
-    fn end_without(&mut self, is_there: impl Fn(&Guid) -> bool) -> bool {
+    /// Closes the anomalies whose detector is gone. Returns whether there were any.
+    fn close_orphans(&mut self, is_alive: impl Fn(&Guid) -> bool) -> bool {
         let before = self.0.len();
-        self.0.retain(|(_, _, writer, _), _| is_there(writer));
+        self.0.retain(|(_, _, writer, _), _| is_alive(writer));
         self.0.len() < before
     }
 
-    fn answer(&self) -> Answer {
-        Answer { columns: columns(), rows: self.0.values().map(row).collect() }
+    fn result(&self) -> ResultSet {
+        ResultSet { columns: columns(), rows: self.0.values().map(row).collect() }
     }
 }
 
-/// The columns that rules about anomalies have: those of SQL.
+/// The columns that rules on anomalies see: the same as in SQL.
 pub(crate) fn columns() -> Vec<Column> {
     let columns = [
         ("point", Kind::Text),
@@ -99,8 +100,8 @@ pub(crate) fn columns() -> Vec<Column> {
         ("end_ns", Kind::Integer),
         ("score", Kind::Number),
         ("threshold", Kind::Number),
-        ("fields", Kind::Written),
-        ("model", Kind::Written),
+        ("fields", Kind::Formatted),
+        ("model", Kind::Formatted),
     ];
     columns.map(|(name, kind)| Column { name: name.to_owned(), kind }).into()
 }
@@ -128,21 +129,21 @@ mod tests {
     }
 
     fn points(open: &Open) -> Vec<String> {
-        open.answer().rows.iter().map(|row| row[0].as_str().unwrap().to_owned()).collect()
+        open.result().rows.iter().map(|row| row[0].as_str().unwrap().to_owned()).collect()
     }
 
     #[test]
     fn an_anomaly_goes_on_until_its_second_sample() {
         let (mut open, detector) = (Open::default(), Guid::default());
-        assert!(open.note(detector, anomaly("p1", 10, 2.0, "pump/pca")).is_none());
-        assert!(open.note(detector, anomaly("p2", 11, 2.0, "pump/pca")).is_none());
+        assert!(open.apply(detector, anomaly("p1", 10, 2.0, "pump/pca")).is_none());
+        assert!(open.apply(detector, anomaly("p2", 11, 2.0, "pump/pca")).is_none());
         assert_eq!(points(&open), ["p1", "p2"]);
-        let last = open.note(detector, anomaly("p1", 10, 9.0, "pump/flatline")).unwrap();
+        let last = open.apply(detector, anomaly("p1", 10, 9.0, "pump/flatline")).unwrap();
         assert_eq!((last.rows.len(), &last.rows[0][4]), (2, &Value::from(9.0)));
         assert_eq!(points(&open), ["p2"]);
         // The end of the last one was lost: a detector has one at a time for each point.
-        assert!(open.note(detector, anomaly("p2", 20, 2.0, "pump/pca")).is_none());
+        assert!(open.apply(detector, anomaly("p2", 20, 2.0, "pump/pca")).is_none());
         assert_eq!(points(&open), ["p2"]);
-        assert!(open.end_without(|_| false) && points(&open).is_empty());
+        assert!(open.close_orphans(|_| false) && points(&open).is_empty());
     }
 }

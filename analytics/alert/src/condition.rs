@@ -1,4 +1,4 @@
-//! `when`: a filter expression of DDS on rows.
+//! `when`: a DDS filter expression, evaluated on rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,9 +9,9 @@ use tidewire_idl::{
     TypeRef, Value as Field,
 };
 
-use crate::answer::{Column, Kind};
+use crate::result::{Column, Kind};
 
-/// An expression for rows with certain columns.
+/// An expression compiled for a set of columns.
 pub(crate) struct Condition {
     filter: Filter,
     codec: Codec,
@@ -19,14 +19,14 @@ pub(crate) struct Condition {
 }
 
 impl Condition {
-    /// Checks an expression against columns. `rows` is what they are called in errors.
+    /// Checks an expression against columns. `rows` names the rows in errors.
     pub fn new(expression: &str, rows: &str, columns: &[Column]) -> Result<Self, FilterError> {
         let ty = describe(rows, columns);
         let filter = Filter::new(&ty, expression, &[])?;
         Ok(Self { filter, codec: Codec::new(&ty)?, columns: columns.to_vec() })
     }
 
-    /// Whether a row meets it. What is not there meets nothing.
+    /// Whether a row meets the condition. A null matches nothing.
     pub fn holds(&self, row: &[Value]) -> Result<bool, CdrError> {
         let fields = self.columns.iter().zip(row);
         let fields = fields.map(|(column, value)| (column.name.clone(), field(column.kind, value)));
@@ -41,11 +41,11 @@ fn describe(rows: &str, columns: &[Column]) -> TypeDescriptor {
         name: column.name.clone(),
         id: id as u32,
         ty: match column.kind {
-            Kind::Text | Kind::Written | Kind::Other => TypeRef::String { bound: None },
+            Kind::Text | Kind::Formatted | Kind::Other => TypeRef::String { bound: None },
             Kind::Integer => TypeRef::Primitive(Primitive::I64),
-            Kind::Natural => TypeRef::Primitive(Primitive::U64),
+            Kind::Unsigned => TypeRef::Primitive(Primitive::U64),
             Kind::Number => TypeRef::Primitive(Primitive::F64),
-            Kind::Truth => TypeRef::Primitive(Primitive::Bool),
+            Kind::Boolean => TypeRef::Primitive(Primitive::Bool),
         },
         key: false,
         optional: true,
@@ -67,14 +67,14 @@ fn describe(rows: &str, columns: &[Column]) -> TypeDescriptor {
 
 fn field(kind: Kind, value: &Value) -> Field {
     let found = match kind {
-        // A text in CDR ends at its first NUL.
-        Kind::Text | Kind::Written => {
+        // A CDR string ends at its first NUL.
+        Kind::Text | Kind::Formatted => {
             value.as_str().map(|text| Field::String(text.replace('\0', " ")))
         }
         Kind::Integer => value.as_i64().map(Field::I64),
-        Kind::Natural => value.as_u64().map(Field::U64),
+        Kind::Unsigned => value.as_u64().map(Field::U64),
         Kind::Number => value.as_f64().map(Field::F64),
-        Kind::Truth => value.as_bool().map(Field::Bool),
+        Kind::Boolean => value.as_bool().map(Field::Bool),
         Kind::Other => Some(Field::String(value.to_string())).filter(|_| !value.is_null()),
     };
     found.unwrap_or_default()
@@ -93,11 +93,11 @@ mod tests {
             column("point", Kind::Text),
             column("celsius", Kind::Number),
             column("n", Kind::Integer),
-            column("on", Kind::Truth),
-            column("time", Kind::Written),
+            column("on", Kind::Boolean),
+            column("time", Kind::Formatted),
         ];
         let holds = |expression: &str, row: Value| {
-            let condition = Condition::new(expression, "answer", &columns).unwrap();
+            let condition = Condition::new(expression, "result", &columns).unwrap();
             condition.holds(row.as_array().unwrap()).unwrap()
         };
         let row = || json!(["pump1", 91.5, 3, true, "2026-05-01T12:00:00Z"]);
@@ -112,8 +112,8 @@ mod tests {
         assert!(!holds("celsius > 92", row()));
         let nothing = || json!([null, null, null, null, null]);
         assert!(!holds("celsius < 90", nothing()) && !holds("celsius >= 90", nothing()));
-        let wrong = Condition::new("celcius > 3", "answer", &columns).err().unwrap().to_string();
-        assert!(wrong.contains("`answer` has no member `celcius`"), "{wrong}");
+        let wrong = Condition::new("celcius > 3", "result", &columns).err().unwrap().to_string();
+        assert!(wrong.contains("`result` has no member `celcius`"), "{wrong}");
         assert!(wrong.contains("did you mean `celsius`?"), "{wrong}");
     }
 }

@@ -1,4 +1,4 @@
-//! From an answer to what its rows are alerts of.
+//! Turns the rows of a query result into findings, one per alert.
 
 use std::collections::BTreeMap;
 
@@ -6,15 +6,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::alert::{Labels, NAME, SUMMARY};
-use crate::answer::{Answer, Kind};
 use crate::condition::Condition;
+use crate::result::{Kind, ResultSet};
 use crate::rules::Rule;
 use crate::template::text;
 
-/// Alerts that one rule may have at a time: more of them tell nobody anything.
-pub(crate) const MOST: usize = 1_000;
+/// Limits the alerts of one rule: more are of no use to an operator.
+pub(crate) const MAX_ALERTS_PER_RULE: usize = 1_000;
 
-/// What a row says.
+/// The labels, annotations and values of a matching row.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Finding {
     pub labels: Labels,
@@ -22,22 +22,22 @@ pub(crate) struct Finding {
     pub values: Map<String, Value>,
 }
 
-/// The rows that meet the rule's condition. Of those with the same labels the first one counts.
-pub(crate) fn find(rule: &Rule, answer: &Answer) -> Result<Vec<Finding>, String> {
-    if answer.rows.is_empty() && rule.missing {
-        return Ok(vec![nothing(rule)]);
+/// The rows that meet the rule's condition. Of rows with equal labels the first is kept.
+pub(crate) fn find(rule: &Rule, result: &ResultSet) -> Result<Vec<Finding>, String> {
+    if result.rows.is_empty() && rule.missing {
+        return Ok(vec![no_data(rule)]);
     }
-    // An answer in InfluxQL without rows has no columns either.
-    if answer.columns.is_empty() {
+    // An InfluxQL result without rows has no columns either.
+    if result.columns.is_empty() {
         return Ok(Vec::new());
     }
-    let by = telling(rule, answer)?;
+    let by = label_columns(rule, result)?;
     let condition = rule.when.as_deref().map(|when| {
-        Condition::new(when, "answer", &answer.columns).map_err(|error| refused(&error, answer))
+        Condition::new(when, "result", &result.columns).map_err(|error| refused(&error, result))
     });
     let condition = condition.transpose()?;
     let mut found = BTreeMap::new();
-    for row in &answer.rows {
+    for row in &result.rows {
         if let Some(condition) = &condition
             && !condition
                 .holds(row)
@@ -45,30 +45,32 @@ pub(crate) fn find(rule: &Rule, answer: &Answer) -> Result<Vec<Finding>, String>
         {
             continue;
         }
-        let labels = labels(rule, answer, &by, row);
-        found.entry(labels.clone()).or_insert_with(|| finding(rule, answer, &by, row, labels));
-        if found.len() > MOST {
-            return Err(format!("more than {MOST} alerts at once; group the rows in the query"));
+        let labels = labels(rule, result, &by, row);
+        found.entry(labels.clone()).or_insert_with(|| finding(rule, result, &by, row, labels));
+        if found.len() > MAX_ALERTS_PER_RULE {
+            return Err(format!(
+                "more than {MAX_ALERTS_PER_RULE} alerts at once; group the rows in the query"
+            ));
         }
     }
     Ok(found.into_values().collect())
 }
 
-/// The columns that tell alerts apart.
-fn telling(rule: &Rule, answer: &Answer) -> Result<Vec<usize>, String> {
+/// The columns that become labels, and so identify an alert.
+fn label_columns(rule: &Rule, result: &ResultSet) -> Result<Vec<usize>, String> {
     if rule.by.is_empty() {
         let texts =
-            answer.columns.iter().enumerate().filter(|(_, column)| column.kind == Kind::Text);
+            result.columns.iter().enumerate().filter(|(_, column)| column.kind == Kind::Text);
         return Ok(texts.map(|(at, _)| at).collect());
     }
     let named = rule.by.iter().map(|name| {
-        let missing = || format!("`by` names `{name}`; the answer has {}", answer.names());
-        answer.column(name).ok_or_else(missing)
+        let missing = || format!("`by` names `{name}`; the result has {}", result.names());
+        result.column(name).ok_or_else(missing)
     });
     named.collect()
 }
 
-fn refused(error: &tidewire_filter::FilterError, answer: &Answer) -> String {
+fn refused(error: &tidewire_filter::FilterError, result: &ResultSet) -> String {
     let what = match error.diagnostic() {
         Some(wrong) => match &wrong.help {
             Some(help) => format!("{}; {help}", wrong.message),
@@ -77,7 +79,7 @@ fn refused(error: &tidewire_filter::FilterError, answer: &Answer) -> String {
         None => error.to_string(),
     };
     let plain = |name: &str| name.chars().all(|c| c.is_alphanumeric() || c == '_');
-    match answer.columns.iter().find(|column| !plain(&column.name)) {
+    match result.columns.iter().find(|column| !plain(&column.name)) {
         Some(odd) => {
             format!("`when`: {what}; give a column a plain name with `{} AS name`", odd.name)
         }
@@ -86,32 +88,38 @@ fn refused(error: &tidewire_filter::FilterError, answer: &Answer) -> String {
 }
 
 /// The rule's labels, those of the row, and the rule's name.
-fn labels(rule: &Rule, answer: &Answer, by: &[usize], row: &[Value]) -> Labels {
+fn labels(rule: &Rule, result: &ResultSet, by: &[usize], row: &[Value]) -> Labels {
     let mut labels = rule.labels.clone();
     for &at in by {
         let text = text(&row[at], None);
-        // To Alertmanager a label without a text is none.
+        // Alertmanager treats an empty label as absent.
         if !row[at].is_null() && !text.is_empty() {
-            labels.insert(label(&answer.columns[at].name), text);
+            labels.insert(label(&result.columns[at].name), text);
         }
     }
     labels.insert(NAME.to_owned(), rule.name.clone());
     labels
 }
 
-/// A column's name as labels have them.
+/// Turns a column's name into a valid label name.
 fn label(name: &str) -> String {
     let fits = |c: char| if c.is_ascii_alphanumeric() { c } else { '_' };
     let first = name.starts_with(|c: char| c.is_ascii_digit()).then_some('_');
     first.into_iter().chain(name.chars().map(fits)).collect()
 }
 
-fn finding(rule: &Rule, answer: &Answer, by: &[usize], row: &[Value], labels: Labels) -> Finding {
-    let value = |name: &str| match answer.column(name) {
+fn finding(
+    rule: &Rule,
+    result: &ResultSet,
+    by: &[usize],
+    row: &[Value],
+    labels: Labels,
+) -> Finding {
+    let value = |name: &str| match result.column(name) {
         Some(at) => Some(row[at].clone()),
         None => labels.get(name).cloned().map(Value::String),
     };
-    let others = answer.columns.iter().zip(row).enumerate().filter(|(at, _)| !by.contains(at));
+    let others = result.columns.iter().zip(row).enumerate().filter(|(at, _)| !by.contains(at));
     let values: Map<String, Value> =
         others.map(|(_, (column, value))| (column.name.clone(), value.clone())).collect();
     let mut annotations: Labels =
@@ -119,23 +127,24 @@ fn finding(rule: &Rule, answer: &Answer, by: &[usize], row: &[Value], labels: La
     let summary = match &rule.text {
         Some(text) => text.fill(value),
         None => {
-            let said = values.iter().map(|(name, value)| format!("{name} = {}", text(value, None)));
-            [rule.name.clone()].into_iter().chain(said).collect::<Vec<_>>().join(", ")
+            let text_parts =
+                values.iter().map(|(name, value)| format!("{name} = {}", text(value, None)));
+            [rule.name.clone()].into_iter().chain(text_parts).collect::<Vec<_>>().join(", ")
         }
     };
     annotations.insert(SUMMARY.to_owned(), summary);
     Finding { labels, annotations, values }
 }
 
-/// A name in the rule's texts that stands for nothing.
-pub(crate) fn unknown<'r>(rule: &'r Rule, answer: &Answer) -> Option<&'r str> {
+/// The first placeholder in the rule's templates that has no value.
+pub(crate) fn unknown<'r>(rule: &'r Rule, result: &ResultSet) -> Option<&'r str> {
     let texts = rule.text.iter().chain(rule.annotations.iter().map(|(_, text)| text));
     let mut names = texts.flat_map(|text| text.names());
-    names.find(|name| answer.column(name).is_none() && !rule.labels.contains_key(*name))
+    names.find(|name| result.column(name).is_none() && !rule.labels.contains_key(*name))
 }
 
-/// The alert of a query that has no rows.
-fn nothing(rule: &Rule) -> Finding {
+/// The finding for a query that returns no rows.
+fn no_data(rule: &Rule) -> Finding {
     let mut labels = rule.labels.clone();
     labels.insert(NAME.to_owned(), rule.name.clone());
     let summary = format!("{}: its query finds no rows", rule.name);
@@ -149,11 +158,11 @@ mod tests {
 
     use super::*;
     use crate::Rules;
-    use crate::answer::Column;
+    use crate::result::Column;
 
-    fn answer(rows: &[Value]) -> Answer {
+    fn result(rows: &[Value]) -> ResultSet {
         let column = |name: &str, kind| Column { name: name.into(), kind };
-        Answer {
+        ResultSet {
             columns: vec![
                 column("point", Kind::Text),
                 column("a.unit", Kind::Text),
@@ -164,22 +173,22 @@ mod tests {
         }
     }
 
-    fn found(rule: &str, answer: &Answer) -> Result<Vec<Finding>, String> {
+    fn found(rule: &str, result: &ResultSet) -> Result<Vec<Finding>, String> {
         let text = format!("alerts: {{hot: {{query: SELECT 1, {rule}}}}}");
         let rules = Rules::parse("r.yaml", &text).unwrap_or_else(|error| panic!("{error}"));
-        find(&rules.rules[0], answer)
+        find(&rules.rules[0], result)
     }
 
     #[test]
     fn each_row_that_meets_the_condition_is_an_alert_of_its_own() {
-        let answer = answer(&[
+        let result = result(&[
             json!(["p1", "C", 91.0, 1]),
             json!(["p1", "C", 95.0, 2]),
             json!(["p2", null, 99.0, 3]),
             json!(["p3", "C", 20.0, 4]),
         ]);
         let rule = "when: celsius > 90, labels: {severity: page, point: none}, text: '{point} {severity} {id}'";
-        let hot = found(rule, &answer).unwrap();
+        let hot = found(rule, &result).unwrap();
         assert_eq!(hot.len(), 2, "{hot:?}");
         let labels = |list: &[(&str, &str)]| -> Labels {
             list.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
@@ -195,7 +204,7 @@ mod tests {
             labels(&[("alertname", "hot"), ("point", "p2"), ("severity", "page")])
         );
 
-        let by_id = found("by: id", &answer).unwrap();
+        let by_id = found("by: id", &result).unwrap();
         assert_eq!(by_id.len(), 4);
         assert_eq!(by_id[2].labels["id"], "3");
         assert_eq!(
@@ -205,25 +214,26 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_that_only_an_answer_shows_are_told() {
-        let one = answer(&[json!(["p1", "C", 91.0, 1])]);
+    fn errors_that_only_a_result_shows_are_reported() {
+        let one = result(&[json!(["p1", "C", 91.0, 1])]);
         for (rule, words) in [
             ("when: celcius > 1", "did you mean `celsius`?"),
             ("when: unit = 'C'", "`a.unit AS name`"),
-            ("by: [pint]", "`by` names `pint`; the answer has point, a.unit, celsius, id"),
+            ("by: [pint]", "`by` names `pint`; the result has point, a.unit, celsius, id"),
         ] {
-            let said = found(rule, &one).unwrap_err();
-            assert!(said.contains(words), "{said}");
+            let message = found(rule, &one).unwrap_err();
+            assert!(message.contains(words), "{message}");
         }
-        let many: Vec<Value> = (0..=MOST).map(|i| json!([format!("p{i}"), "C", 1.0, 1])).collect();
-        assert!(found("when: id = 1", &answer(&many)).unwrap_err().contains("group the rows"));
+        let many: Vec<Value> =
+            (0..=MAX_ALERTS_PER_RULE).map(|i| json!([format!("p{i}"), "C", 1.0, 1])).collect();
+        assert!(found("when: id = 1", &result(&many)).unwrap_err().contains("group the rows"));
     }
 
     #[test]
     fn no_rows_are_an_alert_where_the_rule_says_so() {
-        assert_eq!(found("missing: ignore", &answer(&[])), Ok(vec![]));
-        let missing = found("missing: fire, when: celsius > 3", &answer(&[])).unwrap();
+        assert_eq!(found("missing: ignore", &result(&[])), Ok(vec![]));
+        let missing = found("missing: fire, when: celsius > 3", &result(&[])).unwrap();
         assert_eq!(missing[0].annotations[SUMMARY], "hot: its query finds no rows");
-        assert_eq!(found("when: celsius > 3", &Answer::default()), Ok(vec![]));
+        assert_eq!(found("when: celsius > 3", &ResultSet::default()), Ok(vec![]));
     }
 }

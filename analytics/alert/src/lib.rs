@@ -1,9 +1,9 @@
-//! Alerts: rules over recordings and anomalies, and who is told.
+//! Alerting rules over recordings and anomalies, and notifications to receivers.
 //!
-//! A rule asks a recording again and again, or reads the anomalies of detectors. What it finds is an alert: pending,
-//! then firing, then resolved. Alerts go onto the bus, to webhooks and to Prometheus' Alertmanager.
-//! This room may use `query`, `bus`, `filter` and `yaml`. Start at [`Rules`] for the file, at `watch` for how rules are
-//! evaluated and at `book` for what becomes of an alert; `receivers` tells others.
+//! A rule queries a recording periodically, or reads the anomalies of detectors. Each matching row
+//! is an alert: pending, then firing, then resolved. Alerts are sent to the bus, to webhooks and to
+//! Prometheus's Alertmanager. Start at [`Rules`] for the file, `evaluator` for evaluation,
+//! `alert_state` for an alert's life cycle and `receivers` for notifications.
 //!
 //! ```
 //! use tidewire_alert::{Rules, once};
@@ -33,24 +33,27 @@
 //! ```
 
 mod alert;
+mod alert_state;
 mod anomalies;
-mod answer;
-mod book;
 mod condition;
+mod deprecated;
 mod error;
+mod evaluator;
 mod find;
 mod once;
 mod receivers;
+mod result;
 mod rules;
 mod run;
 mod state;
 mod status;
 mod template;
-mod watch;
 
 pub use alert::{Alert, Labels};
+#[allow(deprecated)]
+pub use deprecated::*;
 pub use error::{AlertError, RulesError};
-pub use once::{Found, once};
+pub use once::{RuleResult, once};
 pub use receivers::Pauses;
 pub use rules::Rules;
 pub use run::{Options, run};

@@ -1,40 +1,39 @@
-//! Rules evaluated a single time: what would fire.
+//! A single evaluation of all rules: what would fire.
 
 use std::path::Path;
 
 use crate::alert::Alert;
-use crate::book::{Book, Origin, Timing};
+use crate::alert_state::{ActiveAlerts, Origin, Timing};
+use crate::evaluator::Recording;
 use crate::find::find;
-use crate::rules::{LooksAt, Rules};
-use crate::watch::Recording;
+use crate::rules::{RuleSource, Rules};
 
-/// What a rule finds.
+/// The result of evaluating one rule.
 #[derive(Clone, Debug)]
-pub struct Found {
-    /// Name of the rule.
+pub struct RuleResult {
     pub rule: String,
     /// Its alerts, as if their condition had held for long enough; or why it cannot be evaluated.
     pub alerts: Result<Vec<Alert>, String>,
 }
 
-/// Asks the recording in `dir` once what each rule finds. Rules about anomalies are left out.
-pub fn once(rules: &Rules, dir: Option<&Path>) -> Vec<Found> {
+/// Evaluates each rule once on the recording in `dir`. Rules on anomalies are skipped.
+pub fn once(rules: &Rules, dir: Option<&Path>) -> Vec<RuleResult> {
     let now = tidewire_bus::now_ns();
     let mut recording = Recording::new(dir);
-    let asked = rules.rules.iter().filter_map(|rule| match &rule.looks_at {
-        LooksAt::Query { language, text } => Some((rule, *language, text)),
-        LooksAt::Anomalies(_) => None,
+    let queries = rules.rules.iter().filter_map(|rule| match &rule.rule_source {
+        RuleSource::Query { language, text } => Some((rule, *language, text)),
+        RuleSource::Anomalies(_) => None,
     });
-    asked
+    queries
         .map(|(rule, language, text)| {
-            let found = recording.ask(language, text).and_then(|answer| find(rule, &answer));
+            let found = recording.execute(language, text).and_then(|result| find(rule, &result));
             let alerts = found.map(|found| {
-                let (mut book, mut alerts) = (Book::default(), Vec::new());
+                let (mut alert_state, mut alerts) = (ActiveAlerts::default(), Vec::new());
                 let origin = Origin { rule: rule.name.clone(), failure: false };
-                book.step(&origin, Timing::default(), found, now, &mut alerts);
+                alert_state.step(&origin, Timing::default(), found, now, &mut alerts);
                 alerts
             });
-            Found { rule: rule.name.clone(), alerts }
+            RuleResult { rule: rule.name.clone(), alerts }
         })
         .collect()
 }

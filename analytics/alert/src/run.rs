@@ -1,4 +1,4 @@
-//! Rules at work until told to stop: queries when they are due, anomalies as they come.
+//! The alert node's main loop: runs queries when they are due, and reads anomalies as they arrive.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,53 +11,53 @@ use tidewire_qos::{Profile, Qos};
 use crate::alert::Alert;
 use crate::anomalies::Anomalies;
 use crate::error::AlertError;
+use crate::evaluator::Evaluator;
 use crate::receivers::{Pauses, Receivers, Topic};
 use crate::rules::Rules;
 use crate::state::{Saved, StateFile};
 use crate::status::{AlertStats, Status};
-use crate::watch::Watch;
 
-/// How long a stop or an anomaly may go unseen.
-const TICK: Duration = Duration::from_millis(50);
+/// How often the stop flag and the anomaly readers are polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How long receivers may take at the end.
-const LAST_WORDS: Duration = Duration::from_secs(2);
+/// How long receivers get for their last notifications.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What to watch, and who is told besides those that the rules name.
+/// The rules, their inputs, and outputs besides the receivers that the rules name.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The rules.
     pub rules: Rules,
-    /// Folder of the recording that queries are about. Another process may write it.
+    /// Folder of the recording to query. Another process may write it.
     pub dir: Option<PathBuf>,
     /// Topic for [`tidewire_types::event::Alert`] samples.
     pub output: Option<String>,
-    /// A file that keeps alerts over a restart, so that nobody is told of them again.
+    /// A file that keeps alerts across restarts, so that receivers are not notified twice.
     pub state: Option<PathBuf>,
     /// `FILE[::PROFILE]` or a shipped QoS profile, for what is read and written on the bus.
     pub qos: Option<String>,
-    /// Between tries to reach a receiver.
+    /// Delays between attempts to reach a receiver.
     pub pauses: Pauses,
 }
 
 impl Options {
-    /// These rules, and nothing else.
+    /// Default options for these rules.
     pub fn new(rules: Rules) -> Self {
         Self { rules, dir: None, output: None, state: None, qos: None, pauses: Pauses::default() }
     }
 }
 
-/// Watches until `stop` is set. `tell` hears of each alert when it begins to fire and when it is over.
+/// Evaluates the rules until `stop` is set. Calls `notify` when an alert fires and when it is
+/// resolved.
 ///
 /// # Errors
-/// When rules lack a recording or the bus, when the bus refuses an endpoint, or when the state file is none. Later
-/// failures are alerts.
+/// When rules lack a recording or the bus, when the bus refuses an endpoint, or when the state file
+/// is invalid. Later failures become alerts.
 pub fn run(
     options: &Options,
     participant: Option<&Participant>,
     stop: &AtomicBool,
     stats: &AlertStats,
-    mut tell: impl FnMut(&Alert),
+    mut notify: impl FnMut(&Alert),
 ) -> Result<(), AlertError> {
     let rules = Arc::new(options.rules.clone());
     let first = |on_bus| rules.rules.iter().find(|rule| rule.topic().is_some() == on_bus);
@@ -84,45 +84,45 @@ pub fn run(
         Some((file, saved)) => (Some(file), saved),
         None => (None, Saved::default()),
     };
-    let mut watch = Watch::new(rules.clone(), options.dir.as_deref());
+    let mut evaluator = Evaluator::new(rules.clone(), options.dir.as_deref());
     let mut changed = Vec::new();
     let is_known = |name: &str| rules.rules.iter().any(|rule| rule.name == name);
-    watch.book.restore(saved.alerts, is_known, now_ns(), &mut changed);
-    // Whoever reads the topic has lost what the last process wrote.
-    let standing: Vec<Alert> = watch.book.firing().collect();
-    topic.iter_mut().for_each(|topic| topic.tell(&standing));
-    let receivers = Receivers::start(&rules, options.pauses, saved.waiting, &standing)?;
+    evaluator.alert_state.restore(saved.alerts, is_known, now_ns(), &mut changed);
+    // The samples of the previous process are gone from the topic: write them again.
+    let restored: Vec<Alert> = evaluator.alert_state.firing().collect();
+    topic.iter_mut().for_each(|topic| topic.notify(&restored));
+    let receivers = Receivers::start(&rules, options.pauses, saved.waiting, &restored)?;
 
-    let mut kept = None;
+    let mut saved_changes = None;
     while !stop.load(Relaxed) {
         let epoch = participant.map(Participant::epoch);
         for anomalies in &mut anomalies {
             let states = participant.map(|p| anomalies.take(p)).unwrap_or_default();
             for state in states {
-                watch.found(anomalies.topic(), &state, now_ns(), &mut changed);
+                evaluator.found(anomalies.topic(), &state, now_ns(), &mut changed);
             }
         }
-        let asked = watch.turn(now_ns(), &mut changed);
-        if asked || !changed.is_empty() {
-            receivers.tell(&changed);
-            receivers.refresh(watch.book.firing());
-            topic.iter_mut().for_each(|topic| topic.tell(&changed));
-            changed.drain(..).for_each(|alert| tell(&alert));
+        let evaluated = evaluator.evaluate_due(now_ns(), &mut changed);
+        if evaluated || !changed.is_empty() {
+            receivers.notify(&changed);
+            receivers.refresh(evaluator.alert_state.firing());
+            topic.iter_mut().for_each(|topic| topic.notify(&changed));
+            changed.drain(..).for_each(|alert| notify(&alert));
         }
-        let changes = Some((watch.book.changes, receivers.changes()));
-        if kept != changes {
-            kept = changes;
-            file.iter_mut().for_each(|file| file.save(&to_save(&watch, &receivers)));
+        let changes = Some((evaluator.alert_state.changes, receivers.changes()));
+        if saved_changes != changes {
+            saved_changes = changes;
+            file.iter_mut().for_each(|file| file.save(&to_save(&evaluator, &receivers)));
         }
-        stats.set(status(&watch, &receivers, topic.as_ref()));
+        stats.set(status(&evaluator, &receivers, topic.as_ref()));
         match (participant, epoch) {
-            (Some(participant), Some(epoch)) => drop(participant.wait_since(epoch, TICK)),
-            _ => std::thread::sleep(TICK),
+            (Some(participant), Some(epoch)) => drop(participant.wait_since(epoch, POLL_INTERVAL)),
+            _ => std::thread::sleep(POLL_INTERVAL),
         }
     }
-    receivers.close(LAST_WORDS);
-    file.iter_mut().for_each(|file| file.save(&to_save(&watch, &receivers)));
-    stats.set(status(&watch, &receivers, topic.as_ref()));
+    receivers.close(SHUTDOWN_TIMEOUT);
+    file.iter_mut().for_each(|file| file.save(&to_save(&evaluator, &receivers)));
+    stats.set(status(&evaluator, &receivers, topic.as_ref()));
     Ok(())
 }
 
@@ -142,16 +142,16 @@ fn read(
     topics.iter().map(reader).collect()
 }
 
-fn to_save(watch: &Watch, receivers: &Receivers) -> Saved {
-    Saved { alerts: watch.book.entries(), waiting: receivers.waiting() }
+fn to_save(evaluator: &Evaluator, receivers: &Receivers) -> Saved {
+    Saved { alerts: evaluator.alert_state.entries(), waiting: receivers.waiting() }
 }
 
-fn status(watch: &Watch, receivers: &Receivers, topic: Option<&Topic>) -> Status {
-    let (pending, firing) = watch.book.counts();
-    let failing = watch.troubles().map(|(rule, why)| (rule.to_owned(), why.to_owned()));
+fn status(evaluator: &Evaluator, receivers: &Receivers, topic: Option<&Topic>) -> Status {
+    let (pending, firing) = evaluator.alert_state.counts();
+    let failing = evaluator.failures().map(|(rule, why)| (rule.to_owned(), why.to_owned()));
     Status {
         ready: true,
-        rules: watch.rules.rules.len(),
+        rules: evaluator.rules.rules.len(),
         pending,
         firing,
         failing: failing.collect(),

@@ -1,4 +1,4 @@
-//! A file that keeps alerts over a restart.
+//! The state file, which keeps alerts across restarts.
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
@@ -9,27 +9,26 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use crate::alert::Alert;
-use crate::book::Entry;
+use crate::alert_state::Entry;
 use crate::error::AlertError;
 
-/// What the next process has to know.
+/// The contents of the state file.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Saved {
     /// Alerts that are pending or firing.
     pub alerts: Vec<Entry>,
-    /// What webhooks have not been told yet.
+    /// Notifications that webhooks have not received yet.
     pub waiting: BTreeMap<String, Vec<Alert>>,
 }
 
-/// The file, and what it holds.
 pub(crate) struct StateFile {
     path: PathBuf,
-    /// It cannot be written, which has been told.
+    /// The last write failed, and that has been logged.
     failed: bool,
 }
 
 impl StateFile {
-    /// Reads what the file holds, if it is there.
+    /// Opens the file and reads its contents, if it exists.
     pub fn open(path: &Path) -> Result<(Self, Saved), AlertError> {
         let wrong = |reason: String| AlertError::State { path: path.to_owned(), reason };
         let saved = match fs::read(path) {
@@ -40,7 +39,7 @@ impl StateFile {
         Ok((Self { path: path.to_owned(), failed: false }, saved))
     }
 
-    /// Writes it anew. Alerts go on where that fails.
+    /// Rewrites the file. A failure does not stop alerting.
     pub fn save(&mut self, saved: &Saved) {
         match self.write(saved) {
             Ok(()) => self.failed = false,
@@ -53,7 +52,7 @@ impl StateFile {
         }
     }
 
-    /// Whoever reads the file finds it whole, the old one or the new one.
+    /// Replaces the file atomically.
     fn write(&self, saved: &Saved) -> std::io::Result<()> {
         let mut name = self.path.clone().into_os_string();
         name.push(".new");

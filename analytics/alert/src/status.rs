@@ -1,16 +1,16 @@
-//! How the rules and their receivers do, for whoever shows it.
+//! The status of the rules and their receivers.
 
 use parking_lot::Mutex;
 use serde::Serialize;
 
-/// What [`crate::run`] last said of itself.
+/// The latest status that [`crate::run`] has published.
 #[derive(Debug, Default)]
 pub struct AlertStats(Mutex<Status>);
 
-/// How it was at one moment.
+/// A snapshot of the alert node's status.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Status {
-    /// Whether everything is there to work.
+    /// Whether start-up is complete.
     pub ready: bool,
     /// Rules in the file.
     pub rules: usize,
@@ -20,7 +20,7 @@ pub struct Status {
     pub firing: usize,
     /// Rules that cannot be evaluated, each with the reason.
     pub failing: Vec<(String, String)>,
-    /// Samples that the bus took.
+    /// Samples written to the bus.
     pub written: u64,
     /// Samples that the bus refused.
     pub refused: u64,
@@ -28,21 +28,19 @@ pub struct Status {
     pub receivers: Vec<ReceiverStatus>,
 }
 
-/// How a receiver does.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct ReceiverStatus {
     /// Scheme, host and port.
     pub to: String,
-    /// Alerts that it has not been told of yet.
+    /// Notifications not delivered yet.
     pub waiting: usize,
-    /// Alerts that it will not be told of: it refused them, or they were too many.
+    /// Notifications dropped, because the receiver rejected them or the queue was full.
     pub dropped: u64,
-    /// Why it does not take them.
+    /// Why delivery currently fails.
     pub trouble: Option<String>,
 }
 
 impl AlertStats {
-    /// Reads it.
     pub fn snapshot(&self) -> Status {
         self.0.lock().clone()
     }

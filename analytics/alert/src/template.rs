@@ -1,31 +1,29 @@
-//! Texts with `{name}` in them.
+//! Templates with `{name}` placeholders.
 
 use serde_json::Value;
 
-/// Characters that a value may bring into a text.
-const LONGEST: usize = 1_000;
+const MAX_VALUE_CHARS: usize = 1_000;
 
-/// A text and the names whose values it wants.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Template(Vec<Part>);
 
 #[derive(Clone, Debug, PartialEq)]
 enum Part {
-    Words(String),
+    Literal(String),
     Value { name: String, decimals: Option<usize> },
 }
 
-/// A `{…}` that is none: where it begins, what is wrong and what to do.
+/// An invalid placeholder: its position, the error and the remedy.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Malformed {
-    /// Bytes in front of it.
+    /// Byte offset in the template.
     pub at: usize,
     pub what: String,
     pub remedy: String,
 }
 
 impl Template {
-    /// `{name}` is a value, `{name:.1}` one with so many decimals, `{{` and `}}` are braces.
+    /// `{name}` is a value, `{name:.1}` a value with one decimal, `{{` and `}}` are braces.
     pub fn parse(text: &str) -> Result<Self, Malformed> {
         let (mut parts, mut words, mut rest) = (Vec::new(), String::new(), text);
         while let Some(at) = rest.find(['{', '}']) {
@@ -60,30 +58,31 @@ impl Template {
                 return Err(malformed(what, "write its name in between, or `{{}}` for braces"));
             }
             if !words.is_empty() {
-                parts.push(Part::Words(std::mem::take(&mut words)));
+                parts.push(Part::Literal(std::mem::take(&mut words)));
             }
             parts.push(Part::Value { name: name.trim().to_owned(), decimals });
             rest = &after[end + 1..];
         }
         words.push_str(rest);
         if !words.is_empty() {
-            parts.push(Part::Words(words));
+            parts.push(Part::Literal(words));
         }
         Ok(Self(parts))
     }
 
-    /// The names it wants values of.
+    /// The names of its placeholders.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.0.iter().filter_map(|part| match part {
             Part::Value { name, .. } => Some(name.as_str()),
-            Part::Words(_) => None,
+            Part::Literal(_) => None,
         })
     }
 
-    /// The text. A value is never read as a template; a name without one stays as it is written.
+    /// Renders the template. Values are not expanded again; a placeholder without a value stays as
+    /// written.
     pub fn fill(&self, value: impl Fn(&str) -> Option<Value>) -> String {
         let part = |part: &Part| match part {
-            Part::Words(words) => words.clone(),
+            Part::Literal(words) => words.clone(),
             Part::Value { name, decimals } => match value(name) {
                 Some(value) => self::text(&value, *decimals),
                 None => format!("{{{name}}}"),
@@ -93,7 +92,7 @@ impl Template {
     }
 }
 
-/// A value for people: on one line, whatever it holds.
+/// Formats a value on one line.
 pub(crate) fn text(value: &Value, decimals: Option<usize>) -> String {
     let text = match (value, value.as_f64(), decimals) {
         (Value::Null, ..) => "nothing".to_owned(),
@@ -103,8 +102,8 @@ pub(crate) fn text(value: &Value, decimals: Option<usize>) -> String {
         _ => value.to_string(),
     };
     let line = |c: char| if c.is_control() { ' ' } else { c };
-    let mut short: String = text.chars().take(LONGEST).map(line).collect();
-    if text.chars().nth(LONGEST).is_some() {
+    let mut short: String = text.chars().take(MAX_VALUE_CHARS).map(line).collect();
+    if text.chars().nth(MAX_VALUE_CHARS).is_some() {
         short.push('…');
     }
     short
@@ -127,11 +126,11 @@ mod tests {
         assert_eq!(filled("{point}: {celsius:.1} °C, {n} times"), "pump1: 93.5 °C, 7 times");
         assert_eq!(filled("{celsius} { n } {n:.2} {none}"), "93.456 7 7.00 nothing");
         assert_eq!(filled("{{n}} } {{{n}}}"), "{n} } {7}");
-        // Nothing in a value means anything.
+        // Values are not interpreted.
         assert_eq!(filled("{odd}"), "{n} <b>");
         assert_eq!(filled("{what}"), "{what}");
         let long = Template::parse("{x}").unwrap().fill(|_| Some("x".repeat(5000).into()));
-        assert_eq!(long.chars().count(), LONGEST + 1);
+        assert_eq!(long.chars().count(), MAX_VALUE_CHARS + 1);
     }
 
     #[test]

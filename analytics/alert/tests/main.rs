@@ -1,4 +1,4 @@
 //! The tests of this crate from outside, as one program: each is a module below.
 
+mod notifications;
 mod rules;
-mod told;

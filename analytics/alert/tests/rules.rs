@@ -1,8 +1,8 @@
-//! What a user sees for a wrong rules file: the place, a caret, and what to do.
+//! Diagnostics for an invalid rules file: position, caret and remedy.
 
 use tidewire_alert::{Rules, RulesError};
 
-/// Every mistake of a file, as `line:column: what (remedy)`.
+/// Every error in a file, as `line:column: what (remedy)`.
 fn problems(text: &str) -> Vec<String> {
     match Rules::parse("r.yaml", text) {
         Ok(rules) => panic!("no error: {rules:#?}"),
@@ -67,30 +67,30 @@ r.yaml:4:17: expected `AND`, `OR` or the end, found `ANT`
   = write a condition such as `celsius > 90 AND point LIKE 'pump%'`"
     );
     let odd = |when| one(&format!("alerts:\n  odd: {{anomaly: anomaly, when: {when}}}"));
-    let told = odd("scroe > 3");
+    let message = odd("scroe > 3");
     assert!(
-        told.starts_with("2:33: `anomaly` has no member `scroe` (did you mean `score`?"),
-        "{told}"
+        message.starts_with("2:33: `anomaly` has no member `scroe` (did you mean `score`?"),
+        "{message}"
     );
-    let told = odd("score > 'much'");
-    assert!(told.starts_with("2:41: `score` is a floating point number"), "{told}");
+    let message = odd("score > 'much'");
+    assert!(message.starts_with("2:41: `score` is a floating point number"), "{message}");
     assert!(odd("score > %0").contains("no parameters"));
 }
 
 #[test]
 fn a_statement_is_pointed_at_where_it_is_wrong() {
-    let told = one(
+    let message = one(
         "alerts:\n  hot:\n    query: >\n      SELECT point,\n      FORM temperature GRUOP BY point\n",
     );
-    assert!(told.starts_with("5:"), "{told}");
-    let told = one("alerts: {hot: {query: 'SELECT max(n'}}");
-    assert!(told.starts_with("1:36:"), "{told}");
-    let told = one("alerts: {hot: {query: DROP TABLE x}}");
-    assert!(told.contains("1:23: SELECT gives rows, DROP does not"), "{told}");
-    let told = one("alerts: {hot: {influxql: SELECT mean(x) FORM y}}");
-    assert!(told.starts_with("1:41:"), "{told}");
-    let told = one("alerts: {hot: {influxql: DROP MEASUREMENT y}}");
-    assert!(told.contains("DROP does not"), "{told}");
+    assert!(message.starts_with("5:"), "{message}");
+    let message = one("alerts: {hot: {query: 'SELECT max(n'}}");
+    assert!(message.starts_with("1:36:"), "{message}");
+    let message = one("alerts: {hot: {query: DROP TABLE x}}");
+    assert!(message.contains("1:23: SELECT gives rows, DROP does not"), "{message}");
+    let message = one("alerts: {hot: {influxql: SELECT mean(x) FORM y}}");
+    assert!(message.starts_with("1:41:"), "{message}");
+    let message = one("alerts: {hot: {influxql: DROP MEASUREMENT y}}");
+    assert!(message.contains("DROP does not"), "{message}");
 }
 
 #[test]
@@ -106,16 +106,16 @@ fn names_that_only_a_recording_knows_are_taken() {
 }
 
 #[test]
-fn mistakes_are_named_with_what_is_meant() {
+fn errors_suggest_what_is_meant() {
     for (rule, words) in [
         ("{query: SELECT 1, labls: {a: b}}", "no key `labls` (did you mean `labels`?"),
         ("{expr: SELECT 1}", "no key `expr` (it is called `query` here)"),
         ("{query: SELECT 1, severity: page}", "write `labels: {severity: …}`"),
-        ("{when: n > 3}", "looks at nothing (add `query:`"),
+        ("{when: n > 3}", "has no query or topic (add `query:`"),
         ("{query: SELECT 1, anomaly: x}", "has both `query` and `anomaly` (make two alerts of it)"),
         ("{anomaly: x, every: 5s}", "`every` belongs to queries"),
         ("{query: SELECT 1, for: 30}", "`for` is a duration, not `30` (add the unit: `30s`"),
-        ("{query: SELECT 1, every: 0s}", "`every` is no time at all"),
+        ("{query: SELECT 1, every: 0s}", "`every` is zero"),
         ("{query: SELECT 1, missing: fier}", "(did you mean `fire`?"),
         ("{query: SELECT 1, labels: {team-a: b}}", "`team-a` cannot name a label (use letters"),
         ("{query: SELECT 1, labels: {alertname: b}}", "it has the name of the rule"),
@@ -133,8 +133,8 @@ fn mistakes_are_named_with_what_is_meant() {
             "no column `pont` (did you mean `point`?",
         ),
     ] {
-        let told = one(&format!("alerts:\n  hot: {rule}\n"));
-        assert!(told.contains(words), "{rule}: {told}");
+        let message = one(&format!("alerts:\n  hot: {rule}\n"));
+        assert!(message.contains(words), "{rule}: {message}");
     }
     for (file, words) in [
         ("", "the file is empty (write at least `alerts:`"),
@@ -143,8 +143,8 @@ fn mistakes_are_named_with_what_is_meant() {
         ("alerts: {a: {query: SELECT 1}}\nsned: {}", "no key `sned` (did you mean `send`?"),
         ("alerts: [a]", "`alerts` is a map, and here is a list"),
     ] {
-        let told = one(file);
-        assert!(told.contains(words), "{file}: {told}");
+        let message = one(file);
+        assert!(message.contains(words), "{file}: {message}");
     }
     for (send, words) in [
         ("{webhok: x}", "did you mean `webhook`?"),
@@ -160,8 +160,8 @@ fn mistakes_are_named_with_what_is_meant() {
         ("{alertmanager: '${env:NO_SUCH_VARIABLE}'}", "no variable `NO_SUCH_VARIABLE`"),
         ("{alertmanager: 'http://${host}'}", "write `${env:NAME}`"),
     ] {
-        let told = one(&format!("alerts: {{a: {{query: SELECT 1}}}}\nsend: {send}"));
-        assert!(told.contains(words), "{send}: {told}");
+        let message = one(&format!("alerts: {{a: {{query: SELECT 1}}}}\nsend: {send}"));
+        assert!(message.contains(words), "{send}: {message}");
     }
 }
 

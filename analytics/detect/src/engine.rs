@@ -1,9 +1,8 @@
-//! The work itself, the same for a live subscription and for a recording: samples in, detections
-//! out.
+//! The detection engine, shared by live subscriptions and recordings: samples in, detections out.
 //!
-//! Time comes in two kinds. Event time is the samples' own. The arrival clock says when they
-//! came: the host's clock live, event time again in a recording. Silence is measured on the arrival
-//! clock, so that a replayed experiment from years ago is not all silence.
+//! There are two clocks. Event time is the samples' own. The arrival clock is the host's clock when
+//! live, and event time again in a recording. Staleness is measured on the arrival clock, so that a
+//! replayed experiment from years ago does not look stale.
 
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -17,15 +16,15 @@ use tidewire_stream::{Extractor, Row, SeriesKey, StreamError, StreamStats, Windo
 use tidewire_types::event::Anomaly;
 
 use crate::event::{Detection, Events, Phase};
-use crate::fresh::{Fresh, Near};
-use crate::past::Past;
+use crate::online::{Near, OnlineDetector};
+use crate::past::RecentRows;
 use crate::{DetectError, DetectOptions, DetectStats};
 
-/// Models at work on their topics.
+/// Runs models, and detectors without a model, on their topics.
 pub struct Engine {
     lanes: Vec<Lane>,
-    fresh: Vec<Fresh>,
-    /// Fields of all their series.
+    fresh: Vec<OnlineDetector>,
+    /// The number of fields in all series without a model.
     watched: usize,
     points: HashSet<String>,
     stats: Arc<DetectStats>,
@@ -45,14 +44,14 @@ pub struct Lane {
     silent: HashSet<SeriesKey>,
     counted: StreamStats,
     newest: i64,
-    /// The model's file, and what it was when it was read.
+    /// The model's file, and its stamp when it was read.
     file: PathBuf,
     stamp: Stamp,
-    fits: HashMap<SeriesKey, Fit>,
-    pasts: HashMap<SeriesKey, Past>,
+    drifts: HashMap<SeriesKey, Drift>,
+    recent_rows: HashMap<SeriesKey, RecentRows>,
 }
 
-/// When a file was changed last, and its length.
+/// A file's modification time and length.
 type Stamp = Option<(SystemTime, u64)>;
 
 fn stamp(file: &Path) -> Stamp {
@@ -60,29 +59,28 @@ fn stamp(file: &Path) -> Stamp {
     Some((known.modified().ok()?, known.len()))
 }
 
-/// How much of what a series does is above the limit lately.
+/// Tracks model drift: the recent share of a series' windows above the threshold.
 #[derive(Default)]
-struct Fit {
+struct Drift {
     since: Option<i64>,
     windows: u32,
     above: f64,
-    told: bool,
+    warned: bool,
 }
 
-/// Windows and time in ns that tell whether a model still fits: a fault is soon mended. More of them than the second share above the
-/// limit do not fit; fewer than the first do again.
-const LATELY: (u32, i64) = (500, 3_600_000_000_000);
-const ABOVE: (f64, f64) = (0.2, 0.5);
+/// Drift is judged over this many windows and ns, since a real fault is repaired sooner. A model is
+/// unfit above the second share of windows, and fits again below the first.
+const DRIFT_HORIZON: (u32, i64) = (500, 3_600_000_000_000);
+const DRIFT_SHARES: (f64, f64) = (0.2, 0.5);
 
-/// Series of a topic whose past is remembered, to stand beside what is found: each takes some 0.2 MB.
-const PASTS: usize = 500;
+/// Series per topic whose recent rows are kept, to show beside an anomaly. Each takes about 0.2 MB.
+const MAX_SERIES_WITH_HISTORY: usize = 500;
 
-/// Where a type is found: in a recording's own catalogue or in the registry.
+/// Looks up a type, in a recording's own catalogue or in the registry.
 pub type FindType<'a> = dyn Fn(&str, &str) -> Option<TypeHandle> + 'a;
 
 impl Engine {
-    /// Loads the models and checks each against its topic's type; `find` is asked for (topic,
-    /// type).
+    /// Loads the models and checks each against its topic's type; `find` gets (topic, type).
     ///
     /// # Errors
     /// When a file is bad, a type unknown, or a model made for another type.
@@ -96,7 +94,7 @@ impl Engine {
         }
         let mut lanes = Vec::new();
         for chosen in &options.models {
-            // IMPORTANT: first. What comes into its place meanwhile is another one.
+            // IMPORTANT: stamp before reading, so that a file replaced meanwhile is reloaded.
             let stamp = stamp(&chosen.file);
             let model = Arc::new(Model::load(&chosen.file)?);
             let topic = chosen.topic.clone().unwrap_or_else(|| model.header().topic.clone());
@@ -108,7 +106,8 @@ impl Engine {
         Ok(Self { lanes, fresh: Vec::new(), watched: 0, points, stats })
     }
 
-    /// Takes models whose files have changed since they were read. One that does not fit is not taken: the old one goes on.
+    /// Reloads models whose files have changed. If a new model does not fit, the old one stays in
+    /// use.
     pub fn refresh(&mut self) {
         for lane in &mut self.lanes {
             let changed = stamp(&lane.file);
@@ -124,22 +123,23 @@ impl Engine {
             match new.map_err(DetectError::from).and_then(|model| lane.take(model)) {
                 Ok(()) => {
                     let model = &lane.model().header().id;
-                    tracing::info!(file = %file.display(), model, "another model is at work");
+                    tracing::info!(file = %file.display(), model, "model reloaded");
                     self.stats.swapped.fetch_add(1, Relaxed);
                 }
                 Err(error) => {
-                    tracing::warn!(file = %file.display(), %error, "the file has changed, and the model that was read before goes on")
+                    tracing::warn!(file = %file.display(), %error, "the file has changed, but the previous model stays in use")
                 }
             }
         }
     }
 
     /// Topics that are watched without a model.
-    pub fn fresh(&self) -> &[Fresh] {
+    pub fn fresh(&self) -> &[OnlineDetector] {
         &self.fresh
     }
 
-    /// What stands out most in an event that still goes on or has just ended, and what was most like it before.
+    /// The most anomalous subsequence of an open or just closed event, and its nearest earlier
+    /// neighbour.
     pub fn near(&self, anomaly: &Anomaly) -> Option<Near> {
         let fresh = self.fresh.iter().filter(|topic| topic.topic() == anomaly.topic);
         let lanes = self.lanes.iter().filter(|lane| *lane.topic == *anomaly.topic);
@@ -147,12 +147,12 @@ impl Engine {
         fresh.or_else(|| lanes.filter_map(|lane| lane.near(anomaly)).next())
     }
 
-    /// Watches one more of them.
-    pub fn watch(&mut self, topic: Fresh) {
+    /// Adds a topic without a model.
+    pub fn watch(&mut self, topic: OnlineDetector) {
         self.fresh.push(topic);
     }
 
-    /// Takes a sample of a topic without a model, by its place among them.
+    /// Takes a sample of a topic without a model, given by its index.
     pub fn push_fresh(
         &mut self,
         topic: usize,
@@ -187,8 +187,7 @@ impl Engine {
         if !row.concerned {
             return;
         }
-        // The type's own point is the collection point; the writer's name stands in where it has
-        // none.
+        // The collection point is the sample's `point`, or the writer's name if the type has none.
         let point = match row.point {
             Some(point) if point != sample.info.point.as_ref() => point.into(),
             _ => sample.info.point.clone(),
@@ -212,13 +211,13 @@ impl Engine {
             lane.events.advance(row.time, arrival, out);
             tally(&self.stats, &out[before..]);
         }
-        let has_room = lane.pasts.len() < PASTS;
-        match lane.pasts.get_mut(key) {
-            // An event is compared with what was before it, however long it lasts.
+        let has_capacity = lane.recent_rows.len() < MAX_SERIES_WITH_HISTORY;
+        match lane.recent_rows.get_mut(key) {
+            // An event is compared with the rows before it, however long it lasts.
             Some(_) if lane.events.is_open(&key.point) => {}
             Some(past) => past.push(row.time, &row.values),
-            None if has_room => {
-                lane.pasts.entry(key.clone()).or_default().push(row.time, &row.values);
+            None if has_capacity => {
+                lane.recent_rows.entry(key.clone()).or_default().push(row.time, &row.values);
             }
             None => {}
         }
@@ -226,8 +225,7 @@ impl Engine {
         lane.pending.extend(lane.cut.drain(..).map(|w| (arrival, w)));
     }
 
-    /// Scores the windows that have gathered. `clock` says what time it is now on the arrival
-    /// clock.
+    /// Scores the pending windows. `clock` reads the arrival clock.
     ///
     /// # Errors
     /// When a detector's computation fails.
@@ -244,8 +242,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Lets the arrival clock come to `now`: idle series give up waiting, silent ones are reported
-    /// where `alive` says that the lane still has a source, calm events close.
+    /// Advances the arrival clock to `now`: idle series stop waiting for late rows, stale series
+    /// are reported where `alive` says that the lane still has a writer, and calm events close.
     ///
     /// # Errors
     /// When a detector's computation fails.
@@ -261,9 +259,9 @@ impl Engine {
             lane.pending.extend(lane.cut.drain(..).map(|w| (now, w)));
             lane.score(&|| now, &self.stats, out)?;
             if alive(index) {
-                lane.listen(now, out);
+                lane.check_staleness(now, out);
             } else {
-                // Its writers have left and said so: that is no silence.
+                // Its writers have left cleanly: the series are not stale.
                 lane.forget_all();
                 lane.events.finish(now, out);
             }
@@ -271,9 +269,9 @@ impl Engine {
             lane.count(&self.stats);
         }
         for (index, topic) in self.fresh.iter_mut().enumerate() {
-            // Where nobody writes it any more, nobody is silent.
+            // A topic without writers is not stale.
             match alive(self.lanes.len() + index) {
-                true => topic.listen(now, out),
+                true => topic.check_staleness(now, out),
                 false => topic.leave(None, out),
             }
         }
@@ -312,11 +310,11 @@ impl Lane {
             topic: topic.into(),
             type_name: header.type_name.clone(),
         })?;
-        // Another type under the topic's name is named as such before its fields are missed.
+        // Report a wrong type as such, before its missing fields.
         if ty.name != header.type_name {
             let fields = match Extractor::new(&ty, None) {
                 Ok(all) => all.fields().to_vec(),
-                // Lines name theirs one by one.
+                // Line protocol rows carry their own field names.
                 Err(StreamError::NoNumericField { .. }) => Vec::new(),
                 Err(error) => return Err(error.into()),
             };
@@ -341,12 +339,12 @@ impl Lane {
             newest: i64::MIN,
             file: PathBuf::new(),
             stamp: None,
-            fits: HashMap::new(),
-            pasts: HashMap::new(),
+            drifts: HashMap::new(),
+            recent_rows: HashMap::new(),
         })
     }
 
-    /// Goes on with another model. What is known of the series stays, and so does what is wrong with them.
+    /// Swaps in another model. The state of the series and their open events are kept.
     fn take(&mut self, model: Model) -> Result<(), DetectError> {
         let header = model.header();
         if header.window != *self.windows.spec() {
@@ -354,7 +352,7 @@ impl Lane {
             (self.counted, self.pending) = (StreamStats::default(), Vec::new());
         }
         self.events.rename(&header.id);
-        self.fits.clear();
+        self.drifts.clear();
         self.scorer = Scorer::new(model.into());
         Ok(())
     }
@@ -362,7 +360,7 @@ impl Lane {
     fn near(&self, anomaly: &Anomaly) -> Option<Near> {
         let (id, kind) = anomaly.model.rsplit_once('/')?;
         let header = self.scorer.model().header();
-        // What is silent did nothing.
+        // A stale series has no values to show.
         if id != header.id || kind == "stale" {
             return None;
         }
@@ -372,22 +370,19 @@ impl Lane {
         let own = |key: &SeriesKey| {
             *key.point == *anomaly.point && (key.group.is_empty() || *key.group == *group)
         };
-        let (_, past) = self.pasts.iter().find(|(key, _)| own(key))?;
+        let (_, past) = self.recent_rows.iter().find(|(key, _)| own(key))?;
         let like = past.likeness(at, (anomaly.start_ns, anomaly.end_ns))?;
         Some(Near { field: field.clone(), like })
     }
 
-    /// The topic it listens to.
     pub fn topic(&self) -> &str {
         &self.topic
     }
 
-    /// The topic's type.
     pub fn ty(&self) -> &TypeHandle {
         &self.ty
     }
 
-    /// The model at work.
     pub fn model(&self) -> &Arc<Model> {
         self.scorer.model()
     }
@@ -410,7 +405,7 @@ impl Lane {
             stats.latency(now.saturating_sub(arrival));
             if let Some(score) = score {
                 self.fit(&window.series, window.end, score.ratio() > 1.0, stats);
-                // What is new in a window is its last hop; the rest was judged before.
+                // Only a window's last hop is new; the rest has been scored before.
                 let rows = (window.length() as i64 - 1).max(1);
                 let length = window.end.saturating_sub(window.start);
                 let newest = window.end - length / rows * hop.min(rows);
@@ -420,27 +415,27 @@ impl Lane {
         Ok(())
     }
 
-    /// Keeps account of whether the model still fits a series.
+    /// Tracks whether the model still fits a series.
     fn fit(&mut self, series: &SeriesKey, time: i64, above: bool, stats: &DetectStats) {
-        let fit = self.fits.entry(series.clone()).or_default();
+        let fit = self.drifts.entry(series.clone()).or_default();
         let since = *fit.since.get_or_insert(time);
         fit.windows = fit.windows.saturating_add(1);
         fit.above +=
-            (f64::from(u8::from(above)) - fit.above) / f64::from(fit.windows.min(LATELY.0));
-        let enough = fit.windows >= LATELY.0 && time.saturating_sub(since) >= LATELY.1;
-        if enough && fit.above > ABOVE.1 && !fit.told {
-            fit.told = true;
+            (f64::from(u8::from(above)) - fit.above) / f64::from(fit.windows.min(DRIFT_HORIZON.0));
+        let enough =
+            fit.windows >= DRIFT_HORIZON.0 && time.saturating_sub(since) >= DRIFT_HORIZON.1;
+        if enough && fit.above > DRIFT_SHARES.1 && !fit.warned {
+            fit.warned = true;
             stats.unfit.fetch_add(1, Relaxed);
             let model = &self.scorer.model().header().id;
-            tracing::warn!(%series, model, "for an hour most of what it does has been unlike the training: if it is healthy, train the model anew");
-        } else if fit.told && fit.above < ABOVE.0 {
-            fit.told = false;
+            tracing::warn!(%series, model, "for an hour most of its windows have been unlike the training data: if it is healthy, train the model anew");
+        } else if fit.warned && fit.above < DRIFT_SHARES.0 {
+            fit.warned = false;
             stats.unfit.fetch_sub(1, Relaxed);
         }
     }
 
-    /// Looks for series that have been silent for too long.
-    fn listen(&mut self, now: i64, out: &mut Vec<Detection>) {
+    fn check_staleness(&mut self, now: i64, out: &mut Vec<Detection>) {
         for (key, last, idle) in self.windows.idle(now) {
             if let Some(score) = self.scorer.silence(key, idle).filter(|s| s.ratio() > 1.0) {
                 self.events.silence(key, last, last.saturating_add(idle), &score, now, out);
@@ -449,7 +444,7 @@ impl Lane {
         }
     }
 
-    /// The instances of a point have gone.
+    /// Drops the series of a collection point whose instances are gone.
     fn forget(&mut self, point: &str) {
         self.forget_where(|key| key.point.as_ref() == point);
     }
@@ -462,7 +457,7 @@ impl Lane {
         let gone: Vec<SeriesKey> = self.windows.series().filter(|k| which(k)).cloned().collect();
         for key in gone {
             self.windows.remove(&key);
-            self.pasts.remove(&key);
+            self.recent_rows.remove(&key);
             self.silent.remove(&key);
             self.events.gone(&key);
         }

@@ -1,4 +1,4 @@
-//! What can go wrong while training or detecting.
+//! Errors in training and detection.
 
 use std::path::PathBuf;
 
@@ -18,53 +18,34 @@ pub enum DetectError {
     NoModel,
     /// The type is in neither the recording nor the types path.
     #[error("topic {topic}: type {type_name} is unknown; give the folder of its IDL with --types")]
-    UnknownType {
-        /// The topic.
-        topic: String,
-        /// Its type.
-        type_name: String,
-    },
+    UnknownType { topic: String, type_name: String },
     /// The recording has no such topic or table.
     #[error("recording {}: no topic or table {topic}; it has: {}", dir.display(), known.join(", "))]
     UnknownTopic {
-        /// The recording.
         dir: PathBuf,
-        /// The topic asked for.
         topic: String,
-        /// The topics and tables there are.
+        /// The topics and tables that exist.
         known: Vec<String>,
     },
-    /// The table has no such field, or it holds texts.
+    /// The table has no such field, or it holds strings.
     #[error("table {table} has no numeric field `{field}`; choose from: {}", known.join(", "))]
     UnknownField {
-        /// The table.
         table: String,
-        /// The field asked for.
         field: String,
-        /// The numeric fields there are.
+        /// The numeric fields that exist.
         known: Vec<String>,
     },
     /// Live lines may have any fields.
     #[error(
         "topic {topic} carries lines, which may have any fields: name those to look at with --field"
     )]
-    Lines {
-        /// The topic.
-        topic: String,
-    },
+    Lines { topic: String },
     /// Each series lacks a field in all of its rows.
     #[error(
         "recording {}: no series of table {table} has all of the fields {}; choose fewer with --field",
         dir.display(), fields.join(", ")
     )]
-    NoWholeRow {
-        /// The recording.
-        dir: PathBuf,
-        /// The table.
-        table: String,
-        /// The fields to learn.
-        fields: Vec<String>,
-    },
+    NoWholeRow { dir: PathBuf, table: String, fields: Vec<String> },
     /// Nothing to train on in the range.
     #[error(
         "recording {}: topic {topic} has no usable sample in the chosen range and points \
@@ -72,30 +53,23 @@ pub enum DetectError {
         dir.display()
     )]
     NothingToLearn {
-        /// The recording.
         dir: PathBuf,
-        /// The topic.
         topic: String,
         /// Samples that could not be read.
         skipped: u64,
     },
-    /// The model and the topic do not belong together, or its file is bad.
+    /// The model does not match the topic, or its file is invalid.
     #[error(transparent)]
     Model(#[from] ModelError),
-    /// The fields or the window make no sense.
+    /// The fields or the window are invalid.
     #[error(transparent)]
     Stream(#[from] StreamError),
     /// The recording cannot be read.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The QoS profile cannot be had.
+    /// The QoS profile cannot be loaded.
     #[error("cannot use QoS `{spec}`: {source}")]
-    Qos {
-        /// As given.
-        spec: String,
-        /// What is wrong with it.
-        source: tidewire_qos::QosError,
-    },
+    Qos { spec: String, source: tidewire_qos::QosError },
     /// The bus refused an endpoint.
     #[error(transparent)]
     Bus(#[from] BusError),

@@ -1,8 +1,8 @@
 //! From scores to events: hysteresis per series, one event per point and topic.
 //!
-//! A series becomes restless after some windows above the threshold and calm after some well below
-//! it. The first restless series of a (topic, point) opens an event, others join it, and it closes
-//! when all have been calm for the cool-down.
+//! A series becomes anomalous after some windows above the threshold, and calm after some well
+//! below it. The first anomalous series of a (topic, point) opens an event, others join it, and it
+//! closes when all have been calm for the cool-down.
 //!
 //! ```
 //! use tidewire_detect::{EventOptions, Events};
@@ -37,7 +37,7 @@ use tidewire_types::event::Anomaly;
 
 use crate::EventOptions;
 
-/// What became of an event.
+/// Whether a detection opens or closes its event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
     /// It has begun; its end is not known yet.
@@ -76,10 +76,10 @@ struct Point {
 struct Series {
     above: u32,
     calm: u32,
-    /// Start of the first window above.
+    /// Start of the first window above the threshold.
     since: i64,
-    restless: bool,
-    /// The restlessness is a silence, which windows cannot end.
+    anomalous: bool,
+    /// The series is anomalous because it is stale, which scores of windows cannot end.
     silent: bool,
 }
 
@@ -89,22 +89,22 @@ struct Open {
     start: i64,
     end: i64,
     peak: Score,
-    /// How far each contributing field was above its threshold at most.
+    /// The highest score of each contributing field, relative to its threshold.
     fields: BTreeMap<String, f64>,
     reported: bool,
 }
 
-/// More contributing fields than this are not listed.
-const MOST_FIELDS: usize = 16;
+/// Further contributing fields are not listed.
+const MAX_LISTED_FIELDS: usize = 16;
 
 impl Events {
-    /// No events yet. `model` is the model's id, `fields` are its fields' names.
+    /// Starts without events. `model` is the model's id, `fields` are the names of its fields.
     pub fn new(model: &str, fields: &[String], options: EventOptions) -> Self {
         let fields = fields.to_vec();
         Self { model: model.into(), fields, options, points: HashMap::new() }
     }
 
-    /// From now on another model finds them.
+    /// Attributes later events to another model.
     pub fn rename(&mut self, model: &str) {
         self.model = model.into();
     }
@@ -130,19 +130,19 @@ impl Events {
             }
             (series.above, series.calm) = (series.above + 1, 0);
             let at_once = ratio >= options.open_at || score.kind == Kind::Flatline;
-            if !series.restless && (series.above >= options.open_after || at_once) {
-                series.restless = true;
+            if !series.anomalous && (series.above >= options.open_after || at_once) {
+                series.anomalous = true;
             }
         } else if ratio < options.close_below {
             (series.above, series.calm) = (0, series.calm + 1);
             if series.calm >= options.close_after {
-                series.restless = false;
+                series.anomalous = false;
             }
         } else {
-            // Between the two: neither one more above nor calm.
+            // Inside the hysteresis band: neither above nor calm.
             (series.above, series.calm) = (0, 0);
         }
-        if series.restless && ratio >= 1.0 {
+        if series.anomalous && ratio >= 1.0 {
             let since = series.since;
             let fields = self.names(key, score);
             self.note(key, (since, end), score, fields, now, out);
@@ -162,12 +162,12 @@ impl Events {
     ) {
         let point = self.points.entry(key.point.clone()).or_default();
         let series = point.series.entry(key.group.clone()).or_default();
-        (series.restless, series.silent) = (true, true);
+        (series.anomalous, series.silent) = (true, true);
         let fields = self.names(key, score);
         self.note(key, (start, end), score, fields, now, out);
     }
 
-    /// A silent series has spoken again.
+    /// Records that a stale series has resumed.
     pub fn spoke(&mut self, key: &SeriesKey) {
         let point = self.points.get_mut(&key.point);
         if let Some(series) = point.and_then(|p| p.series.get_mut(&key.group))
@@ -177,15 +177,14 @@ impl Events {
         }
     }
 
-    /// A series has gone (its instance was disposed): it is no longer restless.
+    /// Records that a series' instance was disposed: it is no longer anomalous.
     pub fn gone(&mut self, key: &SeriesKey) {
         if let Some(point) = self.points.get_mut(&key.point) {
             point.series.remove(&key.group);
         }
     }
 
-    /// Closes what has been calm since long enough at event time `time`, for points without
-    /// windows.
+    /// Closes events whose cool-down has passed at event time `time`, for points without windows.
     pub fn advance(&mut self, time: i64, now: i64, out: &mut Vec<Detection>) {
         let open: Vec<Arc<str>> =
             self.points.iter().filter(|(_, p)| p.open.is_some()).map(|(k, _)| k.clone()).collect();
@@ -209,7 +208,7 @@ impl Events {
         self.points.values().filter(|p| p.open.as_ref().is_some_and(|o| o.reported)).count()
     }
 
-    /// Whether something goes on at a point.
+    /// Whether a collection point has an open event.
     pub fn is_open(&self, point: &str) -> bool {
         self.points.get(point).is_some_and(|it| it.open.as_ref().is_some_and(|open| open.reported))
     }
@@ -234,8 +233,8 @@ impl Events {
         });
         open.end = open.end.max(end);
         for (field, share) in fields {
-            let most = open.fields.entry(field).or_insert(share);
-            *most = most.max(share);
+            let peak_share = open.fields.entry(field).or_insert(share);
+            *peak_share = peak_share.max(share);
         }
         if score.ratio() > open.peak.ratio() {
             open.peak = score.clone();
@@ -250,16 +249,16 @@ impl Events {
 
     fn settle(&mut self, name: &Arc<str>, time: i64, now: i64, out: &mut Vec<Detection>) {
         let Some(point) = self.points.get_mut(name) else { return };
-        let restless = point.series.values().any(|s| s.restless);
+        let anomalous = point.series.values().any(|s| s.anomalous);
         let cool_down = self.options.cool_down_ms * 1_000_000;
-        let over = |o: &mut Open| !restless && time.saturating_sub(o.end) >= cool_down;
+        let over = |o: &mut Open| !anomalous && time.saturating_sub(o.end) >= cool_down;
         if let Some(open) = point.open.take_if(over) {
             out.extend(self.close(name, open, now));
         }
     }
 
     fn close(&self, point: &str, open: Open, now: i64) -> Option<Detection> {
-        // What was too short to be opened is not closed either.
+        // An event too short to be reported as opened is not reported as closed either.
         open.reported.then(|| Detection {
             phase: Phase::Closed,
             noticed: now,
@@ -272,7 +271,7 @@ impl Events {
             "" => self.fields[f].clone(),
             group => format!("{group}/{}", self.fields[f]),
         };
-        // A silence is of all fields alike.
+        // Staleness concerns all fields alike.
         if score.contributions.is_empty() {
             return (0..self.fields.len()).map(|f| (name(f), score.ratio())).collect();
         }
@@ -291,7 +290,7 @@ fn anomaly(model: &str, point: &str, open: &Open) -> Anomaly {
         end_ns: open.end,
         score: open.peak.value,
         threshold: open.peak.threshold,
-        fields: fields.into_iter().take(MOST_FIELDS).map(|(name, _)| name.clone()).collect(),
+        fields: fields.into_iter().take(MAX_LISTED_FIELDS).map(|(name, _)| name.clone()).collect(),
         model: format!("{model}/{}", open.peak.kind),
     }
 }

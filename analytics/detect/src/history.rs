@@ -1,4 +1,4 @@
-//! The same work over a recording.
+//! Detection over a recording.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -9,20 +9,20 @@ use tidewire_replay::{Selection, Source, Timeline};
 
 use crate::engine::Engine;
 use crate::event::Detection;
-use crate::fresh::{Fresh, Near};
+use crate::online::{Near, OnlineDetector};
 use crate::recording::Recording;
 use crate::{DetectError, DetectOptions, DetectStats};
 
-/// How often silence is looked for, in event time.
-const TICK: i64 = 50_000_000;
+/// How often staleness is checked, in event time.
+const STALENESS_CHECK_NS: i64 = 50_000_000;
 
-/// Samples between two scorings: large enough to score in batches.
-const BATCH: usize = 4096;
+/// Samples between two scoring passes: enough to score in batches.
+const BATCH_SAMPLES: usize = 4096;
 
-/// Runs the models over what a recording holds of their topics and tables between `start` and `end`
-/// (source time, ns) and hands every detection to `found`, in order.
+/// Runs the models over their topics and tables in a recording, between `start` and `end` (source
+/// time, ns), and passes every detection to `found`, in order.
 ///
-/// What is damaged is left out: a warning names it, and `stats` counts it.
+/// Damaged parts are skipped: a warning names each, and `stats` counts them.
 ///
 /// # Errors
 /// When the recording cannot be read, lacks a topic or table, or a model does not fit.
@@ -34,14 +34,14 @@ pub fn scan(
     stats: &Arc<DetectStats>,
     mut found: impl FnMut(Detection),
 ) -> Result<(), DetectError> {
-    scan_telling(dir, types, options, (start, end), stats, |detection, _| found(detection))
+    scan_explained(dir, types, options, (start, end), stats, |detection, _| found(detection))
 }
 
-/// The same, with what stands out most in each.
+/// Like [`scan`], and also passes the most anomalous subsequence of each detection.
 ///
 /// # Errors
 /// As [`scan`].
-pub fn scan_telling(
+pub fn scan_explained(
     dir: &Path,
     types: &TypeRegistry,
     options: &DetectOptions,
@@ -52,7 +52,7 @@ pub fn scan_telling(
     let mut recording = Recording::open(dir, types)?;
     let find = |topic: &str, type_name: &str| recording.type_of(topic, type_name);
     let mut engine = match Engine::new(options, &find, stats.clone()) {
-        // A topic that is not there has no type either.
+        // A missing topic has no type either.
         Err(DetectError::UnknownType { topic, type_name }) => {
             recording.find(&topic, Some(&type_name))?;
             return Err(DetectError::UnknownType { topic, type_name });
@@ -76,7 +76,7 @@ pub fn scan_telling(
         }
     }
     let trained = sources.len();
-    let open = |name: &str, ty, fields: &[String]| Fresh::new(name, ty, fields, options);
+    let open = |name: &str, ty, fields: &[String]| OnlineDetector::new(name, ty, fields, options);
     for (source, fresh) in recording.chosen(&options.topics, &options.fields, open)? {
         engine.watch(fresh);
         sources.push(source);
@@ -93,7 +93,7 @@ pub fn scan_telling(
             }
         };
         now = now.max(sample.info.source_time);
-        if now.saturating_sub(ticked) >= TICK {
+        if now.saturating_sub(ticked) >= STALENESS_CHECK_NS {
             engine.tick(now, &|_| true, &mut out)?;
             (ticked, gathered) = (now, 0);
         }
@@ -104,22 +104,22 @@ pub fn scan_telling(
             }
         }
         gathered += 1;
-        if gathered >= BATCH {
+        if gathered >= BATCH_SAMPLES {
             engine.score(&|| now, &mut out)?;
             gathered = 0;
         }
-        tell(&engine, &mut out, &mut found);
+        emit(&engine, &mut out, &mut found);
     }
     if now > i64::MIN {
         engine.tick(now, &|_| true, &mut out)?;
         engine.finish(now, &mut out)?;
     }
-    tell(&engine, &mut out, &mut found);
+    emit(&engine, &mut out, &mut found);
     stats.damaged.store(recording.damage.count(), Relaxed);
     Ok(())
 }
 
-fn tell(
+fn emit(
     engine: &Engine,
     out: &mut Vec<Detection>,
     found: &mut impl FnMut(Detection, Option<&Near>),

@@ -1,4 +1,4 @@
-//! The node: models on live topics, anomalies back onto the bus.
+//! The detector node: runs models on live topics, and publishes anomalies.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -10,25 +10,25 @@ use tidewire_idl::{KeyReader, Sample, TypeRegistry};
 use tidewire_qos::{History, Qos};
 use tidewire_types::event::Anomaly;
 
+use crate::discovery::Discovery;
 use crate::engine::Engine;
 use crate::event::Detection;
-use crate::fresh::{Fresh, Near};
-use crate::search::Search;
+use crate::online::{Near, OnlineDetector};
 use crate::{DetectError, DetectOptions, DetectStats};
 
-/// How often silence is looked for, and how long a stop may go unseen.
+/// How often staleness and the stop flag are checked.
 const TICK: Duration = Duration::from_millis(50);
 
-/// Ticks between two looks at the files of models.
-const REFRESH: u64 = 10;
+/// Ticks between two checks for changed model files.
+const RELOAD_TICKS: u64 = 10;
 
-/// Samples taken from a reader before the others have their turn.
-const TURN: usize = 1024;
+/// Samples taken from one reader before the next reader is served.
+const MAX_SAMPLES_PER_TURN: usize = 1024;
 
 /// Runs until `stop` is set: takes the models' topics from the bus and publishes [`Anomaly`]
 /// samples, two for each event (when it opens and, with its final range and peak, when it closes).
 ///
-/// Reads best-effort, so that a slow detector never holds up a writer; what was lost is in `stats`.
+/// Reads best-effort, so that a slow detector never blocks a writer; `stats` counts lost samples.
 ///
 /// # Errors
 /// When a model cannot be loaded or does not fit its topic, or the bus refuses an endpoint.
@@ -39,20 +39,21 @@ pub fn run(
     stop: &AtomicBool,
     stats: &Arc<DetectStats>,
 ) -> Result<(), DetectError> {
-    run_telling(participant, types, options, stop, stats, |_, _| {})
+    run_explained(participant, types, options, stop, stats, |_, _| {})
 }
 
-/// The same, and tells what is found before it is published, with what stands out most in it.
+/// Like [`run`], and passes each detection with its most anomalous subsequence to the callback
+/// before publishing it.
 ///
 /// # Errors
 /// As [`run`].
-pub fn run_telling(
+pub fn run_explained(
     participant: &Participant,
     types: &TypeRegistry,
     options: &DetectOptions,
     stop: &AtomicBool,
     stats: &Arc<DetectStats>,
-    mut tell: impl FnMut(&Detection, Option<&Near>),
+    mut on_detection: impl FnMut(&Detection, Option<&Near>),
 ) -> Result<(), DetectError> {
     let mut engine = Engine::new(options, &|_, type_name| types.get(type_name), stats.clone())?;
     let profile = options.qos.as_deref().map(|spec| {
@@ -75,9 +76,9 @@ pub fn run_telling(
         let model = &lane.model().header().id;
         tracing::info!(topic = lane.topic(), model, "detecting");
     }
-    let mut search = Search::new(&options.topics, options.depth, types, profile.as_ref());
+    let mut search = Discovery::new(&options.topics, options.depth, types, profile.as_ref());
     let mut fresh: Vec<RawReader> = Vec::new();
-    let mut samples: Vec<Sample> = Vec::with_capacity(TURN);
+    let mut samples: Vec<Sample> = Vec::with_capacity(MAX_SAMPLES_PER_TURN);
     let mut out: Vec<Detection> = Vec::new();
     let (mut next_tick, mut ticks) = (Instant::now() + TICK, 0u64);
     let stopwatch = Stopwatch::new(Stage::Work, "");
@@ -85,14 +86,14 @@ pub fn run_telling(
         let (epoch, begun) = (participant.epoch(), now_ns());
         let mut taken = 0;
         for (lane, reader) in readers.iter().enumerate() {
-            taken += reader.take_into(&mut samples, TURN);
+            taken += reader.take_into(&mut samples, MAX_SAMPLES_PER_TURN);
             let now = now_ns();
             for sample in samples.drain(..) {
                 engine.push(lane, &sample, now, &mut out);
             }
         }
         for (topic, reader) in fresh.iter().enumerate() {
-            taken += reader.take_into(&mut samples, TURN);
+            taken += reader.take_into(&mut samples, MAX_SAMPLES_PER_TURN);
             let now = now_ns();
             for sample in samples.drain(..) {
                 engine.push_fresh(topic, &sample, now, &mut out);
@@ -108,18 +109,18 @@ pub fn run_telling(
             let matched: Vec<bool> = all.map(|r| r.matched_writers() > 0).collect();
             engine.tick(now_ns(), &|lane| matched[lane], &mut out)?;
             ticks += 1;
-            if ticks % REFRESH == 0 {
+            if ticks % RELOAD_TICKS == 0 {
                 engine.refresh();
             }
-            let open = |topic: &str, ty| Fresh::new(topic, ty, &options.fields, options);
-            for (topic, reader) in search.look(participant, open)? {
+            let open = |topic: &str, ty| OnlineDetector::new(topic, ty, &options.fields, options);
+            for (topic, reader) in search.poll(participant, open)? {
                 engine.watch(topic);
                 fresh.push(reader);
             }
             let all = readers.iter().chain(&fresh);
             stats.lost.store(all.map(RawReader::lost).sum(), Relaxed);
         }
-        out.iter().for_each(|found| tell(found, engine.near(&found.anomaly).as_ref()));
+        out.iter().for_each(|found| on_detection(found, engine.near(&found.anomaly).as_ref()));
         publish(&writer, &mut out, stats);
         if taken == 0 {
             let wait = next_tick.saturating_duration_since(Instant::now()).min(TICK);
@@ -127,12 +128,12 @@ pub fn run_telling(
         }
     }
     engine.finish(now_ns(), &mut out)?;
-    out.iter().for_each(|found| tell(found, engine.near(&found.anomaly).as_ref()));
+    out.iter().for_each(|found| on_detection(found, engine.near(&found.anomaly).as_ref()));
     publish(&writer, &mut out, stats);
     Ok(())
 }
 
-/// A full writer must not stop the detection: what it does not take is counted.
+/// A full writer must not block detection: samples that it refuses are only counted.
 fn publish(writer: &Writer<Anomaly>, out: &mut Vec<Detection>, stats: &DetectStats) {
     for detection in out.drain(..) {
         tracing::info!(phase = ?detection.phase, anomaly = ?detection.anomaly, "anomaly");

@@ -1,4 +1,4 @@
-//! What the node and the training can be told.
+//! Options of detection and training.
 //!
 //! ```
 //! use tidewire_detect::DetectOptions;
@@ -16,7 +16,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use tidewire_models::{FitOptions, Kind};
 
-/// False alarms a day, unless told.
+/// The default number of false alarms a day.
 pub const FALSE_ALARMS: f64 = 0.3;
 
 /// The node's parameters.
@@ -29,13 +29,13 @@ pub struct DetectOptions {
     pub topics: Vec<String>,
     /// Of those topics only these fields; empty: every numeric one.
     pub fields: Vec<String>,
-    /// About how many false alarms a day there may be for each series of those topics.
+    /// The target rate of false alarms a day, for each series of those topics.
     pub false_alarms: f64,
     /// Only these collection points; empty: all.
     pub points: Vec<String>,
     /// Topic the anomalies go to.
     pub output: String,
-    /// Samples a reader holds for us before it drops the oldest.
+    /// History depth of each reader; beyond it the oldest samples are dropped.
     pub depth: u32,
     /// When scores become events.
     pub events: EventOptions,
@@ -64,7 +64,6 @@ impl Default for DetectOptions {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(from = "ModelForm")]
 pub struct ModelRef {
-    /// The file.
     pub file: PathBuf,
     /// The topic; `None`: the one it was trained on.
     pub topic: Option<String>,
@@ -108,7 +107,7 @@ pub struct EventOptions {
     pub close_below: f64,
     /// Calm windows before the series is calm.
     pub close_after: u32,
-    /// An event goes on if the point is restless again within this time, ms of event time.
+    /// An event continues if the point is anomalous again within this time, ms of event time.
     pub cool_down_ms: i64,
     /// Shorter events than this are not reported, ms of event time.
     pub min_duration_ms: i64,
@@ -135,7 +134,7 @@ pub struct TrainOptions {
     pub topic: String,
     /// Name that anomalies carry; empty: `<topic>-<kind>`.
     pub id: String,
-    /// Fields to look at; empty: every numeric one. Of a table they are named as in its lines.
+    /// Fields to learn; empty: every numeric one. A table's fields are named as in line protocol.
     pub fields: Vec<String>,
     /// Only these collection points; empty: all.
     pub points: Vec<String>,
@@ -143,7 +142,7 @@ pub struct TrainOptions {
     pub start: Option<i64>,
     /// End of the source times (exclusive), ns.
     pub end: Option<i64>,
-    /// The main detector; the rules come along.
+    /// The main detector; the rule-based ones are added to it.
     pub kind: Kind,
     /// Rows per window; 0 chooses by the topic's rate.
     pub window: usize,
@@ -151,11 +150,11 @@ pub struct TrainOptions {
     pub hop: usize,
     /// Means of this many rows instead of rows; 0 and 1 take rows as they are.
     pub decimate: usize,
-    /// Topic of `FaultTruth`: what happened at a point during a fault there is not learned.
+    /// Topic of `FaultTruth`: a point's rows during a fault listed there are not learned.
     pub exclude_faults: Option<String>,
-    /// Model of a similar machine, whose network may be a better start than none.
+    /// Model of a similar machine, for a warm start (transfer learning).
     pub from: Option<PathBuf>,
-    /// How long and how fast.
+    /// Epochs, batch size and learning rate.
     pub fit: FitOptions,
 }
 

@@ -1,4 +1,4 @@
-//! What a recording has for a model: topics, and tables of rows.
+//! Reads a model's input from a recording: topics and tables.
 
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -13,9 +13,9 @@ use tidewire_store::{DATABASE, Kind, StoreReader, TableName};
 use tidewire_types::line::Row;
 
 use crate::DetectError;
-use crate::search::is_data;
+use crate::discovery::is_data;
 
-/// An open recording, and what of it turned out to be damaged.
+/// An open recording, and the damage found in it.
 pub(crate) struct Recording<'a> {
     pub reader: StoreReader,
     pub damage: Damage,
@@ -30,7 +30,8 @@ impl<'a> Recording<'a> {
         Ok(Self { reader, damage: Damage::default(), types, sources })
     }
 
-    /// The topic or table of a name. Where both have it, a topic is meant unless the type is that of rows.
+    /// Finds a topic or table by name. If both exist, the topic wins unless the type is that of
+    /// rows.
     pub fn find(&self, name: &str, type_name: Option<&str>) -> Result<&Source, DetectError> {
         let rows_first = type_name == Some(Row::TYPE_NAME);
         let mut found = self.sources.iter().filter(|source| is_called(source, name));
@@ -46,7 +47,7 @@ impl<'a> Recording<'a> {
         })
     }
 
-    /// The type of a topic as the recording keeps it, else as the registry has it.
+    /// The type of a topic, from the recording or else from the registry.
     pub fn type_of(&self, name: &str, type_name: &str) -> Option<TypeHandle> {
         if let Ok(Source::Table(_)) = self.find(name, Some(type_name)) {
             return Some(Row::descriptor());
@@ -57,7 +58,7 @@ impl<'a> Recording<'a> {
         recorded.or_else(|| self.types.get(type_name))
     }
 
-    /// The topics and tables of some names and patterns, as `open` makes them of name, type and fields.
+    /// Calls `open` with name, type and fields of each topic and table that the patterns match.
     pub fn chosen<T>(
         &mut self,
         topics: &[String],
@@ -86,7 +87,7 @@ impl<'a> Recording<'a> {
             match opened {
                 Ok(opened) => found.extend(opened.map(|opened| (source, opened))),
                 Err(error) => {
-                    tracing::info!(%error, topic = name, "not looked at");
+                    tracing::info!(%error, topic = name, "topic skipped");
                     failed.get_or_insert(error);
                 }
             }
@@ -97,7 +98,7 @@ impl<'a> Recording<'a> {
         }
     }
 
-    /// The type of a topic or table, and which of its fields are wanted; none: all.
+    /// The type of a topic or table, and the selected fields; `None` means all.
     fn describe(
         &mut self,
         source: &Source,
@@ -115,7 +116,7 @@ impl<'a> Recording<'a> {
         }
     }
 
-    /// The numeric fields of a table: those that are wanted, or all but labels.
+    /// The numeric fields of a table: the selected ones, or all but labels.
     pub fn fields(
         &mut self,
         table: &TableName,
@@ -141,7 +142,7 @@ impl<'a> Recording<'a> {
         Ok(if measured.is_empty() { labels } else { measured })
     }
 
-    /// Hands over all data samples that can be read, in order of time.
+    /// Visits all readable data samples in time order.
     pub fn each(
         &mut self,
         selection: &Selection,
@@ -158,7 +159,8 @@ impl<'a> Recording<'a> {
     }
 }
 
-/// A table of the usual database may be called with it, as in SQL, where a topic has the short name.
+/// A table of the default database may be qualified with it, as in SQL, if a topic has the same
+/// name.
 fn is_called(source: &Source, name: &str) -> bool {
     let short = name.strip_prefix(DATABASE).and_then(|rest| rest.strip_prefix('.'));
     let is_table = matches!(source, Source::Table(table) if table.database == DATABASE);

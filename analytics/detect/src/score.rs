@@ -1,10 +1,10 @@
-//! Anomalies against the injected truth: the books of a run.
+//! Scores a run's anomalies against the injected faults (the ground truth).
 //!
-//! An anomaly is a hit when it is of the fault's point and topic and its time range meets the
-//! fault's (plus some grace at the end); it must not have begun long before the fault, so that an
-//! alarm that never ends finds one fault and no more. An anomaly on another topic of a point that
-//! is faulty at the time counts neither way: a worn bearing may well show in the motor's current.
-//! Points are never adjusted: a random score would reach high figures that way.
+//! An anomaly is a hit when it has the fault's point and topic and its time range overlaps the
+//! fault's (plus a grace period at the end). It must not begin long before the fault, so that an
+//! endless alarm finds one fault and no more. An anomaly on another topic of a faulty point counts
+//! neither way: a worn bearing may well show in the motor's current. There is no point adjustment,
+//! with which even random scores get high marks.
 //!
 //! ```
 //! use tidewire_detect::score::{Seen, match_events};
@@ -31,9 +31,10 @@
 //!     Seen { anomaly: hit, noticed: 10_350_000_000 },
 //!     Seen { anomaly: alone, noticed: 40_000_000_000 },
 //! ];
-//! let books = match_events(&[fault], &seen, Default::default());
-//! assert_eq!((books.injected, books.found, books.missed, books.false_alarms), (1, 1, 0, 1));
-//! assert_eq!(books.delay_ms_p50, Some(350.0));
+//! let scorecard = match_events(&[fault], &seen, Default::default());
+//! assert_eq!((scorecard.injected, scorecard.found, scorecard.false_alarms), (1, 1, 1));
+//! assert_eq!(scorecard.missed, 0);
+//! assert_eq!(scorecard.delay_ms_p50, Some(350.0));
 //! ```
 
 use std::collections::BTreeMap;
@@ -41,16 +42,15 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use tidewire_types::event::{Anomaly, FaultTruth};
 
-/// An anomaly sample and when it came.
+/// An anomaly sample and when it was published.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Seen {
-    /// The sample.
     pub anomaly: Anomaly,
     /// Its own source time (when the detector published it), ns.
     pub noticed: i64,
 }
 
-/// How generous matching is, ns.
+/// Tolerances for matching anomalies with faults, ns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tolerance {
     /// An anomaly may begin this long after a fault's end.
@@ -65,14 +65,14 @@ impl Default for Tolerance {
     }
 }
 
-/// What became of each fault and each anomaly.
+/// Hits, misses and false alarms of a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct Books {
-    /// Faults.
+pub struct Scorecard {
+    /// Injected faults.
     pub injected: usize,
-    /// Faults with an anomaly of their own.
+    /// Faults with a matching anomaly.
     pub found: usize,
-    /// Faults without.
+    /// Faults without one.
     pub missed: usize,
     /// Anomalies without a fault.
     #[serde(rename = "false")]
@@ -81,20 +81,16 @@ pub struct Books {
     pub aside: usize,
     /// Median time from a found fault's start to its first anomaly's publication, ms.
     pub delay_ms_p50: Option<f64>,
-    /// Fault by fault.
-    pub faults: Vec<FaultFate>,
+    /// The outcome for each fault.
+    pub faults: Vec<FaultOutcome>,
     /// The anomalies without a fault.
     pub unexplained: Vec<String>,
 }
 
-/// What became of a fault.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct FaultFate {
-    /// Its point.
+pub struct FaultOutcome {
     pub point: String,
-    /// Its topic.
     pub topic: String,
-    /// Its kind.
     pub kind: String,
     /// Its number at that point.
     pub id: u32,
@@ -116,7 +112,7 @@ struct Fault<'a> {
 }
 
 impl Fault<'_> {
-    fn meets(&self, event: &Event, tolerance: Tolerance) -> bool {
+    fn overlaps(&self, event: &Event, tolerance: Tolerance) -> bool {
         self.truth.point == event.point
             && event.start <= self.end.saturating_add(tolerance.grace)
             && event.end >= self.truth.start_ns
@@ -124,21 +120,21 @@ impl Fault<'_> {
     }
 }
 
-/// Balances anomalies with faults. Several samples of one event (same point, topic and start) count
-/// once, and so do several announcements of one fault (same point, topic, kind and id); a fault
-/// without an end goes on for ever.
-pub fn match_events(truths: &[FaultTruth], seen: &[Seen], tolerance: Tolerance) -> Books {
+/// Matches anomalies with faults. Several samples of one event (same point, topic and start) count
+/// once, and so do several announcements of one fault (same point, topic, kind and id). A fault
+/// without an end lasts for ever.
+pub fn match_events(truths: &[FaultTruth], seen: &[Seen], tolerance: Tolerance) -> Scorecard {
     let faults = faults(truths);
     let events = events(seen);
-    let mut books = Books { injected: faults.len(), ..Books::default() };
+    let mut scorecard = Scorecard { injected: faults.len(), ..Scorecard::default() };
     let mut delays = Vec::new();
     for fault in &faults {
-        let own = |e: &&Event| e.topic == fault.truth.topic && fault.meets(e, tolerance);
+        let own = |e: &&Event| e.topic == fault.truth.topic && fault.overlaps(e, tolerance);
         let first = events.iter().filter(own).map(|e| e.noticed).min();
         let delay = |t: i64| t.saturating_sub(fault.truth.start_ns).max(0);
         let delay_ms = first.map(|t| delay(t) as f64 / 1e6);
         delays.extend(delay_ms);
-        books.faults.push(FaultFate {
+        scorecard.faults.push(FaultOutcome {
             point: fault.truth.point.clone(),
             topic: fault.truth.topic.clone(),
             kind: fault.truth.kind.clone(),
@@ -146,22 +142,22 @@ pub fn match_events(truths: &[FaultTruth], seen: &[Seen], tolerance: Tolerance) 
             delay_ms,
         });
     }
-    books.found = delays.len();
-    books.missed = books.injected - books.found;
+    scorecard.found = delays.len();
+    scorecard.missed = scorecard.injected - scorecard.found;
     delays.sort_unstable_by(f64::total_cmp);
-    books.delay_ms_p50 = delays.get(delays.len() / 2).copied();
+    scorecard.delay_ms_p50 = delays.get(delays.len() / 2).copied();
     for event in &events {
-        let met: Vec<&Fault<'_>> = faults.iter().filter(|f| f.meets(event, tolerance)).collect();
+        let met: Vec<&Fault<'_>> = faults.iter().filter(|f| f.overlaps(event, tolerance)).collect();
         if met.is_empty() {
-            books.false_alarms += 1;
+            scorecard.false_alarms += 1;
             let seconds = event.end.saturating_sub(event.start) as f64 / 1e9;
             let place = format!("{}@{}", event.topic, event.point);
-            books.unexplained.push(format!("{place} at {} ns for {seconds:.3} s", event.start));
+            scorecard.unexplained.push(format!("{place} at {} ns for {seconds:.3} s", event.start));
         } else if met.iter().all(|f| f.truth.topic != event.topic) {
-            books.aside += 1;
+            scorecard.aside += 1;
         }
     }
-    books
+    scorecard
 }
 
 fn faults(truths: &[FaultTruth]) -> Vec<Fault<'_>> {
@@ -191,6 +187,14 @@ fn events(seen: &[Seen]) -> Vec<Event> {
     }
     merged.into_values().collect()
 }
+
+#[doc(hidden)]
+#[deprecated(note = "use `Scorecard`")]
+pub type Books = Scorecard;
+
+#[doc(hidden)]
+#[deprecated(note = "use `FaultOutcome`")]
+pub type FaultFate = FaultOutcome;
 
 #[cfg(test)]
 mod tests {
@@ -225,24 +229,27 @@ mod tests {
     fn announcements_and_phases_count_once() {
         let truths = [fault(1, "temperature", 10, 0), fault(1, "temperature", 10, 22)];
         let events = [seen("temperature", 12, 13), seen("temperature", 12, 23)];
-        let books = match_events(&truths, &events, Tolerance::default());
-        assert_eq!((books.injected, books.found, books.false_alarms), (1, 1, 0));
-        assert_eq!(books.delay_ms_p50, Some(2_500.0));
+        let scorecard = match_events(&truths, &events, Tolerance::default());
+        assert_eq!((scorecard.injected, scorecard.found, scorecard.false_alarms), (1, 1, 0));
+        assert_eq!(scorecard.delay_ms_p50, Some(2_500.0));
     }
 
     #[test]
     fn an_endless_alarm_is_no_detector() {
         let truths = [fault(1, "temperature", 10, 12), fault(2, "temperature", 50, 60)];
         let always = [seen("temperature", 1, 100)];
-        let books = match_events(&truths, &always, Tolerance::default());
-        assert_eq!((books.found, books.missed, books.false_alarms), (0, 2, 1));
+        let scorecard = match_events(&truths, &always, Tolerance::default());
+        assert_eq!((scorecard.found, scorecard.missed, scorecard.false_alarms), (0, 2, 1));
     }
 
     #[test]
     fn another_topic_of_a_faulty_point_counts_neither_way() {
         let truths = [fault(1, "vibration", 10, 20)];
-        let books = match_events(&truths, &[seen("current", 11, 19)], Tolerance::default());
-        assert_eq!((books.found, books.missed, books.false_alarms, books.aside), (0, 1, 0, 1));
+        let scorecard = match_events(&truths, &[seen("current", 11, 19)], Tolerance::default());
+        assert_eq!(
+            (scorecard.found, scorecard.missed, scorecard.false_alarms, scorecard.aside),
+            (0, 1, 0, 1)
+        );
         let late = match_events(&truths, &[seen("current", 23, 24)], Tolerance::default());
         assert_eq!((late.false_alarms, late.aside), (1, 0));
     }
@@ -254,18 +261,18 @@ mod tests {
         let elsewhere = Anomaly { point: "pump2".into(), ..endless.clone() };
         let events = [endless, elsewhere].map(|anomaly| Seen { anomaly, noticed: i64::MAX });
         let always = FaultTruth { start_ns: i64::MIN, ..fault(1, "vibration", 0, 0) };
-        let books = match_events(&[always], &events, Tolerance::default());
-        assert_eq!((books.found, books.false_alarms), (1, 1), "{books:?}");
-        assert_eq!(books.delay_ms_p50, Some(i64::MAX as f64 / 1e6));
+        let scorecard = match_events(&[always], &events, Tolerance::default());
+        assert_eq!((scorecard.found, scorecard.false_alarms), (1, 1), "{scorecard:?}");
+        assert_eq!(scorecard.delay_ms_p50, Some(i64::MAX as f64 / 1e6));
     }
 
     #[test]
     fn a_fault_that_goes_on_is_still_found() {
-        let books = match_events(
+        let scorecard = match_events(
             &[fault(1, "vibration", 10, 0)],
             &[seen("vibration", 500, 501)],
             Tolerance::default(),
         );
-        assert_eq!((books.found, books.missed), (1, 0));
+        assert_eq!((scorecard.found, scorecard.missed), (1, 0));
     }
 }

@@ -72,17 +72,16 @@ pub struct StatsSnapshot {
     pub windows: u64,
     /// Events opened: anomalies found.
     pub opened: u64,
-    /// Events closed.
     pub closed: u64,
-    /// Anomaly samples the bus did not take.
+    /// Anomaly samples that the bus refused.
     pub unpublished: u64,
     /// Samples the readers lost.
     pub lost: u64,
     /// Damaged parts of a recording that were left out.
     pub damaged: u64,
-    /// Models that took the place of others.
+    /// Models that were reloaded.
     pub swapped: u64,
-    /// Series whose model no longer fits: most of what they do is unlike the training.
+    /// Series that have drifted: most of their windows are unlike the training data.
     pub unfit: u64,
     /// Median time from a window's last sample to its score, ns; 0 before the first.
     pub latency_p50_ns: u64,
@@ -98,7 +97,6 @@ impl DetectStats {
         self.buckets[bucket.min(BUCKETS - 1)].fetch_add(1, Relaxed);
     }
 
-    /// Reads all counters.
     pub fn snapshot(&self) -> StatsSnapshot {
         StatsSnapshot {
             samples: self.samples.load(Relaxed),

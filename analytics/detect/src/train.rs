@@ -1,4 +1,4 @@
-//! A model from a recording.
+//! Trains a model from a recording.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,16 +15,16 @@ use tidewire_types::line;
 use crate::recording::Recording;
 use crate::{DetectError, TrainOptions};
 
-/// Rows that come later than this in a recording are not learned from, ns.
-const LATENESS: i64 = 1_000_000_000;
+/// Rows that are later than this in a recording are not learned.
+const MAX_LATENESS_NS: i64 = 1_000_000_000;
 
-/// After an excluded fault its traces are left to fade, ns.
-const AFTERMATH: i64 = 2_000_000_000;
+/// The time after an excluded fault that is excluded too, while its effects fade.
+const FAULT_AFTERMATH_NS: i64 = 2_000_000_000;
 
-/// Lines of one time may come this long after one another, ns, if the series is slow.
-const APART: i64 = 1_000_000_000;
+/// Lines with one timestamp may arrive this far apart, if the series is slow.
+const MAX_LINE_SPREAD_NS: i64 = 1_000_000_000;
 
-/// A model, and what there was to learn from.
+/// A trained model, and how much of its input was damaged.
 #[derive(Debug)]
 pub struct Trained {
     /// Ready to be saved.
@@ -33,7 +33,7 @@ pub struct Trained {
     pub damaged: u64,
 }
 
-/// Trains a model on a topic or table of a recording, which is taken for normal operation.
+/// Trains a model on a topic or table of a recording, which is assumed to be normal operation.
 ///
 /// # Errors
 /// When the recording cannot be read, lacks the topic or its type, or holds too little of it.
@@ -46,7 +46,7 @@ pub fn train(
     learn(dir, types, options, progress).map(|trained| trained.model)
 }
 
-/// As [`train`], and tells how much of the recording was damaged.
+/// Like [`train`], and also reports how much of the recording was damaged.
 ///
 /// # Errors
 /// As [`train`].
@@ -62,7 +62,7 @@ pub fn learn(
     let mut extractor = extractor(&mut recording, &source, &options.fields)?;
     let faults = Faults::read(&mut recording, options)?;
 
-    let mut series: BTreeMap<SeriesKey, Gathering> = BTreeMap::new();
+    let mut series: BTreeMap<SeriesKey, SeriesRows> = BTreeMap::new();
     let mut skipped = 0;
     let points = (!options.points.is_empty()).then(|| options.points.clone());
     let (start, end) = (options.start, options.end);
@@ -72,13 +72,13 @@ pub fn learn(
             return;
         };
         let point = row.point.unwrap_or(&sample.info.point);
-        if !row.concerned || faults.touch(point, sample.info.source_time) {
+        if !row.concerned || faults.overlap(point, sample.info.source_time) {
             return;
         }
         let key = SeriesKey::new(&topic, point, row.group);
         let values = row.values.to_vec();
         let row = Row { time: sample.info.source_time, sequence: sample.info.sequence, values };
-        series.entry(key).or_insert_with(|| Gathering::new(extractor.is_sparse())).push(row);
+        series.entry(key).or_insert_with(|| SeriesRows::new(extractor.is_sparse())).push(row);
     })?;
     for gathering in series.values_mut() {
         gathering.finish();
@@ -104,7 +104,7 @@ pub fn learn(
     }
     let (mut chosen, mut fit) = (options.clone(), options.fit.clone());
     if let Some(other) = &other {
-        // Its network knows windows of one length.
+        // A network is trained for one window length.
         let own = &other.header().window;
         let decimate = if let Resample::Decimate(rows) = own.resample { rows } else { 0 };
         let or = |wanted, own| if wanted == 0 { own } else { wanted };
@@ -140,7 +140,7 @@ pub fn learn(
     Ok(Trained { model, damaged: recording.damage.count() })
 }
 
-/// For the chosen fields of a topic or table, or for all.
+/// An extractor for the chosen fields of a topic or table, or for all.
 fn extractor(
     recording: &mut Recording<'_>,
     source: &Source,
@@ -160,20 +160,20 @@ fn extractor(
     Ok(Extractor::new(&ty, (!fields.is_empty()).then_some(fields))?)
 }
 
-/// The rows of one series, put in order.
-struct Gathering {
+/// Collects the rows of one series in time order.
+struct SeriesRows {
     reorder: Reorder,
     ready: Vec<Row>,
     rows: Vec<Row>,
     profile: SeriesProfile,
-    /// Where rows may lack fields.
+    /// Set if rows may lack fields.
     carry: Option<Carry>,
 }
 
-impl Gathering {
+impl SeriesRows {
     fn new(sparse: bool) -> Self {
         Self {
-            reorder: Reorder::new(LATENESS),
+            reorder: Reorder::new(MAX_LATENESS_NS),
             ready: Vec::new(),
             rows: Vec::new(),
             profile: SeriesProfile::default(),
@@ -204,10 +204,10 @@ impl Gathering {
     }
 }
 
-/// Window length, hop and gap by the typical rate of the series.
+/// Chooses window length, hop and gap from the typical rate of the series.
 fn choose_window(
     options: &TrainOptions,
-    series: &BTreeMap<SeriesKey, Gathering>,
+    series: &BTreeMap<SeriesKey, SeriesRows>,
     sparse: bool,
 ) -> WindowSpec {
     let median = |mut values: Vec<i64>| {
@@ -217,7 +217,7 @@ fn choose_window(
     let decimate = options.decimate.max(1);
     let period = median(series.values().filter_map(|g| g.profile.period()).collect());
     let period = period.unwrap_or(0).max(1);
-    // Events come in bursts: what counts as a gap is told by the longest usual intervals.
+    // Events come in bursts: the gap threshold follows from the longest usual intervals.
     let usual = series.values().filter_map(|g| g.profile.interval(0.999)).max().unwrap_or(period);
     let slow = period.saturating_mul(decimate as i64) > 20_000_000;
     let length = match options.window {
@@ -237,12 +237,12 @@ fn choose_window(
         resample: if decimate > 1 { Resample::Decimate(decimate) } else { Resample::None },
         period: Some(period),
         gap_factor: (4.0 * usual as f64 / period as f64).max(20.0),
-        lateness: if sparse { (period / 10).clamp(lateness, APART) } else { lateness },
+        lateness: if sparse { (period / 10).clamp(lateness, MAX_LINE_SPREAD_NS) } else { lateness },
         carry: sparse,
     }
 }
 
-/// When which point was faulty, as the truth topic says.
+/// The faulty time ranges of each point, from the ground-truth topic.
 struct Faults(Vec<(String, i64, i64)>);
 
 impl Faults {
@@ -255,12 +255,12 @@ impl Faults {
             let Ok(fault) = FaultTruth::decode(&sample.payload) else { return };
             // The announcement of a start has no end yet; the update at its end has both.
             let end = if fault.end_ns > 0 { fault.end_ns } else { fault.start_ns };
-            faults.push((fault.point, fault.start_ns, end.saturating_add(AFTERMATH)));
+            faults.push((fault.point, fault.start_ns, end.saturating_add(FAULT_AFTERMATH_NS)));
         })?;
         Ok(Self(faults))
     }
 
-    fn touch(&self, point: &str, time: i64) -> bool {
+    fn overlap(&self, point: &str, time: i64) -> bool {
         self.0.iter().any(|(p, start, end)| p == point && (*start..=*end).contains(&time))
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::common::*;
 use tidewire_detect::score::{Seen, Tolerance, match_events};
 use tidewire_detect::{
-    DetectError, DetectStats, Detection, Phase, TrainOptions, scan, scan_telling, train,
+    DetectError, DetectStats, Detection, Phase, TrainOptions, scan, scan_explained, train,
 };
 use tidewire_models::{Kind, ModelError};
 use tidewire_store::{Store, StoreOptions};
@@ -20,7 +20,7 @@ fn detections(
     let stats = Arc::new(DetectStats::default());
     let mut found = Vec::new();
     let types = tidewire_types::registry();
-    scan_telling(dir, &types, &options(file), (None, None), &stats, |found_now, near| {
+    scan_explained(dir, &types, &options(file), (None, None), &stats, |found_now, near| {
         let what = &found_now.anomaly;
         // Of what is silent there is nothing to show.
         let shown = near.is_some_and(|near| what.fields.contains(&near.field));
@@ -41,10 +41,14 @@ fn injected_faults_are_found_and_the_healthy_pump_is_left_alone() {
         let (found, stats) = detections(&recording, file);
         let seen: Vec<Seen> =
             found.iter().map(|d| Seen { anomaly: d.anomaly.clone(), noticed: d.noticed }).collect();
-        let books = match_events(&truths(&FAULTS), &seen, Tolerance::default());
-        assert_eq!((books.injected, books.found, books.missed), (2, 2, 0), "{kind}: {books:?}");
-        assert_eq!(books.false_alarms, 0, "{kind}: {books:?}");
-        assert!(books.delay_ms_p50.unwrap() < 300.0, "{kind}: {books:?}");
+        let scorecard = match_events(&truths(&FAULTS), &seen, Tolerance::default());
+        assert_eq!(
+            (scorecard.injected, scorecard.found, scorecard.missed),
+            (2, 2, 0),
+            "{kind}: {scorecard:?}"
+        );
+        assert_eq!(scorecard.false_alarms, 0, "{kind}: {scorecard:?}");
+        assert!(scorecard.delay_ms_p50.unwrap() < 300.0, "{kind}: {scorecard:?}");
 
         let first = &found[0].anomaly;
         assert_eq!((first.point.as_str(), first.topic.as_str()), ("pump1", "vibration"));

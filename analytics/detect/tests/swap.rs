@@ -1,4 +1,4 @@
-//! Models that take the place of others while a detector runs.
+//! Models are reloaded while a detector runs.
 
 use std::sync::Arc;
 

@@ -145,7 +145,7 @@ fn what_a_table_lacks_is_said() {
 }
 
 #[test]
-fn series_that_never_have_all_fields_are_told() {
+fn series_that_never_have_all_fields_are_reported() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), StoreOptions::default()).unwrap();
     let mut batch = store.batch();

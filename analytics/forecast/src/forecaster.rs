@@ -1,4 +1,4 @@
-//! Several ways to go on, and which of them was right lately.
+//! Backtests several forecasting methods, and selects the one with the lowest recent error.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -7,26 +7,26 @@ use std::sync::Arc;
 use crate::ridge::Ridge;
 use crate::season::season;
 
-/// Forecasts whose errors are remembered, and those that are needed for a band.
-const ERRORS: usize = 200;
-const FEW: usize = 20;
+/// Backtests whose errors are kept, and the number needed for a prediction interval.
+const MAX_BACKTESTS: usize = 200;
+const MIN_BACKTESTS: usize = 20;
 
-/// A forecast is made after half of its steps, and at least after so many values.
-const OFTEN: usize = 12;
+/// A backtest starts every half horizon, and at least once in this many values.
+const BACKTEST_INTERVAL: usize = 12;
 
-/// Values in which a season is looked for.
-const SEASONS: usize = 2000;
+/// Values that are searched for a season.
+const SEASON_SEARCH_VALUES: usize = 2000;
 
 /// Settings of a [`Forecaster`].
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ForecastOptions {
-    /// How many values are foretold.
+    /// The forecast horizon, in values.
     pub steps: usize,
-    /// How many of the last values are weighted.
+    /// How many past values (lags) the regression uses.
     pub inputs: usize,
-    /// Values that are remembered.
+    /// Values of history that are kept.
     pub memory: usize,
-    /// Share of values that may lie outside of the band.
+    /// Share of values that may lie outside the prediction interval.
     pub miss: f64,
 }
 
@@ -36,14 +36,14 @@ impl Default for ForecastOptions {
     }
 }
 
-/// A way to go on.
+/// A forecasting method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Method {
-    /// The last value stays.
+    /// Naive: the last value stays.
     Last,
-    /// The last season comes again.
+    /// Seasonal naive: the last season repeats.
     Season,
-    /// Weighted sums of the last values.
+    /// Ridge regression on the last values.
     Ridge,
     /// A network, if there is one: [`Forecaster::try_too`].
     Network,
@@ -51,15 +51,15 @@ pub enum Method {
 
 const METHODS: [Method; 4] = [Method::Last, Method::Season, Method::Ridge, Method::Network];
 
-/// Forecasts that are remembered for what they would have earned.
-const MOVES: usize = 5000;
+/// Forecasts that are kept for the trading backtest.
+const MAX_MOVES: usize = 5000;
 
-/// Forecasts that another way is compared by before it may be taken.
-const TRIED: u32 = 10;
+/// Backtests that an external predictor needs before it may be selected.
+const MIN_PREDICTOR_BACKTESTS: u32 = 10;
 
-/// Another way to go on, that somebody has trained.
-pub trait Way: fmt::Debug + Send + Sync {
-    /// The next values after some. `None` if it needs more of them.
+/// An external, trained forecasting method.
+pub trait Predictor: fmt::Debug + Send + Sync {
+    /// Predicts the values that follow `values`. `None` if it needs more history.
     fn next(&self, values: &[f64]) -> Option<Vec<f64>>;
 }
 
@@ -74,36 +74,36 @@ impl fmt::Display for Method {
     }
 }
 
-/// What comes next.
+/// A forecast with its prediction interval.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Forecast {
     /// The next values.
     pub values: Vec<f64>,
-    /// How far off they may be, for each one: nine of ten come within, unless the options say otherwise. Empty until enough
-    /// forecasts have been compared with what came.
+    /// The half-width of the prediction interval at each step: 90 % coverage by default. Empty
+    /// until there are enough backtests.
     pub widths: Vec<f64>,
-    /// How they were found.
+    /// The selected method.
     pub method: Method,
-    /// The mean error of that lately, beside that of the last value. `None` before anything could be compared.
+    /// Its recent mean error, relative to the naive forecast's. `None` before the first backtest.
     pub beside_last: Option<f64>,
 }
 
-/// What somebody would have earned who had acted on forecasts. Who says that the last value stays earns nothing.
+/// The result of a backtest that trades on the forecasts. The naive forecast earns nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Earned {
-    /// Forecasts that were looked at, one after the other.
+    /// Non-overlapping forecasts that were evaluated.
     pub forecasts: usize,
-    /// Those of them that promised more than a trade costs.
+    /// Those that predicted a move larger than the cost of a trade.
     pub trades: usize,
     /// Trades that earned more than they cost.
     pub paid: usize,
-    /// All of them together, in units of the values.
+    /// The total profit, in units of the values.
     pub sum: f64,
-    /// How much of that comes by chance: more than twice as much is hardly any.
+    /// The profit that chance alone would give: more than twice this is significant.
     pub chance: f64,
 }
 
-/// Foretells one series.
+/// Forecasts one series.
 ///
 /// ```
 /// use tidewire_forecast::{ForecastOptions, Forecaster, Method};
@@ -121,56 +121,57 @@ pub struct Forecaster {
     /// The last values, and how many came before them.
     past: Vec<f64>,
     before: usize,
-    /// Which of them were there.
-    there: Vec<bool>,
+    /// Which of them were present.
+    present: Vec<bool>,
     /// How many of the last ones were missing.
     missing: usize,
-    /// Forecasts that nothing is known of yet.
-    open: VecDeque<Open>,
-    /// What was wrong with those before, for each way and step, and how many values there were.
+    /// Backtests whose actual values have not all arrived.
+    open: VecDeque<PendingBacktest>,
+    /// For each finished backtest: its position, and the errors by method and step.
     errors: VecDeque<(usize, [Vec<f64>; 4])>,
-    /// How many values there were, how far the last of the next ones was expected to be from there, and how far it was.
+    /// For each finished backtest: its position, and the predicted and the actual move over the
+    /// horizon.
     moves: VecDeque<(usize, f64, f64)>,
-    /// The mean error of each way.
+    /// The mean error of each method.
     costs: [f64; 4],
-    settled: u32,
+    backtests: u32,
     season: Option<usize>,
     ridge: Option<Ridge>,
-    other: Option<Arc<dyn Way>>,
-    /// How often that was compared.
+    other: Option<Arc<dyn Predictor>>,
+    /// Finished backtests of the external predictor.
     tried: u32,
-    /// When both were learned.
+    /// The position at which season and regression were last fitted.
     learned: usize,
-    /// The share that is allowed outside of the band, for each step.
+    /// The adaptive miss rate of the prediction interval, for each step.
     misses: Vec<f64>,
 }
 
 #[derive(Clone, Debug)]
-struct Open {
-    /// How many values there were.
+struct PendingBacktest {
+    /// Its position: the number of values before it.
     at: usize,
     made: [Vec<f64>; 4],
-    /// The other way took part.
+    /// The external predictor took part.
     with_other: bool,
     best: usize,
     widths: Vec<f64>,
 }
 
 impl Forecaster {
-    /// It knows nothing yet.
+    /// Creates a forecaster without history.
     pub fn new(options: ForecastOptions) -> Self {
         let options = ForecastOptions { steps: options.steps.max(1), ..options };
         Self {
             options,
             past: Vec::new(),
             before: 0,
-            there: Vec::new(),
+            present: Vec::new(),
             missing: 0,
             open: VecDeque::new(),
             errors: VecDeque::new(),
             moves: VecDeque::new(),
             costs: [0.0; 4],
-            settled: 0,
+            backtests: 0,
             season: None,
             ridge: None,
             other: None,
@@ -180,15 +181,16 @@ impl Forecaster {
         }
     }
 
-    /// Lets it try another way from now on, which must not have seen what comes.
-    pub fn try_too(&mut self, other: Arc<dyn Way>) {
+    /// Adds an external predictor as a candidate. It must not have been trained on later values.
+    pub fn try_too(&mut self, other: Arc<dyn Predictor>) {
         (self.other, self.tried, self.costs[3]) = (Some(other), 0, 0.0);
     }
 
-    /// Takes the next value. A missing one (NaN) counts as the one before, but no forecast is compared with it.
+    /// Takes the next value. A missing one (NaN) repeats the one before, and is left out of
+    /// backtests.
     pub fn push(&mut self, value: f64) {
         self.missing = if value.is_finite() { 0 } else { self.missing + 1 };
-        self.there.push(value.is_finite());
+        self.present.push(value.is_finite());
         let value =
             if value.is_finite() { value } else { self.past.last().copied().unwrap_or(0.0) };
         let ForecastOptions { steps, memory, .. } = self.options;
@@ -197,38 +199,40 @@ impl Forecaster {
         if self.past.len() >= 2 * kept {
             let old = self.past.len() - kept;
             self.past.drain(..old);
-            self.there.drain(..old);
+            self.present.drain(..old);
             self.before += old;
         }
         let rows = self.before + self.past.len();
-        if rows < FEW || self.missing >= steps || !rows.is_multiple_of(steps.div_ceil(2).min(OFTEN))
+        if rows < MIN_BACKTESTS
+            || self.missing >= steps
+            || !rows.is_multiple_of(steps.div_ceil(2).min(BACKTEST_INTERVAL))
         {
             return;
         }
         while self.open.front().is_some_and(|open| open.at + steps <= rows) {
             let open = self.open.pop_front();
-            open.into_iter().for_each(|open| self.settle(open));
+            open.into_iter().for_each(|open| self.finish_backtest(open));
         }
-        // What changes slowly is learned anew now and then, and more often in the beginning.
+        // Season and weights change slowly: refit them periodically, more often at first.
         if rows >= self.learned + (self.learned / 4).clamp(steps, steps.max(memory / 8)) {
             self.learn(rows);
         }
         let (made, best) = (self.make(), self.best());
         let (with_other, widths) = (self.other.is_some(), self.widths(best));
-        self.open.push_back(Open { at: rows, made, with_other, best, widths });
+        self.open.push_back(PendingBacktest { at: rows, made, with_other, best, widths });
     }
 
-    /// What comes after the last value.
+    /// Forecasts the values after the last one.
     pub fn forecast(&self) -> Forecast {
         let best = self.best();
         let [last, ..] = self.costs;
         let values = self.make().into_iter().nth(best).unwrap_or_default();
-        let beside_last = (self.settled > 0 && last > 0.0).then(|| self.costs[best] / last);
+        let beside_last = (self.backtests > 0 && last > 0.0).then(|| self.costs[best] / last);
         Forecast { values, widths: self.widths(best), method: METHODS[best], beside_last }
     }
 
-    /// The value that is expected the most steps ahead, and how far off it may be, if that is known. It takes less time than the
-    /// whole forecast.
+    /// The forecast at the end of the horizon, and its interval if known. Cheaper than the whole
+    /// forecast.
     pub fn farthest(&self) -> (f64, Option<f64>) {
         let (best, steps) = (self.best(), self.options.steps);
         let last = self.past.last().copied().unwrap_or(0.0);
@@ -247,12 +251,13 @@ impl Forecaster {
         (value.unwrap_or(last), self.width(best, steps - 1))
     }
 
-    /// What acting on the last forecasts would have earned, each held to its end, if buying and selling again costs so much.
+    /// Backtests trading on the recent forecasts, each position held for the horizon. `cost` is the
+    /// cost of a round trip.
     pub fn earned(&self, cost: f64) -> Earned {
         let mut earned = Earned::default();
         let mut free = 0;
         for (at, expected, came) in &self.moves {
-            // The one before has to be over.
+            // Positions do not overlap.
             if *at < free {
                 continue;
             }
@@ -273,18 +278,18 @@ impl Forecaster {
     fn learn(&mut self, rows: usize) {
         let ForecastOptions { steps, inputs, memory, .. } = self.options;
         let past = &self.past[self.past.len().saturating_sub(memory)..];
-        let season = season(&past[past.len().saturating_sub(SEASONS)..]);
-        // Fewer weights, as long as there is little to learn them from.
+        let season = season(&past[past.len().saturating_sub(SEASON_SEARCH_VALUES)..]);
+        // Use fewer weights while there is little data to fit them.
         let inputs = inputs.min(past.len() / 6);
         self.ridge = if inputs >= 4 { Ridge::learn(past, inputs, steps) } else { None };
         self.learned = rows;
         if std::mem::replace(&mut self.season, season) != season {
-            self.look_back();
+            self.backtest_season();
         }
     }
 
-    /// Finds out how good the new season would have been.
-    fn look_back(&mut self) {
+    /// Backtests a newly found season on the history.
+    fn backtest_season(&mut self) {
         let Some(season) = self.season else { return };
         let place = |at: usize| at.checked_sub(self.before);
         self.costs[1] = 0.0;
@@ -305,7 +310,7 @@ impl Forecaster {
         }
     }
 
-    /// The next values, found in each way. One that cannot be gone yet is as the first.
+    /// The forecast of each method. One that is not available yet falls back to the naive forecast.
     fn make(&self) -> [Vec<f64>; 4] {
         let steps = self.options.steps;
         let last = vec![self.past.last().copied().unwrap_or(0.0); steps];
@@ -321,53 +326,56 @@ impl Forecaster {
         [last, seasonal, ridge, other]
     }
 
-    /// Which way was right lately.
+    /// The method with the lowest recent error.
     fn best(&self) -> usize {
-        let ways = if self.tried >= TRIED { 4 } else { 3 };
-        // Of equal ones the simplest.
-        (1..ways).fold(0, |best, way| if self.costs[way] < self.costs[best] { way } else { best })
+        let methods = if self.tried >= MIN_PREDICTOR_BACKTESTS { 4 } else { 3 };
+        // Ties go to the simplest.
+        (1..methods).fold(
+            0,
+            |best, method| if self.costs[method] < self.costs[best] { method } else { best },
+        )
     }
 
-    /// Compares a forecast with what has come.
-    fn settle(&mut self, open: Open) {
+    /// Finishes a backtest: compares a forecast with the actual values.
+    fn finish_backtest(&mut self, open: PendingBacktest) {
         let Some(start) = open.at.checked_sub(self.before) else { return };
         let places = start..start + self.options.steps;
-        let (truth, there) = (&self.past[places.clone()], &self.there[places]);
-        let known = there.iter().filter(|there| **there).count();
-        if 2 * known < there.len() {
+        let (truth, present) = (&self.past[places.clone()], &self.present[places]);
+        let known = present.iter().filter(|present| **present).count();
+        if 2 * known < present.len() {
             return;
         }
         let (came, expected) = (truth.last().copied(), open.made[open.best].last().copied());
         let errors = open.made.map(|made| -> Vec<f64> {
             let mut errors: Vec<f64> =
                 made.iter().zip(truth).map(|(made, truth)| (made - truth).abs()).collect();
-            // Where nothing came, the error is as elsewhere.
-            let own = errors.iter().zip(there).filter(|(_, there)| **there);
+            // Missing values get the mean error of the others.
+            let own = errors.iter().zip(present).filter(|(_, present)| **present);
             let mean = own.map(|(error, _)| error).sum::<f64>() / known as f64;
             errors
                 .iter_mut()
-                .zip(there)
-                .filter(|(_, there)| !**there)
+                .zip(present)
+                .filter(|(_, present)| !**present)
                 .for_each(|(it, _)| *it = mean);
             errors
         });
-        self.settled += 1;
+        self.backtests += 1;
         if let (Some(from), Some(came), Some(expected)) =
             (start.checked_sub(1).map(|at| self.past[at]), came, expected)
         {
             self.moves.push_back((open.at, expected - from, came - from));
-            if self.moves.len() > MOVES {
+            if self.moves.len() > MAX_MOVES {
                 self.moves.pop_front();
             }
         }
         self.tried += u32::from(open.with_other);
-        for (way, (cost, errors)) in self.costs.iter_mut().zip(&errors).enumerate() {
-            let count = if way == 3 { self.tried } else { self.settled };
+        for (method, (cost, errors)) in self.costs.iter_mut().zip(&errors).enumerate() {
+            let count = if method == 3 { self.tried } else { self.backtests };
             if count > 0 {
                 *cost += (mean(errors) - *cost) * weight(count);
             }
         }
-        // Too many misses widen the band, step by step.
+        // Too many misses widen the interval, separately for each step.
         for ((share, error), width) in
             self.misses.iter_mut().zip(&errors[open.best]).zip(&open.widths)
         {
@@ -375,7 +383,7 @@ impl Forecaster {
             *share = (*share + 0.02 * (self.options.miss - missed)).clamp(0.005, 0.5);
         }
         self.errors.push_back((open.at, errors));
-        if self.errors.len() > ERRORS {
+        if self.errors.len() > MAX_BACKTESTS {
             self.errors.pop_front();
         }
     }
@@ -385,15 +393,15 @@ impl Forecaster {
     }
 
     fn width(&self, best: usize, step: usize) -> Option<f64> {
-        if self.errors.len() < FEW {
+        if self.errors.len() < MIN_BACKTESTS {
             return None;
         }
-        // Those of another way, once there are enough.
+        // Use the external predictor's errors once there are enough.
         let tried = self.tried as usize;
         let (best, last) = if best < 3 {
-            (best, ERRORS)
-        } else if tried < FEW {
-            (2, ERRORS)
+            (best, MAX_BACKTESTS)
+        } else if tried < MIN_BACKTESTS {
+            (2, MAX_BACKTESTS)
         } else {
             (best, tried)
         };
@@ -409,7 +417,7 @@ fn mean(errors: &[f64]) -> f64 {
     errors.iter().sum::<f64>() / errors.len() as f64
 }
 
-/// What the newest of some errors counts beside those before.
+/// The weight of the newest error in the moving mean.
 fn weight(count: u32) -> f64 {
     (1.0 / f64::from(count)).max(0.05)
 }

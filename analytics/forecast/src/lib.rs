@@ -1,11 +1,14 @@
-//! Says what comes next in a series of numbers, and how sure that is.
+//! Time-series forecasts with prediction intervals.
 //!
-//! It uses nothing else of Tidewire. [`Forecaster`] tries several ways on the past all the time, and takes the one that was
-//! best lately.
+//! [`Forecaster`] continuously backtests several methods, and uses the one with the lowest recent
+//! error.
 
+mod deprecated;
 mod forecaster;
 mod ridge;
 mod season;
 
-pub use forecaster::{Earned, Forecast, ForecastOptions, Forecaster, Method, Way};
+#[allow(deprecated)]
+pub use deprecated::*;
+pub use forecaster::{Earned, Forecast, ForecastOptions, Forecaster, Method, Predictor};
 pub use ridge::Ridge;

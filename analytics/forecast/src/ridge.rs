@@ -1,49 +1,49 @@
-//! The next values as weighted sums of the last ones.
+//! Autoregression with a ridge penalty: the next values as weighted sums of the last ones.
 
-/// How much large weights cost, beside the mean square of the inputs.
+/// The L2 penalty, relative to the mean square of the inputs.
 const PENALTY: f64 = 1e-2;
 
 /// Weights for each of the next values.
 #[derive(Clone, Debug)]
 pub struct Ridge {
     inputs: usize,
-    /// For each of the next values one row.
+    /// One row per step of the horizon.
     weights: Vec<f64>,
 }
 
 impl Ridge {
-    /// Learns from all stretches of some values. `None` if there are too few, or they say nothing.
+    /// Fits to all sliding windows of `values`. `None` if there are too few, or they are
+    /// degenerate.
     pub fn learn(values: &[f64], inputs: usize, steps: usize) -> Option<Self> {
-        let sums = Sums::of(values, inputs, steps).filter(|sums| sums.rows >= inputs)?;
+        let sums = NormalEquations::of(values, inputs, steps).filter(|sums| sums.rows >= inputs)?;
         let trace: f64 = (0..inputs).map(|at| sums.square[at * inputs + at]).sum();
         sums.solve(inputs, PENALTY * trace / inputs as f64)
     }
 
-    /// The same from several series at once, which must be on a common scale. `penalty` is what large weights cost, for each
-    /// stretch.
+    /// Fits to several series on a common scale. `penalty` is the L2 penalty per window.
     pub fn learn_all(series: &[&[f64]], inputs: usize, steps: usize, penalty: f64) -> Option<Self> {
-        let all = series.iter().filter_map(|values| Sums::of(values, inputs, steps));
+        let all = series.iter().filter_map(|values| NormalEquations::of(values, inputs, steps));
         let sums = all.reduce(|mut all, own| {
             all.square.iter_mut().zip(&own.square).for_each(|(all, own)| *all += own);
             all.next.iter_mut().zip(&own.next).for_each(|(all, own)| *all += own);
-            Sums { rows: all.rows + own.rows, ..all }
+            NormalEquations { rows: all.rows + own.rows, ..all }
         })?;
         let penalty = penalty * sums.rows as f64;
         sums.solve(inputs, penalty)
     }
 
-    /// The weights: for each of the next values one for each of the last ones.
+    /// The weights: one row per step, one column per lag.
     pub fn weights(&self) -> &[f64] {
         &self.weights
     }
 
-    /// The next values after some, of which the last ones count.
+    /// Predicts the values that follow `values`, from its last ones.
     pub fn next(&self, values: &[f64]) -> Option<Vec<f64>> {
         let (known, last) = self.known(values)?;
         Some(self.weights.chunks(self.inputs).map(|own| last + product(own, &known)).collect())
     }
 
-    /// Only the last of them.
+    /// Predicts only the last step of the horizon.
     pub fn farthest(&self, values: &[f64]) -> Option<f64> {
         let (known, last) = self.known(values)?;
         self.weights.chunks(self.inputs).next_back().map(|own| last + product(own, &known))
@@ -56,19 +56,18 @@ impl Ridge {
     }
 }
 
-/// What has to be known of stretches to find the weights.
-struct Sums {
+struct NormalEquations {
     rows: usize,
-    /// Each input with each other one: the lower half.
+    /// The lower triangle of the inputs' Gram matrix.
     square: Vec<f64>,
-    /// Each of the next values with each input.
+    /// The products of each target with each input.
     next: Vec<f64>,
 }
 
-impl Sums {
+impl NormalEquations {
     fn of(values: &[f64], inputs: usize, steps: usize) -> Option<Self> {
         let rows = values.len().checked_sub(inputs + steps)? + 1;
-        // Less the last known value, in columns: that keeps the sums simple and fast.
+        // Subtract the last known value, and work in columns: that keeps the sums simple and fast.
         let last = &values[inputs - 1..inputs - 1 + rows];
         let column = |at: usize| -> Vec<f64> {
             values[at..at + rows].iter().zip(last).map(|(value, last)| value - last).collect()
@@ -112,7 +111,7 @@ fn product(one: &[f64], other: &[f64]) -> f64 {
     sums.iter().sum::<f64>() + rest.iter().zip(end).map(|(one, other)| one * other).sum::<f64>()
 }
 
-/// Cholesky's factor of a matrix, of which the lower half counts, in its place.
+/// Replaces the lower triangle of a matrix with its Cholesky factor.
 fn factor(square: &mut [f64], size: usize) -> Option<()> {
     for row in 0..size {
         let (before, own) = square.split_at_mut(row * size);
@@ -129,7 +128,7 @@ fn factor(square: &mut [f64], size: usize) -> Option<()> {
     Some(())
 }
 
-/// Solves the equations of a factor, in place.
+/// Solves the equations with a Cholesky factor, in place.
 fn solve(factor: &[f64], sums: &mut [f64]) {
     let size = sums.len();
     for row in 0..size {

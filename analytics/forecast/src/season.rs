@@ -1,17 +1,15 @@
-//! After how many values a series repeats itself.
+//! Detects the seasonal period of a series.
 
-/// Shorter seasons are no seasons.
-const SHORTEST: usize = 4;
+const MIN_PERIOD: usize = 4;
 
-/// How much alike the values of two seasons have to be, from 0 to 1.
-const ALIKE: f64 = 0.2;
+const MIN_AUTOCORRELATION: f64 = 0.2;
 
-/// The length of a season, by the autocorrelation of the steps from value to value. `None` if there is none, or if the values
-/// have not seen three of them.
+/// The seasonal period, from the autocorrelation of the first differences. `None` if there is none,
+/// or if the values cover fewer than three periods.
 pub fn season(values: &[f64]) -> Option<usize> {
     let steps: Vec<f64> = values.windows(2).map(|pair| pair[1] - pair[0]).collect();
     let count = steps.len();
-    if count < 3 * SHORTEST {
+    if count < 3 * MIN_PERIOD {
         return None;
     }
     let mean = steps.iter().sum::<f64>() / count as f64;
@@ -25,10 +23,12 @@ pub fn season(values: &[f64]) -> Option<usize> {
         return None;
     }
     let lags = (1..count / 3 + 1).map(|lag| (lag, along(lag) / own));
-    // Neighbours are alike, too: a season begins after they no longer are.
-    let lags = lags.skip_while(|(_, alike)| *alike > 0.0).filter(|(lag, _)| *lag >= SHORTEST);
+    // Short lags correlate too: look only beyond the first zero crossing.
+    let lags = lags
+        .skip_while(|(_, correlation)| *correlation > 0.0)
+        .filter(|(lag, _)| *lag >= MIN_PERIOD);
     let best = lags.max_by(|one, other| one.1.total_cmp(&other.1));
-    best.filter(|(_, alike)| *alike > ALIKE).map(|(lag, _)| lag)
+    best.filter(|(_, correlation)| *correlation > MIN_AUTOCORRELATION).map(|(lag, _)| lag)
 }
 
 #[cfg(test)]

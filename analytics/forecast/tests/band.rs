@@ -1,8 +1,8 @@
-//! Forecasts beside what then comes.
+//! Forecasts compared with the actual values.
 
 use tidewire_forecast::{ForecastOptions, Forecaster, Method};
 
-/// Noise that anybody can make again.
+/// Deterministic noise.
 fn noise() -> impl FnMut() -> f64 {
     let mut seed = 7u64;
     move || {
@@ -11,7 +11,7 @@ fn noise() -> impl FnMut() -> f64 {
     }
 }
 
-/// The mean error beside that of the last value, the share of values in the band, and the way at the end.
+/// The mean error relative to the naive forecast, the interval's coverage, and the final method.
 fn judge(mut next: impl FnMut(usize) -> f64) -> (f64, f64, Method) {
     let steps = 12;
     let mut forecaster = Forecaster::new(ForecastOptions { steps, ..ForecastOptions::default() });
@@ -42,17 +42,17 @@ fn judge(mut next: impl FnMut(usize) -> f64) -> (f64, f64, Method) {
 fn nine_of_ten_values_lie_in_the_band() {
     let (mut one, mut other, mut third) = (noise(), noise(), noise());
     let (mut calm, mut walk) = (0.0, 0.0);
-    let (error, inside, way) = judge(|_| {
+    let (error, inside, method) = judge(|_| {
         calm = 0.8 * calm + one();
         calm
     });
     assert!(
-        error < 0.85 && (0.87..0.93).contains(&inside) && way == Method::Ridge,
+        error < 0.85 && (0.87..0.93).contains(&inside) && method == Method::Ridge,
         "{error} {inside}"
     );
     let (error, inside, _) = judge(|at| (at % 48) as f64 / 4.0 + other());
     assert!(error < 0.3 && (0.87..0.93).contains(&inside), "{error} {inside}");
-    // Nobody foretells a random walk.
+    // A random walk cannot be forecast.
     let (error, inside, _) = judge(|_| {
         walk += third();
         walk
@@ -63,9 +63,9 @@ fn nine_of_ten_values_lie_in_the_band() {
 #[test]
 fn gaps_here_and_there_change_little() {
     let mut one = noise();
-    let (error, inside, way) =
+    let (error, inside, method) =
         judge(|at| if at % 20 == 7 { f64::NAN } else { (at % 48) as f64 / 4.0 + one() });
-    assert!(error < 0.35 && inside > 0.8 && way != Method::Last, "{error} {inside} {way}");
+    assert!(error < 0.35 && inside > 0.8 && method != Method::Last, "{error} {inside} {method}");
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn few_and_missing_values_are_no_trouble() {
 }
 
 #[test]
-fn nobody_earns_with_a_random_walk() {
+fn a_random_walk_yields_no_profit() {
     let (mut one, mut other) = (noise(), noise());
     let earned = |next: &mut dyn FnMut() -> f64| {
         let mut forecaster =
@@ -99,7 +99,7 @@ fn nobody_earns_with_a_random_walk() {
         walk
     });
     assert!(nothing.sum <= 2.0 * nothing.chance, "{nothing:?}");
-    // What comes back to its mean can be foretold.
+    // A mean-reverting series can be forecast.
     let much = earned(&mut || {
         calm = 0.7 * calm + other();
         calm

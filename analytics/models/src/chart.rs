@@ -1,9 +1,9 @@
 //! Control charts: when a statistic leaves the range that training saw.
 //!
-//! Every detector that learns boils a window down to a few statistics per field. A chart holds, for
-//! each series, where these lie and how much they scatter; it smooths their deviations over
-//! consecutive windows (an EWMA chart; Roberts, Technometrics 1959) and compares them with limits
-//! that were fixed on the training data.
+//! Every learning detector reduces a window to a few statistics per field. A chart holds their
+//! baseline (centre and scatter) for each series, smooths their deviations over consecutive windows
+//! (an EWMA chart; Roberts, Technometrics 1959) and compares them with control limits that were
+//! fixed on the training data.
 //!
 //! ```
 //! use std::collections::BTreeMap;
@@ -31,7 +31,7 @@ use crate::numeric::{mean_std, tail_limit, winsorised};
 /// Probability with which one window of training-like data passes a limit.
 const RISK: f64 = 1e-6;
 
-/// Limits stand this much above what the tail says: the next hour is never quite like the training.
+/// Limits exceed the tail estimate by this factor: new data is never quite like the training data.
 const MARGIN: f64 = 1.25;
 
 /// The same for the mean over all fields: the more there are, the less it scatters.
@@ -39,33 +39,33 @@ fn overall_margin(fields: usize) -> f64 {
     1.05 + 0.35 / fields.max(1) as f64
 }
 
-/// For a single field it is never tighter than this share of the field's own limit; for many it may
-/// be, by the square root of their number.
-const LEAST_SHARE: f64 = 0.8;
+/// The overall limit is at least this share of a single field's limit, divided by the square root
+/// of the number of fields.
+const MIN_OVERALL_SHARE: f64 = 0.8;
 
 /// One statistic alone must pass its limit this many times over.
-const ALONE: f64 = 2.0;
+const SINGLE_STATISTIC_FACTOR: f64 = 2.0;
 
 /// No limit is tighter than this many deviations.
-const LEAST_LIMIT: f64 = 4.0;
+const MIN_LIMIT: f64 = 4.0;
 
 /// An unseen series starts with the scatter of the trained ones, as if from this many windows.
 const PRIOR_WINDOWS: f64 = 12.0;
 
-/// The base follows a calm series no faster than over this many windows,
-const LEAST_MEMORY: usize = 200;
+/// The baseline follows a calm series no faster than over this many windows,
+const MIN_BASELINE_WINDOWS: usize = 200;
 
-/// and no further than this many limits from where training saw it: slow seasons pass, wear does
-/// not.
-const FURTHEST: f64 = 2.0;
+/// and no further than this many limits from its trained position: it follows slow seasons, but not
+/// wear.
+const MAX_BASELINE_SHIFT: f64 = 2.0;
 
 /// Below this share of its limit a series is calm.
-const CALM: f64 = 0.8;
+const CALM_SHARE: f64 = 0.8;
 
-/// Deviations are held within this before smoothing,
+/// Deviations are clipped to this before smoothing,
 const CLIP: f64 = 60.0;
 
-/// and within this many limits, so that a fault that is over is soon forgotten.
+/// and to this many limits, so that a past fault is soon forgotten.
 const CLIP_LIMITS: f64 = 4.0;
 
 /// Which way a statistic must go to be suspicious.
@@ -83,15 +83,15 @@ pub enum Side {
 pub struct Watch {
     /// Which way is suspicious.
     pub side: Side,
-    /// Its scatter counts as at least this, however calm training was.
+    /// The lower bound of its scatter, however calm training was.
     pub least: f64,
 }
 
-/// Centre and scatter of every statistic of one series.
+/// The baseline of one series: centre and scatter of every statistic.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Base(pub Vec<(f64, f64)>);
 
-/// Smoothed deviations of one series, from window to window, and how far its base has moved.
+/// The EWMA state of one series: smoothed deviations, and how far its baseline has moved.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Track {
     smoothed: Vec<f64>,
@@ -99,7 +99,7 @@ pub struct Track {
     weight: f64,
 }
 
-/// What a chart says of a window.
+/// A chart's result for one window.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Reading {
     /// The mean over the fields of their shares of a limit or, when it is the more alarming, one
@@ -131,7 +131,7 @@ pub struct Chart {
     limits: Vec<f64>,
     /// Limit of the mean over the fields of their highest share of a limit.
     overall: f64,
-    /// Windows over which a calm series' base follows it.
+    /// Windows over which the baseline follows a calm series.
     memory: f64,
 }
 
@@ -154,7 +154,8 @@ impl Chart {
             scatter: vec![0.0; count],
             limits: vec![f64::INFINITY; count],
             overall: f64::INFINITY,
-            memory: series.values().map(Vec::len).max().unwrap_or(0).max(LEAST_MEMORY) as f64,
+            memory: series.values().map(Vec::len).max().unwrap_or(0).max(MIN_BASELINE_WINDOWS)
+                as f64,
         };
         let mut windows_seen = 0.0;
         for (name, windows) in series {
@@ -184,15 +185,15 @@ impl Chart {
         let single = self.replay(series, |chart, track| {
             (0..chart.width()).map(|i| chart.magnitude(i, track)).collect()
         });
-        let limit = |scores: &Vec<f64>| (MARGIN * tail_limit(scores, RISK)).max(LEAST_LIMIT);
+        let limit = |scores: &Vec<f64>| (MARGIN * tail_limit(scores, RISK)).max(MIN_LIMIT);
         self.limits = single.iter().map(limit).collect();
-        let together = self.replay(series, |chart, track| vec![chart.together(track)]);
+        let overall_score = self.replay(series, |chart, track| vec![chart.overall_score(track)]);
         let margin = overall_margin(self.fields);
-        let limit = together.first().map_or(f64::INFINITY, |s| margin * tail_limit(s, RISK));
-        self.overall = limit.max(LEAST_SHARE / (self.fields.max(1) as f64).sqrt());
+        let limit = overall_score.first().map_or(f64::INFINITY, |s| margin * tail_limit(s, RISK));
+        self.overall = limit.max(MIN_OVERALL_SHARE / (self.fields.max(1) as f64).sqrt());
     }
 
-    /// Runs the training through the chart and collects what `scores` says after each window.
+    /// Replays the training data through the chart, and collects `scores` after each window.
     fn replay(
         &self,
         series: &BTreeMap<String, Vec<Vec<f64>>>,
@@ -220,12 +221,12 @@ impl Chart {
         self.limits.len()
     }
 
-    /// What training knows of a series.
+    /// The trained baseline of a series.
     pub fn known(&self, name: &str) -> Option<Base> {
         self.series.get(name).cloned()
     }
 
-    /// A base for a series training has not seen, from its first windows: their own centres, and a
+    /// A baseline for a series unseen in training, from its first windows: their own centres, and a
     /// scatter between their own and that of the trained series.
     pub fn calibrate(&self, windows: &[Vec<f64>]) -> Base {
         let n = windows.len() as f64;
@@ -239,37 +240,37 @@ impl Chart {
         Base(base.collect())
     }
 
-    /// Takes the statistics of a series' next window: all fields together are judged, and each
-    /// alone.
+    /// Takes the statistics of a series' next window, and scores the fields together and
+    /// separately.
     pub fn update(&self, base: &Base, window: &[f64], track: &mut Track) -> Reading {
         self.smooth(base, window, track);
         let per_field = self.watches.len();
-        let mut best = (self.together(track), self.overall);
+        let mut best = (self.overall_score(track), self.overall);
         let mut fields = vec![0.0_f64; self.fields];
         for (i, limit) in self.limits.iter().enumerate() {
             let value = self.magnitude(i, track);
             let ratio = value / limit;
             fields[i / per_field] = fields[i / per_field].max(ratio);
-            if ratio / ALONE > best.0 / best.1 {
-                best = (value, ALONE * limit);
+            if ratio / SINGLE_STATISTIC_FACTOR > best.0 / best.1 {
+                best = (value, SINGLE_STATISTIC_FACTOR * limit);
             }
         }
         let reading = Reading { value: best.0, limit: best.1, fields };
-        if reading.ratio() < CALM {
+        if reading.ratio() < CALM_SHARE {
             self.follow(track);
         }
         reading
     }
 
-    /// Moves the base a little towards where a calm series is now.
+    /// Moves the baseline a little towards a calm series' current level.
     fn follow(&self, track: &mut Track) {
         for ((moved, smoothed), limit) in
             track.moved.iter_mut().zip(&mut track.smoothed).zip(&self.limits)
         {
-            let furthest = FURTHEST * limit;
+            let furthest = MAX_BASELINE_SHIFT * limit;
             let before = *moved;
             *moved = (*moved + *smoothed / self.memory).clamp(-furthest, furthest);
-            // What is smoothed is counted from the base.
+            // Smoothed values are relative to the baseline.
             *smoothed -= *moved - before;
         }
     }
@@ -288,7 +289,7 @@ impl Chart {
         }
     }
 
-    /// The least scatter of a statistic: what its watch says, and what is no rounding.
+    /// The minimum scatter of a statistic: the configured bound, and more than rounding noise.
     fn least(&self, i: usize, centre: f64) -> f64 {
         self.watches[i % self.watches.len()].least.max(1e-6 * centre.abs().max(1.0))
     }
@@ -302,7 +303,7 @@ impl Chart {
 
     /// Mean over the fields of each one's highest share of its limits: many fields that are a
     /// little off say as much as one that is far off.
-    fn together(&self, track: &Track) -> f64 {
+    fn overall_score(&self, track: &Track) -> f64 {
         let per_field = self.watches.len();
         let share = |i: usize| self.magnitude(i, track) / self.limits[i];
         let highest =

@@ -1,4 +1,4 @@
-//! What can go wrong with a model.
+//! Errors of models and model files.
 
 use std::path::PathBuf;
 
@@ -12,96 +12,51 @@ pub enum ModelError {
         "{windows} windows of {length} rows are too few to train the model `{kind}` (at least {needed}): \
          record for longer, or choose a shorter window or hop"
     )]
-    TooLittleData {
-        /// What was to be trained.
-        kind: &'static str,
-        /// Windows there were.
-        windows: usize,
-        /// Rows per window.
-        length: usize,
-        /// Windows it takes.
-        needed: usize,
-    },
+    TooLittleData { kind: &'static str, windows: usize, length: usize, needed: usize },
     /// The autoencoder halves a window three times.
     #[error("window of {length} rows: an autoencoder needs a multiple of 8, at least 16")]
-    BadLength {
-        /// Rows per window.
-        length: usize,
-    },
-    /// A model that another one cannot begin with.
+    BadLength { length: usize },
+    /// A model cannot serve as a warm start.
     #[error("nothing can begin with model {id}: {what}")]
-    NoStart {
-        /// Its name.
-        id: String,
-        /// Why.
-        what: String,
-    },
-    /// Training did not converge to numbers.
+    NoStart { id: String, what: String },
+    /// Training diverged: the loss is not finite.
     #[error("training the {kind} gave a loss of {loss}: check the recording for extreme values")]
-    Diverged {
-        /// What was trained.
-        kind: &'static str,
-        /// The last loss.
-        loss: f64,
-    },
+    Diverged { kind: &'static str, loss: f64 },
     /// A file could not be read or written.
     #[error("model file {}: {source}", path.display())]
-    Io {
-        /// The file.
-        path: PathBuf,
-        /// The system's reason.
-        source: std::io::Error,
-    },
-    /// The file is something else.
+    Io { path: PathBuf, source: std::io::Error },
+    /// The file is not a model file.
     #[error("{place}: not a Tidewire model file; make one with `tidewire train`")]
-    NotAModel {
-        /// Where it was read from.
-        place: String,
-    },
+    NotAModel { place: String },
     /// Written by a later Tidewire.
     #[error(
         "{place}: model format {found}, this build reads up to {known}: update Tidewire, or train \
          again"
     )]
     NewerFormat {
-        /// Where it was read from.
         place: String,
-        /// The file's format.
         found: u32,
         /// The newest format this build reads.
         known: u32,
     },
-    /// Bytes are missing.
+    /// The file is truncated.
     #[error("{place}: cut short: {found} of {expected} bytes; copy it again or train again")]
-    Truncated {
-        /// Where it was read from.
-        place: String,
-        /// Bytes there are.
-        found: usize,
-        /// Bytes there should be.
-        expected: usize,
-    },
-    /// Bytes have changed.
+    Truncated { place: String, found: usize, expected: usize },
+    /// The checksum does not match.
     #[error(
         "{place}: checksum {found:08x} where {expected:08x} was written: the file is damaged, train \
          again"
     )]
     Checksum {
-        /// Where it was read from.
         place: String,
-        /// CRC-32 of what is there.
+        /// CRC-32 of the contents.
         found: u32,
         /// CRC-32 the file states.
         expected: u32,
     },
-    /// The header or a detector's part makes no sense.
+    /// The header or a detector's part is invalid.
     #[error("{place}: {what}; train again")]
-    Corrupt {
-        /// Where it was read from.
-        place: String,
-        /// What is wrong.
-        what: String,
-    },
+    Corrupt { place: String, what: String },
     /// The topic's type is not the one the model was trained on.
     #[error(
         "model {id} was trained on {model_type} [{}], the topic has {topic_type} [{}]: choose \
@@ -109,15 +64,10 @@ pub enum ModelError {
         model_fields.join(", "), topic_fields.join(", ")
     )]
     WrongType {
-        /// The model.
         id: String,
-        /// The type it knows.
         model_type: String,
-        /// The fields it knows.
         model_fields: Vec<String>,
-        /// The type it was given.
         topic_type: String,
-        /// The fields it was given.
         topic_fields: Vec<String>,
     },
     /// The tensor library failed.

@@ -93,7 +93,7 @@ impl Subspace {
         self.components.len() / self.mean.len().max(1)
     }
 
-    /// What the components cannot rebuild of a window.
+    /// The reconstruction residual of a window.
     pub fn residual(&self, window: &[f64]) -> Vec<f64> {
         let mut rest: Vec<f64> = window.iter().zip(&self.mean).map(|(v, m)| v - m).collect();
         for direction in self.components.chunks_exact(self.mean.len()) {

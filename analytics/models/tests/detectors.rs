@@ -77,7 +77,7 @@ fn a_known_pump_that_runs_otherwise_from_the_beginning_is_calibrated_anew() {
         // It has the name of a pump in the training.
         let windows = cut(&pump(1), &rows(data, MS), &fast());
         let alarms = flagged(&score(&model, &windows));
-        // It takes three seconds to tell a change from something that passes.
+        // It takes three seconds to distinguish a change from a transient.
         let early = |at: &&usize| (3_200 * MS..8_000 * MS).contains(&windows[**at].end);
         let early = alarms.iter().filter(early).count();
         assert!(early <= 2, "{kind}: {early} false alarms of {}", windows.len());

@@ -137,7 +137,7 @@ fn judge(skab: &Path, kind: Kind, same_name: bool) -> (f64, f64, f64) {
 }
 
 #[test]
-fn experiments_of_a_water_circuit_are_told_from_its_normal_running() {
+fn faults_of_a_water_circuit_are_distinguished_from_normal_running() {
     let Some(skab) = data() else { return };
     for kind in [Kind::Pca, Kind::Autoencoder] {
         let (area, f1, others) = judge(&skab, kind, false);

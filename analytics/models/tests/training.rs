@@ -42,11 +42,11 @@ fn too_little_data_is_said_with_the_remedy() {
 }
 
 #[test]
-fn a_network_foretells_what_sums_of_values_cannot() {
+fn a_network_forecasts_what_a_linear_model_cannot() {
     use tidewire_forecast::{ForecastOptions, Forecaster, Method};
     use tidewire_models::network::Mixer;
 
-    // Each value is a curve of the one before: no sum of values tells it.
+    // Each value is a nonlinear function of the one before: no linear model predicts it.
     let curve = |count: usize, start: f64| -> Vec<f64> {
         let next = |value: &f64| Some(3.8 * value * (1.0 - value));
         std::iter::successors(Some(start), next).take(count).collect()

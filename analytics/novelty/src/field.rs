@@ -1,32 +1,32 @@
-//! One value after the other: is this like anything before?
+//! Online novelty scores for one field, from nearest-neighbour distances as in a matrix profile.
 
 use std::ops::Range;
 
-use crate::usual::Usual;
+use crate::baseline::Baseline;
 
-/// Values in the two windows that are compared with earlier ones.
-const SHORT: usize = 8;
-const LONG: usize = 24;
+/// Lengths of the two subsequences that are compared with earlier ones.
+const SHORT_WINDOW: usize = 8;
+const LONG_WINDOW: usize = 24;
 
-/// So many of the most alike count.
-const NEAREST: usize = 3;
+/// The k of the k-nearest-neighbour search.
+const NEIGHBOURS: usize = 3;
 
-/// Values that [`Usual`] remembers.
-const MEMORY: u32 = 5000;
+/// Distances that a [`Baseline`] averages over.
+const BASELINE_MEMORY: u32 = 5000;
 
-/// Sums are made anew after so many values, so that rounding errors do not add up.
-const REFRESH: u64 = 1000;
+/// Running sums are recomputed after this many values, so that rounding errors do not add up.
+const RECOMPUTE_INTERVAL: u64 = 1000;
 
 /// Settings of a [`Field`].
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct FieldOptions {
-    /// Values that are remembered and compared. Its cost grows with them.
+    /// Values of history that are searched. The cost per value grows with it.
     pub memory: usize,
-    /// Score from which on a value is an event.
+    /// The score at which a value becomes an event.
     pub threshold: f64,
-    /// Values after an event in which there is no other.
+    /// Values after an event during which no other is raised.
     pub quiet: u64,
-    /// Values before the first event.
+    /// Values of warm-up before the first event.
     pub start: u64,
 }
 
@@ -36,10 +36,11 @@ impl Default for FieldOptions {
     }
 }
 
-/// Watches one series of numbers.
+/// Detects novelty in one series of numbers.
 ///
-/// Each value is compared with those before it in four ways: the value alone, the value after the last eight, and the last
-/// 8 and 24 together. It is an event where several of them find it much less alike than usual.
+/// Each value is compared with the history in four ways: the value alone, the value given the last
+/// eight, and the last 8 and 24 as subsequences. It is an event if several of these distances are
+/// far above their baseline.
 ///
 /// ```
 /// use tidewire_novelty::{Field, FieldOptions};
@@ -59,90 +60,89 @@ pub struct Field {
     rows: u64,
     centre: f64,
     spread: f64,
-    /// For each distance back in time, how far the last values are from those there, squared.
+    /// The distance profiles: for each lag, the squared distance to the subsequence there.
     short: Vec<f64>,
     long: Vec<f64>,
-    /// The places that are most like the last values, of both windows.
-    shape: Nearest,
-    course: Nearest,
-    usual: [Usual; 4],
+    /// The nearest neighbours of the short and of the long subsequence.
+    short_nearest: Nearest,
+    long_nearest: Nearest,
+    baselines: [Baseline; 4],
     last: Option<u64>,
 }
 
-/// What a value is.
+/// The result for one value.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Judgement {
-    /// How unlike all before it is. 0 is usual.
+    /// Its novelty score; 0 is normal.
     pub score: f64,
     /// Whether an event begins with it.
     pub is_event: bool,
-    /// How many values ago the stretch ended that is most like the last 24 values, if any is known.
+    /// The lag of the nearest neighbour of the last 24 values, if there is one.
     pub like: Option<usize>,
 }
 
 impl Field {
-    /// It knows nothing yet.
+    /// Creates a detector without history.
     pub fn new(options: FieldOptions) -> Self {
-        let memory = options.memory.max(LONG);
-        let room = 4 * (memory + LONG);
+        let memory = options.memory.max(LONG_WINDOW);
+        let capacity = 4 * (memory + LONG_WINDOW);
         Self {
             options: FieldOptions { memory, ..options },
-            past: vec![0.0; room],
-            from: room,
+            past: vec![0.0; capacity],
+            from: capacity,
             rows: 0,
             centre: 0.0,
             spread: 0.0,
             short: vec![0.0; memory],
             long: vec![0.0; memory],
-            shape: Nearest::default(),
-            course: Nearest::default(),
-            usual: Default::default(),
+            short_nearest: Nearest::default(),
+            long_nearest: Nearest::default(),
+            baselines: Default::default(),
             last: None,
         }
     }
 
-    /// The score from which on a value is an event.
+    /// The score at which a value becomes an event.
     pub fn threshold(&self) -> f64 {
         self.options.threshold
     }
 
-    /// Changes it.
     pub fn set_threshold(&mut self, threshold: f64) {
         self.options.threshold = threshold;
     }
 
-    /// The 24 values up to one that came so many values before the last one, the oldest first.
+    /// The subsequence of 24 values that ends `ago` values before the last one, oldest first.
     pub fn stretch(&self, ago: usize) -> Vec<f64> {
         let known = (self.rows as usize).min(self.past.len() - self.from);
-        let end = known.min(ago + LONG);
+        let end = known.min(ago + LONG_WINDOW);
         self.past[self.from + ago.min(end)..self.from + end].iter().rev().copied().collect()
     }
 
-    /// Judges a value and remembers it. One that is missing (NaN) or infinite is skipped.
+    /// Scores a value and adds it to the history. A missing (NaN) or infinite one is skipped.
     pub fn push(&mut self, value: f64) -> Judgement {
         if !value.is_finite() {
             return Judgement::default();
         }
         #[cfg(target_arch = "x86_64")]
         if std::arch::is_x86_feature_detected!("avx2") {
-            // SAFETY: the processor has what the function is compiled for.
-            return unsafe { self.judge_wide(value) };
+            // SAFETY: the CPU has the features that the function is compiled for.
+            return unsafe { self.score_simd(value) };
         }
-        self.judge_next(value)
+        self.score_next(value)
     }
 
-    /// The same, four values at a time.
+    /// The same with SIMD, four values at a time.
     #[cfg(target_arch = "x86_64")]
     #[target_feature(enable = "avx2")]
-    fn judge_wide(&mut self, value: f64) -> Judgement {
-        self.judge_next(value)
+    fn score_simd(&mut self, value: f64) -> Judgement {
+        self.score_next(value)
     }
 
     #[inline(always)]
-    fn judge_next(&mut self, value: f64) -> Judgement {
+    fn score_next(&mut self, value: f64) -> Judgement {
         let FieldOptions { memory, threshold, quiet, start } = self.options;
         if self.from == 0 {
-            let kept = memory + LONG;
+            let kept = memory + LONG_WINDOW;
             self.from = self.past.len() - kept;
             self.past.copy_within(..kept, self.from);
         }
@@ -150,15 +150,17 @@ impl Field {
         let value = self.clip(value);
         let rows = self.rows as usize;
         let past = &self.past[self.from..];
-        // Where the newest value comes into a window, and the oldest one leaves it once the window is full. Windows that
-        // are compared do not overlap.
+        // The lags at which the newest value enters a window, and the oldest leaves it once the
+        // window is full. Compared windows do not overlap.
         let full = |window: usize| known.min(rows.saturating_sub(window));
         let apart = |window: usize| window - 1..known.min((rows + 1).saturating_sub(window));
         let oldest = |window: usize| past.get(window - 1).copied().unwrap_or_default();
-        let (short, long) = ((full(SHORT), oldest(SHORT)), (full(LONG), oldest(LONG)));
-        // Those that were most alike one row ago are so now in most cases: hardly any other place has to be looked at.
-        let mut alike = self.shape;
-        alike.see(&self.short[..(SHORT - 1).min(short.0)], 0);
+        let (short, long) =
+            ((full(SHORT_WINDOW), oldest(SHORT_WINDOW)), (full(LONG_WINDOW), oldest(LONG_WINDOW)));
+        // The previous row's neighbours are usually still the nearest, which prunes almost all
+        // other lags.
+        let mut alike = self.short_nearest;
+        alike.offer(&self.short[..(SHORT_WINDOW - 1).min(short.0)], 0);
         let next = |of: &Nearest, sums: &[f64], window: usize, (full, oldest): (usize, f64)| {
             let end = apart(window).end;
             let sum = |at: usize| {
@@ -172,28 +174,29 @@ impl Field {
                     .map(|places| places.map(sum)),
             )
         };
-        let mut shape = next(&self.shape, &self.short, SHORT, short);
-        let mut course = next(&self.course, &self.long, LONG, long);
+        let mut short_nearest = next(&self.short_nearest, &self.short, SHORT_WINDOW, short);
+        let mut long_nearest = next(&self.long_nearest, &self.long, LONG_WINDOW, long);
         let mut single = Nearest::within(
             alike.places().map(|places| places.map(|at| (past[at] - value).powi(2))),
         );
         let mut squares = [0.0; BLOCK];
-        // All that is done to a few places is done while they are at hand.
+        // Do all work on a block of lags while it is in the cache.
         for start in (0..known).step_by(BLOCK) {
             let block = start..known.min(start + BLOCK);
             let squares = &mut squares[..block.len()];
             for (square, old) in squares.iter_mut().zip(&past[block.clone()]) {
                 *square = (old - value) * (old - value);
             }
-            single.see(squares, start);
-            slide(&mut self.short, squares, past, &block, SHORT, short);
-            slide(&mut self.long, squares, past, &block, LONG, long);
-            shape.see_within(&self.short, &block, &apart(SHORT));
-            course.see_within(&self.long, &block, &apart(LONG));
+            single.offer(squares, start);
+            slide(&mut self.short, squares, past, &block, SHORT_WINDOW, short);
+            slide(&mut self.long, squares, past, &block, LONG_WINDOW, long);
+            short_nearest.offer_within(&self.short, &block, &apart(SHORT_WINDOW));
+            long_nearest.offer_within(&self.long, &block, &apart(LONG_WINDOW));
         }
-        (self.shape, self.course) = (shape, course);
-        let mut distances = [single.distance(), 0.0, shape.distance(), course.distance()];
-        // What came after the values that are most like those before this one?
+        (self.short_nearest, self.long_nearest) = (short_nearest, long_nearest);
+        let mut distances =
+            [single.distance(), 0.0, short_nearest.distance(), long_nearest.distance()];
+        // Predict this value from what followed the nearest neighbours of the values before it.
         if let Some(places) = alike.places() {
             let followed = places.map(|at| past[at]);
             distances[1] = (value - middle(followed, 4.0 * self.spread)).abs();
@@ -201,20 +204,20 @@ impl Field {
         self.from -= 1;
         self.past[self.from] = value;
         self.rows += 1;
-        if self.rows.is_multiple_of(REFRESH) {
+        if self.rows.is_multiple_of(RECOMPUTE_INTERVAL) {
             self.refresh();
         }
         self.judge(distances, threshold, quiet, start)
     }
 
-    /// Keeps a value within what can be reckoned with.
+    /// Clips a value to a numerically safe range.
     fn clip(&mut self, value: f64) -> f64 {
         let mut value = value;
         if self.rows >= 50 && self.spread > 0.0 {
             let most = 1e4 * self.spread;
             value = value.clamp(self.centre - most, self.centre + most);
         }
-        let weight = 1.0 / (self.rows + 1).min(u64::from(MEMORY)) as f64;
+        let weight = 1.0 / (self.rows + 1).min(u64::from(BASELINE_MEMORY)) as f64;
         self.centre += (value - self.centre) * weight;
         self.spread += ((value - self.centre).abs() - self.spread) * weight;
         value
@@ -223,12 +226,13 @@ impl Field {
     fn judge(&mut self, distances: [f64; 4], threshold: f64, quiet: u64, start: u64) -> Judgement {
         let floor = 1e-6 * self.spread + 1e-12 * self.centre.abs() + 1e-15;
         let row = self.rows - 1;
-        let scores = self.usual.iter().zip(distances).map(|(usual, it)| usual.score(it, floor));
+        let scores =
+            self.baselines.iter().zip(distances).map(|(baselines, it)| baselines.score(it, floor));
         let score = scores.sum::<f64>() / 4.0;
-        let begins = [0, SHORT, SHORT, LONG];
-        for ((usual, distance), begin) in self.usual.iter_mut().zip(distances).zip(begins) {
-            if row >= (begin + NEAREST) as u64 {
-                usual.learn(distance, MEMORY);
+        let begins = [0, SHORT_WINDOW, SHORT_WINDOW, LONG_WINDOW];
+        for ((baselines, distance), begin) in self.baselines.iter_mut().zip(distances).zip(begins) {
+            if row >= (begin + NEIGHBOURS) as u64 {
+                baselines.learn(distance, BASELINE_MEMORY);
             }
         }
         let is_quiet = self.last.is_some_and(|last| row - last <= quiet);
@@ -236,13 +240,13 @@ impl Field {
         if is_event {
             self.last = Some(row);
         }
-        Judgement { score, is_event, like: self.course.places().map(|places| places[0] + 1) }
+        Judgement { score, is_event, like: self.long_nearest.places().map(|places| places[0] + 1) }
     }
 
     fn refresh(&mut self) {
-        let known = (self.rows as usize).min(self.options.memory + LONG);
+        let known = (self.rows as usize).min(self.options.memory + LONG_WINDOW);
         let past = &self.past[self.from..self.from + known];
-        for (window, sums) in [(SHORT, &mut self.short), (LONG, &mut self.long)] {
+        for (window, sums) in [(SHORT_WINDOW, &mut self.short), (LONG_WINDOW, &mut self.long)] {
             let newest = &past[..window.min(known)];
             for (back, sum) in sums.iter_mut().enumerate() {
                 let Some(earlier) = past.get(back + 1..back + 1 + window) else { break };
@@ -254,7 +258,7 @@ impl Field {
 }
 
 /// The mean of three values; of the two that are closer to each other if all are far apart.
-fn middle(mut values: [f64; NEAREST], far: f64) -> f64 {
+fn middle(mut values: [f64; NEIGHBOURS], far: f64) -> f64 {
     values.sort_by(f64::total_cmp);
     let [low, middle, high] = values;
     match (high - low <= far, middle - low < high - middle) {
@@ -264,11 +268,11 @@ fn middle(mut values: [f64; NEAREST], far: f64) -> f64 {
     }
 }
 
-/// Places that are looked at together.
+/// Lags that are processed together.
 const BLOCK: usize = 128;
 
-/// Adds the newest squares of some places to the sums of a window, and takes away those that leave it. `full` says before
-/// which place it is full, and which value leaves.
+/// Slides the window sums of a block of lags: adds the newest squares and subtracts those that
+/// leave. `full` gives the lag below which the window is full, and the value that leaves.
 #[inline(always)]
 fn slide(
     sums: &mut [f64],
@@ -289,9 +293,9 @@ fn slide(
     }
 }
 
-/// The smallest values so far, with their places.
+/// The smallest distances so far, with their lags.
 #[derive(Clone, Copy, Debug)]
-struct Nearest([(f64, usize); NEAREST]);
+struct Nearest([(f64, usize); NEIGHBOURS]);
 
 impl Default for Nearest {
     fn default() -> Self {
@@ -300,18 +304,18 @@ impl Default for Nearest {
 }
 
 impl Nearest {
-    /// There are as many that are no larger than these.
-    fn within(known: Option<[f64; NEAREST]>) -> Self {
+    /// Starts with an upper bound: enough distances are no larger than the known ones.
+    fn within(known: Option<[f64; NEIGHBOURS]>) -> Self {
         let most = known.map_or(f64::INFINITY, |known| known.into_iter().fold(0.0, f64::max));
-        // They are summed up in another order here and there.
-        Self([((most * (1.0 + 1e-6)).next_up(), usize::MAX); NEAREST])
+        // The margin allows for sums that were added in another order.
+        Self([((most * (1.0 + 1e-6)).next_up(), usize::MAX); NEIGHBOURS])
     }
 
-    /// Looks at values from a place on.
+    /// Offers the distances from lag `start` on.
     #[inline(always)]
-    fn see(&mut self, values: &[f64], start: usize) {
-        // Most blocks have nothing near, which is seen at once.
-        if least(values) < self.0[NEAREST - 1].0 {
+    fn offer(&mut self, values: &[f64], start: usize) {
+        // Most blocks hold no near neighbour, which their minimum shows at once.
+        if minimum(values) < self.0[NEIGHBOURS - 1].0 {
             self.take(values, start);
         }
     }
@@ -319,53 +323,53 @@ impl Nearest {
     #[inline(always)]
     fn take(&mut self, values: &[f64], start: usize) {
         for (part, values) in values.chunks(8).enumerate() {
-            if least(values) >= self.0[NEAREST - 1].0 {
+            if minimum(values) >= self.0[NEIGHBOURS - 1].0 {
                 continue;
             }
             for (at, value) in values.iter().enumerate() {
-                if *value < self.0[NEAREST - 1].0 {
-                    self.0[NEAREST - 1] = (*value, start + 8 * part + at);
+                if *value < self.0[NEIGHBOURS - 1].0 {
+                    self.0[NEIGHBOURS - 1] = (*value, start + 8 * part + at);
                     self.0.sort_by(|one, other| one.0.total_cmp(&other.0));
                 }
             }
         }
     }
 
-    /// Looks at those of a block that lie in a range.
+    /// Offers the distances of a block that lie within a range.
     #[inline(always)]
-    fn see_within(&mut self, values: &[f64], block: &Range<usize>, range: &Range<usize>) {
+    fn offer_within(&mut self, values: &[f64], block: &Range<usize>, range: &Range<usize>) {
         let (start, end) = (block.start.max(range.start), block.end.min(range.end));
         if start < end {
-            self.see(&values[start..end], start);
+            self.offer(&values[start..end], start);
         }
     }
 
-    /// Where they are, if there are enough.
-    fn places(&self) -> Option<[usize; NEAREST]> {
+    /// The neighbours' lags, if there are enough.
+    fn places(&self) -> Option<[usize; NEIGHBOURS]> {
         let places = self.0.map(|(_, at)| at);
-        (places[NEAREST - 1] != usize::MAX).then_some(places)
+        (places[NEIGHBOURS - 1] != usize::MAX).then_some(places)
     }
 
-    /// How far they are, if there are enough.
+    /// The neighbours' distance, if there are enough.
     fn distance(&self) -> f64 {
-        let mean = self.0.iter().map(|(square, _)| square).sum::<f64>() / NEAREST as f64;
+        let mean = self.0.iter().map(|(square, _)| square).sum::<f64>() / NEIGHBOURS as f64;
         if self.places().is_some() { mean.max(0.0).sqrt() } else { 0.0 }
     }
 }
 
-/// The smallest of some values, several at a time.
+/// The minimum of some values, vectorised.
 #[inline(always)]
-fn least(values: &[f64]) -> f64 {
-    let mut least = [f64::INFINITY; 8];
+fn minimum(values: &[f64]) -> f64 {
+    let mut minimum = [f64::INFINITY; 8];
     let (eights, rest) = values.as_chunks::<8>();
     for eight in eights {
-        for (least, value) in least.iter_mut().zip(eight) {
-            *least = if *value < *least { *value } else { *least };
+        for (minimum, value) in minimum.iter_mut().zip(eight) {
+            *minimum = if *value < *minimum { *value } else { *minimum };
         }
     }
-    // Loops: what a closure does may end up as a function of its own, without the wide instructions.
+    // Plain loops: a closure may become a function of its own, compiled without SIMD.
     let mut all = f64::INFINITY;
-    for value in least {
+    for value in minimum {
         all = if value < all { value } else { all };
     }
     for value in rest {

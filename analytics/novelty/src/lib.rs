@@ -1,14 +1,14 @@
-//! Finds what is unlike everything before, without training.
+//! Online novelty detection in time series, without training.
 //!
-//! It uses nothing else of Tidewire. [`Field`] judges one value after the other, [`State`] all fields together, and [`Watch`]
-//! says what was found, from when to when.
+//! [`Field`] scores the values of one field, [`State`] all fields together, and [`Watch`] turns the
+//! scores into findings with a start and an end.
 
+mod baseline;
 mod field;
 mod quota;
 mod silence;
 mod state;
 mod stuck;
-mod usual;
 mod watch;
 
 pub use field::{Field, FieldOptions, Judgement};

@@ -1,46 +1,46 @@
-//! How unusual a value has to be, if there are to be so many false alarms a day.
+//! An adaptive threshold that aims at a given number of false alarms a day.
 
 use std::collections::VecDeque;
 
-/// Values that an alarm stands for: there is one among them at most.
-const BLOCK: u32 = 100;
+/// Values per block. A block counts as at most one alarm.
+const BLOCK_VALUES: u32 = 100;
 
-/// Blocks that are remembered, and those that are needed before they count.
-const BLOCKS: usize = 1000;
-const FEW: usize = 20;
+/// Blocks that are kept, and the number needed for an estimate.
+const MAX_BLOCKS: usize = 1000;
+const MIN_BLOCKS: usize = 20;
 
-/// The share of blocks whose scores tell how the highest ones fall off.
-const HIGH: f64 = 0.2;
+/// The share of blocks whose maxima are used to fit the tail.
+const TAIL_SHARE: f64 = 0.2;
 
-/// How far scores reach beyond the high ones on the average, as long as little is known, and how many blocks that is worth.
-const REACH: f64 = 0.3;
-const WORTH: f64 = 5.0;
+/// The prior for the tail's mean excess, and its weight in blocks.
+const PRIOR_EXCESS: f64 = 0.3;
+const PRIOR_BLOCKS: f64 = 5.0;
 
-/// Less is nothing to tell anybody of, unless more than so many alarms a day are allowed.
-const LEAST: (f64, f64) = (0.8, 0.3);
+/// The minimum threshold, which applies unless more than this many alarms a day are allowed.
+const MIN_THRESHOLD: (f64, f64) = (0.8, 0.3);
 
-/// So many times more high blocks than alarms are nothing special.
-const MANY: f64 = 10.0;
+/// Up to this many tail blocks per alarm, the initial threshold needs no correction.
+const TAIL_BLOCKS_PER_ALARM: f64 = 10.0;
 
-/// In a day of nanoseconds.
-const DAY: f64 = 86_400e9;
+const DAY_NS: f64 = 86_400e9;
 
-/// Learns which score is exceeded so many times a day.
+/// Estimates the score that is exceeded a given number of times a day.
 ///
-/// The highest scores of usual data fall off about evenly on this scale, so that few of them tell where rarer ones are.
+/// The block maxima of normal data have a roughly exponential tail on this scale, so a few of them
+/// predict the rarer ones.
 #[derive(Clone, Debug)]
 pub struct Quota {
     per_day: f64,
     first: f64,
     lasts: bool,
     limit: f64,
-    /// The highest score of each block, with the time when it began.
+    /// The maximum score of each block, with its start time.
     blocks: VecDeque<(i64, f64)>,
     rows: u32,
 }
 
 impl Quota {
-    /// For so many alarms a day. Until it knows more, `limit` counts.
+    /// Aims at `per_day` alarms. `limit` is the threshold until there is enough data.
     pub fn new(per_day: f64, limit: f64) -> Self {
         Self {
             per_day: per_day.max(1e-6),
@@ -52,12 +52,13 @@ impl Quota {
         }
     }
 
-    /// The same of something that chance has no many tries at: what lasts. Its first limit counts for longer.
+    /// The same for lasting conditions, whose scores are far from independent. The initial
+    /// threshold applies for longer.
     pub fn of_what_lasts(per_day: f64, limit: f64) -> Self {
         Self { lasts: true, ..Self::new(per_day, limit) }
     }
 
-    /// The score from which on there is an alarm now.
+    /// The current threshold.
     pub fn limit(&self) -> f64 {
         self.limit
     }
@@ -69,11 +70,11 @@ impl Quota {
             None => self.blocks.push_back((time, score)),
         }
         self.rows += 1;
-        if self.rows < BLOCK {
+        if self.rows < BLOCK_VALUES {
             return;
         }
         self.rows = 0;
-        if self.blocks.len() > BLOCKS {
+        if self.blocks.len() > MAX_BLOCKS {
             self.blocks.pop_front();
         }
         self.learn(time);
@@ -81,31 +82,33 @@ impl Quota {
 
     fn learn(&mut self, now: i64) {
         let Some((first, _)) = self.blocks.front() else { return };
-        let days = now.saturating_sub(*first) as f64 / DAY;
+        let days = now.saturating_sub(*first) as f64 / DAY_NS;
         if days <= 0.0 {
             return;
         }
-        if self.blocks.len() < FEW && self.lasts {
+        if self.blocks.len() < MIN_BLOCKS && self.lasts {
             return;
         }
-        if self.blocks.len() < FEW {
-            // Where thousands of values come in a second, chance has many tries from the beginning.
-            let high_a_day = self.blocks.len() as f64 * HIGH / days;
-            self.limit = self.first + REACH * (high_a_day / self.per_day / MANY).max(1.0).ln();
+        if self.blocks.len() < MIN_BLOCKS {
+            // At thousands of values a second, the initial threshold would be exceeded by chance.
+            let high_a_day = self.blocks.len() as f64 * TAIL_SHARE / days;
+            self.limit = self.first
+                + PRIOR_EXCESS * (high_a_day / self.per_day / TAIL_BLOCKS_PER_ALARM).max(1.0).ln();
             return;
         }
         let mut scores: Vec<f64> = self.blocks.iter().map(|(_, score)| *score).collect();
         scores.sort_by(f64::total_cmp);
         let count = scores.len() as f64;
-        let high = scores.len() - (count * HIGH) as usize;
+        let high = scores.len() - (count * TAIL_SHARE) as usize;
         let least = scores[high - 1];
         let beyond = || scores[high..].iter().map(|score| score - least);
-        // What was no false alarm must not count as one.
+        // Real anomalies must not count as false alarms.
         let most = 5.0 * beyond().nth((scores.len() - high) / 2).unwrap_or_default();
-        let sum: f64 = beyond().map(|score| score.min(most.max(REACH))).sum();
-        let reach = (sum + WORTH * REACH) / ((scores.len() - high) as f64 + WORTH);
+        let sum: f64 = beyond().map(|score| score.min(most.max(PRIOR_EXCESS))).sum();
+        let reach =
+            (sum + PRIOR_BLOCKS * PRIOR_EXCESS) / ((scores.len() - high) as f64 + PRIOR_BLOCKS);
         let high_a_day = (scores.len() - high) as f64 / days;
-        let floor = LEAST.0 * (LEAST.1 / self.per_day).min(1.0);
+        let floor = MIN_THRESHOLD.0 * (MIN_THRESHOLD.1 / self.per_day).min(1.0);
         self.limit = (least + reach * (high_a_day / self.per_day).ln()).max(floor);
     }
 }

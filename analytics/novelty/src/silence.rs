@@ -1,13 +1,13 @@
-//! Rows that no longer come.
+//! Detects a series that has stopped.
 
-/// So many rows tell how often they come.
-const FEW: u32 = 30;
+/// Rows needed to know the usual interval.
+const MIN_ROWS: u32 = 30;
 
-/// A pause so many times longer than the mean, and than the longest one before, is too long.
-const MEAN: f64 = 30.0;
-const LONGEST: f64 = 5.0;
+/// A pause is a silence if it exceeds the mean and the longest earlier interval by these factors.
+const MEAN_FACTOR: f64 = 30.0;
+const MAX_GAP_FACTOR: f64 = 5.0;
 
-/// Notices when rows stay away for much longer than they ever did.
+/// Detects a pause between rows that is much longer than any before.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Silence {
     last: Option<i64>,
@@ -17,18 +17,19 @@ pub struct Silence {
 }
 
 impl Silence {
-    /// How much too long a pause in ns is: from 1 on it is a silence.
+    /// Scores a pause in ns: 1 or more is a silence.
     pub fn score(&self, pause: i64) -> f64 {
-        let limit = (MEAN * self.mean).max(LONGEST * self.longest);
-        if self.count < FEW || limit <= 0.0 { 0.0 } else { pause as f64 / limit }
+        let limit = (MEAN_FACTOR * self.mean).max(MAX_GAP_FACTOR * self.longest);
+        if self.count < MIN_ROWS || limit <= 0.0 { 0.0 } else { pause as f64 / limit }
     }
 
-    /// Who sent the rows has left: the pause that follows is none.
+    /// Records that the source has left cleanly: the following pause is not a silence.
     pub fn leave(&mut self) {
         self.last = None;
     }
 
-    /// Takes the time of a row. Returns when the one before it was, and how much too long that is ago, if it is.
+    /// Takes the time of a row. If it ends a silence, returns the previous row's time and the
+    /// score.
     pub fn push(&mut self, time: i64) -> Option<(i64, f64)> {
         let last = self.last.replace(time)?;
         let pause = time.saturating_sub(last).max(0);

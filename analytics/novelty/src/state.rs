@@ -1,18 +1,18 @@
-//! All fields together: are they where they were?
+//! Detects a level shift of all fields together.
 
 use std::collections::VecDeque;
 
-/// Rows that are learned, and those that make a mean.
-const LEARN: usize = 400;
-const MEAN: usize = 10;
+/// Rows that form the baseline, and rows per moving mean.
+const BASELINE_ROWS: usize = 400;
+const MEAN_ROWS: usize = 10;
 
-/// Deviations from which on it is another state.
+/// Standard deviations from the baseline that count as another state.
 pub const THRESHOLD: f64 = 3.0;
 
-/// After so many rows the other state is the usual one, and is learned.
-const ACCEPT: u32 = 2000;
+/// After this many rows the other state becomes the new baseline.
+const RELEARN_ROWS: u32 = 2000;
 
-/// Watches where several fields are.
+/// Compares the level of several fields with their baseline.
 ///
 /// ```
 /// use tidewire_novelty::State;
@@ -27,48 +27,48 @@ pub struct State {
     rows: VecDeque<Vec<f64>>,
     means: Vec<Vec<f64>>,
     /// The mean and the deviation of each field.
-    usual: Option<Vec<(f64, f64)>>,
+    baseline: Option<Vec<(f64, f64)>>,
     away: u32,
     deviations: Vec<f64>,
 }
 
 impl State {
-    /// How many deviations all fields are away from the usual state, and whether that is another one. Rows that lack a value
-    /// change nothing.
+    /// Returns the distance of all fields from the baseline in standard deviations, and whether
+    /// that is another state. Rows with a missing value are ignored.
     pub fn push(&mut self, row: &[f64]) -> (f64, bool) {
         if row.iter().any(|value| !value.is_finite()) {
             return (0.0, self.away > 0);
         }
         self.rows.push_back(row.to_vec());
-        if self.rows.len() > MEAN {
+        if self.rows.len() > MEAN_ROWS {
             self.rows.pop_front();
         }
         let count = self.rows.len() as f64;
         let mean = |field: usize| self.rows.iter().map(|row| row[field]).sum::<f64>() / count;
         let means: Vec<f64> = (0..row.len()).map(mean).collect();
-        let Some(usual) = &self.usual else {
-            if self.rows.len() == MEAN {
+        let Some(baseline) = &self.baseline else {
+            if self.rows.len() == MEAN_ROWS {
                 self.means.push(means);
             }
-            if self.means.len() + MEAN > LEARN {
+            if self.means.len() + MEAN_ROWS > BASELINE_ROWS {
                 self.learn();
             }
             return (0.0, false);
         };
         let away =
-            means.iter().zip(usual).map(|(value, (mean, scale))| (value - mean).abs() / scale);
+            means.iter().zip(baseline).map(|(value, (mean, scale))| (value - mean).abs() / scale);
         self.deviations = away.collect();
         let squares: f64 = self.deviations.iter().map(|it| it * it).sum();
         let score = (squares / row.len().max(1) as f64).sqrt();
         let is_away = score > THRESHOLD;
         self.away = if is_away { self.away + 1 } else { 0 };
-        if self.away > ACCEPT {
-            (self.usual, self.away) = (None, 0);
+        if self.away > RELEARN_ROWS {
+            (self.baseline, self.away) = (None, 0);
         }
         (score, is_away)
     }
 
-    /// How many deviations each field was away with the last row.
+    /// Each field's distance from the baseline at the last row, in standard deviations.
     pub fn deviations(&self) -> &[f64] {
         &self.deviations
     }
@@ -76,11 +76,11 @@ impl State {
     fn learn(&mut self) {
         let rows = std::mem::take(&mut self.means);
         let count = rows.len() as f64;
-        let usual = (0..rows.first().map_or(0, Vec::len)).map(|field| {
+        let baseline = (0..rows.first().map_or(0, Vec::len)).map(|field| {
             let mean = rows.iter().map(|row| row[field]).sum::<f64>() / count;
             let variance = rows.iter().map(|row| (row[field] - mean).powi(2)).sum::<f64>() / count;
             (mean, variance.sqrt() + 1e-6 * mean.abs() + 1e-12)
         });
-        self.usual = Some(usual.collect());
+        self.baseline = Some(baseline.collect());
     }
 }

@@ -1,33 +1,33 @@
-//! Values that stay where they are.
+//! Detects stuck values.
 
-/// So many equal values are nothing yet.
-const FEW: u64 = 30;
+/// Shorter runs of equal values are ignored.
+const MIN_RUN: u64 = 30;
 
-/// So many times longer than ever before is too long.
-const TIMES: u64 = 5;
+/// A run is stuck if it exceeds the longest earlier one by this factor.
+const RUN_FACTOR: u64 = 5;
 
-/// Notices when a value stays the same for much longer than it ever did.
+/// Detects a value that stays the same for much longer than ever before.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Stuck {
     value: Option<f64>,
-    /// Equal values so far, and the most that there were before.
+    /// The current run of equal values, and the longest earlier one.
     run: u64,
     longest: u64,
-    /// Missing ones so far, and the most that there were before.
-    away: u64,
-    longest_away: u64,
-    /// Values that were others than the one before.
+    /// The current run of missing values, and the longest earlier one.
+    missing: u64,
+    longest_missing: u64,
+    /// How often the value has changed.
     changes: u64,
 }
 
 impl Stuck {
-    /// How much too long the value has been the same, or missing: from 1 on it is stuck.
+    /// Scores how long the value has been constant or missing: 1 or more is stuck.
     pub fn push(&mut self, value: f64) -> f64 {
         if !value.is_finite() {
-            self.away += 1;
+            self.missing += 1;
             return self.score();
         }
-        self.longest_away = self.longest_away.max(std::mem::take(&mut self.away));
+        self.longest_missing = self.longest_missing.max(std::mem::take(&mut self.missing));
         if self.value == Some(value) {
             self.run += 1;
         } else {
@@ -38,19 +38,19 @@ impl Stuck {
         self.score()
     }
 
-    /// Whether something has begun with the last value: another one than before, or none.
+    /// Whether the last value began a new run, of equal or of missing values.
     pub fn is_new(&self) -> bool {
-        self.run == 1 && self.away == 0 || self.away == 1
+        self.run == 1 && self.missing == 0 || self.missing == 1
     }
 
     fn score(&self) -> f64 {
         // A switch may rest as long as it likes.
-        let moves = self.changes >= FEW;
-        let (run, longest) = match self.away {
+        let moves = self.changes >= MIN_RUN;
+        let (run, longest) = match self.missing {
             0 => (self.run, self.longest),
-            away => (away, self.longest_away),
+            missing => (missing, self.longest_missing),
         };
-        if moves { run as f64 / FEW.max(TIMES * longest) as f64 } else { 0.0 }
+        if moves { run as f64 / MIN_RUN.max(RUN_FACTOR * longest) as f64 } else { 0.0 }
     }
 }
 

@@ -1,4 +1,4 @@
-//! The fields of a table together: what is found, from when to when.
+//! Runs all detectors on the fields of a table, and turns their scores into findings.
 
 use std::collections::VecDeque;
 
@@ -8,18 +8,17 @@ use crate::silence::Silence;
 use crate::state::{self, State};
 use crate::stuck::Stuck;
 
-/// A state is judged where so many fields tell of one machine.
-const TOGETHER: usize = 3;
+/// The number of fields from which their joint state is scored.
+const MIN_STATE_FIELDS: usize = 3;
 
-/// Usual rows that end what was found.
-const CALM: u32 = 10;
+/// Normal rows that close a finding.
+const CLOSE_AFTER_ROWS: u32 = 10;
 
-/// What was found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Kind {
     /// Values of a field that are unlike all before them.
     Event,
-    /// All fields, taken together, are elsewhere than in the beginning.
+    /// All fields together have shifted from their baseline.
     State,
     /// A value that no longer moves.
     Stuck,
@@ -27,39 +26,38 @@ pub enum Kind {
     Silent,
 }
 
-/// Something unusual, from its first row to its last one.
+/// An anomaly, from its first row to its last.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Finding {
-    /// What it is.
     pub kind: Kind,
     /// Time of the first row, as it was given.
     pub start: i64,
     /// Time of the last one.
     pub end: i64,
-    /// Time of the most unusual one.
+    /// Time of the highest score.
     pub peak: i64,
-    /// How unusual that is. 1 is the limit.
+    /// The highest score; the threshold is 1.
     pub score: f64,
-    /// The places of the fields that stand out there, the most unusual one first.
+    /// Indices of the contributing fields, the highest score first.
     pub fields: Vec<usize>,
-    /// Of an event: what was most like it before.
+    /// For an event: its nearest earlier neighbour.
     pub like: Option<Likeness>,
 }
 
-/// The last 24 values of a field, and those before that were most like them.
+/// The last 24 values of a field, and their nearest earlier neighbour.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Likeness {
-    /// Time of the last of those before, as it was given.
+    /// Time of the neighbour's last value, as it was given.
     pub time: i64,
-    /// Those before, the oldest first.
+    /// The neighbour's values, oldest first.
     pub then: Vec<f64>,
-    /// The last ones, in the same way.
+    /// The last values, oldest first.
     pub now: Vec<f64>,
 }
 
-/// Something that may still go on.
+/// A finding that is still open.
 #[derive(Clone, Debug)]
-struct Open {
+struct OpenFinding {
     finding: Finding,
     calm: u32,
     /// It has begun with the last row.
@@ -83,58 +81,56 @@ struct Open {
 /// ```
 #[derive(Clone, Debug)]
 pub struct Watch {
-    fields: Vec<One>,
+    fields: Vec<FieldDetectors>,
     state: Option<State>,
-    away: Option<Open>,
-    /// For the state.
+    away: Option<OpenFinding>,
+    /// The adaptive threshold of the joint state.
     quota: Option<Quota>,
-    /// The score from which on it counts. What goes on is judged as when it began.
+    /// The threshold of the joint state. An open finding keeps the one that it began with.
     limit: f64,
     silence: Silence,
     memory: usize,
-    /// Room for what is known of rows, by field.
-    looks: Vec<Look>,
+    /// Scratch space for the scores of a batch, by field.
+    field_scores: Vec<FieldScore>,
 }
 
-/// One field.
 #[derive(Clone, Debug)]
-struct One {
+struct FieldDetectors {
     field: Field,
     quota: Option<Quota>,
-    /// Times of the values that are remembered, the newest first.
+    /// Times of the values in the history, newest first.
     times: VecDeque<i64>,
-    event: Option<Open>,
+    event: Option<OpenFinding>,
     stuck: Stuck,
-    /// Since when it has the value that it has.
+    /// When the value last changed.
     since: i64,
-    still: Option<Open>,
+    still: Option<OpenFinding>,
 }
 
-/// What one value says.
 #[derive(Clone, Debug)]
-struct Look {
+struct FieldScore {
     score: f64,
     is_event: bool,
     like: Option<Likeness>,
-    /// How much too long it has stayed the same.
+    /// The score of [`Stuck`].
     stuck: f64,
     since: i64,
 }
 
-impl One {
-    fn look(&mut self, time: i64, value: f64, memory: usize) -> Look {
-        let judged = self.field.push(value);
-        let score = judged.score / self.field.threshold();
+impl FieldDetectors {
+    fn score_value(&mut self, time: i64, value: f64, memory: usize) -> FieldScore {
+        let scored = self.field.push(value);
+        let score = scored.score / self.field.threshold();
         if value.is_finite() {
             self.times.truncate(memory);
             self.times.push_front(time);
             if let Some(quota) = &mut self.quota {
-                quota.push(time, judged.score);
+                quota.push(time, scored.score);
                 self.field.set_threshold(quota.limit());
             }
         }
-        let stands_out = judged.is_event || score >= 1.0;
-        let like = judged.like.filter(|_| stands_out).and_then(|ago| {
+        let stands_out = scored.is_event || score >= 1.0;
+        let like = scored.like.filter(|_| stands_out).and_then(|ago| {
             let (then, now) = (self.field.stretch(ago), self.field.stretch(0));
             Some(Likeness { time: *self.times.get(ago)?, then, now })
         });
@@ -142,29 +138,29 @@ impl One {
         if self.stuck.is_new() {
             self.since = time;
         }
-        Look { score, is_event: judged.is_event, like, stuck, since: self.since }
+        FieldScore { score, is_event: scored.is_event, like, stuck, since: self.since }
     }
 }
 
 impl Watch {
-    /// For rows of so many fields.
+    /// Creates detectors for rows of this many fields.
     pub fn new(fields: usize, options: FieldOptions) -> Self {
         let (field, stuck) = (Field::new(options), Stuck::default());
         let (quota, times) = (None, VecDeque::new());
-        let one = One { field, quota, times, event: None, stuck, since: 0, still: None };
+        let one = FieldDetectors { field, quota, times, event: None, stuck, since: 0, still: None };
         Self {
             fields: vec![one; fields],
-            state: (fields >= TOGETHER).then(State::default),
+            state: (fields >= MIN_STATE_FIELDS).then(State::default),
             away: None,
             quota: None,
             limit: 1.0,
             silence: Silence::default(),
             memory: options.memory + 24,
-            looks: Vec::new(),
+            field_scores: Vec::new(),
         }
     }
 
-    /// Lets it learn from when on values are events, so that about so many a day are false alarms, of all fields together.
+    /// Adapts the thresholds to about `per_day` false alarms a day, over all fields together.
     #[must_use]
     pub fn with_alarms(mut self, per_day: f64) -> Self {
         let kinds = self.fields.len() + usize::from(self.state.is_some());
@@ -176,56 +172,57 @@ impl Watch {
         self
     }
 
-    /// Looks at the next row and returns what has ended before it. Missing values are NaN.
+    /// Scores the next row, and returns the findings that ended before it. Missing values are NaN.
     pub fn push(&mut self, time: i64, row: &[f64]) -> Vec<Finding> {
         let mut all = Vec::new();
         self.push_all(&[(time, row)], |_, ended, _| all = ended);
         all
     }
 
-    /// Looks at several rows, as [`push`](Self::push) does one after the other. Where there are many fields this costs less,
-    /// since all rows are compared with a field's past while that is at hand.
+    /// Scores several rows, with the same result as [`push`](Self::push) on each. With many fields
+    /// this is faster, since a field's history stays in the cache for all rows.
     ///
-    /// Calls `each` after each row with its place, what has ended before it, and this watch for what has
-    /// [begun](Self::begun) with it.
+    /// Calls `each` after each row with its index, the findings that ended before it, and this
+    /// watch, to read those that have [begun](Self::begun).
     pub fn push_all<Row: AsRef<[f64]>>(
         &mut self,
         rows: &[(i64, Row)],
         mut each: impl FnMut(usize, Vec<Finding>, &Self),
     ) {
-        let mut looks = std::mem::take(&mut self.looks);
-        looks.clear();
+        let mut field_scores = std::mem::take(&mut self.field_scores);
+        field_scores.clear();
         for (at, one) in self.fields.iter_mut().enumerate() {
             let values = rows.iter().map(|(time, row)| (*time, row.as_ref().get(at).copied()));
-            looks.extend(
-                values.map(|(time, value)| one.look(time, value.unwrap_or(f64::NAN), self.memory)),
-            );
+            field_scores.extend(values.map(|(time, value)| {
+                one.score_value(time, value.unwrap_or(f64::NAN), self.memory)
+            }));
         }
         for (at, (time, row)) in rows.iter().enumerate() {
-            let own = looks.iter_mut().skip(at).step_by(rows.len());
+            let own = field_scores.iter_mut().skip(at).step_by(rows.len());
             let ended = self.take(*time, row.as_ref(), own);
             each(at, ended, self);
         }
-        self.looks = looks;
+        self.field_scores = field_scores;
     }
 
-    /// Takes in a row of which each field is judged.
+    /// Takes a row whose fields have been scored.
     fn take<'a>(
         &mut self,
         time: i64,
         row: &[f64],
-        looks: impl Iterator<Item = &'a mut Look>,
+        field_scores: impl Iterator<Item = &'a mut FieldScore>,
     ) -> Vec<Finding> {
         let mut ended = Vec::new();
         if let Some((start, score)) = self.silence.push(time) {
             let (kind, fields) = (Kind::Silent, (0..self.fields.len()).collect());
             ended.push(Finding { kind, start, end: time, peak: time, score, fields, like: None });
         }
-        for (at, (one, look)) in self.fields.iter_mut().zip(looks).enumerate() {
-            let Look { score, is_event, ref mut like, stuck, since } = *look;
-            let now = Now { start: time, time, score, begins: is_event, like: like.take() };
+        for (at, (one, score_value)) in self.fields.iter_mut().zip(field_scores).enumerate() {
+            let FieldScore { score, is_event, ref mut like, stuck, since } = *score_value;
+            let now = Observation { start: time, time, score, begins: is_event, like: like.take() };
             ended.extend(now.follow(&mut one.event, Kind::Event, || vec![at]));
-            let now = Now { start: since, time, score: stuck, begins: stuck >= 1.0, like: None };
+            let now =
+                Observation { start: since, time, score: stuck, begins: stuck >= 1.0, like: None };
             ended.extend(now.follow(&mut one.still, Kind::Stuck, || vec![at]));
         }
         if let Some(state) = &mut self.state {
@@ -233,45 +230,45 @@ impl Watch {
             let mut score = score / state::THRESHOLD;
             if let Some(quota) = &mut self.quota {
                 if self.away.is_none() {
-                    // It is never lower than what it is without.
+                    // The adaptive threshold is never below the fixed one.
                     self.limit = quota.limit().max(1.0);
                 }
                 quota.push(time, score);
                 score /= self.limit;
             }
             let is_away = is_away && score >= 1.0;
-            let now = Now { start: time, time, score, begins: is_away, like: None };
+            let now = Observation { start: time, time, score, begins: is_away, like: None };
             ended.extend(
-                now.follow(&mut self.away, Kind::State, || outstanding(state.deviations())),
+                now.follow(&mut self.away, Kind::State, || contributing_fields(state.deviations())),
             );
         }
         ended
     }
 
-    /// How much too long it is that no row has come, in ns: from 1 on it is a silence.
+    /// Scores a pause without rows, in ns: 1 or more is a silence.
     pub fn silence(&self, pause: i64) -> f64 {
         self.silence.score(pause)
     }
 
-    /// Who sent the rows has left properly: that is no silence.
+    /// Records that the source has left cleanly: the following pause is not a silence.
     pub fn leave(&mut self) {
         self.silence.leave();
     }
 
-    /// What has begun with the last row, and goes on.
+    /// The findings that opened with the last row.
     pub fn begun(&self) -> impl Iterator<Item = &Finding> {
         let fields = self.fields.iter().flat_map(|one| [&one.event, &one.still]);
         let open = fields.chain([&self.away]).flatten();
         open.filter(|open| open.is_new).map(|open| &open.finding)
     }
 
-    /// Whether something goes on.
+    /// Whether a finding is open.
     pub fn is_busy(&self) -> bool {
         self.away.is_some()
             || self.fields.iter().any(|one| one.event.is_some() || one.still.is_some())
     }
 
-    /// What had not ended with the last row.
+    /// Closes and returns the open findings.
     pub fn end(&mut self) -> Vec<Finding> {
         let fields = self.fields.iter_mut().flat_map(|one| [&mut one.event, &mut one.still]);
         let open = fields.chain([&mut self.away]).filter_map(Option::take);
@@ -280,7 +277,7 @@ impl Watch {
 }
 
 /// The fields that are at least half as far away as the first one.
-fn outstanding(deviations: &[f64]) -> Vec<usize> {
+fn contributing_fields(deviations: &[f64]) -> Vec<usize> {
     let mut fields: Vec<usize> = (0..deviations.len()).collect();
     fields.sort_by(|one, other| deviations[*other].total_cmp(&deviations[*one]));
     let least = fields.first().map_or(0.0, |first| deviations[*first] / 2.0);
@@ -288,9 +285,9 @@ fn outstanding(deviations: &[f64]) -> Vec<usize> {
     fields
 }
 
-/// What a row says of something.
-struct Now {
-    /// When it began, if it begins now.
+/// One detector's result for a row.
+struct Observation {
+    /// The start of the finding, if one opens now.
     start: i64,
     time: i64,
     score: f64,
@@ -298,11 +295,11 @@ struct Now {
     like: Option<Likeness>,
 }
 
-impl Now {
-    /// Begins a finding, or has it go on, or returns it after some usual rows.
+impl Observation {
+    /// Opens or extends a finding, or returns it after enough normal rows.
     fn follow(
         self,
-        open: &mut Option<Open>,
+        open: &mut Option<OpenFinding>,
         kind: Kind,
         fields: impl FnOnce() -> Vec<usize>,
     ) -> Option<Finding> {
@@ -311,14 +308,18 @@ impl Now {
             if begins {
                 let fields = fields();
                 let finding = Finding { kind, start, end: time, peak: time, score, fields, like };
-                *open = Some(Open { finding, calm: 0, is_new: true });
+                *open = Some(OpenFinding { finding, calm: 0, is_new: true });
             }
             return None;
         };
         own.is_new = false;
         if score < 1.0 {
             own.calm += 1;
-            return if own.calm < CALM { None } else { open.take().map(|open| open.finding) };
+            return if own.calm < CLOSE_AFTER_ROWS {
+                None
+            } else {
+                open.take().map(|open| open.finding)
+            };
         }
         (own.finding.end, own.calm) = (time, 0);
         if score > own.finding.score {

@@ -77,15 +77,15 @@ fn rows_together_say_what_they_say_one_by_one() {
         .collect();
     let watch =
         Watch::new(4, FieldOptions { memory: 1000, ..FieldOptions::default() }).with_alarms(10.0);
-    type Told = (usize, Vec<Finding>, Vec<Finding>, bool);
-    let told = |at, ended, watch: &Watch| -> Told {
+    type Step = (usize, Vec<Finding>, Vec<Finding>, bool);
+    let steps = |at, ended, watch: &Watch| -> Step {
         (at, ended, watch.begun().cloned().collect(), watch.is_busy())
     };
     let mut one = watch.clone();
-    let alone: Vec<Told> = rows
+    let alone: Vec<Step> = rows
         .iter()
         .enumerate()
-        .map(|(at, (time, row))| told(at, one.push(*time, row), &one))
+        .map(|(at, (time, row))| steps(at, one.push(*time, row), &one))
         .collect();
     let found: HashSet<Kind> =
         alone.iter().flat_map(|(_, ended, ..)| ended).map(|it| it.kind).collect();
@@ -93,7 +93,7 @@ fn rows_together_say_what_they_say_one_by_one() {
     for together in [2, 7, 64] {
         let (mut watch, mut all, mut before) = (watch.clone(), Vec::new(), 0);
         for some in rows.chunks(together) {
-            watch.push_all(some, |at, ended, watch| all.push(told(before + at, ended, watch)));
+            watch.push_all(some, |at, ended, watch| all.push(steps(before + at, ended, watch)));
             before += some.len();
         }
         assert!(all == alone, "{together} together");

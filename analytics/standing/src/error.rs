@@ -1,17 +1,17 @@
-//! What can go wrong.
+//! Errors of continuous queries.
 
 use tidewire_bus::BusError;
 use tidewire_query::QueryError;
 
-/// Why a statement cannot be answered as time goes on.
+/// Why a continuous query cannot run.
 #[derive(Debug, thiserror::Error)]
 pub enum StandingError {
     /// The statement is wrong, or the recording cannot be read.
     #[error(transparent)]
     Query(#[from] QueryError),
-    /// Two rows cannot be told apart where they are kept.
+    /// Two result rows have the same time and tags, so that one would overwrite the other.
     #[error(
-        "several rows of one time have the same texts, so that only the last one would be kept: group by what tells them apart, or select it as text, such as CAST(number AS VARCHAR) AS number"
+        "several rows of one time have the same tags, so that only the last one would be kept: group by what distinguishes them, or select it as text, such as CAST(number AS VARCHAR) AS number"
     )]
     Same,
     /// The bus refused a writer.

@@ -1,13 +1,17 @@
-//! SQL whose answer goes on: windows of a recording that is being written, as they become complete.
+//! Continuous SQL queries: emits the windows of a recording that is being written, as they become
+//! complete.
 //!
-//! [`run`] asks the recording again and again, each time about the windows that are new. A row that comes late changes the
-//! answer of its window, which is then told again. In the end they are the rows that the same statement gives over the whole
-//! recording.
+//! [`run`] queries the recording periodically for the new windows. A late row changes the result of
+//! its window, which is then emitted again. The final rows equal those of the same statement over
+//! the whole recording.
 
-mod answer;
+mod deprecated;
+mod emitted;
 mod error;
 mod run;
 
-pub use answer::{Answer, Row};
+#[allow(deprecated)]
+pub use deprecated::*;
+pub use emitted::{EmittedRows, Row};
 pub use error::StandingError;
 pub use run::{Options, Stats, ago, run};

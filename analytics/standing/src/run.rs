@@ -1,4 +1,4 @@
-//! Asking again and again.
+//! The polling loop of a continuous query.
 
 use std::collections::HashSet;
 use std::path::PathBuf;
@@ -13,54 +13,53 @@ use tidewire_query::{Engine, QueryError, Standing};
 use tidewire_types::line::{self, Cell, Scalar, write_tags};
 
 use crate::StandingError;
-use crate::answer::{Answer, Row};
+use crate::emitted::{EmittedRows, Row};
 
-/// Pause between two questions.
-const TICK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Where nothing new comes for so long, the last windows count as complete.
-const IDLE: Duration = Duration::from_secs(5);
+/// After this long without new rows, the last windows count as complete.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A session may last so long, and what came so much earlier in other tables is found.
+/// The longest session, and how far back joins look in other tables.
 const HOUR: i64 = 3_600_000_000_000;
 
 const SECOND: i64 = 1_000_000_000;
 
-/// Rows that are read at once, about, while it catches up.
-const READ: u64 = 2_000_000;
+/// Approximate input rows per query while catching up.
+const CATCH_UP_ROWS: u64 = 2_000_000;
 
-/// Where an answer has fewer rows than the first, more time is read at once, and less where it has more than the second.
-const MANY: usize = 10_000;
-const MOST: usize = 100_000;
+/// The time range per query grows while results have fewer rows than the first, and shrinks when
+/// they have more than the second.
+const MIN_RESULT_ROWS: usize = 10_000;
+const MAX_RESULT_ROWS: usize = 100_000;
 
-/// What to ask.
+/// A continuous query and its input and output.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The statement.
     pub sql: String,
     /// Folder of the recording. Another process writes it, and may begin later.
     pub dir: PathBuf,
-    /// Topic for the rows, each as a line: a recorder keeps them in a table of that name.
+    /// Topic for the result rows, each as a line: a recorder stores them in a table of that name.
     pub output: Option<String>,
-    /// How late a row may come, and still change the answer.
+    /// Allowed lateness: how late a row may arrive and still change the result.
     pub late: Duration,
     /// The recording begins in the middle: windows that began before it are left out.
     pub begins: bool,
-    /// Only windows from this time on, ns since the Unix epoch. `None`: go on behind the rows that the recording has of
-    /// `output`, else from its beginning.
+    /// Only windows from this time on, ns since the Unix epoch. `None`: resume after the rows that
+    /// the recording has of `output`, else from its beginning.
     pub since: Option<i64>,
 }
 
-/// What has been done so far; readable meanwhile.
+/// Counters that can be read while the query runs.
 #[derive(Debug)]
 pub struct Stats {
-    /// The recording has what is asked for.
+    /// The recording has the queried tables.
     pub ready: AtomicBool,
-    /// Rows told, and those of them that had been told with other values.
+    /// Rows emitted.
     pub rows: AtomicU64,
-    /// The same of late ones.
+    /// Rows emitted again with other values, because of late data.
     pub again: AtomicU64,
-    /// Rows that the bus did not take.
+    /// Rows that the bus refused.
     pub refused: AtomicU64,
     /// Windows before this time are complete, ns since the Unix epoch.
     pub until: AtomicI64,
@@ -82,16 +81,17 @@ impl Default for Stats {
     }
 }
 
-/// Asks until `stop` is set. `tell` hears of each row that is new.
+/// Runs the query until `stop` is set. Calls `emit` for each new or updated row.
 ///
 /// # Errors
-/// The statement is wrong, or its answer cannot go on. Where the recording or a table is not there yet, it waits.
+/// The statement is invalid, or cannot run continuously. If the recording or a table does not exist
+/// yet, it waits.
 pub fn run(
     options: &Options,
     participant: Option<&Participant>,
     stop: &AtomicBool,
     stats: &Stats,
-    mut tell: impl FnMut(&Row),
+    mut emit: impl FnMut(&Row),
 ) -> Result<(), StandingError> {
     let writer = match (participant, &options.output) {
         (Some(participant), Some(topic)) => {
@@ -101,15 +101,15 @@ pub fn run(
     };
     let Some((engine, standing)) = open(options, stop, stats)? else { return Ok(()) };
     stats.ready.store(true, Relaxed);
-    let mut work = Work::new(options, engine, standing)?;
+    let mut runner = Runner::new(options, engine, standing)?;
     while !stop.load(Relaxed) {
-        let mut new = work.turn()?;
-        if let Some(until) = work.done {
+        let mut new = runner.poll()?;
+        if let Some(until) = runner.done {
             stats.until.store(until, Relaxed);
         }
         new.sort_by_key(|row| row.time);
         for row in &new {
-            tell(row);
+            emit(row);
             stats.rows.fetch_add(1, Relaxed);
             stats.again.fetch_add(u64::from(row.again), Relaxed);
             if let Some(writer) = &writer
@@ -119,15 +119,15 @@ pub fn run(
                 tracing::warn!(%error, "a row was not published");
             }
         }
-        let until = Instant::now() + work.pause;
+        let until = Instant::now() + runner.pause;
         while !stop.load(Relaxed) && Instant::now() < until {
-            std::thread::sleep(TICK.min(work.pause));
+            std::thread::sleep(POLL_INTERVAL.min(runner.pause));
         }
     }
     Ok(())
 }
 
-/// Waits for the recording, and for the tables that are asked for.
+/// Waits for the recording and the queried tables.
 fn open(
     options: &Options,
     stop: &AtomicBool,
@@ -152,75 +152,76 @@ fn open(
                 *stats.waits.lock().unwrap_or_else(PoisonError::into_inner) = error.to_string()
             }
         }
-        std::thread::sleep(TICK);
+        std::thread::sleep(POLL_INTERVAL);
     }
     Ok(None)
 }
 
-struct Work {
+struct Runner {
     engine: Engine,
     standing: Standing,
-    answer: Answer,
+    emitted: EmittedRows,
     late: i64,
-    /// Rows are kept, so that those of one time must differ in their keys.
+    /// Result rows are stored, so those of one time must differ in their keys.
     is_kept: bool,
     /// Windows that began before the first row are left out.
     begins: bool,
-    /// Nothing before this time is asked for any more.
+    /// Nothing before this time is queried any more.
     from: Option<i64>,
     /// Windows before this time are complete.
     done: Option<i64>,
-    /// How much time is read at once.
-    piece: i64,
-    /// The newest time there is, and when it came.
+    /// The time range that one query reads.
+    step: i64,
+    /// The newest timestamp in the data, and when it was first seen.
     newest: Option<(i64, Instant)>,
-    /// How long to wait before the next question.
+    /// How long to wait before the next query.
     pause: Duration,
 }
 
-impl Work {
+impl Runner {
     fn new(options: &Options, engine: Engine, standing: Standing) -> Result<Self, StandingError> {
         let late = i64::try_from(options.late.as_nanos()).unwrap_or(i64::MAX);
         let late = if standing.pause.is_some() { late.max(HOUR) } else { late };
         let mut own = Self {
             engine,
             standing,
-            answer: Answer::default(),
+            emitted: EmittedRows::default(),
             late,
             is_kept: options.output.is_some(),
             begins: options.begins,
             from: options.since,
             done: None,
-            piece: HOUR,
+            step: HOUR,
             newest: None,
-            pause: TICK,
+            pause: POLL_INTERVAL,
         };
         if let (None, Some(output), false) = (own.from, &options.output, options.begins) {
-            // It goes on where it ended, a little earlier: rows may have come late.
-            let last = own.one(&format!("SELECT max(time) FROM {}", quoted(output)));
+            // Resume a little before the last stored row: data may have come late.
+            let last = own.query_time(&format!("SELECT max(time) FROM {}", quoted(output)));
             let before = own.late.saturating_add(own.standing.size);
             own.from = last.unwrap_or_default().map(|last| last.saturating_sub(before));
         }
         Ok(own)
     }
 
-    /// One time that a statement gives.
-    fn one(&self, sql: &str) -> Result<Option<i64>, QueryError> {
+    /// Runs a statement that returns one timestamp.
+    fn query_time(&self, sql: &str) -> Result<Option<i64>, QueryError> {
         let sql = format!("SELECT CAST(t AS BIGINT) AS t FROM ({sql}) AS own(t)");
         Ok(self.engine.sql_blocking(&sql)?.value(0, "t").and_then(|time| time.as_i64()))
     }
 
-    /// Asks for what is complete now.
-    fn turn(&mut self) -> Result<Vec<Row>, StandingError> {
+    /// Queries the windows that are complete now.
+    fn poll(&mut self) -> Result<Vec<Row>, StandingError> {
         let begun = Instant::now();
-        let new = self.ask();
-        // Where a question takes long, there are fewer.
-        self.pause = if self.pause.is_zero() { self.pause } else { TICK.max(4 * begun.elapsed()) };
+        let new = self.query_windows();
+        // Slow queries are run less often.
+        self.pause =
+            if self.pause.is_zero() { self.pause } else { POLL_INTERVAL.max(4 * begun.elapsed()) };
         new
     }
 
-    fn ask(&mut self) -> Result<Vec<Row>, StandingError> {
-        self.pause = TICK;
+    fn query_windows(&mut self) -> Result<Vec<Row>, StandingError> {
+        self.pause = POLL_INTERVAL;
         let table = quoted(&self.standing.table);
         // A sample whose clock is far ahead must not end all windows before it.
         let soon = literal(now_ns().saturating_add(self.late.min(HOUR)));
@@ -231,45 +232,46 @@ impl Work {
             format!("time > {} AND ", literal(after))
         };
         if let Some(newest) =
-            self.one(&format!("SELECT max(time) FROM {table} WHERE {after}time < {soon}"))?
+            self.query_time(&format!("SELECT max(time) FROM {table} WHERE {after}time < {soon}"))?
         {
             self.newest = Some((newest, Instant::now()));
         }
         let Some((newest, since)) = self.newest else { return Ok(Vec::new()) };
         let window = self.standing.size.saturating_add(self.standing.pause.unwrap_or(0));
-        let is_idle = since.elapsed() >= IDLE;
+        let is_idle = since.elapsed() >= IDLE_TIMEOUT;
         let end = newest.saturating_add(if is_idle { window } else { 0 }).saturating_add(1);
         let before = self.late.saturating_add(window);
         let first = match (self.done, self.from) {
             (Some(done), from) => done.saturating_sub(before).max(from.unwrap_or(i64::MIN)),
             (None, Some(from)) => from,
             (None, None) => {
-                let first = self.one(&format!("SELECT min(time) FROM {table}"))?.unwrap_or(newest);
+                let first =
+                    self.query_time(&format!("SELECT min(time) FROM {table}"))?.unwrap_or(newest);
                 // Rows that are late may still come before the first one.
                 if self.begins { first } else { first.saturating_sub(before) }
             }
         };
         // A long recording is read piece by piece.
-        let mut until = end.min(first.saturating_add(before).saturating_add(self.piece));
-        while until < end && self.piece > SECOND {
+        let mut until = end.min(first.saturating_add(before).saturating_add(self.step));
+        while until < end && self.step > SECOND {
             let range = format!("time >= {} AND time < {}", literal(first), literal(until));
             let rows = self
                 .engine
                 .sql_blocking(&format!("SELECT count(*) AS n FROM {table} WHERE {range}"))?;
-            if rows.value(0, "n").and_then(|rows| rows.as_u64()).unwrap_or(0) <= READ {
+            if rows.value(0, "n").and_then(|rows| rows.as_u64()).unwrap_or(0) <= CATCH_UP_ROWS {
                 break;
             }
-            self.piece /= 4;
-            until = end.min(first.saturating_add(before).saturating_add(self.piece));
+            self.step /= 4;
+            until = end.min(first.saturating_add(before).saturating_add(self.step));
         }
         let mut found = self.engine.stretch(&self.standing, first, until, HOUR)?;
         found.retain(|row| {
             row.time >= first && row.time.saturating_add(self.standing.size) <= until
         });
-        self.piece = match found.len() {
-            ..MANY => self.piece.saturating_mul(2),
-            MANY..MOST => self.piece,
-            _ => (self.piece / 2).max(1),
+        self.step = match found.len() {
+            ..MIN_RESULT_ROWS => self.step.saturating_mul(2),
+            MIN_RESULT_ROWS..MAX_RESULT_ROWS => self.step,
+            _ => (self.step / 2).max(1),
         };
         (self.from, self.done) = (Some(first), Some(until));
         if until < end {
@@ -278,12 +280,12 @@ impl Work {
                 // There may be years without a row.
                 let next =
                     format!("SELECT min(time) FROM {table} WHERE time >= {}", literal(until));
-                let next = self.one(&next)?.unwrap_or(until).saturating_sub(window);
+                let next = self.query_time(&next)?.unwrap_or(until).saturating_sub(window);
                 self.done = Some(next.clamp(until, end));
             }
         }
-        let new = self.answer.take(&self.standing, found);
-        self.answer.forget(first);
+        let new = self.emitted.take(&self.standing, found);
+        self.emitted.forget(first);
         let mut seen = HashSet::new();
         let is_new = |row: &Row| seen.insert((row.time, format!("{:?}", row.keys)));
         if self.is_kept && !new.iter().all(is_new) {
@@ -293,17 +295,17 @@ impl Work {
     }
 }
 
-/// A name in a statement.
+/// Quotes a SQL identifier.
 fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
-/// A time in a statement.
+/// Formats a SQL timestamp literal.
 fn literal(ns: i64) -> String {
     format!("to_timestamp_nanos({ns})")
 }
 
-/// A row as a line: what tells it from others are tags.
+/// Publishes a row as a line, with its keys as tags.
 fn publish(writer: &Writer<line::Row>, row: &Row) -> Result<(), String> {
     let text = |value: &Value| match value {
         Value::Null => None,
@@ -333,14 +335,14 @@ fn publish(writer: &Writer<line::Row>, row: &Row) -> Result<(), String> {
     });
     let mut fields: Vec<Cell> = fields.collect();
     if fields.is_empty() {
-        // A row of a table has a field.
+        // A row of a table needs at least one field.
         fields.push(Cell { name: "rows".into(), value: Scalar::Integer(1) });
     }
     let line = line::Row { point, tags, fields };
     writer.write_at(&line, row.time).map_err(|error| error.to_string())
 }
 
-/// A time so long ago.
+/// The time that lies `since` in the past, in ns since the Unix epoch.
 pub fn ago(since: Duration) -> i64 {
     now_ns().saturating_sub(i64::try_from(since.as_nanos()).unwrap_or(i64::MAX))
 }

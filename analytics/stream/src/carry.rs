@@ -1,4 +1,4 @@
-//! Whole rows out of those that lack fields.
+//! Fills missing fields with their last value (last observation carried forward).
 //!
 //! ```
 //! use tidewire_stream::{Carry, Row};
@@ -7,7 +7,7 @@
 //! let none = f64::NAN;
 //! let mut rows = vec![row(1, 1.0, none), row(2, none, 5.0), row(3, 2.0, none), row(3, none, 6.0)];
 //! let mut carry = Carry::default();
-//! assert_eq!(carry.fill(&mut rows), 1); // nobody knows what `b` was at first
+//! assert_eq!(carry.fill(&mut rows), 1); // `b` had no value at first
 //! assert_eq!(rows, [row(2, 1.0, 5.0), row(3, 2.0, 6.0)]);
 //! ```
 
@@ -20,7 +20,8 @@ pub struct Carry {
 }
 
 impl Carry {
-    /// Fills in what the next rows lack, which are in order of time. Rows of one time become one.
+    /// Fills in the missing fields of the next rows, which are in time order. Rows of one time are
+    /// merged.
     ///
     /// Returns how many were left out because a field had no value yet, or an infinite one.
     pub fn fill(&mut self, rows: &mut Vec<Row>) -> u64 {

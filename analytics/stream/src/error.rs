@@ -1,4 +1,4 @@
-//! What can go wrong between a payload and a window.
+//! Errors between a payload and a window.
 
 use thiserror::Error;
 
@@ -11,33 +11,22 @@ pub enum StreamError {
         .known.join(", ")
     )]
     UnknownField {
-        /// The type whose fields were asked for.
         type_name: String,
-        /// The field that was asked for.
         field: String,
         /// The numeric fields it has.
         known: Vec<String>,
     },
     /// The type has nothing a detector could look at.
     #[error("type {type_name} has no numeric fields outside its key: nothing to analyse")]
-    NoNumericField {
-        /// The type in question.
-        type_name: String,
-    },
-    /// The window's shape makes no sense.
+    NoNumericField { type_name: String },
+    /// The window's length or hop is invalid.
     #[error("window of {length} rows with hop {hop}: both must be at least 1")]
     BadWindow {
-        /// Rows per window.
         length: usize,
         /// Rows from one window's start to the next one's.
         hop: usize,
     },
-    /// The payload is not what the type says.
+    /// The payload does not decode as the type.
     #[error("payload does not decode as {type_name}: {reason}")]
-    Decode {
-        /// The type it should have.
-        type_name: String,
-        /// What the codec said.
-        reason: String,
-    },
+    Decode { type_name: String, reason: String },
 }

@@ -71,7 +71,7 @@ pub struct Extracted<'a> {
     pub group: &'a str,
     /// One value per field; NaN where the payload has none.
     pub values: &'a [f64],
-    /// False for a line that has none of the fields: its series goes on without it.
+    /// False for a line that has none of the fields: its series skips it.
     pub concerned: bool,
 }
 

@@ -1,8 +1,8 @@
 //! Event-time streams over samples: numeric rows, watermarks, windows.
 //!
-//! This room turns payloads into rows ([`extract`]), puts rows into event-time order ([`Reorder`])
+//! This crate turns payloads into rows ([`extract`]), puts rows into event-time order ([`Reorder`])
 //! and cuts them into windows ([`Windows`]), the same for a live subscription and for a recording.
-//! It may use `idl` and `types` only: no bus, no store, no models. Start reading at [`operator`].
+//! Start reading at [`operator`].
 //!
 //! ```
 //! use tidewire_stream::{Row, SeriesKey, WindowSpec, Windows};

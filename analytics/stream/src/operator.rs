@@ -1,6 +1,6 @@
 //! The windowing operator: rows of many series in, windows out, late rows aside.
 //!
-//! A live subscription and a recording feed it alike: an iterator of rows is all it asks for.
+//! A live subscription and a recording feed it alike: it only needs an iterator of rows.
 //!
 //! ```
 //! use tidewire_stream::{Row, SeriesKey, WindowSpec, Windows};
@@ -26,9 +26,7 @@ use crate::{Carry, Reorder, Row, SeriesKey, StreamError, Window, WindowSpec, Win
 /// A row that came after its watermark.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LateRow {
-    /// Whose row it is.
     pub series: SeriesKey,
-    /// The row.
     pub row: Row,
     /// How far below the watermark it was, ns.
     pub late_by: i64,
@@ -49,7 +47,7 @@ pub struct StreamStats {
     pub windows: u64,
 }
 
-/// Reorders, thins and windows the rows of any number of series.
+/// Reorders, resamples and windows the rows of any number of series.
 #[derive(Debug)]
 pub struct Windows {
     spec: WindowSpec,
@@ -68,8 +66,8 @@ struct Series {
     arrival: i64,
 }
 
-/// Late rows kept for whoever asks; beyond it they are only counted.
-const LATE_KEPT: usize = 1024;
+/// Late rows kept for [`Windows::take_late`]; further ones are only counted.
+const MAX_LATE_ROWS: usize = 1024;
 
 impl Windows {
     /// An operator without rows.
@@ -117,7 +115,7 @@ impl Windows {
         series.arrival = series.arrival.max(arrival);
         if let Err(row) = series.reorder.push(row, &mut self.ordered) {
             self.stats.late += 1;
-            if self.late.len() < LATE_KEPT {
+            if self.late.len() < MAX_LATE_ROWS {
                 let late_by = series.reorder.watermark().saturating_sub(row.time);
                 self.late.push(LateRow { series: key.clone(), row, late_by });
             }
@@ -125,9 +123,9 @@ impl Windows {
         Self::cut(series, &mut self.ordered, &mut self.stats, out);
     }
 
-    /// Says that the arrival clock has come to `now`: event time of an idle series goes on at the
-    /// clock's pace, so that it gives up waiting for late rows. The watermark does not pass its
-    /// newest row: rows in order are never late, however long their source has paused.
+    /// Advances the arrival clock to `now`. The event time of an idle series advances at the
+    /// clock's pace, so that it stops waiting for late rows. The watermark does not pass its newest
+    /// row: rows in order are never late, however long their source has paused.
     pub fn advance(&mut self, now: i64, out: &mut Vec<Window>) {
         for series in self.series.values_mut() {
             if series.reorder.pending() > 0 {
@@ -150,8 +148,8 @@ impl Windows {
         }
     }
 
-    /// For every series the event time of its newest row and how long ago, on the arrival clock at
-    /// `now`, its last row came (ns): what a stale feed is told by.
+    /// For every series, the event time of its newest row and its idle time on the arrival clock at
+    /// `now` (ns), which shows a stale feed.
     pub fn idle(&self, now: i64) -> impl Iterator<Item = (&SeriesKey, i64, i64)> {
         self.series
             .iter()

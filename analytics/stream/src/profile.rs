@@ -33,7 +33,7 @@ pub struct SeriesProfile {
 }
 
 /// Intervals kept for the median; beyond it every second one is dropped and the stride doubled.
-const KEEP: usize = 4096;
+const MAX_INTERVALS: usize = 4096;
 
 impl SeriesProfile {
     /// Takes the next row in time order.
@@ -50,12 +50,12 @@ impl SeriesProfile {
                 self.positive = row.values.iter().map(|v| *v > 0.0).collect();
             }
             Some(last) => {
-                // Times are whatever writers say.
+                // Writers may send any timestamp.
                 let interval = row.time.saturating_sub(last.time);
                 self.longest_gap = self.longest_gap.max(interval);
                 if self.rows.is_multiple_of(self.stride) {
                     self.intervals.push(interval);
-                    if self.intervals.len() > KEEP {
+                    if self.intervals.len() > MAX_INTERVALS {
                         let mut i = 0;
                         self.intervals.retain(|_| {
                             i += 1;

@@ -1,4 +1,4 @@
-//! Event-time order by watermark: rows wait for their elders, but not for ever.
+//! Event-time ordering by watermark: a row waits a bounded time for earlier ones.
 //!
 //! ```
 //! use tidewire_stream::{Reorder, Row};
@@ -55,7 +55,7 @@ impl Ord for Ordered {
 }
 
 impl Reorder {
-    /// Waits up to `lateness` ns of event time for a row's elders; 0 passes rows straight through.
+    /// Waits up to `lateness` ns of event time for earlier rows; 0 passes rows straight through.
     pub fn new(lateness: i64) -> Self {
         Self { lateness: lateness.max(0), watermark: i64::MIN, heap: BinaryHeap::new() }
     }
@@ -74,8 +74,8 @@ impl Reorder {
         Ok(())
     }
 
-    /// Says that the source has come to `seen` without a row of this series: an idle series must
-    /// not hold back what it has.
+    /// Advances event time to `seen` without a row of this series: an idle series must not hold
+    /// back its rows.
     pub fn advance(&mut self, seen: i64, out: &mut Vec<Row>) {
         self.watermark = self.watermark.max(seen.saturating_sub(self.lateness));
         while self.heap.peek().is_some_and(|r| r.0.0.time <= self.watermark) {

@@ -1,4 +1,4 @@
-//! Fewer, or evenly spaced, rows.
+//! Downsampling: fewer, or evenly spaced, rows.
 //!
 //! ```
 //! use tidewire_stream::{Resample, Resampler, Row};
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Row;
 
-/// How rows are thinned out before they are windowed.
+/// How rows are downsampled before they are windowed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Resample {

@@ -12,10 +12,9 @@
 use std::fmt;
 use std::sync::Arc;
 
-/// One sub-series of a topic: what one sensor, or one symbol of one gateway, says over time.
+/// One time series of a topic: one sensor, or one symbol of one gateway.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct SeriesKey {
-    /// The topic's name.
     pub topic: Arc<str>,
     /// The collection point.
     pub point: Arc<str>,

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Resample, Resampler, Row, SeriesKey, StreamError};
 
-/// The shape of windows and how forgiving they are about time.
+/// The shape of windows, and their tolerance of late rows and gaps.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct WindowSpec {
@@ -29,7 +29,7 @@ pub struct WindowSpec {
     pub length: usize,
     /// Rows from one window's start to the next one's.
     pub hop: usize,
-    /// Thinning before windowing.
+    /// Downsampling before windowing.
     pub resample: Resample,
     /// How late a row may be, in ns of event time, before it is refused.
     pub lateness: i64,
@@ -72,7 +72,6 @@ impl WindowSpec {
 /// A stretch of consecutive rows of one series, without a gap.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Window {
-    /// Whose rows they are.
     pub series: SeriesKey,
     /// Time of the first row, ns.
     pub start: i64,
@@ -177,7 +176,7 @@ impl Windower {
         for ((run, old), new) in self.unchanged.iter_mut().zip(&last.values).zip(&row.values) {
             *run = if old == new { run.saturating_add(1) } else { 1 };
         }
-        // Times are whatever writers say.
+        // Writers may send any timestamp.
         let interval = row.time.saturating_sub(last.time);
         let limit = self.period().map(|p| p as f64 * self.gap_factor);
         if limit.is_some_and(|limit| interval as f64 > limit) {

@@ -1,55 +1,56 @@
-//! What an Alertmanager is told: all that fires, again and again, and once what is over. So does Prometheus.
+//! The Alertmanager receiver. Like Prometheus, it resends firing alerts periodically and sends
+//! resolved ones once.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use super::courier::Outbox;
+use super::sender::Outbox;
 use crate::alert::{Alert, Labels};
 
 /// API v2, which Alertmanager has since 0.16.
 pub(super) const PATH: &str = "/api/v2/alerts";
 
-/// How often an alert is told again.
-const AGAIN: Duration = Duration::from_secs(60);
+const RESEND_INTERVAL: Duration = Duration::from_secs(60);
 
-/// An alert of which nothing is heard any more is over after this, in ns.
-const LASTS: i64 = 4 * 60 * 1_000_000_000;
+/// Alertmanager resolves an alert that has not been resent for this long.
+const RESOLVE_TIMEOUT_NS: i64 = 4 * 60 * 1_000_000_000;
 
-/// Alerts in a request at most.
-const BATCH: usize = 64;
+const MAX_BATCH_ALERTS: usize = 64;
 
 #[derive(Default)]
-pub(super) struct Standing {
-    alerts: BTreeMap<Labels, Told>,
-    /// Those on their way, and whether they fired when they were sent.
+pub(super) struct ResendQueue {
+    alerts: BTreeMap<Labels, Scheduled>,
+    /// The alerts in flight, and whether each was firing when it was sent.
     sending: Vec<(Labels, bool)>,
     dropped: u64,
-    /// A request with other names was refused: before 0.27, names of annotations have only letters, digits and `_`.
+    /// Set after a rejection: before 0.27, annotation names may have only letters, digits and `_`.
     needs_classic_names: bool,
 }
 
-struct Told {
+struct Scheduled {
     alert: Alert,
-    /// When it is told next; nothing: now.
+    /// When it is sent next; `None` means now.
     next: Option<Instant>,
 }
 
-impl Standing {
-    /// Takes what has begun and what is over.
-    pub fn tell(&mut self, changed: &[Alert]) {
+impl ResendQueue {
+    /// Queues alerts that started firing or were resolved.
+    pub fn notify(&mut self, changed: &[Alert]) {
         for alert in changed {
-            self.alerts.insert(alert.labels.clone(), Told { alert: alert.clone(), next: None });
+            self.alerts
+                .insert(alert.labels.clone(), Scheduled { alert: alert.clone(), next: None });
         }
     }
 
-    /// Takes what fires in the words of now.
+    /// Updates the annotations and values of firing alerts.
     pub fn refresh(&mut self, firing: &[Alert]) {
         for alert in firing {
-            let told = self.alerts.entry(alert.labels.clone());
-            let told = told.or_insert_with(|| Told { alert: alert.clone(), next: None });
-            told.alert.clone_from(alert);
+            let scheduled = self.alerts.entry(alert.labels.clone());
+            let scheduled =
+                scheduled.or_insert_with(|| Scheduled { alert: alert.clone(), next: None });
+            scheduled.alert.clone_from(alert);
         }
     }
 }
@@ -65,42 +66,50 @@ fn with_classic_names(alert: &Alert) -> Alert {
     Alert { annotations: annotations.collect(), ..alert.clone() }
 }
 
-impl Outbox for Standing {
+impl Outbox for ResendQueue {
     fn next(&mut self, now: Instant) -> Option<Vec<u8>> {
-        let due = self.alerts.iter().filter(|(_, told)| told.next.is_none_or(|next| next <= now));
-        let due: Vec<_> = due.take(BATCH).collect();
-        let until = tidewire_bus::now_ns().saturating_add(LASTS);
+        let due = self
+            .alerts
+            .iter()
+            .filter(|(_, scheduled)| scheduled.next.is_none_or(|next| next <= now));
+        let due: Vec<_> = due.take(MAX_BATCH_ALERTS).collect();
+        let until = tidewire_bus::now_ns().saturating_add(RESOLVE_TIMEOUT_NS);
         let encode = |alert: &Alert| match self.needs_classic_names {
             true => with_classic_names(alert).to_alertmanager(until),
             false => alert.to_alertmanager(until),
         };
-        let body: Vec<Value> = due.iter().map(|(_, told)| encode(&told.alert)).collect();
-        self.sending =
-            due.into_iter().map(|(labels, told)| (labels.clone(), told.alert.fires())).collect();
+        let body: Vec<Value> = due.iter().map(|(_, scheduled)| encode(&scheduled.alert)).collect();
+        self.sending = due
+            .into_iter()
+            .map(|(labels, scheduled)| (labels.clone(), scheduled.alert.fires()))
+            .collect();
         (!body.is_empty()).then(|| Value::Array(body).to_string().into_bytes())
     }
 
-    fn wakes(&self) -> Option<Instant> {
-        self.alerts.values().filter_map(|told| told.next).min()
+    fn next_due(&self) -> Option<Instant> {
+        self.alerts.values().filter_map(|scheduled| scheduled.next).min()
     }
 
-    fn settle(&mut self, taken: bool, now: Instant) {
+    fn acknowledge(&mut self, accepted: bool, now: Instant) {
         let sent = std::mem::take(&mut self.sending);
         let has_other_names = |(labels, _): &(Labels, bool)| {
-            let mut names =
-                self.alerts.get(labels).into_iter().flat_map(|told| told.alert.annotations.keys());
+            let mut names = self
+                .alerts
+                .get(labels)
+                .into_iter()
+                .flat_map(|scheduled| scheduled.alert.annotations.keys());
             names.any(|name| classic(name) != *name)
         };
-        if !taken && !self.needs_classic_names && sent.iter().any(has_other_names) {
+        if !accepted && !self.needs_classic_names && sent.iter().any(has_other_names) {
             // They stay due.
             self.needs_classic_names = true;
             return;
         }
         for (labels, fired) in sent {
-            self.dropped += u64::from(!taken);
-            let Some(told) = self.alerts.get_mut(&labels) else { continue };
-            match (fired, told.alert.fires()) {
-                (true, true) => told.next = Some(now + AGAIN),
+            self.dropped += u64::from(!accepted);
+            let Some(scheduled) = self.alerts.get_mut(&labels) else { continue };
+            match (fired, scheduled.alert.fires()) {
+                (true, true) => scheduled.next = Some(now + RESEND_INTERVAL),
                 (false, false) => drop(self.alerts.remove(&labels)),
                 // It has changed meanwhile.
                 _ => {}
@@ -108,9 +117,9 @@ impl Outbox for Standing {
         }
     }
 
-    /// What waits has not been told since it changed.
+    /// An alert counts as waiting if it has not been sent since it changed.
     fn counts(&self) -> (usize, u64) {
-        (self.alerts.values().filter(|told| told.next.is_none()).count(), self.dropped)
+        (self.alerts.values().filter(|scheduled| scheduled.next.is_none()).count(), self.dropped)
     }
 }
 
@@ -124,26 +133,26 @@ mod tests {
         Alert { labels, annotations, ends, ..Alert::default() }
     }
 
-    fn texts(standing: &mut Standing, now: Instant) -> Vec<String> {
-        let body = standing.next(now).unwrap_or_else(|| b"[]".to_vec());
+    fn texts(outbox: &mut ResendQueue, now: Instant) -> Vec<String> {
+        let body = outbox.next(now).unwrap_or_else(|| b"[]".to_vec());
         let alerts: Vec<Value> = serde_json::from_slice(&body).unwrap();
         alerts.iter().map(|a| a["annotations"]["summary"].as_str().unwrap().to_owned()).collect()
     }
 
     #[test]
-    fn what_fires_is_told_every_minute_and_what_is_over_once() {
-        let (mut standing, begin) = (Standing::default(), Instant::now());
-        standing.tell(&[alert("p1", "91", None), alert("p2", "95", None)]);
-        assert_eq!(texts(&mut standing, begin), ["91", "95"]);
+    fn firing_alerts_are_resent_every_minute_and_resolved_ones_sent_once() {
+        let (mut outbox, begin) = (ResendQueue::default(), Instant::now());
+        outbox.notify(&[alert("p1", "91", None), alert("p2", "95", None)]);
+        assert_eq!(texts(&mut outbox, begin), ["91", "95"]);
         // One of them ends while the request is on its way.
-        standing.tell(&[alert("p2", "over", Some(1))]);
-        standing.settle(true, begin);
-        standing.refresh(&[alert("p1", "92", None)]);
-        assert_eq!(standing.counts(), (1, 0));
-        assert_eq!(texts(&mut standing, begin), ["over"]);
-        standing.settle(true, begin);
-        assert!(texts(&mut standing, begin).is_empty());
-        assert_eq!(standing.wakes(), Some(begin + AGAIN));
-        assert_eq!(texts(&mut standing, begin + AGAIN), ["92"]);
+        outbox.notify(&[alert("p2", "over", Some(1))]);
+        outbox.acknowledge(true, begin);
+        outbox.refresh(&[alert("p1", "92", None)]);
+        assert_eq!(outbox.counts(), (1, 0));
+        assert_eq!(texts(&mut outbox, begin), ["over"]);
+        outbox.acknowledge(true, begin);
+        assert!(texts(&mut outbox, begin).is_empty());
+        assert_eq!(outbox.next_due(), Some(begin + RESEND_INTERVAL));
+        assert_eq!(texts(&mut outbox, begin + RESEND_INTERVAL), ["92"]);
     }
 }

@@ -1,8 +1,9 @@
-//! Who is told: webhooks and Alertmanagers over HTTP, each with a thread of its own, and a topic of the bus.
+//! Receivers of notifications: webhooks and Alertmanagers over HTTP, each with its own thread, and
+//! a topic of the bus.
 
 mod alertmanager;
-mod courier;
 mod post;
+mod sender;
 mod topic;
 mod webhook;
 
@@ -14,21 +15,21 @@ use crate::error::AlertError;
 use crate::rules::{Endpoint, Rules};
 use crate::status::ReceiverStatus;
 
-use alertmanager::Standing;
-use courier::Courier;
-pub use courier::Pauses;
+use alertmanager::ResendQueue;
 use post::Post;
+pub use sender::Pauses;
+use sender::Sender;
 pub(crate) use topic::Topic;
 use webhook::Queue;
 
-/// Everybody who is told over HTTP.
+/// All HTTP receivers.
 pub(crate) struct Receivers {
-    webhooks: Vec<(String, Courier<Queue>)>,
-    alertmanagers: Vec<Courier<Standing>>,
+    webhooks: Vec<(String, Sender<Queue>)>,
+    alertmanagers: Vec<Sender<ResendQueue>>,
 }
 
 impl Receivers {
-    /// Starts a thread for each. `waiting` is what webhooks had not been told when [`Receivers::waiting`] said so.
+    /// Starts a thread per receiver. `waiting` is an earlier result of [`Receivers::waiting`].
     pub fn start(
         rules: &Rules,
         pauses: Pauses,
@@ -37,67 +38,67 @@ impl Receivers {
     ) -> Result<Self, AlertError> {
         let webhook = |endpoint: &Endpoint| {
             let queue = Queue::new(waiting.remove(&name(endpoint)).unwrap_or_default(), firing);
-            Ok((name(endpoint), Courier::start(queue, Post::to(endpoint, ""), pauses)?))
+            Ok((name(endpoint), Sender::start(queue, Post::to(endpoint, ""), pauses)?))
         };
         let webhooks = rules.webhooks.iter().map(webhook).collect::<Result<_, AlertError>>()?;
         let alertmanager = |endpoint: &Endpoint| {
             let post = Post::to(endpoint, alertmanager::PATH);
-            Courier::start(Standing::default(), post, pauses)
+            Sender::start(ResendQueue::default(), post, pauses)
         };
         let alertmanagers = rules.alertmanagers.iter().map(alertmanager);
         Ok(Self { webhooks, alertmanagers: alertmanagers.collect::<Result<_, _>>()? })
     }
 
-    /// Tells of what has begun and what is over.
-    pub fn tell(&self, changed: &[Alert]) {
+    /// Queues notifications for alerts that started firing or were resolved.
+    pub fn notify(&self, changed: &[Alert]) {
         for (_, webhook) in &self.webhooks {
             webhook.change(|queue| changed.iter().for_each(|alert| queue.push(alert.clone())));
         }
         for alertmanager in &self.alertmanagers {
-            alertmanager.change(|standing| standing.tell(changed));
+            alertmanager.change(|queue| queue.notify(changed));
         }
     }
 
-    /// What fires now, in the words of now: Alertmanagers are told again and again.
+    /// Updates the firing alerts that are resent to Alertmanagers.
     pub fn refresh(&self, firing: impl Iterator<Item = Alert>) {
         if self.alertmanagers.is_empty() {
             return;
         }
         let firing: Vec<Alert> = firing.collect();
         for alertmanager in &self.alertmanagers {
-            alertmanager.change(|standing| standing.refresh(&firing));
+            alertmanager.change(|queue| queue.refresh(&firing));
         }
     }
 
-    /// What webhooks have not been told yet.
+    /// The notifications that webhooks have not received yet.
     pub fn waiting(&self) -> BTreeMap<String, Vec<Alert>> {
         let webhooks = self.webhooks.iter();
-        let waiting = webhooks.map(|(name, webhook)| (name.clone(), webhook.look(Queue::waiting)));
+        let waiting =
+            webhooks.map(|(name, webhook)| (name.clone(), webhook.inspect(Queue::waiting)));
         waiting.filter(|(_, alerts)| !alerts.is_empty()).collect()
     }
 
-    /// Counts what was put into the webhooks' queues and taken out of them.
+    /// A counter of changes to the webhooks' queues.
     pub fn changes(&self) -> u64 {
-        self.webhooks.iter().map(|(_, webhook)| webhook.look(|queue| queue.changes)).sum()
+        self.webhooks.iter().map(|(_, webhook)| webhook.inspect(|queue| queue.changes)).sum()
     }
 
-    /// How each does.
     pub fn status(&self) -> Vec<ReceiverStatus> {
         let webhooks = self.webhooks.iter().map(|(_, webhook)| webhook.status());
-        webhooks.chain(self.alertmanagers.iter().map(Courier::status)).collect()
+        webhooks.chain(self.alertmanagers.iter().map(Sender::status)).collect()
     }
 
-    /// Tries once more to say what has not been said, for at most `patience`.
-    pub fn close(&self, patience: Duration) {
-        let until = Instant::now() + patience;
+    /// Makes a last attempt to deliver pending notifications, for at most `timeout`.
+    pub fn close(&self, timeout: Duration) {
+        let until = Instant::now() + timeout;
         self.webhooks.iter().for_each(|(_, webhook)| webhook.stop());
-        self.alertmanagers.iter().for_each(Courier::stop);
+        self.alertmanagers.iter().for_each(Sender::stop);
         self.webhooks.iter().for_each(|(_, webhook)| webhook.wait(until));
         self.alertmanagers.iter().for_each(|alertmanager| alertmanager.wait(until));
     }
 }
 
-/// What a webhook is called in files: its URL may be a secret.
+/// A webhook's key in the state file: its URL may be a secret.
 fn name(endpoint: &Endpoint) -> String {
     let url = [("url".to_owned(), endpoint.url.to_string())];
     Alert { labels: url.into(), ..Alert::default() }.id()

@@ -1,4 +1,4 @@
-//! One request.
+//! An HTTP POST to a receiver.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -8,40 +8,38 @@ use ureq::http::header::{HeaderName, HeaderValue};
 
 use crate::rules::Endpoint;
 
-/// How long a receiver may take for an answer.
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Bytes of a refusal that are told.
-const TOLD: u64 = 500;
+/// How much of an error response is quoted in messages.
+const MAX_ERROR_BODY_BYTES: u64 = 500;
 
 /// Posts JSON to one URL.
 pub(super) struct Post {
     agent: Agent,
     url: String,
     headers: Vec<(HeaderName, HeaderValue)>,
-    /// What the receiver is called in messages.
+    /// The receiver's name in messages.
     pub place: String,
 }
 
-/// What became of a request.
 pub(super) enum Reply {
-    Taken,
-    /// It will never take this, and says why.
-    Refused(String),
-    /// It may take this later.
-    NotNow(String),
+    Accepted,
+    /// A permanent failure, with the reason.
+    Rejected(String),
+    /// A transient failure: the request is retried.
+    Retry(String),
 }
 
 impl Post {
-    /// `path` is put behind the endpoint's URL, unless it ends like that.
+    /// Appends `path` to the endpoint's URL, unless the URL already ends with it.
     pub fn to(endpoint: &Endpoint, path: &str) -> Self {
         let host = endpoint.url.host().unwrap_or_default().trim_matches(['[', ']']);
         let loops = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
         let config = Agent::config_builder()
             .http_status_as_error(false)
-            // A POST that is sent elsewhere may arrive there as a GET.
+            // A redirected POST may arrive as a GET.
             .max_redirects(0)
-            .timeout_global(Some(PATIENCE))
+            .timeout_global(Some(REQUEST_TIMEOUT))
             .user_agent(concat!("tidewire/", env!("CARGO_PKG_VERSION")));
         let config = if loops { config.proxy(None) } else { config };
         let url = endpoint.url.to_string();
@@ -59,20 +57,26 @@ impl Post {
         let request = headers.fold(request, |request, (name, value)| request.header(name, value));
         let mut response = match request.send(body) {
             Ok(response) => response,
-            Err(error) => return Reply::NotNow(error.to_string()),
+            Err(error) => return Reply::Retry(error.to_string()),
         };
         let status = response.status();
-        // Read to its end, the connection serves the next request, too.
-        let said = response.body_mut().with_config().limit(TOLD).lossy_utf8(true).read_to_string();
+        // Reading the body to its end lets the connection be reused.
+        let detail = response
+            .body_mut()
+            .with_config()
+            .limit(MAX_ERROR_BODY_BYTES)
+            .lossy_utf8(true)
+            .read_to_string();
         if status.is_success() {
-            return Reply::Taken;
+            return Reply::Accepted;
         }
-        let said: String =
-            said.unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ");
-        let why = format!("it answers {status}{}{said}", if said.is_empty() { "" } else { ": " });
+        let detail: String =
+            detail.unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ");
+        let why =
+            format!("it answers {status}{}{detail}", if detail.is_empty() { "" } else { ": " });
         match status.as_u16() {
-            408 | 425 | 429 | 500.. => Reply::NotNow(why),
-            _ => Reply::Refused(why),
+            408 | 425 | 429 | 500.. => Reply::Retry(why),
+            _ => Reply::Rejected(why),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A topic of the bus: whoever joins late gets the last sample of each alert.
+//! The bus as a receiver: a late joiner gets the last sample of each alert.
 
 use tidewire_bus::{Participant, WriteError, Writer};
 use tidewire_qos::{History, Profile, Qos};
@@ -28,8 +28,8 @@ impl Topic {
         Ok(Self { writer, node: participant.name().to_owned(), written: 0, refused: 0 })
     }
 
-    /// A full reader must not stop the rules: what the bus does not take is counted.
-    pub fn tell(&mut self, alerts: &[Alert]) {
+    /// A full reader must not block evaluation: samples that the bus refuses are only counted.
+    pub fn notify(&mut self, alerts: &[Alert]) {
         for alert in alerts {
             match self.write(alert) {
                 Ok(()) => self.written += 1,

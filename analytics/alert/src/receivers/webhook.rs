@@ -1,44 +1,43 @@
-//! What a webhook is told: each change once, in order, as Alertmanager would tell it.
+//! The webhook receiver: each change is sent once, in order, in Alertmanager's format.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Instant;
 
 use serde_json::{Value, json};
 
-use super::courier::Outbox;
+use super::sender::Outbox;
 use crate::alert::{Alert, Labels};
 
-/// Alerts that wait at most. The oldest make room.
-const MOST: usize = 1_000;
+/// When the queue is full, the oldest alerts are dropped.
+const MAX_QUEUED_ALERTS: usize = 1_000;
 
-/// Alerts in a request at most.
-const BATCH: usize = 64;
+const MAX_BATCH_ALERTS: usize = 64;
 
 #[derive(Default)]
 pub(super) struct Queue {
     alerts: VecDeque<Alert>,
-    /// How many of the first ones are on their way.
+    /// How many alerts at the front are in flight.
     sending: usize,
     dropped: u64,
-    /// Those dropped since the last request that was taken.
-    untold: u64,
-    /// The alerts of each rule that fire, as far as they have left the queue.
+    /// Alerts dropped since the last accepted request.
+    unreported_drops: u64,
+    /// The firing alerts of each rule, among those that have left the queue.
     firing: BTreeMap<String, BTreeSet<Labels>>,
-    /// Counts what came and went.
+    /// Incremented whenever the queue changes.
     pub changes: u64,
 }
 
 impl Queue {
-    /// `firing` is what fired when `alerts` were saved.
+    /// `firing` holds the alerts that were firing when `alerts` were saved.
     pub fn new(alerts: Vec<Alert>, firing: &[Alert]) -> Self {
         let mut queue = Self::default();
-        firing.iter().for_each(|alert| queue.note(alert, true));
-        // Back to the state before the first that waits.
-        alerts.iter().rev().for_each(|alert| queue.note(alert, !alert.fires()));
+        firing.iter().for_each(|alert| queue.set_firing(alert, true));
+        // Rewind to the state before the first queued alert.
+        alerts.iter().rev().for_each(|alert| queue.set_firing(alert, !alert.fires()));
         Self { alerts: alerts.into(), ..queue }
     }
 
-    fn note(&mut self, alert: &Alert, fires: bool) {
+    fn set_firing(&mut self, alert: &Alert, fires: bool) {
         let group = self.firing.entry(alert.rule().to_owned()).or_default();
         if fires {
             group.insert(alert.labels.clone());
@@ -56,10 +55,10 @@ impl Queue {
     }
 
     pub fn push(&mut self, alert: Alert) {
-        if self.alerts.len() >= MOST
+        if self.alerts.len() >= MAX_QUEUED_ALERTS
             && let Some(oldest) = self.alerts.remove(self.sending)
         {
-            self.note(&oldest, oldest.fires());
+            self.set_firing(&oldest, oldest.fires());
             self.lose(1);
         }
         self.alerts.push_back(alert);
@@ -72,33 +71,36 @@ impl Queue {
 
     fn lose(&mut self, count: usize) {
         self.dropped += count as u64;
-        self.untold += count as u64;
+        self.unreported_drops += count as u64;
     }
 }
 
 impl Outbox for Queue {
-    /// Alerts of one rule that begin or end together go together.
+    /// Alerts of one rule that fire or resolve together share a request.
     fn next(&mut self, _: Instant) -> Option<Vec<u8>> {
         let first = self.alerts.front()?;
         let alike = |alert: &&Alert| alert.rule() == first.rule() && alert.fires() == first.fires();
-        let batch: Vec<&Alert> = self.alerts.iter().take(BATCH).take_while(alike).collect();
-        let body = message(&batch, self.status_after(&batch), self.untold).to_string().into_bytes();
+        let batch: Vec<&Alert> =
+            self.alerts.iter().take(MAX_BATCH_ALERTS).take_while(alike).collect();
+        let body = message(&batch, self.status_after(&batch), self.unreported_drops)
+            .to_string()
+            .into_bytes();
         self.sending = batch.len();
         Some(body)
     }
 
-    fn wakes(&self) -> Option<Instant> {
+    fn next_due(&self) -> Option<Instant> {
         None
     }
 
-    fn settle(&mut self, taken: bool, _: Instant) {
+    fn acknowledge(&mut self, accepted: bool, _: Instant) {
         let sent = std::mem::take(&mut self.sending);
         for alert in self.alerts.drain(..sent).collect::<Vec<_>>() {
-            self.note(&alert, alert.fires());
+            self.set_firing(&alert, alert.fires());
         }
         self.changes += 1;
-        if taken {
-            self.untold = 0;
+        if accepted {
+            self.unreported_drops = 0;
         } else {
             self.lose(sent);
         }
@@ -109,7 +111,7 @@ impl Outbox for Queue {
     }
 }
 
-/// Version 4 of what Alertmanager sends to webhooks, with `values` besides.
+/// Version 4 of Alertmanager's webhook payload, plus `values`.
 fn message(alerts: &[&Alert], status: &str, dropped: u64) -> Value {
     let common = |texts: fn(&Alert) -> &Labels| -> Labels {
         let first = alerts.first().map(|alert| texts(alert)).into_iter().flatten();
@@ -162,36 +164,36 @@ mod tests {
         assert_eq!(first["status"], "firing");
         assert_eq!(first["commonLabels"], json!({"alertname": "hot"}));
         assert_eq!(first["alerts"].as_array().map(Vec::len), Some(2));
-        // Not taken yet: the same again.
+        // Not acknowledged yet: the same request again.
         assert_eq!(next(&mut queue), first);
-        queue.settle(true, Instant::now());
+        queue.acknowledge(true, Instant::now());
         let second = next(&mut queue);
         assert_eq!(second["status"], "firing", "p2 still does");
         assert_eq!(
             (&second["alerts"][0]["status"], &second["alerts"][0]["endsAt"]),
             (&json!("resolved"), &json!("1970-01-01T00:00:01.5Z"))
         );
-        queue.settle(true, Instant::now());
+        queue.acknowledge(true, Instant::now());
         assert_eq!(next(&mut queue)["groupLabels"]["alertname"], "odd");
-        queue.settle(false, Instant::now());
+        queue.acknowledge(false, Instant::now());
         assert!(queue.next(Instant::now()).is_none());
         assert_eq!(queue.counts(), (0, 1));
     }
 
     #[test]
-    fn the_oldest_make_room_and_are_counted() {
+    fn the_oldest_are_dropped_and_counted() {
         let mut queue = Queue::default();
         queue.push(alert("first", "p", None));
         next(&mut queue);
-        (0..MOST + 9).for_each(|i| queue.push(alert("hot", &format!("p{i}"), None)));
-        assert_eq!(queue.counts(), (MOST, 10));
-        // What is on its way stays.
+        (0..MAX_QUEUED_ALERTS + 9).for_each(|i| queue.push(alert("hot", &format!("p{i}"), None)));
+        assert_eq!(queue.counts(), (MAX_QUEUED_ALERTS, 10));
+        // Alerts in flight stay.
         let first = next(&mut queue);
         assert_eq!(
             (&first["groupLabels"]["alertname"], &first["truncatedAlerts"]),
             (&json!("first"), &json!(10))
         );
-        queue.settle(true, Instant::now());
+        queue.acknowledge(true, Instant::now());
         let second = next(&mut queue);
         assert_eq!(
             (&second["truncatedAlerts"], &second["alerts"][0]["labels"]["point"]),

@@ -1,4 +1,4 @@
-//! The rules file: what to look for, and who is told.
+//! The rules file: alerting rules and their receivers.
 
 mod query;
 mod read;
@@ -16,7 +16,7 @@ use crate::template::Template;
 
 pub(crate) use send::Endpoint;
 
-/// Rules as a file has them.
+/// The contents of a rules file.
 ///
 /// ```
 /// use tidewire_alert::Rules;
@@ -26,7 +26,7 @@ pub(crate) use send::Endpoint;
 ///   pump-hot: {query: SELECT point FROM temperature WHERE celsius > 90, for: 30s}
 ///   odd: {anomaly: anomaly, when: score > 3}
 /// ")?;
-/// assert!(rules.ask_a_recording() && rules.read_the_bus());
+/// assert!(rules.needs_recording() && rules.needs_bus());
 /// assert_eq!(rules.names().collect::<Vec<_>>(), ["pump-hot", "odd"]);
 /// # Ok::<(), tidewire_alert::RulesError>(())
 /// ```
@@ -37,38 +37,36 @@ pub struct Rules {
     pub(crate) alertmanagers: Vec<Endpoint>,
 }
 
-/// One rule.
 #[derive(Clone, Debug)]
 pub(crate) struct Rule {
     pub name: String,
-    pub looks_at: LooksAt,
+    pub rule_source: RuleSource,
     /// A filter expression; without one each row counts.
     pub when: Option<String>,
     /// How long the condition holds before the alert fires.
-    pub lasts: Duration,
+    pub pending_for: Duration,
     /// How long the alert fires after the condition was last met.
     pub keep: Duration,
-    /// How often a recording is asked.
+    /// The evaluation interval of a query.
     pub every: Duration,
-    /// The columns that tell alerts apart; empty: all with texts.
+    /// The columns that become labels; empty means all string columns.
     pub by: Vec<String>,
     pub labels: Labels,
     pub text: Option<Template>,
     pub annotations: Vec<(String, Template)>,
-    /// Whether a query without rows is an alert.
+    /// Whether a query without rows raises an alert.
     pub missing: bool,
 }
 
 /// Where a rule's rows come from.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum LooksAt {
-    /// Answers of a recording.
+pub(crate) enum RuleSource {
+    /// A query on a recording.
     Query { language: Language, text: String },
     /// A topic of `Anomaly` samples.
     Anomalies(String),
 }
 
-/// What a query is written in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Language {
     Sql,
@@ -97,7 +95,7 @@ impl Rules {
         Self::of(&Source::new(name, text))
     }
 
-    /// Whether a file has alert rules in it, right or wrong, and is no launch file.
+    /// Whether a file holds alert rules, valid or not, rather than a launch graph.
     pub fn are_in(path: impl AsRef<Path>) -> bool {
         Source::read(path.as_ref()).is_ok_and(|source| read::has_rules(&source))
     }
@@ -115,12 +113,12 @@ impl Rules {
     }
 
     /// Whether a rule needs a recording.
-    pub fn ask_a_recording(&self) -> bool {
+    pub fn needs_recording(&self) -> bool {
         self.rules.iter().any(|rule| rule.topic().is_none())
     }
 
     /// Whether a rule needs the bus.
-    pub fn read_the_bus(&self) -> bool {
+    pub fn needs_bus(&self) -> bool {
         self.rules.iter().any(|rule| rule.topic().is_some())
     }
 }
@@ -128,9 +126,9 @@ impl Rules {
 impl Rule {
     /// The topic whose anomalies it reads.
     pub fn topic(&self) -> Option<&str> {
-        match &self.looks_at {
-            LooksAt::Anomalies(topic) => Some(topic),
-            LooksAt::Query { .. } => None,
+        match &self.rule_source {
+            RuleSource::Anomalies(topic) => Some(topic),
+            RuleSource::Query { .. } => None,
         }
     }
 }

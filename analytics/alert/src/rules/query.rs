@@ -1,4 +1,4 @@
-//! What can be said of queries and conditions before there is a recording.
+//! Static checks of queries and conditions, made before a recording exists.
 
 use tidewire_filter::{Filter, FilterError};
 use tidewire_query::{QueryError, check_influxql, check_sql};
@@ -7,7 +7,8 @@ use tidewire_yaml::{Node, Problems, Span, suggest};
 use crate::anomalies;
 use crate::condition::Condition;
 
-/// Checks a filter expression: its grammar and, as far as they are known, its names; of anomalies the types, too.
+/// Checks a filter expression: its syntax, its column names where known, and for anomalies its
+/// types.
 pub(super) fn condition(
     node: &Node,
     text: &str,
@@ -36,7 +37,7 @@ pub(super) fn condition(
     }
 }
 
-/// Checks the grammar of a statement in SQL. Gives back the answer's columns if they are known.
+/// Checks the syntax of a SQL statement. Returns the result's columns if they are known.
 pub(super) fn sql(node: &Node, text: &str, problems: &mut Problems) -> Option<Vec<String>> {
     match check_sql(text) {
         Ok(columns) => columns,
@@ -48,7 +49,7 @@ pub(super) fn sql(node: &Node, text: &str, problems: &mut Problems) -> Option<Ve
     }
 }
 
-/// Checks that a name is a column of the answer, where these are known.
+/// Checks that a name is a column of the result, if the columns are known.
 pub(super) fn column(span: &Span, name: &str, known: Option<&[String]>, problems: &mut Problems) {
     let Some(known) = known.filter(|known| known.iter().all(|column| column != name)) else {
         return;
@@ -58,7 +59,7 @@ pub(super) fn column(span: &Span, name: &str, known: Option<&[String]>, problems
     problems.add(span, what, suggest::remedy(name, &known));
 }
 
-/// Checks the grammar of a statement in InfluxQL.
+/// Checks the syntax of an InfluxQL statement.
 pub(super) fn influxql(node: &Node, text: &str, problems: &mut Problems) {
     if let Err(error) = check_influxql(text) {
         let remedy = "`tidewire query -d DIR --influxql 'SELECT …'` tries a statement";
@@ -68,7 +69,7 @@ pub(super) fn influxql(node: &Node, text: &str, problems: &mut Problems) {
 
 fn wrong(node: &Node, text: &str, error: &QueryError, remedy: &str, problems: &mut Problems) {
     let (line, column, what, hint) = match error {
-        // It ended too early.
+        // Unexpected end of input.
         QueryError::Syntax { message, line: 0, hint, .. } => {
             let last = text.trim_end().lines().last().unwrap_or_default().chars().count();
             (text.trim_end().lines().count().max(1), last + 1, message, hint)

@@ -1,4 +1,4 @@
-//! From YAML to rules, collecting every problem on the way.
+//! Parses YAML into rules, and collects every diagnostic.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tidewire_yaml::{Content, Fields, Key, Node, Problem, Problems, Source, read, suggest};
 
-use super::{Language, LooksAt, Rule, Rules, query, send};
+use super::{Language, Rule, RuleSource, Rules, query, send};
 use crate::alert::{Labels, NAME};
 use crate::anomalies;
 use crate::template::Template;
@@ -26,7 +26,7 @@ const KEYS: [&str; 12] = [
     "missing",
 ];
 
-/// What other programs call it.
+/// Keys of other alerting tools, and their equivalents here.
 const SYNONYMS: [(&str, &str); 9] = [
     ("expr", "query"),
     ("sql", "query"),
@@ -39,16 +39,15 @@ const SYNONYMS: [(&str, &str); 9] = [
     ("no_data", "missing"),
 ];
 
-/// What belongs to queries alone.
-const ASKED: [&str; 3] = ["every", "by", "missing"];
+const QUERY_ONLY_KEYS: [&str; 3] = ["every", "by", "missing"];
 
-/// Bytes of a rule's name in a sample.
+/// Maximum length of a rule's name in a sample.
 const NAME_BYTES: usize = 63;
 
-const EVERY: Duration = Duration::from_secs(15);
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(15);
 
-/// Alertmanager waits before it tells of an alert, and does not tell of one that is over by then.
-const KEEP_ANOMALY: Duration = Duration::from_secs(60);
+/// Alertmanager delays a notification (`group_wait`), and drops it if the alert resolves first.
+const DEFAULT_ANOMALY_KEEP: Duration = Duration::from_secs(60);
 
 /// Reads a whole file.
 pub(super) fn file(source: &Arc<Source>) -> Result<Rules, Vec<Problem>> {
@@ -58,7 +57,7 @@ pub(super) fn file(source: &Arc<Source>) -> Result<Rules, Vec<Problem>> {
     if problems.is_empty() { Ok(rules) } else { Err(problems.into_vec()) }
 }
 
-/// Whether the top of a file has rules.
+/// Whether the top level of a file has rules.
 pub(super) fn has_rules(source: &Arc<Source>) -> bool {
     let root = read(source, Content::Value);
     let fields = root.ok().and_then(|root| Problems::default().map(&root, "a file"));
@@ -68,7 +67,7 @@ pub(super) fn has_rules(source: &Arc<Source>) -> bool {
 fn top(root: &Node, problems: &mut Problems) -> Rules {
     let mut rules = Rules { rules: Vec::new(), webhooks: Vec::new(), alertmanagers: Vec::new() };
     let Some(mut fields) = problems.map(root, "a file of alert rules") else { return rules };
-    // Keys that start with `x-` are free, to hang anchors on.
+    // Keys that start with `x-` are ignored, so that they can hold anchors.
     fields.entries.retain(|(key, _)| !key.text.starts_with("x-"));
     for (key, _) in &fields.entries {
         if !["alerts", "send"].contains(&key.text.as_str()) {
@@ -104,11 +103,12 @@ fn rule(key: &Key, node: &Node, problems: &mut Problems) -> Option<Rule> {
     let what = format!("the alert `{name}`");
     let fields = problems.map(node, &what)?;
     known(&fields, &what, problems);
-    let (looks_at, columns) = looks_at(key, &fields, &what, problems)?;
+    let (rule_source, columns) = rule_source(key, &fields, &what, problems)?;
     let columns = columns.as_deref();
-    let is_anomaly = matches!(looks_at, LooksAt::Anomalies(_));
+    let is_anomaly = matches!(rule_source, RuleSource::Anomalies(_));
     if is_anomaly {
-        for (key, _) in fields.entries.iter().filter(|(key, _)| ASKED.contains(&key.text.as_str()))
+        for (key, _) in
+            fields.entries.iter().filter(|(key, _)| QUERY_ONLY_KEYS.contains(&key.text.as_str()))
         {
             let what = format!("`{}` belongs to queries", key.text);
             problems.add(&key.span, what, "leave it out: anomalies are read as they come");
@@ -119,7 +119,7 @@ fn rule(key: &Key, node: &Node, problems: &mut Problems) -> Option<Rule> {
         query::condition(node, &text, is_anomaly, columns, problems);
         Some(text)
     });
-    let keep = if is_anomaly { KEEP_ANOMALY } else { Duration::ZERO };
+    let keep = if is_anomaly { DEFAULT_ANOMALY_KEEP } else { Duration::ZERO };
     let mut duration = |name: &str, usual| {
         let Some(node) = fields.get(name) else { return usual };
         let text = problems.scalar(node, &format!("`{name}`")).map(|scalar| scalar.text.clone());
@@ -127,11 +127,11 @@ fn rule(key: &Key, node: &Node, problems: &mut Problems) -> Option<Rule> {
             text.and_then(|text| problems.duration(&text, &node.span, &format!("`{name}`")));
         found.unwrap_or(usual)
     };
-    let (lasts, keep) = (duration("for", Duration::ZERO), duration("keep_firing_for", keep));
-    let every = duration("every", EVERY);
+    let (pending_for, keep) = (duration("for", Duration::ZERO), duration("keep_firing_for", keep));
+    let every = duration("every", DEFAULT_INTERVAL);
     if every.is_zero() {
         let span = fields.get("every").map_or(&key.span, |node| &node.span);
-        problems.add(span, "`every` is no time at all", "write how often to ask: `every: 15s`");
+        problems.add(span, "`every` is zero", "write the evaluation interval: `every: 15s`");
     }
     let by = fields.get("by").map(Node::list).unwrap_or_default();
     let by = by.iter().filter_map(|node| {
@@ -141,15 +141,15 @@ fn rule(key: &Key, node: &Node, problems: &mut Problems) -> Option<Rule> {
     });
     let by = by.collect();
     let labels = labels(&fields, problems);
-    // Texts may name labels, too.
+    // Templates may name labels, too.
     let names: Option<Vec<String>> =
         columns.map(|columns| columns.iter().chain(labels.keys()).cloned().collect());
     let names = names.as_deref();
     Some(Rule {
         name: name.clone(),
-        looks_at,
+        rule_source,
         when,
-        lasts,
+        pending_for,
         keep,
         every,
         by,
@@ -160,7 +160,7 @@ fn rule(key: &Key, node: &Node, problems: &mut Problems) -> Option<Rule> {
     })
 }
 
-/// Names keys that rules do not have.
+/// Reports unknown keys.
 fn known(fields: &Fields, what: &str, problems: &mut Problems) {
     for (key, _) in &fields.entries {
         let text = key.text.as_str();
@@ -176,20 +176,20 @@ fn known(fields: &Fields, what: &str, problems: &mut Problems) {
     }
 }
 
-/// What a rule looks at, and the columns that this has, if they are known.
-fn looks_at(
+/// Reads a rule's source, and its columns if they are known.
+fn rule_source(
     key: &Key,
     fields: &Fields,
     what: &str,
     problems: &mut Problems,
-) -> Option<(LooksAt, Option<Vec<String>>)> {
+) -> Option<(RuleSource, Option<Vec<String>>)> {
     let sources = ["query", "influxql", "anomaly"];
     let mut given = sources.iter().filter_map(|name| fields.entry(name));
     let Some((first, node)) = given.next() else {
         let remedy = "add `query:` with SQL, `influxql:`, or `anomaly:` with a topic of anomalies";
-        // An unknown key may well be what is missing.
+        // An unknown key may be a misspelling of the missing one.
         if fields.entries.iter().all(|(key, _)| KEYS.contains(&key.text.as_str())) {
-            problems.add(&key.span, format!("{what} looks at nothing"), remedy);
+            problems.add(&key.span, format!("{what} has no query or topic"), remedy);
         }
         return None;
     };
@@ -201,15 +201,15 @@ fn looks_at(
     Some(match first.text.as_str() {
         "query" => {
             let columns = query::sql(node, &text, problems);
-            (LooksAt::Query { language: Language::Sql, text }, columns)
+            (RuleSource::Query { language: Language::Sql, text }, columns)
         }
         "influxql" => {
             query::influxql(node, &text, problems);
-            (LooksAt::Query { language: Language::InfluxQl, text }, None)
+            (RuleSource::Query { language: Language::InfluxQl, text }, None)
         }
         _ => {
             let columns = anomalies::columns().into_iter().map(|column| column.name).collect();
-            (LooksAt::Anomalies(text), Some(columns))
+            (RuleSource::Anomalies(text), Some(columns))
         }
     })
 }
@@ -251,7 +251,7 @@ fn entries(fields: &Fields, name: &str, problems: &mut Problems) -> Vec<(Key, Rc
     found.map(|found| found.entries).unwrap_or_default()
 }
 
-/// A text whose names are among these, if they are known.
+/// Reads a template, and checks its placeholders against the known names.
 fn template(
     node: &Node,
     what: &str,
@@ -282,6 +282,6 @@ fn missing(node: &Node, problems: &mut Problems) -> bool {
     let words = [("fire", true), ("ignore", false)];
     let text = problems.scalar(node, "`missing`").map(|scalar| scalar.text.clone());
     let found =
-        text.and_then(|text| problems.choice(&text, &node.span, "answer to missing rows", &words));
+        text.and_then(|text| problems.choice(&text, &node.span, "policy for missing rows", &words));
     found.unwrap_or_default()
 }

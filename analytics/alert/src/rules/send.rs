@@ -1,4 +1,4 @@
-//! `send:`, who is told over HTTP.
+//! `send:`, the HTTP receivers.
 
 use tidewire_yaml::{Node, Problems, Span, Value};
 use ureq::http::header::{HeaderName, HeaderValue};
@@ -66,7 +66,7 @@ fn url(node: &Node, name: &str, problems: &mut Problems) -> Option<Uri> {
     let is_http = |url: &Uri| {
         let scheme = url.scheme();
         let known = scheme == Some(&Scheme::HTTP) || scheme == Some(&Scheme::HTTPS);
-        // A port that is none is left out without a word.
+        // `Uri` silently drops an invalid port.
         let whole = url.authority().is_some_and(|it| {
             it.as_str().contains('@') || it.as_str() == it.host() || it.port_u16().is_some()
         });
@@ -87,7 +87,7 @@ fn url(node: &Node, name: &str, problems: &mut Problems) -> Option<Uri> {
     url
 }
 
-/// A value with environment variables put in: secrets belong into no file of rules.
+/// Reads a value and expands environment variables, so that secrets stay out of the file.
 fn text(node: &Node, what: &str, problems: &mut Problems) -> Option<String> {
     let text = &problems.scalar(node, what)?.text;
     let (mut out, mut rest) = (String::new(), text.as_str());

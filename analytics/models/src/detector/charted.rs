@@ -14,18 +14,18 @@ use crate::network::FitOptions;
 use crate::numeric::quantile;
 use crate::{ModelError, Normaliser};
 
-/// Boils windows down to a few numbers per field.
+/// Reduces windows to a few statistics per field.
 pub(crate) trait Statistic: Default + Send + Sync {
     const KIND: Kind;
     /// Weight of the newest window in the smoothed chart.
     const ALPHA: f64;
-    /// Windows it takes to train.
-    const NEEDED: usize = 8;
+    /// The minimum number of training windows.
+    const MIN_WINDOWS: usize = 8;
 
     /// One per statistic of a field.
     fn watches(&self) -> Vec<Watch>;
 
-    /// Learns from the part of the training that is not kept back for the limits.
+    /// Learns from the training windows that are not held out for the limits.
     fn fit(
         &mut self,
         set: &TrainingSet,
@@ -42,8 +42,8 @@ pub(crate) trait Statistic: Default + Send + Sync {
     fn load(params: &serde_json::Value, weights: &[f32]) -> Result<Self, ModelError>;
 }
 
-/// Windows that a series unknown to training is watched before it is judged.
-const CALIBRATION: usize = 24;
+/// Windows of calibration before a series unseen in training is scored.
+const CALIBRATION_WINDOWS: usize = 24;
 
 #[derive(Default)]
 pub(crate) struct Charted<S> {
@@ -60,33 +60,39 @@ struct Trained {
     widening: Vec<f64>,
 }
 
-/// A series a detector has met.
+/// The state of one series in a detector.
 #[derive(Debug)]
 pub(crate) enum Seen {
     Calibrating(Vec<Window>),
-    Known { normaliser: Arc<Normaliser>, base: Arc<Base>, track: Track, first: Option<First> },
+    Known {
+        normaliser: Arc<Normaliser>,
+        base: Arc<Base>,
+        track: Track,
+        first: Option<StartupCheck>,
+    },
 }
 
-/// The first windows of a series that training has seen. If hardly any of them is as it was there, the machine was mounted anew, or
-/// runs at another speed: then what it does now is usual.
+/// The first windows of a series known from training. If hardly any matches the baseline, the
+/// machine was remounted or runs at another speed, and the series is recalibrated.
 #[derive(Debug, Default)]
-pub(crate) struct First {
+pub(crate) struct StartupCheck {
     begun: Option<i64>,
     count: usize,
     above: usize,
 }
 
-/// So many windows, and so many ns, tell whether a known series has changed: something that passes is no change.
-const FIRST: usize = 8;
-const PASSES: i64 = 3_000_000_000;
+/// The windows and the time needed to decide that a known series has changed: a transient is no
+/// change.
+const STARTUP_WINDOWS: usize = 8;
+const STARTUP_NS: i64 = 3_000_000_000;
 
-impl First {
-    /// Takes the next window. `None` while nothing can be said, else whether the series has changed.
+impl StartupCheck {
+    /// Takes the next window. Returns whether the series has changed, or `None` while undecided.
     fn push(&mut self, end: i64, above: bool) -> Option<bool> {
         let begun = *self.begun.get_or_insert(end);
         self.count += 1;
         self.above += usize::from(above);
-        let enough = self.count >= FIRST && end.saturating_sub(begun) >= PASSES;
+        let enough = self.count >= STARTUP_WINDOWS && end.saturating_sub(begun) >= STARTUP_NS;
         enough.then(|| 4 * self.above >= 3 * self.count)
     }
 }
@@ -112,8 +118,8 @@ impl<S: Statistic> Charted<S> {
         self.trained.as_ref().ok_or_else(|| corrupt(S::KIND, "it has not been trained"))
     }
 
-    /// Makes sure a window's series is known, or takes the window for calibrating it.
-    fn meet(&self, window: &Window, memory: &mut Memory) -> Result<bool, ModelError> {
+    /// Returns whether a window's series is calibrated; if not, uses the window for calibration.
+    fn ensure_calibrated(&self, window: &Window, memory: &mut Memory) -> Result<bool, ModelError> {
         let trained = self.trained()?;
         let seen = memory.series.entry(window.series.clone()).or_insert_with(|| {
             let name = window.series.name();
@@ -122,14 +128,14 @@ impl<S: Statistic> Charted<S> {
                     normaliser: Arc::new(normaliser.clone()),
                     base: Arc::new(base),
                     track: Track::default(),
-                    first: Some(First::default()),
+                    first: Some(StartupCheck::default()),
                 },
                 _ => Seen::Calibrating(Vec::new()),
             }
         });
         let Seen::Calibrating(windows) = seen else { return Ok(true) };
         windows.push(window.clone());
-        if windows.len() >= CALIBRATION {
+        if windows.len() >= CALIBRATION_WINDOWS {
             let rows: Vec<f64> = windows.iter().flat_map(|w| w.values.iter().copied()).collect();
             let mut normaliser = Normaliser::fit(window.fields, &rows);
             for ((_, scale), widening) in normaliser.fields.iter_mut().zip(&trained.widening) {
@@ -161,12 +167,12 @@ impl<S: Statistic> Detector for Charted<S> {
     ) -> Result<(), ModelError> {
         let fields = set.fields.len();
         let windows = set.len();
-        if windows < S::NEEDED {
+        if windows < S::MIN_WINDOWS {
             return Err(ModelError::TooLittleData {
                 kind: S::KIND.name(),
                 windows,
                 length: set.length,
-                needed: S::NEEDED,
+                needed: S::MIN_WINDOWS,
             });
         }
         let mut normalisers = BTreeMap::new();
@@ -206,7 +212,7 @@ impl<S: Statistic> Detector for Charted<S> {
         let trained = self.trained()?;
         let mut chosen = Vec::new();
         for (i, window) in windows.iter().enumerate() {
-            if self.meet(window, memory)?
+            if self.ensure_calibrated(window, memory)?
                 && let Some(Seen::Known { normaliser, .. }) = memory.series.get(&window.series)
             {
                 chosen.push((i, normaliser.clone()));
@@ -225,7 +231,7 @@ impl<S: Statistic> Detector for Charted<S> {
             let above = reading.value > reading.limit;
             match first.as_mut().and_then(|own| own.push(windows[*i].end, above)) {
                 Some(true) => {
-                    tracing::warn!(series = %windows[*i].series, "it is not as in training from the beginning: what it does now counts as usual");
+                    tracing::warn!(series = %windows[*i].series, "it differs from the training data from the start: its current behaviour becomes the baseline");
                     *seen = Seen::Calibrating(Vec::new());
                 }
                 Some(false) => *first = None,
@@ -264,13 +270,13 @@ impl<S: Statistic> Detector for Charted<S> {
     }
 }
 
-/// Windows in a row that are learned or kept back together: neighbours overlap.
-const BLOCK: usize = 32;
+/// Consecutive windows that are learned or held out together, since neighbours overlap.
+const HOLDOUT_BLOCK_WINDOWS: usize = 32;
 
-/// Every fourth block is kept back, so that the limits also know windows which the statistic has
-/// not learned.
+/// Every fourth block is held out, so that the limits also cover windows that the statistic has not
+/// learned.
 fn is_learned(window: usize) -> bool {
-    window / BLOCK % 4 != 3
+    window / HOLDOUT_BLOCK_WINDOWS % 4 != 3
 }
 
 /// Median ratio of the whole training's scale to that of stretches as long as a calibration.
@@ -282,7 +288,7 @@ fn widening(
     let mut ratios = vec![Vec::new(); fields];
     for (key, windows) in &set.windows {
         let Some(whole) = normalisers.get(&key.name()) else { continue };
-        for stretch in windows.chunks_exact(CALIBRATION) {
+        for stretch in windows.chunks_exact(CALIBRATION_WINDOWS) {
             let rows: Vec<f64> = stretch.iter().flat_map(|w| w.values.iter().copied()).collect();
             let part = Normaliser::fit(fields, &rows);
             for (f, ratios) in ratios.iter_mut().enumerate() {

@@ -7,18 +7,18 @@ use super::{Detector, Kind, Memory, Part, Progress, Score, TrainingSet, corrupt}
 use crate::ModelError;
 use crate::network::FitOptions;
 
-/// An autoencoder loves a constant: it rebuilds it without error. So this one counts.
+/// Counts repeated values, since an autoencoder reconstructs a constant without error.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Flatline {
     /// For each field, rows without a change that are still normal; `None` for fields that stand
     /// still in normal operation.
     limits: Vec<Option<u32>>,
-    /// The same for rows that repeat in all fields: a feed that sends its last word again.
+    /// The same for rows that repeat in all fields: a feed that resends its last sample.
     row_limit: Option<u32>,
 }
 
 /// Fewer equal rows than this are never suspicious.
-const LEAST: u32 = 24;
+const MIN_RUN_ROWS: u32 = 24;
 /// How much longer than the longest run of training a value may stand still, at least.
 const FACTOR: f64 = 2.0;
 /// Chance of a run of independent repeats that is long enough to be suspicious.
@@ -32,11 +32,11 @@ fn limit(longest: u32, share: f64, rows: u64) -> Option<u32> {
     }
     let by_chance = if share > 0.0 { RISK.ln() / share.min(0.999_999).ln() } else { 0.0 };
     let normal = (FACTOR * f64::from(longest)).max(by_chance).min(f64::from(u32::MAX));
-    Some((normal.ceil() as u32).max(LEAST))
+    Some((normal.ceil() as u32).max(MIN_RUN_ROWS))
 }
 
-/// The most patient of the series decides for all of them; `None` stays `None`.
-fn patient(limits: impl Iterator<Item = Option<u32>>) -> Option<u32> {
+/// The highest limit among the series; `None` if any has none.
+fn highest_limit(limits: impl Iterator<Item = Option<u32>>) -> Option<u32> {
     limits.collect::<Option<Vec<u32>>>()?.into_iter().max()
 }
 
@@ -45,7 +45,7 @@ impl Flatline {
         serde_json::from_value(part.params.clone()).map_err(|e| corrupt(part.kind, e))
     }
 
-    fn judge(&self, window: &Window) -> Option<Score> {
+    fn score_window(&self, window: &Window) -> Option<Score> {
         let row = window.unchanged.iter().copied().min().unwrap_or(0);
         let row_ratio = self.row_limit.map_or(0.0, |l| f64::from(row) / f64::from(l));
         let mut contributions: Vec<f64> = window
@@ -84,7 +84,7 @@ impl Detector for Flatline {
     ) -> Result<(), ModelError> {
         let profiles = || set.profiles.values();
         let field = |f: usize| {
-            patient(profiles().map(move |p| {
+            highest_limit(profiles().map(move |p| {
                 let longest = p.longest_run().get(f).copied().unwrap_or(1);
                 let share = p.repeat_shares().get(f).copied().unwrap_or(0.0);
                 limit(longest, share, p.rows())
@@ -92,7 +92,7 @@ impl Detector for Flatline {
         };
         self.limits = (0..set.fields.len()).map(field).collect();
         let whole = |p: &SeriesProfile| limit(p.longest_row_run(), p.row_repeat_share(), p.rows());
-        self.row_limit = patient(profiles().map(whole));
+        self.row_limit = highest_limit(profiles().map(whole));
         Ok(())
     }
 
@@ -101,7 +101,7 @@ impl Detector for Flatline {
         windows: &[Window],
         _memory: &mut Memory,
     ) -> Result<Vec<Option<Score>>, ModelError> {
-        Ok(windows.iter().map(|w| self.judge(w)).collect())
+        Ok(windows.iter().map(|w| self.score_window(w)).collect())
     }
 
     fn save(&self) -> Result<Part, ModelError> {

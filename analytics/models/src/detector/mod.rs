@@ -45,7 +45,6 @@ pub(crate) use reconstruction::{Autoencoder, Pca};
 pub(crate) use shock::Shock;
 pub(crate) use stale::Stale;
 
-/// What a detector is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
@@ -64,7 +63,6 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// All kinds.
     pub const ALL: [Self; 6] =
         [Self::Autoencoder, Self::Pca, Self::Drift, Self::Shock, Self::Flatline, Self::Stale];
 
@@ -98,7 +96,6 @@ impl FromStr for Kind {
     }
 }
 
-/// How training goes.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Progress {
     /// What is being trained.
@@ -111,7 +108,7 @@ pub struct Progress {
     pub loss: f64,
 }
 
-/// What there is to learn from: windows of normal operation, and what is typical of each series.
+/// Training data: windows of normal operation, and the profile of each series.
 #[derive(Clone, Debug, Default)]
 pub struct TrainingSet {
     /// Names of the fields, in the order of a row's values.
@@ -136,16 +133,16 @@ impl TrainingSet {
     }
 }
 
-/// What a detector says of a window or of a silence.
+/// A detector's score for a window or a silence.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Score {
-    /// Who says so.
+    /// The detector that gave it.
     pub kind: Kind,
     /// How unusual it is; the unit depends on the kind (mostly standard deviations of training).
     pub value: f64,
     /// Above this it is an anomaly; fixed in training.
     pub threshold: f64,
-    /// How much each field has to do with it: its own score over its own threshold.
+    /// Each field's contribution: its own score over its own threshold.
     pub contributions: Vec<f64>,
 }
 
@@ -163,14 +160,13 @@ impl Score {
     }
 }
 
-/// What a detector remembers of each series between windows.
+/// A detector's state for each series, kept between windows.
 #[derive(Debug, Default)]
 pub struct Memory {
     pub(crate) series: HashMap<SeriesKey, charted::Seen>,
 }
 
 impl Memory {
-    /// Forgets a series.
     pub fn remove(&mut self, series: &SeriesKey) {
         self.series.remove(series);
     }
@@ -179,9 +175,7 @@ impl Memory {
 /// A detector's part of a model file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Part {
-    /// Which detector.
     pub kind: Kind,
-    /// Its parameters.
     pub params: serde_json::Value,
     /// Its weights; kept outside the header.
     #[serde(skip)]
@@ -190,9 +184,8 @@ pub struct Part {
     pub weight_count: usize,
 }
 
-/// Something that learns what is normal and scores windows.
+/// Learns normal operation, and scores windows against it.
 pub trait Detector: Send + Sync {
-    /// Which one it is.
     fn kind(&self) -> Kind;
 
     /// Learns from windows of normal operation.
@@ -206,8 +199,8 @@ pub trait Detector: Send + Sync {
         progress: &mut dyn FnMut(Progress),
     ) -> Result<(), ModelError>;
 
-    /// Scores windows of any series, each series' in time order. `None` while a series that
-    /// training has not seen is being calibrated, or where the detector has nothing to say.
+    /// Scores windows of any series, each series' in time order. `None` while a series unseen in
+    /// training is being calibrated, or where the detector does not apply.
     ///
     /// # Errors
     /// When the computation fails.
@@ -217,13 +210,13 @@ pub trait Detector: Send + Sync {
         memory: &mut Memory,
     ) -> Result<Vec<Option<Score>>, ModelError>;
 
-    /// Scores a silence of `idle` ns; most detectors have nothing to say.
+    /// Scores a silence of `idle` ns; most detectors return `None`.
     fn silence(&self, series: &SeriesKey, idle: i64) -> Option<Score> {
         let _ = (series, idle);
         None
     }
 
-    /// What a model file keeps of it.
+    /// Serialises it for a model file.
     ///
     /// # Errors
     /// When a parameter has no JSON form.
@@ -233,7 +226,7 @@ pub trait Detector: Send + Sync {
 /// Rebuilds a detector from its part of a model file.
 ///
 /// # Errors
-/// When the part makes no sense.
+/// When the part is invalid.
 pub fn load(part: &Part) -> Result<Box<dyn Detector>, ModelError> {
     Ok(match part.kind {
         Kind::Autoencoder => Box::new(Charted::<Autoencoder>::load(part)?),

@@ -1,4 +1,4 @@
-//! What a model of normal windows cannot rebuild, beside the window's spread and level.
+//! Detectors based on reconstruction error, together with the window's spread and level.
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -20,12 +20,12 @@ const WATCHES: [Watch; 3] = [
 ];
 
 /// Keeps logarithms finite; normalised values have unit spread.
-const TINY: f64 = 1e-6;
+const EPSILON: f64 = 1e-6;
 
 /// Statistics of one normalised field: logarithms, because errors and spreads vary by factors.
 fn statistics(error: f64, values: &[f64]) -> [f64; 3] {
     let (mean, deviation) = mean_std(values);
-    [(error + TINY).ln(), (deviation * deviation + TINY).ln(), mean]
+    [(error + EPSILON).ln(), (deviation * deviation + EPSILON).ln(), mean]
 }
 
 fn chunked(error: impl Iterator<Item = f64>, window: &[f64], length: usize) -> Vec<f64> {
@@ -39,19 +39,19 @@ pub(crate) struct Autoencoder {
     start: Option<Start>,
 }
 
-/// Where a network began, if it could begin with that of a similar machine.
+/// Compares a warm start from a similar machine's network with a cold start.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Start {
-    /// It was worth it.
+    /// The warm start was better, and was used.
     pub from_other: bool,
-    /// Mean squared error on windows that were held back, begun with the other one's weights.
+    /// Mean squared error on held-out windows after the warm start.
     pub error: f64,
-    /// The same begun from nothing.
+    /// The same after a cold start.
     pub own_error: f64,
 }
 
-/// The last of so many windows are held back to compare.
-const HELD_BACK: usize = 5;
+/// One in this many windows, at the end, is held out for the comparison.
+const HOLDOUT_RATIO: usize = 5;
 
 impl Autoencoder {
     fn network(&self) -> Result<&Network, ModelError> {
@@ -62,7 +62,7 @@ impl Autoencoder {
 impl Statistic for Autoencoder {
     const KIND: Kind = Kind::Autoencoder;
     const ALPHA: f64 = 0.35;
-    const NEEDED: usize = 32;
+    const MIN_WINDOWS: usize = 32;
 
     fn watches(&self) -> Vec<Watch> {
         WATCHES.to_vec()
@@ -82,7 +82,7 @@ impl Statistic for Autoencoder {
         if options.from.is_some() {
             let size = set.length * set.fields.len();
             let (learned, rest) =
-                input.split_at(windows.len() / HELD_BACK * (HELD_BACK - 1) * size);
+                input.split_at(windows.len() / HOLDOUT_RATIO * (HOLDOUT_RATIO - 1) * size);
             let error = |options: &FitOptions| -> Result<f64, ModelError> {
                 let errors = fit(shape, learned, options, &mut |_| {})?.errors(rest)?;
                 Ok(errors.iter().map(|error| f64::from(*error)).sum::<f64>() / errors.len() as f64)
@@ -129,7 +129,7 @@ impl Statistic for Autoencoder {
     fn load(params: &serde_json::Value, weights: &[f32]) -> Result<Self, ModelError> {
         let shape: Shape = serde_json::from_value(params["shape"].clone())
             .map_err(|e| corrupt(Kind::Autoencoder, format!("shape: {e}")))?;
-        // Hidden sizes follow from the others: a header that says otherwise is not ours.
+        // Hidden sizes follow from the others: a header with different ones is corrupt.
         if Shape::new(shape.length, shape.channels)? != shape {
             return Err(corrupt(Kind::Autoencoder, "its layer sizes do not belong together"));
         }
@@ -146,9 +146,9 @@ pub(crate) struct Pca {
     subspace: Option<Subspace>,
 }
 
-/// Variance the components explain at least, and how many there are at most.
-const EXPLAINED: f64 = 0.95;
-const MOST: usize = 24;
+/// The share of variance that the components must explain, and their maximum number.
+const EXPLAINED_VARIANCE: f64 = 0.95;
+const MAX_COMPONENTS: usize = 24;
 
 impl Statistic for Pca {
     const KIND: Kind = Kind::Pca;
@@ -170,7 +170,8 @@ impl Statistic for Pca {
         let input: Vec<f64> =
             windows.iter().step_by(stride).flat_map(|(w, n)| normalised(w, n)).collect();
         let size = self.length * self.fields;
-        self.subspace = Some(Subspace::fit(size, &input, EXPLAINED, MOST, options.seed));
+        self.subspace =
+            Some(Subspace::fit(size, &input, EXPLAINED_VARIANCE, MAX_COMPONENTS, options.seed));
         Ok(())
     }
 

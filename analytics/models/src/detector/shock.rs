@@ -25,8 +25,8 @@ pub(crate) struct Shock {
     pooled: Vec<f64>,
 }
 
-/// Usual moves are at least this, so that a field which never moved does not divide by nothing.
-const TINY: f64 = 1e-9;
+/// The lower bound of usual moves, so that a field which never moved causes no division by zero.
+const EPSILON: f64 = 1e-9;
 
 impl Shock {
     /// The largest move of each field over each horizon.
@@ -91,7 +91,7 @@ impl Statistic for Shock {
         let one = |window: &Window, normaliser: &Normaliser| -> Vec<f64> {
             let usual = self.usual.get(&window.series.name()).unwrap_or(&self.pooled);
             let moves = self.moves(window, normaliser).into_iter().zip(usual);
-            moves.map(|(m, usual)| (m / usual.max(TINY)).ln_1p()).collect()
+            moves.map(|(m, usual)| (m / usual.max(EPSILON)).ln_1p()).collect()
         };
         Ok(windows.iter().map(|(w, n)| one(w, n)).collect())
     }

@@ -22,7 +22,7 @@ const PERIODS: i64 = 20;
 /// up to this many times the longest one of training,
 const GAPS: i64 = 3;
 /// and below this, which a busy host can cause, ns.
-const LEAST: i64 = 2_000_000_000;
+const MIN_TIMEOUT_NS: i64 = 2_000_000_000;
 
 impl Stale {
     pub(crate) fn load(part: &Part) -> Result<Self, ModelError> {
@@ -45,7 +45,7 @@ impl Detector for Stale {
             let Some(period) = profile.period() else { continue };
             let (periods, gaps) =
                 (period.saturating_mul(PERIODS), profile.longest_gap().saturating_mul(GAPS));
-            let timeout = periods.max(gaps).max(LEAST);
+            let timeout = periods.max(gaps).max(MIN_TIMEOUT_NS);
             self.timeouts.insert(key.name(), timeout);
         }
         self.fallback = self.timeouts.values().copied().max().unwrap_or(0);

@@ -57,15 +57,14 @@ pub struct ModelSpec {
     pub id: String,
     /// The topic it is for.
     pub topic: String,
-    /// The topic's type.
     pub type_name: String,
-    /// The main detector; the rules come along.
+    /// The main detector; the rule-based ones are added to it.
     pub kind: Kind,
-    /// How rows are cut.
+    /// How rows are windowed.
     pub window: WindowSpec,
 }
 
-/// What a model says about itself: the JSON at the head of its file.
+/// A model's metadata: the JSON at the head of its file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Header {
     /// Name that anomalies carry.
@@ -74,13 +73,12 @@ pub struct Header {
     pub kind: Kind,
     /// The topic it was trained on.
     pub topic: String,
-    /// The topic's type.
     pub type_name: String,
     /// The fields it looks at, in order.
     pub fields: Vec<String>,
     /// Hash of type name and fields, in hex: what a topic must match.
     pub schema: String,
-    /// How rows are cut.
+    /// How rows are windowed.
     pub window: WindowSpec,
     /// What it was trained on.
     pub training: TrainingRange,
@@ -95,9 +93,7 @@ pub struct TrainingRange {
     pub start: i64,
     /// Time of the last row, ns.
     pub end: i64,
-    /// Rows.
     pub rows: u64,
-    /// Windows.
     pub windows: usize,
     /// Series, as `point` or `point/group`.
     pub series: Vec<String>,
@@ -155,15 +151,15 @@ impl Model {
         Ok(Self { header, detectors })
     }
 
-    /// What the model says about itself.
+    /// The model's metadata.
     pub fn header(&self) -> &Header {
         &self.header
     }
 
-    /// The weights that a model of a similar machine can begin with: see [`FitOptions::from`].
+    /// The weights for a warm start of a similar machine's model: see [`FitOptions::from`].
     ///
     /// # Errors
-    /// It is no autoencoder, or looks at so many other fields or rows.
+    /// It is not an autoencoder, or has another number of fields or rows.
     pub fn weights_for(&self, fields: usize, length: usize) -> Result<Vec<f32>, ModelError> {
         let other = |what: String| ModelError::NoStart { id: self.header.id.clone(), what };
         let part = self.header.parts.iter().find(|part| part.kind == Kind::Autoencoder);
@@ -179,7 +175,7 @@ impl Model {
         Ok(part.weights.clone())
     }
 
-    /// How the network began, if a similar machine's was there to begin with.
+    /// The outcome of the warm start, if one was tried.
     pub fn start(&self) -> Option<Start> {
         let part = self.header.parts.iter().find(|part| part.kind == Kind::Autoencoder)?;
         serde_json::from_value(part.params["statistic"]["start"].clone()).ok()
@@ -217,7 +213,7 @@ impl std::fmt::Debug for Model {
     }
 }
 
-/// The main detector and the rules that watch what it cannot see.
+/// The main detector, and the rule-based ones that cover its blind spots.
 fn companions(kind: Kind) -> Vec<Kind> {
     match kind {
         Kind::Autoencoder | Kind::Pca => vec![kind, Kind::Drift, Kind::Flatline, Kind::Stale],

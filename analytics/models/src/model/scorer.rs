@@ -1,4 +1,4 @@
-//! A model at work on the windows of many series.
+//! Applies a model to the windows of many series.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use super::Model;
 use crate::detector::Memory;
 use crate::{ModelError, Score};
 
-/// Runs all detectors of a model and keeps what each remembers of every series.
+/// Runs all detectors of a model, and keeps their state for every series.
 #[derive(Debug)]
 pub struct Scorer {
     model: Arc<Model>,
@@ -22,13 +22,12 @@ impl Scorer {
         Self { model, memories }
     }
 
-    /// The model at work.
     pub fn model(&self) -> &Arc<Model> {
         &self.model
     }
 
-    /// For each window (in time order within a series) the detector's word that is furthest above,
-    /// or least below, its threshold; `None` while all of them calibrate.
+    /// For each window (in time order within a series) the score that is highest relative to its
+    /// threshold; `None` while all detectors calibrate.
     ///
     /// # Errors
     /// When a detector's computation fails.
@@ -48,13 +47,12 @@ impl Scorer {
         Ok(best)
     }
 
-    /// What the rules say of a silence of `idle` ns.
+    /// Scores a silence of `idle` ns.
     pub fn silence(&self, series: &SeriesKey, idle: i64) -> Option<Score> {
-        let said = self.model.detectors.iter().filter_map(|d| d.silence(series, idle));
-        said.max_by(|a, b| a.ratio().total_cmp(&b.ratio()))
+        let scores = self.model.detectors.iter().filter_map(|d| d.silence(series, idle));
+        scores.max_by(|a, b| a.ratio().total_cmp(&b.ratio()))
     }
 
-    /// Forgets a series.
     pub fn remove(&mut self, series: &SeriesKey) {
         for memory in &mut self.memories {
             memory.remove(series);

@@ -82,7 +82,7 @@ impl Network {
     /// Mean squared reconstruction error of each window and channel.
     ///
     /// `windows` holds normalised values, channel after channel within a window
-    /// (`[windows, channels, length]`); the answer is `[windows, channels]`.
+    /// (`[windows, channels, length]`); the result is `[windows, channels]`.
     ///
     /// # Errors
     /// When the tensor library fails.

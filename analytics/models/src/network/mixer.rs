@@ -1,7 +1,8 @@
-//! A small network that says what comes next, for several series that have something in common.
+//! A small forecasting network, trained on several related series.
 //!
-//! The last values, less the newest one, go through a layer of hidden units and, beside it, straight to the next values. That straight
-//! way begins as the best weighted sums there are, so that the network only has to learn what they miss.
+//! The last values, less the newest one, pass through a hidden layer and, beside it, a linear skip
+//! connection. The skip connection is initialised by ridge regression, so that the hidden layer
+//! only has to learn the residual.
 
 use std::sync::Arc;
 
@@ -9,24 +10,24 @@ use burn::tensor::activation::relu;
 use burn::tensor::{Device, Tensor, TensorData};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use tidewire_forecast::{Ridge, Way};
+use tidewire_forecast::{Predictor, Ridge};
 
 use super::adam::Adam;
 use crate::{Kind, ModelError, Progress};
 
-/// Values that are looked at, at most, and hidden units.
-const INPUTS: usize = 168;
+/// The maximum number of inputs (lags), and the number of hidden units.
+const MAX_INPUTS: usize = 168;
 const HIDDEN: usize = 48;
 
-/// Steps of training, stretches in each, and how far a step goes at first.
-const ROUNDS: usize = 600;
+/// Training steps, windows per batch, and the initial learning rate.
+const TRAINING_STEPS: usize = 600;
 const BATCH: usize = 128;
-const RATE: f64 = 1e-3;
+const LEARNING_RATE: f64 = 1e-3;
 
-/// What large weights of the first sums cost.
+/// The L2 penalty of the initial regression.
 const PENALTY: f64 = 0.03;
 
-/// A trained network. Copies share it.
+/// A trained network. Clones share the weights.
 #[derive(Clone, Debug)]
 pub struct Mixer(Arc<Weights>);
 
@@ -38,7 +39,7 @@ struct Weights {
     parts: [Vec<f32>; 5],
 }
 
-/// The network on a series of its own scale.
+/// The network, applied to a series with its own scale.
 #[derive(Debug)]
 struct Scaled {
     mixer: Mixer,
@@ -49,7 +50,7 @@ impl Mixer {
     /// Learns from series, each with the same weight whatever its size. `None` if there is too little to learn from.
     ///
     /// # Errors
-    /// When the loss stops being a number or the tensor library fails.
+    /// When the loss is not finite or the tensor library fails.
     pub fn train(
         series: &[Vec<f64>],
         steps: usize,
@@ -57,7 +58,7 @@ impl Mixer {
         progress: &mut dyn FnMut(Progress),
     ) -> Result<Option<Self>, ModelError> {
         let longest = series.iter().map(Vec::len).max().unwrap_or_default();
-        let inputs = INPUTS.min(longest / 10);
+        let inputs = MAX_INPUTS.min(longest / 10);
         let even: Vec<Vec<f64>> = series
             .iter()
             .filter(|values| values.len() > 2 * (inputs + steps))
@@ -74,12 +75,12 @@ impl Mixer {
         let bound = 1.0 / (inputs as f32).sqrt();
         let mut weights: Vec<f32> =
             (0..HIDDEN * (inputs + 1)).map(|_| rng.random_range(-bound..bound)).collect();
-        // The hidden units say nothing at first.
+        // The hidden layer's output weights start at zero.
         weights.resize(weights.len() + steps * (HIDDEN + 1), 0.0);
         weights.extend(first.weights().iter().map(|weight| *weight as f32));
         let mut adam = Adam::new(weights.len());
         let (mut input, mut truth) = (Vec::new(), Vec::new());
-        for round in 0..ROUNDS {
+        for round in 0..TRAINING_STEPS {
             input.clear();
             truth.clear();
             for _ in 0..BATCH {
@@ -94,22 +95,28 @@ impl Mixer {
             if !loss.is_finite() {
                 return Err(ModelError::Diverged { kind: "network", loss });
             }
-            let left = 0.5 * (1.0 + (std::f64::consts::PI * round as f64 / ROUNDS as f64).cos());
-            adam.step(&mut weights, &gradient, (RATE * (0.05 + 0.95 * left)) as f32);
-            progress(Progress { kind: Kind::Autoencoder, epoch: round + 1, epochs: ROUNDS, loss });
+            let left =
+                0.5 * (1.0 + (std::f64::consts::PI * round as f64 / TRAINING_STEPS as f64).cos());
+            adam.step(&mut weights, &gradient, (LEARNING_RATE * (0.05 + 0.95 * left)) as f32);
+            progress(Progress {
+                kind: Kind::Autoencoder,
+                epoch: round + 1,
+                epochs: TRAINING_STEPS,
+                loss,
+            });
         }
         let parts = split(&weights, (inputs, steps)).map(<[f32]>::to_vec);
         Ok(Some(Self(Arc::new(Weights { inputs, steps, parts }))))
     }
 
-    /// The network as a way to go on for a series. `None` if that does not move.
-    pub fn of(&self, values: &[f64]) -> Option<Arc<dyn Way>> {
+    /// The network as a predictor for a series. `None` if the series is constant.
+    pub fn of(&self, values: &[f64]) -> Option<Arc<dyn Predictor>> {
         let scale = scale(values).filter(|scale| *scale > 0.0)?;
         Some(Arc::new(Scaled { mixer: self.clone(), scale }))
     }
 }
 
-/// How far values are from their mean.
+/// The spread of values around their mean.
 fn scale(values: &[f64]) -> Option<f64> {
     let known = || values.iter().filter(|value| value.is_finite());
     let count = known().count() as f64;
@@ -131,7 +138,7 @@ fn split(weights: &[f32], size: (usize, usize)) -> [&[f32]; 5] {
     })
 }
 
-/// The mean squared error of some stretches, and its gradient by every weight.
+/// The mean squared error of a batch, and its gradient by every weight.
 fn gradient(
     weights: &[f32],
     input: &[f32],
@@ -166,7 +173,7 @@ fn gradient(
     Ok((f64::from(value), flat))
 }
 
-impl Way for Scaled {
+impl Predictor for Scaled {
     fn next(&self, values: &[f64]) -> Option<Vec<f64>> {
         let Weights { inputs, steps, parts } = &*self.mixer.0;
         let values = &values[values.len().checked_sub(*inputs)?..];

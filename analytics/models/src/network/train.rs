@@ -1,4 +1,4 @@
-//! Mini-batch training, the same for the same seed.
+//! Mini-batch training, deterministic for a given seed.
 
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -10,7 +10,7 @@ use super::layers::Network;
 use super::shape::Shape;
 use crate::{Kind, ModelError, Progress};
 
-/// How long and how fast to train.
+/// Hyperparameters of training.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct FitOptions {
@@ -20,11 +20,11 @@ pub struct FitOptions {
     pub batch: usize,
     /// Windows per epoch at most; more are thinned out evenly.
     pub windows: usize,
-    /// Adam's step size at the start; it falls to a tenth along a cosine.
+    /// Adam's initial learning rate; it decays to a tenth along a cosine.
     pub rate: f64,
     /// Seed of the first weights and of the shuffling.
     pub seed: u64,
-    /// Weights of a network that was trained on a similar machine, to begin with.
+    /// Weights of a network trained on a similar machine, for a warm start.
     #[serde(skip)]
     pub from: Option<Vec<f32>>,
 }
@@ -38,7 +38,7 @@ impl Default for FitOptions {
 /// Trains a network on normalised windows (`[windows, channels, length]`).
 ///
 /// # Errors
-/// When the loss stops being a number or the tensor library fails.
+/// When the loss is not finite or the tensor library fails.
 pub fn fit(
     shape: Shape,
     windows: &[f32],

@@ -1,4 +1,4 @@
-//! Location and scale that a few wild values do not move.
+//! Location and scale that are robust against outliers.
 //!
 //! ```
 //! use tidewire_models::numeric::{quantile, robust};
@@ -11,7 +11,7 @@
 //! assert_eq!(quantile(&[4.0, 1.0, 3.0, 2.0, 5.0], 0.5), 3.0);
 //! ```
 
-/// Mean and population standard deviation; zeros for nothing.
+/// Mean and population standard deviation; zeros for no values.
 pub fn mean_std(values: &[f64]) -> (f64, f64) {
     if values.is_empty() {
         return (0.0, 0.0);
@@ -22,7 +22,7 @@ pub fn mean_std(values: &[f64]) -> (f64, f64) {
     (mean, variance.sqrt())
 }
 
-/// The q-quantile by linear interpolation; zero for nothing.
+/// The q-quantile by linear interpolation; zero for no values.
 pub fn quantile(values: &[f64], q: f64) -> f64 {
     let mut sorted = values.to_vec();
     sorted.sort_unstable_by(f64::total_cmp);

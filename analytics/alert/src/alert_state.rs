@@ -1,4 +1,4 @@
-//! What becomes of what is found: pending, firing, resolved.
+//! The life cycle of alerts: pending, firing, resolved.
 
 use std::collections::BTreeMap;
 
@@ -7,26 +7,26 @@ use serde::{Deserialize, Serialize};
 use crate::alert::{Alert, Labels};
 use crate::find::Finding;
 
-/// What alerts come from: a rule, or its failure.
+/// The source of an alert: a rule, or its failure.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Origin {
     pub rule: String,
-    /// It is about the rule, which cannot be evaluated.
+    /// The alert reports that the rule cannot be evaluated.
     pub failure: bool,
 }
 
-/// How long a condition holds before its alert fires, and how long the alert fires after it. In ns.
+/// Prometheus's `for` and `keep_firing_for`, in ns.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Timing {
-    pub lasts: i64,
+    pub pending_for: i64,
     pub keep: i64,
 }
 
 /// All alerts that are pending or firing, by their labels.
 #[derive(Debug, Default)]
-pub(crate) struct Book {
+pub(crate) struct ActiveAlerts {
     entries: BTreeMap<Labels, Entry>,
-    /// Counts what came, fired or went.
+    /// Incremented whenever an alert is added, fires or is removed.
     pub changes: u64,
 }
 
@@ -50,8 +50,9 @@ impl Entry {
     }
 }
 
-impl Book {
-    /// Takes all that an origin finds at `now`, and adds to `out` what begins to fire and what is over.
+impl ActiveAlerts {
+    /// Applies all findings of one origin at `now`. Appends to `out` the alerts that start firing
+    /// or are resolved.
     pub fn step(
         &mut self,
         origin: &Origin,
@@ -74,7 +75,7 @@ impl Book {
                 }
             });
             (entry.finding, entry.seen, entry.met) = (finding, now, true);
-            if entry.fired.is_none() && now.saturating_sub(entry.since) >= timing.lasts {
+            if entry.fired.is_none() && now.saturating_sub(entry.since) >= timing.pending_for {
                 entry.fired = Some(now);
                 *changes += 1;
                 out.push(entry.alert(now, None));
@@ -93,23 +94,22 @@ impl Book {
         });
     }
 
-    /// All that fire.
     pub fn firing(&self) -> impl Iterator<Item = Alert> {
         self.entries.values().filter_map(|entry| Some(entry.alert(entry.fired?, None)))
     }
 
-    /// How many are pending, and how many fire.
+    /// The numbers of pending and of firing alerts.
     pub fn counts(&self) -> (usize, usize) {
         let firing = self.entries.values().filter(|entry| entry.fired.is_some()).count();
         (self.entries.len() - firing, firing)
     }
 
-    /// What [`Book::restore`] takes.
+    /// A snapshot for [`ActiveAlerts::restore`].
     pub fn entries(&self) -> Vec<Entry> {
         self.entries.values().cloned().collect()
     }
 
-    /// Goes on where another book was. What comes from rules that are gone is over.
+    /// Resumes from a snapshot. Alerts of rules that no longer exist are resolved.
     pub fn restore(
         &mut self,
         entries: Vec<Entry>,
@@ -135,29 +135,29 @@ mod tests {
         Finding { labels: Labels::from([("point".into(), point.into())]), ..Finding::default() }
     }
 
-    /// A rule whose alerts are told as `firing p1 @ 3`.
-    struct Rule(Book, Timing);
+    /// A rule whose notifications are formatted as `firing p1 @ 3`.
+    struct Rule(ActiveAlerts, Timing);
 
     impl Rule {
         fn step(&mut self, now: i64, points: &[&str]) -> Vec<String> {
             let origin = Origin { rule: "hot".into(), failure: false };
             let (findings, mut out) = (points.iter().map(|point| hot(point)).collect(), Vec::new());
             self.0.step(&origin, self.1, findings, now, &mut out);
-            let say = |alert: &Alert| {
+            let describe = |alert: &Alert| {
                 format!("{} {} @ {}", alert.state(), alert.labels["point"], alert.starts)
             };
-            out.iter().map(say).collect()
+            out.iter().map(describe).collect()
         }
     }
 
     #[test]
     fn an_alert_is_pending_then_firing_then_resolved() {
-        let mut rule = Rule(Book::default(), Timing { lasts: 30, keep: 0 });
+        let mut rule = Rule(ActiveAlerts::default(), Timing { pending_for: 30, keep: 0 });
         assert!(rule.step(0, &["p1"]).is_empty());
         assert_eq!(rule.0.counts(), (1, 0));
         assert!(rule.step(29, &["p1", "p2"]).is_empty());
         assert_eq!(rule.step(30, &["p1", "p2"]), ["firing p1 @ 30"]);
-        assert!(rule.step(40, &["p1", "p2"]).is_empty(), "it is told once");
+        assert!(rule.step(40, &["p1", "p2"]).is_empty(), "it is notified once");
         // A flicker is no alert.
         assert!(rule.step(50, &["p1"]).is_empty());
         assert!(rule.step(60, &["p1", "p2"]).is_empty());
@@ -168,7 +168,7 @@ mod tests {
 
     #[test]
     fn an_alert_may_fire_for_longer_than_its_condition_holds() {
-        let mut rule = Rule(Book::default(), Timing { lasts: 0, keep: 10 });
+        let mut rule = Rule(ActiveAlerts::default(), Timing { pending_for: 0, keep: 10 });
         assert_eq!(rule.step(5, &["p1"]), ["firing p1 @ 5"]);
         assert!(rule.step(5, &[]).is_empty() && rule.step(14, &[]).is_empty());
         assert!(rule.step(14, &["p1"]).is_empty() && rule.step(23, &[]).is_empty());
@@ -176,16 +176,16 @@ mod tests {
     }
 
     #[test]
-    fn a_book_goes_on_after_a_restart() {
-        let mut rule = Rule(Book::default(), Timing { lasts: 10, keep: 0 });
+    fn alerts_are_restored_after_a_restart() {
+        let mut rule = Rule(ActiveAlerts::default(), Timing { pending_for: 10, keep: 0 });
         rule.step(0, &["p1"]);
         rule.step(10, &["p1", "p2"]);
         let saved = serde_json::to_string(&rule.0.entries()).unwrap();
-        let (mut out, mut next) = (Vec::new(), Rule(Book::default(), rule.1));
+        let (mut out, mut next) = (Vec::new(), Rule(ActiveAlerts::default(), rule.1));
         next.0.restore(serde_json::from_str(&saved).unwrap(), |_| true, 15, &mut out);
         assert!(out.is_empty());
         assert_eq!(next.step(20, &["p1", "p2"]), ["firing p2 @ 20"]);
-        let mut other = Book::default();
+        let mut other = ActiveAlerts::default();
         other.restore(serde_json::from_str(&saved).unwrap(), |_| false, 15, &mut out);
         assert_eq!((out.len(), out[0].ends, other.counts()), (1, Some(15), (0, 0)));
     }

@@ -1,29 +1,29 @@
-//! How large a distance usually is.
+//! The baseline of a distance.
 
-/// Distances that have to be known before any of them is judged.
-const FEW: usize = 50;
+/// Distances needed before any is scored.
+const WARM_UP: usize = 50;
 
-/// In the beginning, what is so many times larger than most does not count.
-const WILD: f64 = 10.0;
+/// During warm-up, a distance this many times larger than most is ignored.
+const WARM_UP_OUTLIER_FACTOR: f64 = 10.0;
 
-/// So many deviations are no usual distance, unless so many of them follow each other.
-const FAR: f64 = 200.0;
-const MANY: u32 = 30;
+/// A distance this many deviations away is an outlier, unless this many follow each other.
+const OUTLIER_DEVIATIONS: f64 = 200.0;
+const MAX_OUTLIER_RUN: u32 = 30;
 
-/// A slowly forgetting mean and deviation.
+/// An exponentially weighted mean and deviation.
 #[derive(Clone, Debug, Default)]
-pub struct Usual {
-    /// The first ones, until there are enough.
+pub struct Baseline {
+    /// The distances of the warm-up.
     first: Vec<f64>,
     known: u32,
     mean: f64,
     variance: f64,
-    /// Far ones that follow each other.
-    far: u32,
+    /// Consecutive outliers.
+    outliers: u32,
 }
 
-impl Usual {
-    /// How unusual a distance is: 0 if it is not, and its logarithm beyond that.
+impl Baseline {
+    /// Scores a distance: 0 if it is normal, and logarithmic beyond that.
     pub fn score(&self, distance: f64, floor: f64) -> f64 {
         if self.known == 0 {
             return 0.0;
@@ -32,24 +32,24 @@ impl Usual {
         (more / (self.variance.sqrt() + 1e-3 * self.mean + floor)).ln_1p()
     }
 
-    /// Learns a distance. `memory` is how many count.
+    /// Learns a distance. `memory` is the number of distances to average over.
     pub fn learn(&mut self, distance: f64, memory: u32) {
         if self.known == 0 {
             self.first.push(distance);
-            if self.first.len() == FEW {
+            if self.first.len() == WARM_UP {
                 self.begin(memory);
             }
             return;
         }
-        let most = self.mean + FAR * self.variance.sqrt();
+        let most = self.mean + OUTLIER_DEVIATIONS * self.variance.sqrt();
         if self.variance > 0.0 && distance > most {
-            // What happens once must not deafen it. What lasts is usual.
-            self.far += 1;
-            if self.far < MANY {
+            // One outlier must not desensitise the detector. A lasting change becomes the baseline.
+            self.outliers += 1;
+            if self.outliers < MAX_OUTLIER_RUN {
                 return;
             }
         } else {
-            self.far = 0;
+            self.outliers = 0;
         }
         let distance = if self.variance > 0.0 { distance.min(most) } else { distance };
         self.add(distance, memory);
@@ -58,7 +58,7 @@ impl Usual {
     fn begin(&mut self, memory: u32) {
         let mut sorted = self.first.clone();
         sorted.sort_by(f64::total_cmp);
-        let most = WILD * sorted[FEW / 2];
+        let most = WARM_UP_OUTLIER_FACTOR * sorted[WARM_UP / 2];
         for distance in std::mem::take(&mut self.first) {
             self.add(if most > 0.0 { distance.min(most) } else { distance }, memory);
         }

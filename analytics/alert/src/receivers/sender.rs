@@ -1,4 +1,5 @@
-//! A thread that carries what is in an outbox to one receiver, and tries again after growing pauses.
+//! A thread that sends the notifications of an outbox to one receiver, and retries with exponential
+//! backoff.
 
 use std::sync::Arc;
 use std::thread;
@@ -11,12 +12,12 @@ use super::post::{Post, Reply};
 use crate::error::AlertError;
 use crate::status::ReceiverStatus;
 
-/// The pauses between tries: each is twice as long as the one before.
+/// The delays between retries: each is twice as long as the one before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pauses {
-    /// The first one.
+    /// The first delay.
     pub first: Duration,
-    /// The longest.
+    /// The maximum delay.
     pub most: Duration,
 }
 
@@ -26,24 +27,24 @@ impl Default for Pauses {
     }
 }
 
-/// What one receiver is to be told.
+/// The pending notifications of one receiver.
 pub(super) trait Outbox: Send + 'static {
-    /// The next request, if there is one at `now`.
+    /// The body of the next request, if one is due at `now`.
     fn next(&mut self, now: Instant) -> Option<Vec<u8>>;
-    /// When there will be one although nothing new comes.
-    fn wakes(&self) -> Option<Instant>;
-    /// The last request has been taken, or refused for good.
-    fn settle(&mut self, taken: bool, now: Instant);
-    /// Alerts that wait, and alerts that were dropped.
+    /// When the next request is due even if no alert changes.
+    fn next_due(&self) -> Option<Instant>;
+    /// Records that the last request was accepted, or permanently rejected.
+    fn acknowledge(&mut self, accepted: bool, now: Instant);
+    /// The numbers of waiting and of dropped alerts.
     fn counts(&self) -> (usize, u64);
 }
 
-pub(super) struct Courier<O>(Arc<Shared<O>>);
+pub(super) struct Sender<O>(Arc<Shared<O>>);
 
 struct Shared<O> {
     place: String,
     state: Mutex<State<O>>,
-    bell: Condvar,
+    wakeup: Condvar,
 }
 
 struct State<O> {
@@ -53,31 +54,33 @@ struct State<O> {
     trouble: Option<String>,
 }
 
-impl<O: Outbox> Courier<O> {
+impl<O: Outbox> Sender<O> {
     pub fn start(outbox: O, post: Post, pauses: Pauses) -> Result<Self, AlertError> {
         let state = State { outbox, stopping: false, ended: false, trouble: None };
         let shared =
-            Shared { place: post.place.clone(), state: state.into(), bell: Condvar::new() };
+            Shared { place: post.place.clone(), state: state.into(), wakeup: Condvar::new() };
         let shared = Arc::new(shared);
         let work = shared.clone();
-        let carry = move || {
-            work.carry(&post, pauses);
+        let send_loop = move || {
+            work.send_loop(&post, pauses);
             work.state.lock().ended = true;
-            work.bell.notify_all();
+            work.wakeup.notify_all();
         };
-        thread::Builder::new().name("alerts".into()).spawn(carry).map_err(AlertError::Thread)?;
+        thread::Builder::new()
+            .name("alerts".into())
+            .spawn(send_loop)
+            .map_err(AlertError::Thread)?;
         Ok(Self(shared))
     }
 
-    /// Changes what is in the outbox.
+    /// Modifies the outbox and wakes the thread.
     pub fn change(&self, change: impl FnOnce(&mut O)) {
         change(&mut self.0.state.lock().outbox);
-        self.0.bell.notify_all();
+        self.0.wakeup.notify_all();
     }
 
-    /// Looks at what is in the outbox.
-    pub fn look<T>(&self, look: impl FnOnce(&O) -> T) -> T {
-        look(&self.0.state.lock().outbox)
+    pub fn inspect<T>(&self, inspect: impl FnOnce(&O) -> T) -> T {
+        inspect(&self.0.state.lock().outbox)
     }
 
     pub fn status(&self) -> ReceiverStatus {
@@ -91,21 +94,21 @@ impl<O: Outbox> Courier<O> {
         }
     }
 
-    /// Asks the thread to end after one more try.
+    /// Asks the thread to exit after one more attempt.
     pub fn stop(&self) {
         self.0.state.lock().stopping = true;
-        self.0.bell.notify_all();
+        self.0.wakeup.notify_all();
     }
 
-    /// Waits for the end of the thread.
+    /// Waits for the thread to exit.
     pub fn wait(&self, until: Instant) {
         let mut state = self.0.state.lock();
-        while !state.ended && !self.0.bell.wait_until(&mut state, until).timed_out() {}
+        while !state.ended && !self.0.wakeup.wait_until(&mut state, until).timed_out() {}
     }
 }
 
 impl<O: Outbox> Shared<O> {
-    fn carry(&self, post: &Post, pauses: Pauses) {
+    fn send_loop(&self, post: &Post, pauses: Pauses) {
         let backoff = Backoff { initial: pauses.first, max: pauses.most };
         let mut retries = 0u32;
         let mut state = self.state.lock();
@@ -114,35 +117,37 @@ impl<O: Outbox> Shared<O> {
                 if state.stopping {
                     return;
                 }
-                match state.outbox.wakes() {
-                    Some(time) => drop(self.bell.wait_until(&mut state, time)),
-                    None => self.bell.wait(&mut state),
+                match state.outbox.next_due() {
+                    Some(time) => drop(self.wakeup.wait_until(&mut state, time)),
+                    None => self.wakeup.wait(&mut state),
                 }
                 continue;
             };
             let reply = MutexGuard::unlocked(&mut state, || post.send(&body));
-            let (trouble, taken) = match reply {
-                Reply::Taken => (None, true),
-                Reply::Refused(why) => (Some(why), false),
-                Reply::NotNow(why) => {
-                    self.tell(&mut state, Some(why));
+            let (trouble, accepted) = match reply {
+                Reply::Accepted => (None, true),
+                Reply::Rejected(why) => (Some(why), false),
+                Reply::Retry(why) => {
+                    self.log_health(&mut state, Some(why));
                     if state.stopping {
                         return;
                     }
                     let until = Instant::now() + backoff.delay(retries);
-                    while !state.stopping && !self.bell.wait_until(&mut state, until).timed_out() {}
+                    while !state.stopping && !self.wakeup.wait_until(&mut state, until).timed_out()
+                    {
+                    }
                     retries = retries.saturating_add(1);
                     continue;
                 }
             };
-            state.outbox.settle(taken, Instant::now());
-            self.tell(&mut state, trouble);
+            state.outbox.acknowledge(accepted, Instant::now());
+            self.log_health(&mut state, trouble);
             retries = 0;
         }
     }
 
-    /// Says once when a receiver stops taking alerts, and once when it takes them again.
-    fn tell(&self, state: &mut State<O>, trouble: Option<String>) {
+    /// Logs once when a receiver starts failing, and once when it recovers.
+    fn log_health(&self, state: &mut State<O>, trouble: Option<String>) {
         let (to, (waiting, dropped)) = (&self.place, state.outbox.counts());
         match (&state.trouble, &trouble) {
             (None, Some(why)) => {

@@ -1,4 +1,4 @@
-//! What topics are expected to do next.
+//! Forecasts of live or recorded topics.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -15,47 +15,47 @@ use tidewire_stream::Extractor;
 use tidewire_types::event::Forecast;
 use tidewire_types::line::Row;
 
-use crate::fresh::AHEAD;
+use crate::discovery::Discovery;
+use crate::online::MAX_CLOCK_SKEW_NS;
 use crate::recording::Recording;
-use crate::search::Search;
 use crate::{DetectError, DetectStats};
 
-/// How long a stop may go unseen, and topics that have come.
+/// How often the stop flag is checked and new topics are looked for.
 const TICK: Duration = Duration::from_millis(50);
 
-/// Samples taken from a reader before the others have their turn.
-const TURN: usize = 1024;
+/// Samples taken from one reader before the next reader is served.
+const MAX_SAMPLES_PER_TURN: usize = 1024;
 
-/// Fields of all series that are foretold at most.
-const MOST: usize = 2000;
+/// Limits the forecast fields, summed over all series.
+const MAX_FIELDS: usize = 2000;
 
-/// What to foretell.
+/// What to forecast.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct AheadOptions {
+pub struct ForecastNodeOptions {
     /// Topics, or patterns such as `*`.
     pub topics: Vec<String>,
     /// Only these fields; empty: every numeric one.
     pub fields: Vec<String>,
-    /// How many values are foretold.
+    /// The forecast horizon, in values.
     pub steps: usize,
-    /// The mean of so many ms counts as one value, where samples come more often.
+    /// Faster samples are averaged into one value per this many ms.
     pub every_ms: i64,
     /// Topic that the forecasts go to.
     pub output: String,
-    /// Samples a reader holds for us before it drops the oldest.
+    /// History depth of each reader; beyond it the oldest samples are dropped.
     pub depth: u32,
 }
 
-impl Default for AheadOptions {
+impl Default for ForecastNodeOptions {
     fn default() -> Self {
         let (topics, fields) = (Vec::new(), Vec::new());
         Self { topics, fields, steps: 24, every_ms: 1000, output: "forecast".into(), depth: 4096 }
     }
 }
 
-/// A topic or table whose future is of interest.
-struct Ahead {
+/// The forecasters of one topic or table.
+struct TopicForecaster {
     topic: Arc<str>,
     extractor: Extractor,
     options: ForecastOptions,
@@ -65,17 +65,21 @@ struct Ahead {
 
 struct Series {
     fields: Vec<Forecaster>,
-    /// Sums and counts of what came since the last value.
+    /// Sums and counts of the samples since the last value.
     sums: Vec<(f64, u32)>,
     /// The last sample's time, and that of the last value.
     last: i64,
     known: i64,
-    /// Time from value to value, of the last ones.
+    /// The most recent intervals between values.
     steps: VecDeque<i64>,
 }
 
-impl Ahead {
-    fn new(topic: &str, ty: &TypeHandle, options: &AheadOptions) -> Result<Self, DetectError> {
+impl TopicForecaster {
+    fn new(
+        topic: &str,
+        ty: &TypeHandle,
+        options: &ForecastNodeOptions,
+    ) -> Result<Self, DetectError> {
         if ty.name == Row::TYPE_NAME && options.fields.is_empty() {
             return Err(DetectError::Lines { topic: topic.into() });
         }
@@ -89,7 +93,7 @@ impl Ahead {
         })
     }
 
-    /// Takes a sample. Returns whether there is a new value, with the series that it is of.
+    /// Takes a sample. Returns the key of its series if it completes a value.
     fn push(
         &mut self,
         sample: &Sample,
@@ -111,13 +115,13 @@ impl Ahead {
             return None;
         }
         if !self.series.contains_key(&key) {
-            if *watched >= MOST {
+            if *watched >= MAX_FIELDS {
                 return None;
             }
             *watched += count;
-            if *watched >= MOST {
+            if *watched >= MAX_FIELDS {
                 tracing::warn!(
-                    "there are more than {MOST} fields in all series: the others are not foretold"
+                    "there are more than {MAX_FIELDS} fields in all series: the others are not forecast"
                 );
             }
         }
@@ -129,11 +133,11 @@ impl Ahead {
             known: time,
             steps: VecDeque::new(),
         });
-        if time < series.last || time.saturating_sub(now) > AHEAD {
+        if time < series.last || time.saturating_sub(now) > MAX_CLOCK_SKEW_NS {
             stats.late.fetch_add(1, Relaxed);
             return None;
         }
-        // Slow topics are taken as they come.
+        // Slow topics are not averaged.
         let is_slow = time - series.last >= self.every / 10 * 9;
         series.last = time;
         let is_over = time.div_euclid(self.every) != series.known.div_euclid(self.every);
@@ -151,8 +155,7 @@ impl Ahead {
         (is_slow || is_over).then_some(key)
     }
 
-    /// What is expected of a series.
-    fn tell(&self, key: &(Arc<str>, Arc<str>)) -> Vec<Forecast> {
+    fn forecasts(&self, key: &(Arc<str>, Arc<str>)) -> Vec<Forecast> {
         let Some(series) = self.series.get(key).filter(|series| !series.steps.is_empty()) else {
             return Vec::new();
         };
@@ -185,7 +188,7 @@ impl Ahead {
 }
 
 impl Series {
-    /// What has come makes a value.
+    /// Turns the accumulated samples into a value.
     fn close(&mut self, time: i64) {
         if self.sums.iter().all(|(_, count)| *count == 0) {
             return;
@@ -203,7 +206,7 @@ impl Series {
         self.known = time;
     }
 
-    /// Time from value to value, ns: a pause does not count.
+    /// The typical interval between values in ns, ignoring pauses.
     fn step(&self) -> i64 {
         let mut steps: Vec<i64> = self.steps.iter().copied().collect();
         steps.sort_unstable();
@@ -211,38 +214,41 @@ impl Series {
     }
 }
 
-/// Foretells live topics until `stop` is set: publishes [`Forecast`] samples, and tells them.
+/// Forecasts live topics until `stop` is set: publishes [`Forecast`] samples, and passes them to
+/// the callback.
 ///
 /// # Errors
 /// A topic that was named cannot be read, or the bus refuses an endpoint.
-pub fn foretell(
+pub fn forecast(
     participant: &Participant,
     types: &TypeRegistry,
-    options: &AheadOptions,
+    options: &ForecastNodeOptions,
     stop: &AtomicBool,
     stats: &Arc<DetectStats>,
-    mut tell: impl FnMut(&Forecast),
+    mut on_forecast: impl FnMut(&Forecast),
 ) -> Result<(), DetectError> {
     let writer = participant.writer::<Forecast>(&options.output, &Qos::event())?;
-    let mut search = Search::new(&options.topics, options.depth, types, None);
-    let mut topics: Vec<(Ahead, RawReader)> = Vec::new();
-    let mut samples = Vec::with_capacity(TURN);
-    let (mut looked, mut watched): (Option<Instant>, usize) = (None, 0);
+    let mut search = Discovery::new(&options.topics, options.depth, types, None);
+    let mut topics: Vec<(TopicForecaster, RawReader)> = Vec::new();
+    let mut samples = Vec::with_capacity(MAX_SAMPLES_PER_TURN);
+    let (mut last_discovery, mut watched): (Option<Instant>, usize) = (None, 0);
     while !stop.load(Relaxed) {
-        if looked.is_none_or(|at| at.elapsed() >= TICK) {
-            looked = Some(Instant::now());
-            topics.extend(search.look(participant, |topic, ty| Ahead::new(topic, &ty, options))?);
+        if last_discovery.is_none_or(|at| at.elapsed() >= TICK) {
+            last_discovery = Some(Instant::now());
+            topics.extend(
+                search.poll(participant, |topic, ty| TopicForecaster::new(topic, &ty, options))?,
+            );
             stats.lost.store(topics.iter().map(|(_, reader)| reader.lost()).sum(), Relaxed);
         }
         let epoch = participant.epoch();
         let mut taken = 0;
         for (topic, reader) in &mut topics {
-            taken += reader.take_into(&mut samples, TURN);
+            taken += reader.take_into(&mut samples, MAX_SAMPLES_PER_TURN);
             let now = now_ns();
             for sample in samples.drain(..) {
                 let Some(key) = topic.push(&sample, now, &mut watched, stats) else { continue };
-                for forecast in topic.tell(&key) {
-                    tell(&forecast);
+                for forecast in topic.forecasts(&key) {
+                    on_forecast(&forecast);
                     stats.opened.fetch_add(1, Relaxed);
                     if let Err(error) = writer.write(&forecast) {
                         stats.unpublished.fetch_add(1, Relaxed);
@@ -258,19 +264,23 @@ pub fn foretell(
     Ok(())
 }
 
-/// What comes after the end of a recording's topics and tables, those of one point together.
+/// Forecasts beyond the end of a recording's topics and tables, grouped by collection point.
 ///
 /// # Errors
 /// The recording cannot be read, or lacks a topic.
-pub fn foretell_recorded(
+pub fn forecast_recorded(
     dir: &std::path::Path,
     types: &TypeRegistry,
-    options: &AheadOptions,
+    options: &ForecastNodeOptions,
     stats: &Arc<DetectStats>,
 ) -> Result<Vec<Forecast>, DetectError> {
     let mut recording = Recording::open(dir, types)?;
     let found = recording.chosen(&options.topics, &options.fields, |name, ty, fields| {
-        Ahead::new(name, &ty, &AheadOptions { fields: fields.to_vec(), ..options.clone() })
+        TopicForecaster::new(
+            name,
+            &ty,
+            &ForecastNodeOptions { fields: fields.to_vec(), ..options.clone() },
+        )
     })?;
     let (sources, mut topics): (Vec<_>, Vec<_>) = found.into_iter().unzip();
     let selection = Selection { sources, points: None, start: None, end: None };
@@ -287,7 +297,7 @@ pub fn foretell_recorded(
     let all = topics.iter().flat_map(|topic| {
         let mut keys: Vec<_> = topic.series.keys().collect();
         keys.sort();
-        keys.into_iter().flat_map(|key| topic.tell(key))
+        keys.into_iter().flat_map(|key| topic.forecasts(key))
     });
     Ok(all.collect())
 }

@@ -1,12 +1,11 @@
-//! Rows that rules look at, wherever they come from.
+//! The rows that a rule evaluates, from a query or from anomalies.
 
 use serde_json::Value;
 use tidewire_query::Table;
 use tidewire_query::arrow::datatypes::DataType;
 
-/// Rows and their columns.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Answer {
+pub(crate) struct ResultSet {
     pub columns: Vec<Column>,
     pub rows: Vec<Vec<Value>>,
 }
@@ -17,23 +16,23 @@ pub(crate) struct Column {
     pub kind: Kind,
 }
 
-/// What a column holds.
+/// A column's data type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// Texts, which tell alerts apart.
+    /// Strings, which become the labels of an alert.
     Text,
-    /// Times and what else is written as text.
-    Written,
+    /// Timestamps and other values that are formatted as strings.
+    Formatted,
     Integer,
-    Natural,
+    Unsigned,
     Number,
-    Truth,
-    /// Lists and the like.
+    Boolean,
+    /// Lists and other nested values.
     Other,
 }
 
-impl Answer {
-    /// The column of this name.
+impl ResultSet {
+    /// The index of the column with this name.
     pub fn column(&self, name: &str) -> Option<usize> {
         self.columns.iter().position(|column| column.name == name)
     }
@@ -45,7 +44,7 @@ impl Answer {
     }
 }
 
-impl From<&Table> for Answer {
+impl From<&Table> for ResultSet {
     fn from(table: &Table) -> Self {
         let kinds = table.schema().fields().iter().map(|field| kind(field.data_type()));
         let columns = table.columns().iter().cloned().zip(kinds);
@@ -60,11 +59,11 @@ fn kind(ty: &DataType) -> Kind {
     match ty {
         DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View => Kind::Text,
         DataType::Dictionary(_, value) => kind(value),
-        DataType::Boolean => Kind::Truth,
-        DataType::UInt64 => Kind::Natural,
+        DataType::Boolean => Kind::Boolean,
+        DataType::UInt64 => Kind::Unsigned,
         ty if ty.is_integer() => Kind::Integer,
         ty if ty.is_floating() => Kind::Number,
-        DataType::Timestamp(..) | DataType::Date32 | DataType::Date64 => Kind::Written,
+        DataType::Timestamp(..) | DataType::Date32 | DataType::Date64 => Kind::Formatted,
         _ => Kind::Other,
     }
 }

@@ -1,4 +1,5 @@
-//! Rules at work: a recording that is written meanwhile, detectors on a bus, and those who are told.
+//! Running rules: on a recording that is being written, on detectors' anomalies, and with
+//! receivers.
 
 use std::cell::Cell;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -20,10 +21,9 @@ use tidewire_store::{Store, StoreOptions, TopicId, TopicMeta};
 use tidewire_types::event::{Alert, AlertState, Anomaly};
 use tidewire_types::sensor::Temperature;
 
-/// What anything gets before the test gives up.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A webhook: it refuses as many requests as told, and hands on the others.
+/// A webhook that refuses a given number of requests, and passes on the others.
 struct Hook {
     url: String,
     requests: Receiver<Value>,
@@ -57,9 +57,9 @@ impl Hook {
                     "{head:?}"
                 );
                 let status = if refuses > 0 { "503 Busy" } else { "200 OK" };
-                let answer =
+                let response =
                     format!("HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
-                stream.get_mut().write_all(answer.as_bytes()).unwrap();
+                stream.get_mut().write_all(response.as_bytes()).unwrap();
                 if refuses > 0 {
                     refuses -= 1;
                 } else if sender.send(serde_json::from_slice(&body).unwrap()).is_err() {
@@ -70,9 +70,9 @@ impl Hook {
         Self { url, requests }
     }
 
-    /// The next request that it took: status, points and text of the first alert.
+    /// The next accepted request: status, points and text of the first alert.
     fn next(&self) -> (String, Vec<String>, String) {
-        let request = self.requests.recv_timeout(PATIENCE).expect("the webhook is told");
+        let request = self.requests.recv_timeout(TIMEOUT).expect("the webhook is notified");
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let alerts = request["alerts"].as_array().unwrap();
         let points = alerts.iter().map(|alert| text(&alert["labels"]["point"])).collect();
@@ -80,7 +80,7 @@ impl Hook {
     }
 }
 
-/// Rules at work on a thread.
+/// Rules evaluated on a thread.
 struct Running {
     stop: Arc<AtomicBool>,
     stats: Arc<AlertStats>,
@@ -146,7 +146,7 @@ impl Recorder {
 }
 
 #[test]
-fn a_webhook_hears_of_each_change_once_although_it_refuses_and_we_restart() {
+fn a_webhook_gets_each_change_once_despite_refusals_and_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let hook = Hook::listen(2);
     let rules = format!(
@@ -185,7 +185,7 @@ send:
         (2, 0, 0)
     );
 
-    // Nobody is told anew of what still fires.
+    // Alerts that still fire are not sent again.
     let running = Running::start(options, None);
     recorder.write("p1", 30.0);
     // The group fires until its last alert is resolved.
@@ -208,7 +208,7 @@ fn anomalies_become_alerts_on_the_bus_that_late_joiners_see() {
         let anomaly = Anomaly { point, topic, start_ns, score, model, ..Anomaly::default() };
         anomalies.write(&anomaly).unwrap();
     };
-    // History: one that is over and one that goes on.
+    // History: one closed and one open anomaly.
     write("old", 1, 9.0);
     write("old", 1, 9.0);
     write("p1", 2, 9.0);
@@ -229,8 +229,8 @@ fn anomalies_become_alerts_on_the_bus_that_late_joiners_see() {
     let old = Cell::new(0);
     let next = || {
         loop {
-            let sample = alerts.recv_timeout(PATIENCE).unwrap().expect("an alert is on the bus");
-            // Its end may come later than its beginning: then it was told, and is over at once.
+            let sample = alerts.recv_timeout(TIMEOUT).unwrap().expect("an alert is on the bus");
+            // Its closing sample may arrive late: then the alert fires and is resolved at once.
             if sample.data.point != "old" || sample.data.state != AlertState::Resolved {
                 return (sample.data.point.clone(), sample.data.state, sample.data);
             }
@@ -246,13 +246,13 @@ fn anomalies_become_alerts_on_the_bus_that_late_joiners_see() {
     let (point, state, over) = next();
     assert_eq!((&*point, state, &over.id), ("p1", AlertState::Resolved, &alert.id));
     assert!(over.end_ns >= over.start_ns && over.start_ns == alert.start_ns);
-    // Its score is high enough only when it ends: it is told all the same.
+    // Its score is high enough only when it closes: the alert still fires.
     write("p2", 3, 4.0);
     assert_eq!(
         [next(), next()].map(|(point, state, _)| (point, state)),
         [("p2".into(), AlertState::Firing), ("p2".into(), AlertState::Resolved)]
     );
-    // What a detector had found is over when it is gone.
+    // A detector's anomalies are resolved when it leaves.
     write("p3", 4, 5.0);
     assert_eq!(next().0, "p3");
     drop((anomalies, detector));

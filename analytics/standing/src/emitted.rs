@@ -1,34 +1,34 @@
-//! What was told of an answer, and what is new in it.
+//! The rows that a continuous query has emitted, to find what is new in each result.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 use tidewire_query::{Found, Standing};
 
-/// A row that is new, or another one than it was.
+/// A new or updated result row.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Row {
     /// Where its window begins, in ns since the Unix epoch.
     pub time: i64,
-    /// It was told before, with other values: something came late.
+    /// It updates an earlier row, because data came late.
     pub again: bool,
-    /// The columns that tell it from others of its time.
+    /// The columns that distinguish it from other rows of its window.
     pub keys: Vec<(String, Value)>,
-    /// The other ones.
+    /// The other columns.
     pub values: Vec<(String, Value)>,
 }
 
-/// The rows of the last windows.
+/// The emitted rows of the recent windows.
 #[derive(Debug, Default)]
-pub struct Answer {
+pub struct EmittedRows {
     known: BTreeMap<i64, Vec<Vec<Value>>>,
 }
 
-/// Sums of the same numbers in another order differ by less than that.
-const SAME: f64 = 1e-9;
+/// Relative tolerance: sums of the same numbers in another order differ by less.
+const TOLERANCE: f64 = 1e-9;
 
-impl Answer {
-    /// Takes the rows of some windows, and returns those that have not been told like that.
+impl EmittedRows {
+    /// Takes the rows of some windows, and returns those that are new or have changed.
     pub fn take(&mut self, standing: &Standing, found: Vec<Found>) -> Vec<Row> {
         let mut new = Vec::new();
         for own in found.chunk_by(|one, other| one.time == other.time) {
@@ -54,7 +54,7 @@ impl Answer {
         new
     }
 
-    /// Forgets what was before a time.
+    /// Drops the windows before a time.
     pub fn forget(&mut self, before: i64) {
         self.known = self.known.split_off(&before);
     }
@@ -63,7 +63,7 @@ impl Answer {
 fn same(one: &[Value], other: &[Value]) -> bool {
     let float = |value: &Value| value.as_f64().filter(|_| value.is_f64());
     let close = |(one, other): (&Value, &Value)| match (float(one), float(other)) {
-        (Some(one), Some(other)) => (one - other).abs() <= SAME * one.abs().max(other.abs()),
+        (Some(one), Some(other)) => (one - other).abs() <= TOLERANCE * one.abs().max(other.abs()),
         _ => one == other,
     };
     one.iter().zip(other).all(close)
@@ -76,21 +76,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_new_is_told() {
+    fn only_new_and_changed_rows_are_emitted() {
         let standing = Standing::of_columns(&[("pump", true), ("mean", false)]);
         let row =
             |time, pump: &str, mean: f64| Found { time, values: vec![json!(pump), json!(mean)] };
-        let mut answer = Answer::default();
+        let mut emitted = EmittedRows::default();
         let first =
-            answer.take(&standing, vec![row(1, "a", 5.0), row(1, "b", 6.0), row(2, "a", 7.0)]);
+            emitted.take(&standing, vec![row(1, "a", 5.0), row(1, "b", 6.0), row(2, "a", 7.0)]);
         assert_eq!((first.len(), first[0].again), (3, false));
         assert_eq!((&first[0].keys[0].1, &first[0].values[0].1), (&json!("a"), &json!(5.0)));
-        let late = answer
+        let late = emitted
             .take(&standing, vec![row(1, "a", 5.0 + 1e-12), row(1, "b", 6.5), row(1, "c", 1.0)]);
-        let told: Vec<_> =
+        let updates: Vec<_> =
             late.iter().map(|row| (row.keys[0].1.as_str().unwrap(), row.again)).collect();
-        assert_eq!(told, [("b", true), ("c", false)]);
-        answer.forget(2);
-        assert_eq!(answer.take(&standing, vec![row(1, "c", 1.0), row(2, "a", 7.0)]).len(), 1);
+        assert_eq!(updates, [("b", true), ("c", false)]);
+        emitted.forget(2);
+        assert_eq!(emitted.take(&standing, vec![row(1, "c", 1.0), row(2, "a", 7.0)]).len(), 1);
     }
 }

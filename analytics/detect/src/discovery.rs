@@ -1,4 +1,4 @@
-//! Finding live topics by name or pattern, as they come.
+//! Discovers live topics by name or pattern.
 
 use std::time::Duration;
 
@@ -10,23 +10,23 @@ use tidewire_types::event::{Alert, Anomaly, FaultTruth, Forecast, Step};
 
 use crate::DetectError;
 
-/// How long, and how often, a type is asked for that nobody here knows.
-const ASKING: Duration = Duration::from_millis(250);
-const ASKED: u32 = 12;
+/// Timeout and number of attempts for looking up a type that is not known locally.
+const TYPE_LOOKUP_TIMEOUT: Duration = Duration::from_millis(250);
+const MAX_TYPE_LOOKUPS: u32 = 12;
 
-/// Looks for topics that somebody writes.
-pub(crate) struct Search<'a> {
+/// Subscribes to matching topics as their writers appear.
+pub(crate) struct Discovery<'a> {
     /// Names and patterns.
     pub topics: &'a [String],
-    /// Samples that a reader holds.
+    /// History depth of each reader.
     pub depth: u32,
     pub types: &'a TypeRegistry,
     pub profile: Option<&'a Profile>,
-    /// Those that were looked at, with how often their type was asked for in vain.
+    /// Topics seen so far, each with its number of failed type lookups.
     known: Vec<(String, u32)>,
 }
 
-impl<'a> Search<'a> {
+impl<'a> Discovery<'a> {
     pub fn new(
         topics: &'a [String],
         depth: u32,
@@ -36,14 +36,14 @@ impl<'a> Search<'a> {
         Self { topics, depth, types, profile, known: Vec::new() }
     }
 
-    /// Those that have come, as `open` makes them of name and type, each with its reader. One that was named and cannot be
-    /// opened is an error.
-    pub fn look<T>(
+    /// Calls `open` with name and type of each new topic, and returns the results with their
+    /// readers. A topic that was named explicitly and cannot be opened is an error.
+    pub fn poll<T>(
         &mut self,
         participant: &Participant,
         mut open: impl FnMut(&str, TypeHandle) -> Result<T, DetectError>,
     ) -> Result<Vec<(T, RawReader)>, DetectError> {
-        let (mut found, mut asked_one) = (Vec::new(), false);
+        let (mut found, mut looked_up) = (Vec::new(), false);
         if self.topics.is_empty() {
             return Ok(found);
         }
@@ -51,25 +51,26 @@ impl<'a> Search<'a> {
             let named =
                 self.topics.iter().any(|name| tidewire_qos::names::is_called(&info.name, name));
             let like = || self.topics.iter().any(|it| selects(it, &info.name));
-            let asked = self.known.iter().position(|(name, _)| *name == info.name);
-            let over = asked.is_some_and(|at| self.known[at].1 >= ASKED);
+            let index = self.known.iter().position(|(name, _)| *name == info.name);
+            let over = index.is_some_and(|at| self.known[at].1 >= MAX_TYPE_LOOKUPS);
             if over || info.writers.is_empty() || !(named || is_data(&info.type_name) && like()) {
                 continue;
             }
             let ty = self.types.get(&info.type_name);
-            // Samples of others wait meanwhile.
-            if ty.is_none() && std::mem::replace(&mut asked_one, true) {
+            // A lookup blocks the samples of other topics: at most one per call.
+            if ty.is_none() && std::mem::replace(&mut looked_up, true) {
                 continue;
             }
-            let ty = ty.or_else(|| participant.discovered_type(&info.name, ASKING).ok());
-            let at = asked.unwrap_or_else(|| {
+            let ty =
+                ty.or_else(|| participant.discovered_type(&info.name, TYPE_LOOKUP_TIMEOUT).ok());
+            let at = index.unwrap_or_else(|| {
                 self.known.push((info.name.clone(), 0));
                 self.known.len() - 1
             });
             let opened = match &ty {
                 Some(ty) => open(&info.name, ty.clone()),
-                // Who writes it may tell its type a little later.
-                None if self.known[at].1 + 1 < ASKED && participant.reads_types() => {
+                // Its writer may announce the type a little later.
+                None if self.known[at].1 + 1 < MAX_TYPE_LOOKUPS && participant.reads_types() => {
                     self.known[at].1 += 1;
                     continue;
                 }
@@ -78,7 +79,7 @@ impl<'a> Search<'a> {
                     type_name: info.type_name.clone(),
                 }),
             };
-            self.known[at].1 = ASKED;
+            self.known[at].1 = MAX_TYPE_LOOKUPS;
             let (opened, ty) = match (opened, ty) {
                 (Ok(opened), Some(ty)) => (opened, ty),
                 (Err(error), _) if named => return Err(error),
@@ -104,7 +105,7 @@ impl<'a> Search<'a> {
     }
 }
 
-/// Whether samples of a type are measured, not found out.
+/// Whether a type holds measurements, rather than results such as anomalies.
 pub(crate) fn is_data(type_name: &str) -> bool {
     let found_out = [
         Anomaly::TYPE_NAME,

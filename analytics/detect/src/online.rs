@@ -1,4 +1,4 @@
-//! Topics without a model: each series is compared with its own past.
+//! Online detection without a model: each series is compared with its own history.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -13,63 +13,63 @@ use tidewire_types::line::Row;
 use crate::event::{Detection, Phase};
 use crate::{DetectError, DetectOptions, DetectStats};
 
-/// Events of a series whose likeness is kept. A burst of samples may have many before the first one is told.
-const RECENT: usize = 64;
+/// Events per series whose nearest neighbour is kept. A burst may hold many before the first is
+/// reported.
+const MAX_RECENT_EVENTS: usize = 64;
 
-/// Fewer values are remembered than of a file, since the cost of each sample grows with them.
+/// Less history is kept than for a file, since the cost per sample grows with it.
 const OPTIONS: FieldOptions = FieldOptions { memory: 2500, threshold: 1.1, quiet: 100, start: 150 };
 
-/// Fields of all series that are watched at most: each takes 0.2 MB.
-const MOST: usize = 5000;
+/// Limits the watched fields, summed over all series: each takes 0.2 MB.
+const MAX_FIELDS: usize = 5000;
 
-/// A sample that is so far ahead of the clock has a wrong time, ns.
-pub(crate) const AHEAD: i64 = 3_600_000_000_000;
+/// A sample that is this far ahead of the clock has a wrong timestamp.
+pub(crate) const MAX_CLOCK_SKEW_NS: i64 = 3_600_000_000_000;
 
-/// A topic or table that no model was trained for.
-pub struct Fresh {
+/// A detector for a topic or table that has no trained model.
+pub struct OnlineDetector {
     topic: Arc<str>,
     ty: TypeHandle,
     extractor: Extractor,
     alarms: f64,
-    /// ns of event time.
+    /// In ns of event time.
     cool_down: i64,
     series: HashMap<(Arc<str>, Arc<str>), Series>,
     is_full: bool,
 }
 
-/// Rows of a series that wait at most, and how long they do, in ns: they are looked at together, since that costs less.
-const TOGETHER: usize = 64;
-const WAIT: i64 = 100_000_000;
+/// Rows of a series are scored in batches, which costs less. These limit a batch's size and delay.
+const MAX_BATCH_ROWS: usize = 64;
+const MAX_BATCH_DELAY_NS: i64 = 100_000_000;
 
-/// What one point says, or one symbol of it.
+/// The detector of one collection point, or of one of its symbols.
 struct Series {
     watch: Watch,
-    /// Rows that were not looked at yet, each with when it came.
+    /// Rows not scored yet, each with its time.
     waiting: Vec<(i64, Vec<f64>)>,
     arrivals: Vec<i64>,
     last: i64,
-    /// When that came, on the arrival clock.
+    /// When the last row arrived, on the arrival clock.
     arrived: Option<i64>,
-    /// What goes on. Findings that follow each other soon are one event.
+    /// The open event. Findings in quick succession are merged into it.
     open: Option<Anomaly>,
-    /// What is unusual in the last events, and since when that was.
+    /// The nearest neighbours of recent events, by start time.
     near: VecDeque<(i64, Near)>,
 }
 
-/// The values of a field that stand out, and those before that were most like them.
+/// A field's anomalous subsequence, and its nearest earlier neighbour.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Near {
-    /// The field.
     pub field: String,
-    /// What it did, and when it did something like that.
+    /// The two subsequences, and the time of the earlier one.
     pub like: Likeness,
 }
 
-impl Fresh {
-    /// Looks at the numeric fields of a topic, or at those that are named.
+impl OnlineDetector {
+    /// Watches the named fields of a topic, or all numeric ones.
     ///
     /// # Errors
-    /// When it has none, or not those.
+    /// When it has no numeric field, or lacks a named one.
     pub fn new(
         topic: &str,
         ty: TypeHandle,
@@ -91,12 +91,10 @@ impl Fresh {
         })
     }
 
-    /// Its name.
     pub fn topic(&self) -> &str {
         &self.topic
     }
 
-    /// Its type.
     pub fn ty(&self) -> &TypeHandle {
         &self.ty
     }
@@ -126,11 +124,11 @@ impl Fresh {
         let fields = row.values.len();
         let series = match self.series.get_mut(&key) {
             Some(series) => series,
-            None if *watched + fields > MOST => {
+            None if *watched + fields > MAX_FIELDS => {
                 if !std::mem::replace(&mut self.is_full, true) {
                     tracing::warn!(
                         topic = &*self.topic,
-                        "it has more than {MOST} fields in all its series: the others are not watched"
+                        "it has more than {MAX_FIELDS} fields in all its series: the others are not watched"
                     );
                 }
                 return;
@@ -151,7 +149,7 @@ impl Fresh {
             }
         };
         let time = sample.info.source_time;
-        if time < series.last || time.saturating_sub(now) > AHEAD {
+        if time < series.last || time.saturating_sub(now) > MAX_CLOCK_SKEW_NS {
             stats.late.fetch_add(1, Relaxed);
             return;
         }
@@ -159,23 +157,23 @@ impl Fresh {
         series.waiting.push((time, row.values.to_vec()));
         series.arrivals.push(now);
         stats.windows.fetch_add(1, Relaxed);
-        if series.waiting.len() >= TOGETHER {
-            let name = Name { topic: &self.topic, key: &key, fields: self.extractor.fields() };
-            series.look(&name, self.cool_down, out);
+        if series.waiting.len() >= MAX_BATCH_ROWS {
+            let name =
+                SeriesName { topic: &self.topic, key: &key, fields: self.extractor.fields() };
+            series.score_pending(&name, self.cool_down, out);
         }
     }
 
-    /// Looks at all that waits.
-    fn look(&mut self, out: &mut Vec<Detection>) {
+    fn score_pending(&mut self, out: &mut Vec<Detection>) {
         let before = out.len();
         for (key, series) in &mut self.series {
-            let name = Name { topic: &self.topic, key, fields: self.extractor.fields() };
-            series.look(&name, self.cool_down, out);
+            let name = SeriesName { topic: &self.topic, key, fields: self.extractor.fields() };
+            series.score_pending(&name, self.cool_down, out);
         }
         in_order(&mut out[before..]);
     }
 
-    /// What stands out most in an event that goes on or has just ended.
+    /// The most anomalous subsequence of an open or just closed event.
     pub(crate) fn near(&self, anomaly: &Anomaly) -> Option<&Near> {
         let own = self.series.iter().filter(|(key, _)| *key.0 == *anomaly.point);
         let mut near = own.flat_map(|(_, series)| series.near.iter().rev());
@@ -185,9 +183,9 @@ impl Fresh {
         .map(|(_, near)| near)
     }
 
-    /// A point has left, or everybody: that is no silence.
+    /// Records that a collection point, or all of them, left cleanly and so are not stale.
     pub(crate) fn leave(&mut self, point: Option<&str>, out: &mut Vec<Detection>) {
-        self.look(out);
+        self.score_pending(out);
         let gone = self.series.iter_mut().filter(|(key, _)| point.is_none_or(|it| it == &*key.0));
         for (_, series) in gone {
             series.watch.leave();
@@ -195,25 +193,28 @@ impl Fresh {
         }
     }
 
-    /// Looks for series that have been silent for too long, while somebody writes the topic.
-    pub(crate) fn listen(&mut self, now: i64, out: &mut Vec<Detection>) {
+    /// Looks for stale series, while the topic has a writer.
+    pub(crate) fn check_staleness(&mut self, now: i64, out: &mut Vec<Detection>) {
         let before = out.len();
         let fields = self.extractor.fields();
         for (key, series) in &mut self.series {
             let Some(arrived) = series.arrived else { continue };
             let pause = now.saturating_sub(arrived);
-            let name = Name { topic: &self.topic, key, fields };
+            let name = SeriesName { topic: &self.topic, key, fields };
             let is_silent = |series: &Series| series.watch.silence(pause) >= 1.0;
             let waits = |series: &Series| {
-                series.arrivals.first().is_some_and(|first| now.saturating_sub(*first) >= WAIT)
+                series
+                    .arrivals
+                    .first()
+                    .is_some_and(|first| now.saturating_sub(*first) >= MAX_BATCH_DELAY_NS)
             };
             if waits(series) || is_silent(series) {
-                series.look(&name, self.cool_down, out);
+                series.score_pending(&name, self.cool_down, out);
             }
             if !is_silent(series) {
                 continue;
             }
-            // While it lasts, it gets longer.
+            // The event grows while the series stays stale.
             let was_open = series.open.is_some();
             let finding = Finding {
                 kind: Kind::Silent,
@@ -235,14 +236,14 @@ impl Fresh {
         in_order(&mut out[before..]);
     }
 
-    /// Nothing comes any more: closes what is open.
+    /// Ends the stream: closes the open events.
     pub(crate) fn finish(&mut self, now: i64, out: &mut Vec<Detection>) {
-        self.look(out);
+        self.score_pending(out);
         let mut series: Vec<_> = self.series.iter_mut().collect();
         series.sort_by(|one, other| one.0.cmp(other.0));
         let fields = self.extractor.fields();
         for (key, series) in series {
-            let name = Name { topic: &self.topic, key, fields };
+            let name = SeriesName { topic: &self.topic, key, fields };
             for finding in series.watch.end() {
                 name.add(&mut series.open, &mut series.near, &finding);
             }
@@ -256,7 +257,7 @@ impl Fresh {
     }
 }
 
-/// What was found in several series at a time.
+/// Sorts the detections of several series.
 fn in_order(found: &mut [Detection]) {
     found.sort_by(|one, other| {
         (one.noticed, &one.anomaly.point).cmp(&(other.noticed, &other.anomaly.point))
@@ -264,8 +265,7 @@ fn in_order(found: &mut [Detection]) {
 }
 
 impl Series {
-    /// Looks at the rows that wait.
-    fn look(&mut self, name: &Name<'_>, cool_down: i64, out: &mut Vec<Detection>) {
+    fn score_pending(&mut self, name: &SeriesName<'_>, cool_down: i64, out: &mut Vec<Detection>) {
         if self.waiting.is_empty() {
             return;
         }
@@ -276,14 +276,14 @@ impl Series {
             for finding in ended.iter().chain(watch.begun()) {
                 name.add(open, near, finding);
             }
-            let mut tell = |phase, anomaly| out.push(Detection { phase, noticed, anomaly });
+            let mut emit = |phase, anomaly| out.push(Detection { phase, noticed, anomaly });
             if let Some(open) = open.as_ref().filter(|_| !was_open) {
-                tell(Phase::Opened, open.clone());
+                emit(Phase::Opened, open.clone());
             }
             let busy = watch.is_busy();
             let over = |open: &mut Anomaly| !busy && time.saturating_sub(open.end_ns) >= cool_down;
             if let Some(open) = open.take_if(over) {
-                tell(Phase::Closed, open);
+                emit(Phase::Closed, open);
             }
         });
         waiting.clear();
@@ -291,15 +291,15 @@ impl Series {
     }
 }
 
-/// What a series is called.
-struct Name<'a> {
+/// Identifies a series in anomalies.
+struct SeriesName<'a> {
     topic: &'a str,
     key: &'a (Arc<str>, Arc<str>),
     fields: &'a [String],
 }
 
-impl Name<'_> {
-    /// Makes a finding an event, or a part of the one that goes on.
+impl SeriesName<'_> {
+    /// Opens an event for a finding, or merges it into the open one.
     fn add(&self, open: &mut Option<Anomaly>, near: &mut VecDeque<(i64, Near)>, finding: &Finding) {
         let (point, group) = self.key;
         let name = |at: &usize| match &**group {
@@ -325,7 +325,7 @@ impl Name<'_> {
         open.end_ns = open.end_ns.max(finding.end);
         let own: Vec<String> = finding.fields.iter().map(name).collect();
         if finding.score > open.score {
-            // The most unusual one comes first.
+            // The highest-scoring field comes first.
             open.fields.retain(|field| !own.contains(field));
             open.fields.splice(..0, own);
             open.score = finding.score;
@@ -333,7 +333,7 @@ impl Name<'_> {
             if let Some((like, field)) = like {
                 near.pop_back_if(|(start, last)| (*start, &last.field) == (open.start_ns, &field));
                 near.push_back((open.start_ns, Near { field, like }));
-                near.drain(..near.len().saturating_sub(RECENT));
+                near.drain(..near.len().saturating_sub(MAX_RECENT_EVENTS));
             }
             open.model = format!("novelty/{kind}");
         } else {

@@ -1,4 +1,4 @@
-//! Rules at work: each is evaluated when it is due.
+//! Evaluates each rule when it is due.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -8,24 +8,24 @@ use serde_json::Map;
 use tidewire_query::{Engine, QueryError, Table};
 
 use crate::alert::{Alert, Labels, NAME, SUMMARY};
-use crate::answer::Answer;
-use crate::book::{Book, Origin, Timing};
+use crate::alert_state::{ActiveAlerts, Origin, Timing};
 use crate::find::{Finding, find, unknown};
-use crate::rules::{Language, LooksAt, Rule, Rules};
+use crate::result::ResultSet;
+use crate::rules::{Language, Rule, RuleSource, Rules};
 
-/// The rule of alerts about rules.
-const FAILURE: &str = "RuleError";
+/// The name of the alert that reports a failing rule.
+const FAILURE_ALERT: &str = "RuleError";
 
-/// A rule that cannot be evaluated for this long is an alert. A table may only come with its first row.
-const FAILS_FOR: Duration = Duration::from_secs(60);
+/// A rule that fails for this long raises an alert. A table may not exist until its first row.
+const FAILURE_PENDING_PERIOD: Duration = Duration::from_secs(60);
 
-/// How often rules about anomalies look whether time has passed.
-const LOOK: Duration = Duration::from_millis(250);
+/// How often rules on anomalies are re-evaluated, so that their timers advance.
+const ANOMALY_EVAL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Rules, what they have found, and when they are evaluated next.
-pub(crate) struct Watch {
+/// The rules, their active alerts and their schedule.
+pub(crate) struct Evaluator {
     pub rules: Arc<Rules>,
-    pub book: Book,
+    pub alert_state: ActiveAlerts,
     recording: Recording,
     states: Vec<State>,
 }
@@ -35,52 +35,55 @@ struct State {
     /// When the rule is due, ns since the Unix epoch.
     next: i64,
     /// The last rows of a topic of anomalies.
-    rows: Answer,
+    rows: ResultSet,
     /// Why it cannot be evaluated.
     trouble: Option<String>,
-    /// Something in its texts stands for nothing, which has been told.
-    told: bool,
+    /// An unknown placeholder in its templates has been logged.
+    warned: bool,
 }
 
-impl Watch {
-    /// `dir` is the recording that queries are about; it may come later.
+impl Evaluator {
+    /// `dir` is the recording to query; it need not exist yet.
     pub fn new(rules: Arc<Rules>, dir: Option<&Path>) -> Self {
         let states = vec![State::default(); rules.rules.len()];
-        Self { rules, book: Book::default(), recording: Recording::new(dir), states }
+        Self { rules, alert_state: ActiveAlerts::default(), recording: Recording::new(dir), states }
     }
 
-    /// Evaluates what is due at `now`. What begins or is over goes into `out`. Says whether anything was due.
-    pub fn turn(&mut self, now: i64, out: &mut Vec<Alert>) -> bool {
+    /// Evaluates the rules that are due at `now`, and appends alerts that fire or resolve to `out`.
+    /// Returns whether any rule was due.
+    pub fn evaluate_due(&mut self, now: i64, out: &mut Vec<Alert>) -> bool {
         let mut any = false;
         for (at, rule) in self.rules.clone().rules.iter().enumerate() {
             if self.states[at].next > now {
                 continue;
             }
-            let (every, answer) = match &rule.looks_at {
-                LooksAt::Anomalies(_) => (LOOK, Ok(self.states[at].rows.clone())),
-                LooksAt::Query { language, text } => {
-                    (rule.every, self.recording.ask(*language, text))
+            let (every, result) = match &rule.rule_source {
+                RuleSource::Anomalies(_) => {
+                    (ANOMALY_EVAL_INTERVAL, Ok(self.states[at].rows.clone()))
+                }
+                RuleSource::Query { language, text } => {
+                    (rule.every, self.recording.execute(*language, text))
                 }
             };
             self.states[at].next = now.saturating_add(ns(every));
-            self.step(at, rule, answer, now, out);
+            self.step(at, rule, result, now, out);
             any = true;
         }
         any
     }
 
-    /// Takes the anomalies of a topic that go on at `now`.
-    pub fn found(&mut self, topic: &str, answer: &Answer, now: i64, out: &mut Vec<Alert>) {
+    /// Evaluates the rules on a topic with its open anomalies at `now`.
+    pub fn found(&mut self, topic: &str, result: &ResultSet, now: i64, out: &mut Vec<Alert>) {
         for (at, rule) in self.rules.clone().rules.iter().enumerate() {
             if rule.topic() == Some(topic) {
-                self.states[at].rows = answer.clone();
-                self.step(at, rule, Ok(answer.clone()), now, out);
+                self.states[at].rows = result.clone();
+                self.step(at, rule, Ok(result.clone()), now, out);
             }
         }
     }
 
     /// Each rule that cannot be evaluated, and why.
-    pub fn troubles(&self) -> impl Iterator<Item = (&str, &str)> {
+    pub fn failures(&self) -> impl Iterator<Item = (&str, &str)> {
         let states = self.rules.rules.iter().zip(&self.states);
         states.filter_map(|(rule, state)| Some((rule.name.as_str(), state.trouble.as_deref()?)))
     }
@@ -89,18 +92,18 @@ impl Watch {
         &mut self,
         at: usize,
         rule: &Rule,
-        answer: Result<Answer, String>,
+        result: Result<ResultSet, String>,
         now: i64,
         out: &mut Vec<Alert>,
     ) {
-        let found = answer.and_then(|answer| {
-            let found = find(rule, &answer)?;
+        let found = result.and_then(|result| {
+            let found = find(rule, &result)?;
             let state = &mut self.states[at];
             if !found.is_empty()
-                && !std::mem::replace(&mut state.told, true)
-                && let Some(name) = unknown(rule, &answer)
+                && !std::mem::replace(&mut state.warned, true)
+                && let Some(name) = unknown(rule, &result)
             {
-                let has = answer.names();
+                let has = result.names();
                 tracing::warn!(
                     "the alert {} has `{{{name}}}` in a text, which stands for nothing; there is {has}",
                     rule.name
@@ -111,15 +114,15 @@ impl Watch {
         let origin = |failure| Origin { rule: rule.name.clone(), failure };
         let (trouble, failure) = match found {
             Ok(found) => {
-                let timing = Timing { lasts: ns(rule.lasts), keep: ns(rule.keep) };
-                self.book.step(&origin(false), timing, found, now, out);
+                let timing = Timing { pending_for: ns(rule.pending_for), keep: ns(rule.keep) };
+                self.alert_state.step(&origin(false), timing, found, now, out);
                 (None, Vec::new())
             }
-            // What fires goes on: nothing is known of it.
+            // The rule's alerts keep firing, since their state is unknown.
             Err(why) => (Some(why.clone()), vec![failure(rule, &why)]),
         };
-        let timing = Timing { lasts: ns(FAILS_FOR), keep: 0 };
-        self.book.step(&origin(true), timing, failure, now, out);
+        let timing = Timing { pending_for: ns(FAILURE_PENDING_PERIOD), keep: 0 };
+        self.alert_state.step(&origin(true), timing, failure, now, out);
         let before = std::mem::replace(&mut self.states[at].trouble, trouble.clone());
         match (before, trouble) {
             (before, Some(why)) if before.as_ref() != Some(&why) => {
@@ -131,17 +134,17 @@ impl Watch {
     }
 }
 
-/// The alert about a rule. It goes to those who would get the rule's own.
+/// The alert for a failing rule. It is routed like the rule's own alerts.
 fn failure(rule: &Rule, why: &str) -> Finding {
     let mut labels = rule.labels.clone();
     labels.insert("rule".to_owned(), rule.name.clone());
-    labels.insert(NAME.to_owned(), FAILURE.to_owned());
+    labels.insert(NAME.to_owned(), FAILURE_ALERT.to_owned());
     let summary = format!("the alert {} cannot be evaluated: {why}", rule.name);
     let annotations = Labels::from([(SUMMARY.to_owned(), summary)]);
     Finding { labels, annotations, values: Map::new() }
 }
 
-/// A recording that queries are about.
+/// The recording that rules query.
 pub(crate) struct Recording {
     dir: Option<PathBuf>,
     engine: Option<Engine>,
@@ -152,16 +155,16 @@ impl Recording {
         Self { dir: dir.map(Path::to_owned), engine: None }
     }
 
-    /// The answer to a query as of now; an error is told on one line.
-    pub fn ask(&mut self, language: Language, query: &str) -> Result<Answer, String> {
+    /// Runs a query on the current data. An error is returned as one line.
+    pub fn execute(&mut self, language: Language, query: &str) -> Result<ResultSet, String> {
         let table = self.table(language, query).map_err(|error| {
             let text = error.to_string();
             let lines: Vec<&str> = text.lines().map(str::trim).collect();
             lines.join("; ")
         })?;
-        // What is left is worth an alert, too; `tidewire verify` tells of the rest.
+        // A partial result is still worth an alert; `tidewire verify` reports the damage.
         table.damaged().iter().for_each(|part| tracing::debug!(query, part, "damaged"));
-        Ok(Answer::from(&table))
+        Ok(ResultSet::from(&table))
     }
 
     fn table(&mut self, language: Language, query: &str) -> Result<Table, QueryError> {
@@ -198,18 +201,18 @@ mod tests {
         let text =
             "alerts: {hot: {query: SELECT * FROM nothing, every: 10s, labels: {team: plant}}}";
         let rules = Rules::parse("r.yaml", text).unwrap();
-        let (mut watch, mut out) = (Watch::new(rules.into(), Some(dir.path())), Vec::new());
+        let (mut evaluator, mut out) = (Evaluator::new(rules.into(), Some(dir.path())), Vec::new());
         // There is no recording yet, and then none with that table.
-        assert!(watch.turn(0, &mut out));
-        assert!(!watch.turn(9 * SECOND, &mut out), "it is not due");
+        assert!(evaluator.evaluate_due(0, &mut out));
+        assert!(!evaluator.evaluate_due(9 * SECOND, &mut out), "it is not due");
         Store::open(dir.path(), StoreOptions::default()).unwrap().close().unwrap();
         for second in [10, 20, 30, 40, 50] {
-            watch.turn(second * SECOND, &mut out);
+            evaluator.evaluate_due(second * SECOND, &mut out);
         }
         assert!(out.is_empty(), "{out:?}");
-        assert!(watch.troubles().next().unwrap().1.contains("no topic \"nothing\""));
+        assert!(evaluator.failures().next().unwrap().1.contains("no topic \"nothing\""));
         for second in [60, 70, 80] {
-            watch.turn(second * SECOND, &mut out);
+            evaluator.evaluate_due(second * SECOND, &mut out);
         }
         assert_eq!(states(&out), ["RuleError firing"]);
         assert_eq!((&*out[0].labels["rule"], &*out[0].labels["team"]), ("hot", "plant"));
@@ -217,22 +220,22 @@ mod tests {
     }
 
     #[test]
-    fn what_fires_goes_on_while_nobody_knows() {
+    fn alerts_keep_firing_while_their_rule_fails() {
         let dir = tempfile::tempdir().unwrap();
         Store::open(dir.path(), StoreOptions::default()).unwrap().close().unwrap();
         let rule = |query| format!("alerts: {{hot: {{query: \"{query}\", every: 1s}}}}");
         let good = Rules::parse("r.yaml", &rule("SELECT 'p1' AS point")).unwrap();
         let bad = Rules::parse("r.yaml", &rule("SELECT * FROM nothing")).unwrap();
         let none = Rules::parse("r.yaml", &rule("SELECT 'p1' AS point WHERE FALSE")).unwrap();
-        let (mut watch, mut out) = (Watch::new(good.into(), Some(dir.path())), Vec::new());
-        watch.turn(SECOND, &mut out);
+        let (mut evaluator, mut out) = (Evaluator::new(good.into(), Some(dir.path())), Vec::new());
+        evaluator.evaluate_due(SECOND, &mut out);
         assert_eq!(states(&out), ["hot firing"]);
-        watch.rules = bad.into();
-        watch.turn(2 * SECOND, &mut out);
-        assert_eq!((out.len(), watch.book.counts()), (1, (1, 1)));
-        watch.rules = none.into();
-        watch.turn(3 * SECOND, &mut out);
+        evaluator.rules = bad.into();
+        evaluator.evaluate_due(2 * SECOND, &mut out);
+        assert_eq!((out.len(), evaluator.alert_state.counts()), (1, (1, 1)));
+        evaluator.rules = none.into();
+        evaluator.evaluate_due(3 * SECOND, &mut out);
         assert_eq!(states(&out), ["hot firing", "hot resolved"]);
-        assert_eq!(watch.troubles().count(), 0);
+        assert_eq!(evaluator.failures().count(), 0);
     }
 }
