@@ -1,4 +1,4 @@
-//! What every contender of the bus benchmark must do.
+//! The interface of the bus benchmark's contenders, and the measurements.
 
 use std::time::{Duration, Instant};
 
@@ -17,39 +17,38 @@ pub trait Endpoint {
     fn send(&mut self, fill: u8) -> Result<(), BenchError>;
     /// Takes a sample if one has come, reading every byte of it; gives its sum.
     fn poll(&mut self) -> Result<Option<u64>, BenchError>;
-    /// Whether the other side is there.
+    /// Whether the other side has matched.
     fn connected(&mut self) -> bool;
 }
 
-/// A way to carry samples of one size.
+/// A transport for samples of one size.
 pub trait Contender {
-    /// Makes an end.
     fn endpoint(&self, role: Role) -> Result<Box<dyn Endpoint + '_>, BenchError>;
 }
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// A paced sample that is later than this is lost.
-const SILENCE: Duration = Duration::from_secs(2);
+const LOSS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time between paced samples, at least.
-const SLICE: Duration = Duration::from_micros(500);
-/// Rounds before those that count, of so many: the first ones touch memory that was never touched.
+const MIN_PACING_INTERVAL: Duration = Duration::from_micros(500);
+/// The number of warm-up rounds for this many measured ones: the first rounds fault in new pages.
 fn warm_up(rounds: usize) -> usize {
     (rounds / 5).max(200)
 }
 
-/// Long enough for whoever waits to have fallen asleep.
-const NAP: Duration = Duration::from_micros(50);
+/// Long enough for a blocked reader to have fallen asleep.
+const WAKE_DELAY: Duration = Duration::from_micros(50);
 
-/// What one process asks of the other.
+/// A measurement that both processes carry out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Measure {
-    /// Send back what comes, this many times.
+    /// Echo each sample, this many times.
     Latency(usize),
     /// As `Latency`, but each side lets the other fall asleep before it sends.
     Wake(usize),
-    /// Count this many samples, and say how long they took.
+    /// Count this many samples, and report how long they took.
     Throughput(usize),
-    /// As `Throughput`, but so many are sent in a second.
+    /// As `Throughput`, but at this many samples a second.
     Paced(usize, u32),
 }
 
@@ -65,16 +64,16 @@ impl Measure {
     ) -> Result<f64, BenchError> {
         match self {
             Self::Latency(rounds) | Self::Wake(rounds) => {
-                let nap = self.nap();
+                let delay = self.delay();
                 let warm_up = warm_up(rounds);
                 let mut halves = Vec::with_capacity(rounds);
                 for round in 0..rounds + warm_up {
-                    pause(nap);
+                    pause(delay);
                     let start = Instant::now();
                     end.send(round as u8)?;
-                    receive(end, PATIENCE)?;
+                    receive(end, TIMEOUT)?;
                     if round >= warm_up {
-                        let way = start.elapsed().saturating_sub(nap);
+                        let way = start.elapsed().saturating_sub(delay);
                         halves.push(way.as_nanos() as f64 / 2.0);
                     }
                 }
@@ -91,9 +90,9 @@ impl Measure {
                 let start = Instant::now();
                 for i in 0..count {
                     let due = Duration::from_secs(i as u64) / rate;
-                    // What is due by now goes out at once: a sleep takes longer than it should.
+                    // Send all due samples at once, since a sleep overshoots.
                     if due > start.elapsed() {
-                        std::thread::sleep(SLICE);
+                        std::thread::sleep(MIN_PACING_INTERVAL);
                     }
                     end.send(i as u8)?;
                 }
@@ -102,16 +101,17 @@ impl Measure {
         }
     }
 
-    /// The far side's part: samples per second for a throughput, otherwise nothing of interest.
+    /// The far side's part. Returns samples per second for a throughput; otherwise the result is
+    /// unused.
     ///
     /// # Errors
-    /// Nothing arrives for 10 s. Of a paced rate a sample that does not come makes it 0.
+    /// Nothing arrives for 10 s. At a paced rate, a lost sample makes the result 0 instead.
     pub fn pong(self, end: &mut dyn Endpoint) -> Result<f64, BenchError> {
         match self {
             Self::Latency(rounds) | Self::Wake(rounds) => {
                 for round in 0..rounds + warm_up(rounds) {
-                    receive(end, PATIENCE)?;
-                    pause(self.nap());
+                    receive(end, TIMEOUT)?;
+                    pause(self.delay());
                     end.send(round as u8)?;
                 }
                 Ok(0.0)
@@ -119,15 +119,15 @@ impl Measure {
             Self::Throughput(count) => {
                 let start = Instant::now();
                 for _ in 0..count {
-                    receive(end, PATIENCE)?;
+                    receive(end, TIMEOUT)?;
                 }
                 Ok(count as f64 / start.elapsed().as_secs_f64())
             }
             Self::Paced(count, _) => {
-                receive(end, PATIENCE)?;
+                receive(end, TIMEOUT)?;
                 let start = Instant::now();
                 for _ in 1..count {
-                    if receive(end, SILENCE).is_err() {
+                    if receive(end, LOSS_TIMEOUT).is_err() {
                         return Ok(0.0);
                     }
                 }
@@ -139,20 +139,20 @@ impl Measure {
 
 impl Measure {
     /// How long each side keeps the other waiting before it sends; not counted.
-    fn nap(self) -> Duration {
-        if matches!(self, Self::Wake(_)) { NAP } else { Duration::ZERO }
+    fn delay(self) -> Duration {
+        if matches!(self, Self::Wake(_)) { WAKE_DELAY } else { Duration::ZERO }
     }
 }
 
-/// Keeps the processor busy: a sleep would be measured by its own wake-up.
-fn pause(nap: Duration) {
+/// Busy-waits: a sleep would add its own wake-up latency.
+fn pause(delay: Duration) {
     let start = Instant::now();
-    while start.elapsed() < nap {
+    while start.elapsed() < delay {
         std::hint::spin_loop();
     }
 }
 
-fn receive(end: &mut dyn Endpoint, patience: Duration) -> Result<u64, BenchError> {
+fn receive(end: &mut dyn Endpoint, timeout: Duration) -> Result<u64, BenchError> {
     let start = Instant::now();
     let mut spins = 0_u32;
     loop {
@@ -160,8 +160,8 @@ fn receive(end: &mut dyn Endpoint, patience: Duration) -> Result<u64, BenchError
             return Ok(sum);
         }
         spins = spins.wrapping_add(1);
-        if spins.is_multiple_of(1024) && start.elapsed() > patience {
-            return Err(BenchError { bench: "bus", what: format!("no sample for {patience:?}") });
+        if spins.is_multiple_of(1024) && start.elapsed() > timeout {
+            return Err(BenchError { bench: "bus", what: format!("no sample for {timeout:?}") });
         }
         std::hint::spin_loop();
     }
@@ -174,8 +174,11 @@ fn receive(end: &mut dyn Endpoint, patience: Duration) -> Result<u64, BenchError
 pub fn connect(end: &mut dyn Endpoint) -> Result<(), BenchError> {
     let start = Instant::now();
     while !end.connected() {
-        if start.elapsed() > PATIENCE {
-            return Err(BenchError { bench: "bus", what: "the two ends never met".into() });
+        if start.elapsed() > TIMEOUT {
+            return Err(BenchError {
+                bench: "bus",
+                what: "the two endpoints never matched".into(),
+            });
         }
         std::thread::sleep(Duration::from_millis(1));
     }

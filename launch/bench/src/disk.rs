@@ -1,10 +1,10 @@
-//! What a folder takes on disk.
+//! The disk usage of a folder.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// A file: its path, its length and the bytes that the file system has allocated for it. They are
-/// fewer where it has holes, as those of LMDB do.
+/// A file: its path, its length and its allocated bytes. Those are fewer for a sparse file, such as
+/// LMDB's.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct File {
     pub path: PathBuf,
@@ -12,7 +12,7 @@ pub struct File {
     pub allocated: u64,
 }
 
-/// All files below a folder, sorted; those that go meanwhile are left out.
+/// All files below a folder, sorted; those deleted meanwhile are left out.
 pub fn files(dir: &Path) -> Vec<File> {
     let mut found = Vec::new();
     let mut folders = vec![dir.to_owned()];
@@ -33,7 +33,7 @@ pub fn files(dir: &Path) -> Vec<File> {
     found
 }
 
-/// Bytes that a folder's files take.
+/// The allocated bytes of a folder's files.
 pub fn size(dir: &Path) -> u64 {
     files(dir).iter().map(|file| file.allocated).sum()
 }

@@ -8,21 +8,20 @@ pub struct Figure {
     pub name: String,
     /// `ns`, `1/s`, `B`.
     pub unit: &'static str,
-    /// Median of our runs; of none it is NaN, as is what follows from it.
+    /// Median of our runs. Without runs it is NaN, and so are the ratios.
     pub ours: f64,
-    /// Who stands beside us.
     pub peer: &'static str,
     /// Median of the peer's runs.
     pub theirs: f64,
-    /// ours / theirs, the median over pairs of runs of the same round: below 1 is better for times and sizes,
-    /// above 1 for rates. A machine that is slow for a while is so for both of a pair.
+    /// ours / theirs, the median over pairs of runs of the same round: below 1 is better for times
+    /// and sizes, above 1 for rates. A temporarily slow machine affects both runs of a pair.
     pub ratio: f64,
-    /// Between what half of the pairs' ratios lie: their quartiles.
+    /// The lower and upper quartile of the pairs' ratios.
     pub ratio_range: [f64; 2],
 }
 
 impl Figure {
-    /// A figure from runs; those at the same place were of one round.
+    /// Computes it from runs; those with the same index belong to one round.
     pub fn of_runs(
         name: impl Into<String>,
         unit: &'static str,
@@ -90,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_to_measure_is_not_a_number() {
+    fn a_side_without_runs_is_not_a_number() {
         let figure = Figure::of_runs("x", "ns", &[1.0], "peer", &[]);
         assert!(figure.theirs.is_nan() && figure.ratio.is_nan() && figure.ratio_range[0].is_nan());
         assert_eq!(figure.ours, 1.0);

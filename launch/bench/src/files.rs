@@ -18,14 +18,13 @@ use tidewire_store::{Store, StoreOptions};
 use crate::{BenchError, Figure};
 
 const BENCH: &str = "files";
-/// Payload of a file.
-const BYTES: u64 = 1 << 30;
+const FILE_PAYLOAD_BYTES: u64 = 1 << 30;
 /// Points of a scan: x, y, z and intensity, four bytes each.
 const POINTS: usize = 16_384;
-/// Messages of the inertial sensor for each scan.
-const OFTEN: u64 = 20;
+const IMU_PER_SCAN: u64 = 20;
 
-/// Runs both sides `runs` times over the same file, in a folder below `scratch`. `progress` is told before each run.
+/// Runs both sides `runs` times over the same file, in a folder below `scratch`. `progress` is
+/// called before each run.
 ///
 /// # Errors
 /// The scratch folder cannot be used.
@@ -42,7 +41,7 @@ pub fn run(
     let messages = write(&file)?;
     let mut rates = [Vec::new(), Vec::new()];
     for round in 0..runs {
-        // Who goes first alternates.
+        // Alternate which side goes first.
         for side in if round % 2 == 0 { [0, 1] } else { [1, 0] } {
             progress(&format!("run {} of {runs}: {}", round + 1, ["tidewire", "mcap"][side]));
             let start = Instant::now();
@@ -50,7 +49,7 @@ pub fn run(
             if read != messages {
                 return Err(fail(&format!("{read} messages instead of {messages}")));
             }
-            rates[side].push(BYTES as f64 / 1e6 / start.elapsed().as_secs_f64());
+            rates[side].push(FILE_PAYLOAD_BYTES as f64 / 1e6 / start.elapsed().as_secs_f64());
         }
     }
     let [ours, theirs] = &rates;
@@ -63,7 +62,8 @@ pub fn run(
     )])
 }
 
-/// What a robot records: scans, and twenty times as often what its inertial sensor says. Compressed as the crate does it.
+/// Writes a robot's recording: scans, and twenty times as many IMU messages, with the crate's
+/// default compression.
 fn write(path: &Path) -> Result<u64, BenchError> {
     let fail = BenchError::of(BENCH);
     let file = File::create(path).map_err(|e| fail(&e))?;
@@ -83,8 +83,8 @@ fn write(path: &Path) -> Result<u64, BenchError> {
     }
     let mut rng = StdRng::seed_from_u64(42);
     let (mut bytes, mut messages) = (0, 0);
-    while bytes < BYTES {
-        let is_scan = messages % (OFTEN + 1) == 0;
+    while bytes < FILE_PAYLOAD_BYTES {
+        let is_scan = messages % (IMU_PER_SCAN + 1) == 0;
         let (channel, codec) = &channels[usize::from(!is_scan)];
         let value = if is_scan { scan(codec, &mut rng) } else { imu(codec, &mut rng) };
         let payload = value.and_then(|value| codec.encode(&value, Encoding::default()));

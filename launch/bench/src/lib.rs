@@ -1,8 +1,10 @@
-//! Side-by-side benchmarks: ours and somebody else's, interleaved in one run.
+//! Side-by-side benchmarks of Tidewire and its peers, interleaved in one run.
 //!
 //! Each benchmark alternates the contenders run by run, so that a busy machine slows both, and
-//! reports the medians of at least five runs and of the ratios of neighbours. The room may touch everything below `launch`; start
-//! at [`bus::run`], [`dds::run`], [`store::run`], [`robot::run`], [`files::run`], [`ingress::run()`], [`server::run()`], [`tsdb::run`], [`cluster::run`], [`sites::run`], [`path::run`], [`python::run`] or [`detect::run`]. Figures are printed, never asserted.
+//! reports the medians of at least five runs and of the ratios of neighbouring runs. Start at
+//! [`bus::run`], [`dds::run`], [`store::run`], [`robot::run`], [`files::run`], [`ingress::run()`],
+//! [`server::run()`], [`tsdb::run`], [`cluster::run`], [`sites::run`], [`path::run`],
+//! [`python::run`] or [`detect::run`]. Results are printed, never asserted.
 //!
 //! ```
 //! use tidewire_bench::{Figure, median};
@@ -15,7 +17,7 @@
 pub mod bus;
 pub mod cluster;
 mod contender;
-mod cores;
+mod cpu_quota;
 pub mod dds;
 pub mod detect;
 mod disk;
@@ -35,13 +37,12 @@ pub mod tsdb;
 
 pub use figure::{Figure, median};
 
-/// What can go wrong in a benchmark: always the set-up, never a slow result.
+/// A failure of a benchmark's set-up. A slow result is never an error.
 #[derive(Debug, thiserror::Error)]
 #[error("benchmark {bench}: {what}")]
 pub struct BenchError {
-    /// Which benchmark.
     pub bench: &'static str,
-    /// What failed, in the words of what failed.
+    /// The underlying error's message.
     pub what: String,
 }
 

@@ -1,4 +1,4 @@
-//! The way of the demo's samples, with the resource manager and without it.
+//! End-to-end latencies of the demo's samples, with and without the resource manager.
 
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -16,11 +16,11 @@ const SECONDS: u32 = 10;
 
 const PEER: &str = "--unmanaged";
 
-/// What the pumps and the arm write.
+/// The topics of the pumps and the arm.
 const MACHINES: [&str; 5] = ["vibration", "current", "temperature", "imu", "joint_states"];
 
-/// What one run tells, in this order.
-const FIGURES: [(&str, &str); 8] = [
+/// The measurements of one run, in this order.
+const MEASUREMENTS: [(&str, &str); 8] = [
     ("control, due to running, p99", "µs"),
     ("control to recorders, p50", "µs"),
     ("control to recorders, p99", "µs"),
@@ -35,8 +35,9 @@ fn fail(what: impl std::fmt::Display) -> BenchError {
     BenchError { bench: "path", what: what.to_string() }
 }
 
-/// Runs the demo of the binary `tidewire` in folders under `dir`: on a host that is otherwise idle, and beside a `stress-ng` that
-/// takes all processors. Figures have to contain `only`.
+/// Runs the demo of the binary `tidewire` in folders under `dir`: on an otherwise idle host, and
+/// beside a `stress-ng` that occupies all CPUs. Reports the measurements whose name contains
+/// `only`.
 ///
 /// # Errors
 /// The demo cannot run.
@@ -50,7 +51,7 @@ pub fn run(
 ) -> Result<Vec<Figure>, BenchError> {
     let mut figures = Vec::new();
     for (case, is_loaded) in [("idle", false), ("under load", true)] {
-        let names = FIGURES.map(|(name, _)| format!("{case}: {name}"));
+        let names = MEASUREMENTS.map(|(name, _)| format!("{case}: {name}"));
         if !names.iter().any(|name| name.contains(only)) {
             continue;
         }
@@ -69,27 +70,31 @@ pub fn run(
             let [ours, theirs] = sides.each_ref().map(|runs| {
                 let each = runs.iter().map(|run| run[at]);
                 // A median would hide a loss.
-                if at == FIGURES.len() - 1 {
+                if at == MEASUREMENTS.len() - 1 {
                     Vec::from_iter(each.reduce(|one, other| one + other))
                 } else {
                     each.collect()
                 }
             });
-            figures.push(Figure::of_runs(name, FIGURES[at].1, &ours, PEER, &theirs));
+            figures.push(Figure::of_runs(name, MEASUREMENTS[at].1, &ours, PEER, &theirs));
         }
     }
     Ok(figures)
 }
 
-fn demo(tidewire: &Path, dir: &Path, is_managed: bool) -> Result<[f64; FIGURES.len()], BenchError> {
+fn demo(
+    tidewire: &Path,
+    dir: &Path,
+    is_managed: bool,
+) -> Result<[f64; MEASUREMENTS.len()], BenchError> {
     let out =
         tempfile::tempdir_in(dir).map_err(|error| fail(format!("{}: {error}", dir.display())))?;
     let mut command = Command::new(tidewire);
     command.args(["demo", "--json", "--for", &format!("{SECONDS}s"), "-o"]).arg(out.path());
     command.arg(format!("target:=save:{}", out.path().join("view.rrd").display()));
-    let said = command.args((!is_managed).then_some(PEER)).output().map_err(fail)?;
-    let summary: Value = serde_json::from_slice(&said.stdout)
-        .map_err(|_| fail(String::from_utf8_lossy(&said.stderr)))?;
+    let output = command.args((!is_managed).then_some(PEER)).output().map_err(fail)?;
+    let summary: Value = serde_json::from_slice(&output.stdout)
+        .map_err(|_| fail(String::from_utf8_lossy(&output.stderr)))?;
     let report: Report =
         serde_json::from_slice(&std::fs::read(out.path().join("latency.json")).map_err(fail)?)
             .map_err(fail)?;
@@ -118,7 +123,7 @@ fn demo(tidewire: &Path, dir: &Path, is_managed: bool) -> Result<[f64; FIGURES.l
     ])
 }
 
-/// As many busy processes as there are processors, until it is dropped or two minutes have passed.
+/// One busy process per CPU, until it is dropped or two minutes have passed.
 struct Load(Child);
 
 impl Load {

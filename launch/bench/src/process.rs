@@ -1,4 +1,4 @@
-//! A second process, told what to do over its pipes, a line each.
+//! A second process, controlled over its pipes with one line per command.
 
 use std::fmt;
 use std::io::{BufRead, BufReader, Write};
@@ -6,26 +6,26 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
 use crate::BenchError;
 
-fn fail(what: String) -> BenchError {
+pub fn fail(what: String) -> BenchError {
     BenchError { bench: "bus", what }
 }
 
-/// Tells the process that has started this one.
-pub fn say(line: &str) {
+/// Writes a line to the parent process.
+pub fn print_line(line: &str) {
     let mut out = std::io::stdout();
-    // Nobody listening means that the other process has ended: the next order does not come.
+    // A write fails only if the parent has ended, and then the next command does not come.
     let _ = writeln!(out, "{line}").and_then(|()| out.flush());
 }
 
-/// Waits for that process to say `order`.
+/// Waits for the parent to send `command`.
 ///
 /// # Errors
-/// It says something else, or nothing any more.
-pub fn await_order(order: &str) -> Result<(), BenchError> {
+/// It sends something else, or closes the pipe.
+pub fn await_command(command: &str) -> Result<(), BenchError> {
     let mut line = String::new();
     match std::io::stdin().read_line(&mut line) {
-        Ok(_) if line.trim_end() == order && !line.is_empty() => Ok(()),
-        _ => Err(fail(format!("the other process ended before it said `{order}`"))),
+        Ok(_) if line.trim_end() == command && !line.is_empty() => Ok(()),
+        _ => Err(fail(format!("the other process ended before it sent `{command}`"))),
     }
 }
 
@@ -33,8 +33,8 @@ pub fn await_order(order: &str) -> Result<(), BenchError> {
 pub struct Far {
     child: Child,
     /// Closing it ends the process.
-    orders: Option<ChildStdin>,
-    answers: BufReader<ChildStdout>,
+    stdin: Option<ChildStdin>,
+    stdout: BufReader<ChildStdout>,
 }
 
 impl Far {
@@ -47,29 +47,29 @@ impl Far {
             .stderr(Stdio::null())
             .spawn()
             .map_err(|e| fail(format!("cannot start the second process: {e}")))?;
-        let (Some(orders), Some(answers)) = (child.stdin.take(), child.stdout.take()) else {
+        let (Some(stdin), Some(stdout)) = (child.stdin.take(), child.stdout.take()) else {
             return Err(fail("the second process has no pipes".into()));
         };
-        Ok(Self { child, orders: Some(orders), answers: BufReader::new(answers) })
+        Ok(Self { child, stdin: Some(stdin), stdout: BufReader::new(stdout) })
     }
 
-    /// Says `order`.
+    /// Sends `command`.
     ///
     /// # Errors
     /// It is gone.
-    pub fn order(&mut self, order: &str) -> Result<(), BenchError> {
+    pub fn send_command(&mut self, command: &str) -> Result<(), BenchError> {
         let gone = |why: &dyn fmt::Display| fail(format!("the second process is gone: {why}"));
-        let orders = self.orders.as_mut().ok_or_else(|| gone(&"its input is closed"))?;
-        writeln!(orders, "{order}").map_err(|e| gone(&e))
+        let stdin = self.stdin.as_mut().ok_or_else(|| gone(&"its input is closed"))?;
+        writeln!(stdin, "{command}").map_err(|e| gone(&e))
     }
 
-    /// What it says next.
+    /// Reads its next line.
     ///
     /// # Errors
     /// It is gone.
-    pub fn answer(&mut self) -> Result<String, BenchError> {
+    pub fn read_line(&mut self) -> Result<String, BenchError> {
         let mut line = String::new();
-        match self.answers.read_line(&mut line) {
+        match self.stdout.read_line(&mut line) {
             Ok(n) if n > 0 => Ok(line.trim_end().to_owned()),
             _ => Err(fail("the second process ended early".into())),
         }
@@ -78,7 +78,7 @@ impl Far {
 
 impl Drop for Far {
     fn drop(&mut self) {
-        self.orders = None;
+        self.stdin = None;
         let _ = self.child.wait();
     }
 }

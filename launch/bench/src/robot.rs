@@ -27,7 +27,7 @@ const BENCH: &str = "robot";
 const SECONDS: u64 = 4;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Different messages of a topic, which take turns. No compressor looks back so far.
+/// Distinct messages of a topic, which alternate. No compressor's window reaches that far back.
 const VARIANTS: usize = 2;
 
 type Fallible<T> = Result<T, Box<dyn Error>>;
@@ -193,7 +193,7 @@ fn record(
     let began = Instant::now();
     for (time, topic, message) in schedule.iter().filter(|_| found.is_ok()) {
         std::thread::sleep(Duration::from_nanos(*time).saturating_sub(began.elapsed()));
-        // A camera does not wait: what the recorder has no room for is lost.
+        // A camera does not block: what the recorder has no capacity for is lost.
         let _ = writers[*topic].write(&topics[*topic].messages[*message], now_ns(), None);
     }
     writers.iter().for_each(|writer| _ = writer.wait_until_taken(TIMEOUT));
@@ -236,7 +236,7 @@ fn usage(mut child: Child) -> Fallible<[f64; 2]> {
     }
 }
 
-/// The other side.
+/// The peer's side: writes the MCAP file.
 ///
 /// # Errors
 /// The file cannot be written.

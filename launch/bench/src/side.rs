@@ -1,28 +1,29 @@
-//! Which processors a side of a benchmark keeps to.
+//! The CPU affinity of each side of a benchmark.
 
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 
-/// One half of the processors this process may use, for both contenders alike: where the scheduler happens
-/// to put the threads of two processes on few processors decides more than what they do, and for a whole run.
+/// One half of the CPUs that this process may use, for both contenders alike. With few CPUs, where
+/// the scheduler happens to put the threads of two processes would otherwise decide a whole run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
     Near,
     Far,
 }
 
-/// Until it is dropped the calling thread, and the threads and processes it starts, keep to their half.
-pub struct Kept(Option<CpuSet>);
+/// Until it is dropped, the calling thread and the threads and processes it starts are pinned to
+/// their half.
+pub struct Pinned(Option<CpuSet>);
 
 impl Side {
-    /// Nothing changes where there is one processor alone, or the system does not tell.
-    pub fn keep(self) -> Kept {
-        let Ok(all) = sched_getaffinity(None) else { return Kept(None) };
+    /// Pins the calling thread. Does nothing with a single CPU, or if the affinity cannot be read.
+    pub fn keep(self) -> Pinned {
+        let Ok(all) = sched_getaffinity(None) else { return Pinned(None) };
         let half = self.half(&all);
         let kept = half.count() > 0 && sched_setaffinity(None, &half).is_ok();
-        Kept(kept.then_some(all))
+        Pinned(kept.then_some(all))
     }
 
-    /// Near has the lower half, as the system numbers them, and the odd one.
+    /// Near has the lower-numbered half, and the odd CPU.
     fn half(self, all: &CpuSet) -> CpuSet {
         let cpus: Vec<usize> = (0..CpuSet::MAX_CPU).filter(|cpu| all.is_set(*cpu)).collect();
         let (near, far) = cpus.split_at(cpus.len().div_ceil(2));
@@ -35,7 +36,7 @@ impl Side {
     }
 }
 
-impl Drop for Kept {
+impl Drop for Pinned {
     fn drop(&mut self) {
         if let Some(all) = &self.0 {
             let _ = sched_setaffinity(None, all);
@@ -54,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sides_share_no_processor_and_leave_none_out() {
+    fn the_sides_share_no_cpu_and_leave_none_out() {
         for (all, near, far) in [
             (&[0, 1][..], &[0][..], &[1][..]),
             (&[3, 5, 8], &[3, 5], &[8]),
@@ -67,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn afterwards_all_processors_are_free_again() {
+    fn afterwards_all_cpus_are_free_again() {
         let before = sched_getaffinity(None).unwrap();
         let kept = Side::Far.keep();
         let during = sched_getaffinity(None).unwrap();

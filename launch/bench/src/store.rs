@@ -28,7 +28,7 @@ use crate::{BenchError, Figure, disk};
 
 const BENCH: &str = "store";
 const POINTS: usize = 100;
-const SYNC: Duration = Duration::from_millis(10);
+const SYNC_INTERVAL: Duration = Duration::from_millis(10);
 
 /// What both sides record.
 pub struct Load {
@@ -74,14 +74,13 @@ impl Load {
         Self { samples }
     }
 
-    /// Bytes of all payloads.
     pub fn payload_bytes(&self) -> usize {
         self.samples.iter().map(|sample| sample.payload.len()).sum()
     }
 }
 
 /// Runs both sides `runs` times over `count` samples, in a folder below `scratch`. `progress` is
-/// told before each run.
+/// called before each run.
 ///
 /// # Errors
 /// The scratch folder cannot be used.
@@ -95,7 +94,7 @@ pub fn run(
     let mut rates = [Vec::new(), Vec::new()];
     let mut sizes = [Vec::new(), Vec::new()];
     for round in 0..runs {
-        // Who goes first alternates.
+        // Alternate which side goes first.
         for side in if round % 2 == 0 { [0, 1] } else { [1, 0] } {
             progress(&format!("run {} of {runs}: {}", round + 1, ["tidewire", "mcap"][side]));
             let dir = tempfile::Builder::new()
@@ -120,7 +119,7 @@ pub fn run(
 fn ours(load: &Load, dir: &Path) -> Result<u64, BenchError> {
     let fail = BenchError::of(BENCH);
     let dir = dir.join("recording");
-    let options = StoreOptions { commit_interval: SYNC, ..StoreOptions::default() };
+    let options = StoreOptions { commit_interval: SYNC_INTERVAL, ..StoreOptions::default() };
     let store = Store::open(&dir, options).map_err(|e| fail(&e))?;
     let topic = TopicMeta {
         name: "vibration".into(),
@@ -165,7 +164,7 @@ fn mcap(load: &Load, dir: &Path) -> Result<u64, BenchError> {
             publish_time: sample.info.source_time as u64,
         };
         writer.write_to_known_channel(&header, &sample.payload).map_err(|e| fail(&e))?;
-        if synced.elapsed() >= SYNC {
+        if synced.elapsed() >= SYNC_INTERVAL {
             writer.flush().map_err(|e| fail(&e))?;
             disk.sync_data().map_err(|e| fail(&e))?;
             synced = Instant::now();

@@ -8,10 +8,11 @@ use pyo3::prelude::*;
 use tidewire::embed::{self, Counts, Host, NodeSpec, Report, Stop};
 
 use crate::error::{Error, Raise, RecordingError};
-use crate::own::Own;
-use crate::wait::Work;
+use crate::fork_safe::ForkSafe;
+use crate::wait::Task;
 
-/// Runs a command line and returns its exit code. `again` is program and arguments that come here in a new process.
+/// Runs a command line and returns its exit code. `again` is the program and arguments that
+/// re-enter it in a new process.
 #[pyfunction]
 pub fn main(py: Python<'_>, again: Vec<OsString>, args: Vec<OsString>) -> u8 {
     crate::memory::leave_to_system();
@@ -54,7 +55,7 @@ impl Hosted {
         self.stop.is_set()
     }
 
-    /// What the launcher is told from now on, as JSON.
+    /// Sets the report for the launcher, as JSON.
     fn report(&self, json: &str) -> PyResult<()> {
         *self.report.lock() = serde_json::from_str(json).raise::<Error>()?;
         Ok(())
@@ -63,12 +64,12 @@ impl Hosted {
 
 /// A built-in node on a thread of this process.
 #[pyclass(frozen, module = "tidewire._native")]
-pub struct Started(Own<Running>);
+pub struct Started(ForkSafe<Running>);
 
 struct Running {
     stop: Stop,
     counts: Counts,
-    work: Work<anyhow::Result<()>>,
+    work: Task<anyhow::Result<()>>,
 }
 
 impl Drop for Running {
@@ -84,14 +85,14 @@ impl Started {
         tidewire::embed::prepare();
         let spec: NodeSpec = serde_json::from_str(spec).raise::<RecordingError>()?;
         let (stop, counts) = (Stop::default(), Counts::default());
-        let work = Work::start({
+        let work = Task::start({
             let (stop, counts) = (stop.clone(), counts.clone());
             move || embed::run_node(&spec, &stop, &counts)
         })?;
-        Ok(Self(Own::new("recorder", Running { stop, counts, work })))
+        Ok(Self(ForkSafe::new("recorder", Running { stop, counts, work })))
     }
 
-    /// What it has counted, as JSON.
+    /// Its counters, as JSON.
     fn report(&self) -> PyResult<String> {
         serde_json::to_string(&self.0.get()?.counts.get()).raise::<Error>()
     }
@@ -100,7 +101,7 @@ impl Started {
         self.0.get().map(|node| node.stop.set())
     }
 
-    /// Whether it ends within so many seconds.
+    /// Whether it ends within `timeout` seconds.
     fn ends(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<bool> {
         let ended = self.0.get()?.work.result(py, timeout)?;
         Ok(ended.transpose().raise::<RecordingError>()?.is_some())

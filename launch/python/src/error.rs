@@ -7,7 +7,7 @@ macro_rules! exceptions {
     ($($name:ident),*) => {
         $(import_exception!(tidewire._errors, $name);)*
 
-        /// Looks them all up now: an interpreter that is ending imports nothing.
+        /// Imports them all now: an interpreter that is shutting down cannot import.
         pub fn import(py: Python<'_>) {
             $($name::type_object(py);)*
         }
@@ -16,7 +16,7 @@ macro_rules! exceptions {
 
 exceptions!(Error, BusError, Closed, QueryError, RecordingError, SampleError, Timeout, TypesError);
 
-/// Makes an exception of an error, with its causes and its remedy.
+/// Converts an error into an exception, with its causes and its remedy.
 pub trait Raise<T> {
     fn raise<E: PyTypeInfo>(self) -> PyResult<T>;
 }

@@ -1,13 +1,14 @@
-//! `tidewire._native`: what the Python package beside this folder is built on, and the whole command line.
+//! `tidewire._native`: the extension module under the Python package, and the whole command line.
 //!
-//! What users call is written in Python, under `tidewire/`; `_native.pyi` tells the types of what is here. Start at `bus` and
-//! `recording`. `sample` turns payloads into objects and back, `wait` waits without the interpreter's lock.
+//! The public API is written in Python, under `tidewire/`; `_native.pyi` has the types of this
+//! module. Start at `bus` and `recording`. `sample` turns payloads into objects and back, `wait`
+//! blocks with the GIL released.
 
 mod bus;
 mod command;
 mod error;
+mod fork_safe;
 mod memory;
-mod own;
 mod recording;
 mod sample;
 mod wait;
@@ -19,7 +20,7 @@ mod _native {
     #[pymodule_export]
     use crate::command::{Hosted, Started, main};
     #[pymodule_export]
-    use crate::own::forked;
+    use crate::fork_safe::forked;
     #[pymodule_export]
     use crate::recording::{Answer, Engine, Import};
     #[pymodule_export]

@@ -1,20 +1,21 @@
-//! Where large blocks of memory come from.
+//! The global allocator, which sends large blocks to mimalloc.
 //!
-//! The system's allocator gives them back at once, and the next answer or sample fetches them page by page: that takes half of the
-//! time of a large statement. The command line tunes that allocator for its process. A module must not, so it has mimalloc.
+//! The system allocator unmaps them at once, and the next result or sample faults them in page by
+//! page: that takes half of the time of a large query. The command line tunes that allocator for
+//! its process. An extension module must not, so it uses mimalloc.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::OnceLock;
 
 use mimalloc::MiMalloc;
 
-/// Bytes from which on a block is large.
-const LARGE: usize = 16 << 10;
+const LARGE_BLOCK_BYTES: usize = 16 << 10;
 
-/// IMPORTANT: it is settled by the first large block at the latest, so that each goes back to where it came from.
+/// IMPORTANT: this is fixed by the first large block at the latest, so that each block is freed by
+/// its own allocator.
 static IS_COMMAND: OnceLock<bool> = OnceLock::new();
 
-/// Leaves all to the system's allocator, if that is still possible: nodes count on it to give memory back.
+/// Uses only the system allocator, if that is still possible: nodes rely on it to release memory.
 pub fn leave_to_system() {
     IS_COMMAND.get_or_init(|| true);
 }
@@ -24,12 +25,12 @@ struct BySize;
 #[global_allocator]
 static ALLOCATOR: BySize = BySize;
 
-fn is_own(size: usize) -> bool {
-    size >= LARGE && !IS_COMMAND.get_or_init(|| false)
+fn uses_mimalloc(size: usize) -> bool {
+    size >= LARGE_BLOCK_BYTES && !IS_COMMAND.get_or_init(|| false)
 }
 
 fn of(size: usize) -> &'static dyn GlobalAlloc {
-    if is_own(size) { &MiMalloc } else { &System }
+    if uses_mimalloc(size) { &MiMalloc } else { &System }
 }
 
 // SAFETY: a size always leads to the same allocator, to which each call is passed on as it is.
@@ -52,7 +53,7 @@ unsafe impl GlobalAlloc for BySize {
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         // SAFETY: as above. The caller promises that the new size makes a layout, and two live blocks do not overlap.
         unsafe {
-            if is_own(size) == is_own(layout.size()) {
+            if uses_mimalloc(size) == uses_mimalloc(layout.size()) {
                 return of(size).realloc(block, layout, size);
             }
             let new = self.alloc(Layout::from_size_align_unchecked(size, layout.align()));

@@ -1,4 +1,4 @@
-//! Statements over recordings, whose rows go to Python as they are: by the Arrow PyCapsule interface.
+//! Queries on recordings. Their rows reach Python without a copy, by the Arrow PyCapsule interface.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,18 +14,18 @@ use tidewire::embed;
 use tidewire_query::{Running, Sight};
 
 use crate::error::{QueryError, Raise, RecordingError};
-use crate::own::Own;
-use crate::wait::{self, Work};
+use crate::fork_safe::ForkSafe;
+use crate::wait::{self, Task};
 
-/// How long rows are gathered before Python gets them, and how many at most.
-const GATHER: Duration = Duration::from_millis(100);
-const ROWS: usize = 1 << 20;
+/// How long, and up to how many, rows are batched before Python gets them.
+const MAX_BATCH_DELAY: Duration = Duration::from_millis(100);
+const MAX_BATCH_ROWS: usize = 1 << 20;
 
-/// A file on its way into the cache of recordings.
+/// The import of a file into the cache of recordings.
 #[pyclass(frozen, module = "tidewire._native")]
 pub struct Import {
-    said: Arc<Mutex<String>>,
-    work: Work<anyhow::Result<(PathBuf, Vec<String>)>>,
+    progress: Arc<Mutex<String>>,
+    work: Task<anyhow::Result<(PathBuf, Vec<String>)>>,
 }
 
 #[pymethods]
@@ -33,25 +33,25 @@ impl Import {
     #[new]
     fn new(path: PathBuf) -> PyResult<Self> {
         embed::prepare();
-        let said = Arc::<Mutex<String>>::default();
-        let told = said.clone();
-        let tell = move |line: &str| line.clone_into(&mut told.lock());
-        Ok(Self { said, work: Work::start(move || embed::recording_of(&path, tell))? })
+        let progress = Arc::<Mutex<String>>::default();
+        let shared = progress.clone();
+        let on_progress = move |line: &str| line.clone_into(&mut shared.lock());
+        Ok(Self { progress, work: Task::start(move || embed::recording_of(&path, on_progress))? })
     }
 
-    /// How far it is.
+    /// Its latest progress message.
     fn progress(&self) -> String {
-        self.said.lock().clone()
+        self.progress.lock().clone()
     }
 
-    /// The folder, and what is not as in the file, if it is done within so many seconds.
+    /// The folder and the import's warnings, if it finishes within `timeout` seconds.
     fn result(&self, py: Python<'_>, timeout: f64) -> PyResult<Option<(PathBuf, Vec<String>)>> {
         self.work.result(py, Some(timeout))?.transpose().raise::<RecordingError>()
     }
 }
 
 #[pyclass(frozen, module = "tidewire._native")]
-pub struct Engine(Own<tidewire_query::Engine>);
+pub struct Engine(ForkSafe<tidewire_query::Engine>);
 
 #[pymethods]
 impl Engine {
@@ -59,16 +59,18 @@ impl Engine {
     fn new(py: Python<'_>, dir: PathBuf) -> PyResult<Self> {
         embed::prepare();
         let engine = py.detach(|| tidewire_query::Engine::open(dir)).raise::<RecordingError>()?;
-        Ok(Self(Own::new("recording", engine)))
+        Ok(Self(ForkSafe::new("recording", engine)))
     }
 
     fn start(&self, py: Python<'_>, sql: &str) -> PyResult<Answer> {
         let (engine, sight) = (self.0.get()?, Sight::all());
         let mut starting = Box::pin(engine.start(sql, &sight));
         loop {
-            if let Some(running) = py.detach(|| wait::within(wait::MOMENT, &mut starting)) {
+            if let Some(running) =
+                py.detach(|| wait::within(wait::SIGNAL_CHECK_INTERVAL, &mut starting))
+            {
                 let running = running.raise::<QueryError>()?;
-                return Ok(Answer(Own::new("answer", running.into())));
+                return Ok(Answer(ForkSafe::new("query", running.into())));
             }
             py.check_signals()?;
         }
@@ -79,19 +81,21 @@ impl Engine {
     }
 }
 
-/// A statement at work.
+/// A running query.
 #[pyclass(frozen, module = "tidewire._native")]
-pub struct Answer(Own<Mutex<Running>>);
+pub struct Answer(ForkSafe<Mutex<Running>>);
 
 #[pymethods]
 impl Answer {
-    /// The rows that come within a moment, maybe none, and whether they are the last.
+    /// The rows that arrive within a short time, possibly none, and whether they are the last.
     fn next(&self, py: Python<'_>) -> PyResult<(Rows, bool)> {
         let running = self.0.get()?;
         py.detach(|| {
             let (mut running, begun) = (running.lock(), Instant::now());
             let (mut rows, mut count) = (Rows(running.schema().clone(), Vec::new()), 0);
-            while let Some(left) = GATHER.checked_sub(begun.elapsed()).filter(|_| count < ROWS) {
+            while let Some(left) =
+                MAX_BATCH_DELAY.checked_sub(begun.elapsed()).filter(|_| count < MAX_BATCH_ROWS)
+            {
                 match wait::within(left, running.next()).transpose().raise::<QueryError>()? {
                     Some(Some(batch)) => {
                         count += batch.num_rows();
@@ -105,7 +109,7 @@ impl Answer {
         })
     }
 
-    /// After the last rows: what a user may want to know, and what they lack since it is damaged.
+    /// After the last rows: the query's warnings, and the damaged parts that the result lacks.
     fn remarks(&self) -> PyResult<(Vec<String>, Vec<String>)> {
         let running = self.0.get()?;
         let running = running.lock();
@@ -128,7 +132,7 @@ impl Rows {
         py: Python<'py>,
         requested_schema: Option<Bound<'py, PyAny>>,
     ) -> PyResult<Bound<'py, PyCapsule>> {
-        // A wish, which whoever has it checks.
+        // The request is only a hint: the consumer checks the schema.
         drop(requested_schema);
         let batches = RecordBatchIterator::new(self.1.clone().into_iter().map(Ok), self.0.clone());
         let stream = FFI_ArrowArrayStream::new(Box::new(batches));

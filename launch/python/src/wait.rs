@@ -1,4 +1,4 @@
-//! Waiting without the interpreter's lock, and with an ear for Ctrl-C.
+//! Blocking with the GIL released, interruptible by Ctrl-C.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 
-/// How long a signal may go unseen.
-pub const MOMENT: Duration = Duration::from_millis(50);
+pub const SIGNAL_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Makes attempts, each for as long as it is told, until one gives something or `timeout` seconds have passed.
+/// Repeats an attempt, passing it a time limit, until it returns a value or `timeout` seconds have
+/// passed.
 pub fn until<T: Send>(
     py: Python<'_>,
     timeout: Option<f64>,
@@ -25,7 +25,7 @@ pub fn until<T: Send>(
     let begun = Instant::now();
     loop {
         let left = limit.map_or(Duration::MAX, |limit| limit.saturating_sub(begun.elapsed()));
-        let found = py.detach(|| attempt(left.min(MOMENT)))?;
+        let found = py.detach(|| attempt(left.min(SIGNAL_CHECK_INTERVAL)))?;
         if found.is_some() || left.is_zero() {
             return Ok(found);
         }
@@ -41,7 +41,7 @@ impl Wake for Unpark {
     }
 }
 
-/// What a future comes to within a time. It is dropped if that is nothing.
+/// The output of a future, if it completes within `limit`. Otherwise the future is dropped.
 pub fn within<T>(limit: Duration, future: impl Future<Output = T>) -> Option<T> {
     let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
     let (mut future, begun) = (pin!(future), Instant::now());
@@ -53,18 +53,18 @@ pub fn within<T>(limit: Duration, future: impl Future<Output = T>) -> Option<T> 
     }
 }
 
-/// Work on a thread of its own, which goes on if nobody waits for it.
-pub struct Work<T>(parking_lot::Mutex<std::sync::mpsc::Receiver<T>>);
+/// A task on its own thread, which continues if its result is abandoned.
+pub struct Task<T>(parking_lot::Mutex<std::sync::mpsc::Receiver<T>>);
 
-impl<T: Send + 'static> Work<T> {
+impl<T: Send + 'static> Task<T> {
     pub fn start(work: impl FnOnce() -> T + Send + 'static) -> PyResult<Self> {
-        let (tell, told) = std::sync::mpsc::channel();
+        let (sender, receiver) = std::sync::mpsc::channel();
         let thread = std::thread::Builder::new().name("tidewire".into()).stack_size(8 << 20);
-        thread.spawn(move || tell.send(work()).is_ok())?;
-        Ok(Self(told.into()))
+        thread.spawn(move || sender.send(work()).is_ok())?;
+        Ok(Self(receiver.into()))
     }
 
-    /// What it comes to within so many seconds. That is given once.
+    /// Its result, if it finishes within `timeout` seconds. The result is returned once.
     pub fn result(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<Option<T>> {
         until(py, timeout, |moment| match self.0.lock().recv_timeout(moment) {
             Ok(it) => Ok(Some(it)),

@@ -9,7 +9,7 @@ from . import _native
 
 def main() -> int:
     """Runs the command line, and returns its exit code."""
-    # Python would only take a note of Ctrl-C, and look at it when the command is over.
+    # Python's handler would defer Ctrl-C until the command has ended.
     if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
         signal.signal(signal.SIGINT, signal.SIG_DFL)
     script = os.path.abspath(sys.argv[0])

@@ -8,11 +8,11 @@ from numpy.typing import NDArray
 
 
 def pack(value: Any, dtype: np.dtype[Any], dims: Sequence[int]) -> bytes:
-    """The numbers one after the other. `dims` is the shape that they must have; none for a sequence."""
+    """The numbers as contiguous bytes. `dims` is their required shape; empty for a sequence."""
     is_bytes = isinstance(value, bytearray) and dtype.itemsize == 1
     array = np.frombuffer(value, dtype) if is_bytes else np.asarray(value)
     if array.dtype.kind in "fO" and dtype.kind != "f" and isinstance(value, list | tuple):
-        # Whole numbers on both sides of 2**63 have no type in common.
+        # Integers on both sides of 2**63 have no common dtype.
         array = np.array(value, object)
         if all(isinstance(number, int | np.integer) for number in array.flat):
             _check_range(array, dtype)

@@ -1,4 +1,4 @@
-"""A member of a DDS domain."""
+"""DDS domain participants."""
 
 import atexit
 import json
@@ -17,15 +17,15 @@ from ._writer import Writer
 
 T = TypeVar("T")
 
-#: Seconds after joining in which others may still be unknown.
-_INTRODUCTION = 0.6
+#: Seconds after joining in which discovery may be incomplete.
+_DISCOVERY_TIME = 0.6
 
-#: Seconds that the description of a type may take.
-ASKING = 5.0
+#: Seconds to wait for the description of a type.
+TYPE_LOOKUP_TIMEOUT = 5.0
 
 
 class Topic(NamedTuple):
-    """A topic that somebody writes or reads."""
+    """A topic that has a writer or a reader."""
 
     name: str
     type_name: str
@@ -47,11 +47,11 @@ def usual_domain(domain: int | None) -> int:
 
 
 class Participant(Closing):
-    """A member of a domain, which makes readers and writers. Threads may share it; a child process needs its own.
+    """A participant of a DDS domain, which creates readers and writers. Threads may share it; a child process needs its own.
 
     `name` is the collection point of what it writes, unless the type has a key `point`. `qos` is a profile, `FILE[::PROFILE]` or a
     shipped one, for all its readers and writers. `types` are known to it beside the shipped ones. `dds` is `cyclone` or `rustdds`.
-    `interfaces` and `peers` say where others are looked for; without them it is by multicast on all interfaces.
+    `interfaces` and `peers` configure discovery; without them it uses multicast on all interfaces.
 
     Raises `BusError` if it cannot join.
     """
@@ -118,16 +118,16 @@ class Participant(Closing):
         qos: str | None = None,
         timeout: float | None = 10.0,
     ) -> Reader[Any]:
-        """A reader of a topic. Without `type` it waits up to `timeout` seconds for somebody who has one: see `type_of`.
+        """A reader of a topic. Without `type` it waits up to `timeout` seconds for a participant that has one: see `type_of`.
 
-        It never holds up a writer, and counts what it has no room for. One that is `reliable` gets every sample, and writers
-        wait for it. One that is `durable` is reliable, and also gets what durable writers have kept. With `depth` it wants only the newest so many
+        It never blocks a writer, and counts the samples it drops. One that is `reliable` gets every sample, and writers
+        wait for it. One that is `durable` is reliable, and also gets what durable writers have kept. With `depth` it keeps only that many newest
         samples of each instance. `where` is a DDS filter, such as `"celsius > 80"`. `qos` is a profile, which the other keywords change.
         """
         cls = self.type_of(topic, timeout) if type is None else self._class(type)
         native = _classes.native(cls)
         topic = _on_bus(topic, native.name)
-        made = self._native.reader(topic, native, _wishes(reliable, durable, depth, partition, qos), where)
+        made = self._native.reader(topic, native, _qos_overrides(reliable, durable, depth, partition, qos), where)
         reader: Reader[Any] = Reader(made, topic, cls, lambda: self._why(topic, "writes"))
         self._endpoints.add(reader)
         return reader
@@ -171,15 +171,15 @@ class Participant(Closing):
         qos: str | None = None,
         timeout: float | None = 10.0,
     ) -> Writer[Any]:
-        """A writer of a topic. Without `type` it waits up to `timeout` seconds for somebody who has one: see `type_of`.
+        """A writer of a topic. Without `type` it waits up to `timeout` seconds for a participant that has one: see `type_of`.
 
-        It is reliable unless told otherwise. One that is `durable` keeps the last 64 samples of each instance, or `depth`, for
-        readers that come later. It returns when the readers and recorders that are there get its first sample.
+        It is reliable by default. One that is `durable` keeps the last 64 samples of each instance, or `depth`, for
+        late joiners. It returns when the existing readers and recorders will get its first sample.
         """
         cls = self.type_of(topic, timeout) if type is None else self._class(type)
         native = _classes.native(cls)
         topic = _on_bus(topic, native.name)
-        made = self._native.writer(topic, native, _wishes(reliable, durable, depth, partition, qos))
+        made = self._native.writer(topic, native, _qos_overrides(reliable, durable, depth, partition, qos))
         writer: Writer[Any] = Writer(made, topic, cls, lambda: self._why(topic, "reads"))
         self._endpoints.add(writer)
         made.await_followers()
@@ -187,7 +187,7 @@ class Participant(Closing):
 
     def topics(self) -> list[Topic]:
         """The topics of the domain, by name."""
-        time.sleep(max(0.0, self._joined + _INTRODUCTION - time.monotonic()))
+        time.sleep(max(0.0, self._joined + _DISCOVERY_TIME - time.monotonic()))
         return self._topics()
 
     def _topics(self) -> list[Topic]:
@@ -196,27 +196,27 @@ class Participant(Closing):
     def type_of(self, topic: str, timeout: float | None = 10.0) -> type[Any]:
         """The class of a topic's samples: a known one of that name, or else one made from what another program announces.
 
-        Raises `Timeout` if nobody is on the topic within so many seconds, and `TypesError` if nobody tells what its type is like.
+        Raises `Timeout` if the topic has no endpoint within `timeout` seconds, and `TypesError` if no participant describes its type.
         """
         end = time.monotonic() + (float("inf") if timeout is None else timeout)
-        last_call = float("inf")
+        deadline = float("inf")
         while True:
             found = next((it for it in self._topics() if topic in (it.name, _as_in_ros(it))), None)
             if found is None and time.monotonic() >= end:
-                raise Timeout(f"{self._why(topic, 'writes')} Or give the type, which needs nobody.")
+                raise Timeout(f"{self._why(topic, 'writes')} Or give the type, which needs no other participant.")
             if found is not None:
                 try:
                     return self._type_of(found)
                 except TypesError:
                     # Its description comes a little later than the endpoint.
-                    last_call = min(last_call, time.monotonic() + ASKING)
-                    if time.monotonic() >= last_call or not self._native.reads_types():
+                    deadline = min(deadline, time.monotonic() + TYPE_LOOKUP_TIMEOUT)
+                    if time.monotonic() >= deadline or not self._native.reads_types():
                         raise
             time.sleep(0.02)
 
     def _type_of(self, topic: Topic) -> type[Any]:
         known = self._types or _registry.shipped()
-        if topic.type_name in known._told["types"]:
+        if topic.type_name in known._catalog["types"]:
             return known[topic.type_name]
         try:
             return _classes.class_of(self._native.announced(topic.name))
@@ -230,17 +230,17 @@ class Participant(Closing):
         return (self._types or _registry.shipped())[given] if isinstance(given, str) else given
 
     def _why(self, topic: str, does: str) -> str:
-        """Why nobody is matched who `writes` or `reads` a topic."""
+        """Why no endpoint that `writes` or `reads` a topic is matched."""
         if mismatches := self._native.mismatches(topic):
-            return f"who {does} `{topic}` does not match: {' '.join(f'{it}.' for it in dict.fromkeys(mismatches))}"
+            return f"the participant that {does} `{topic}` does not match: {' '.join(f'{it}.' for it in dict.fromkeys(mismatches))}"
         names = [it.name for it in self._topics() if (it.writers if does == "writes" else it.readers)]
         if topic in names:
-            return f"somebody {does} `{topic}`; `tidewire why {topic} --domain {self.domain}` tells more."
+            return f"a participant {does} `{topic}`; `tidewire why {topic} --domain {self.domain}` shows more."
         hint = suggest(topic, names) if names else "nor any other: is the domain right?"
-        return f"nobody {does} `{topic}` in domain {self.domain}; {hint}{'' if hint.endswith('?') else '.'}"
+        return f"no participant {does} `{topic}` in domain {self.domain}; {hint}{'' if hint.endswith('?') else '.'}"
 
     def wait(self, timeout: float | None = None) -> bool:
-        """Waits until one of its readers may have a sample; False after so many seconds. For one loop over several readers."""
+        """Waits until one of its readers may have a sample; False after `timeout` seconds. For one loop over several readers."""
         return self._native.wait(timeout)
 
     def close(self) -> None:
@@ -263,7 +263,7 @@ def _as_in_ros(topic: Topic) -> str:
     return topic.name[2:] if topic.name.startswith("rt/") and _schema.is_ros(topic.type_name) else topic.name
 
 
-def _wishes(
+def _qos_overrides(
     reliable: bool | None, durable: bool | None, depth: int | None, partition: str | Sequence[str] | None, qos: str | None
 ) -> str:
     if depth is not None and not (isinstance(depth, int) and 0 < depth < 2**31):

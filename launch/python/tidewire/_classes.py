@@ -65,19 +65,19 @@ _made: dict[str, type] = {}
 @functools.lru_cache(maxsize=1024)
 def class_of(descriptor: str) -> type:
     """The class of the type that a descriptor in JSON is of."""
-    told = json.loads(descriptor)
-    return named(told["name"], told)
+    catalog = json.loads(descriptor)
+    return named(catalog["name"], catalog)
 
 
-def named(name: str, told: Json) -> type:
-    """The class of one of the types that `told` has."""
-    return _Maker(told).named(name)
+def named(name: str, catalog: Json) -> type:
+    """The class of one of the types that `catalog` has."""
+    return _ClassFactory(catalog).named(name)
 
 
-class _Maker:
-    def __init__(self, told: Json) -> None:
-        self.types: Json = told["types"]
-        self.inexact = set(told["inexact"])
+class _ClassFactory:
+    def __init__(self, catalog: Json) -> None:
+        self.types: Json = catalog["types"]
+        self.inexact = set(catalog["inexact"])
         #: For each type, its class and those of all that it refers to.
         self.reached: dict[str, dict[str, type]] = {}
 
@@ -88,9 +88,9 @@ class _Maker:
                 self.named(other)
                 classes |= self.reached[other]
             names = sorted([*classes, name])
-            told = {"name": name, "types": {it: self.types[it] for it in names}}
-            text = json.dumps({**told, "inexact": sorted(self.inexact.intersection(names))})
-            key = json.dumps(told, sort_keys=True)
+            catalog = {"name": name, "types": {it: self.types[it] for it in names}}
+            text = json.dumps({**catalog, "inexact": sorted(self.inexact.intersection(names))})
+            key = json.dumps(catalog, sort_keys=True)
             classes[name] = _made.get(key) or _made.setdefault(key, self.make(Origin(name, text, classes)))
             self.reached[name] = classes
         return self.reached[name][name]
@@ -134,7 +134,7 @@ class _Maker:
         return dataclasses.field(default_factory=make, metadata=about)
 
     def default(self, ref: Json, given: Any) -> Callable[[], Any]:
-        """What makes the value of a member that nobody has set. `given` is its `@default`."""
+        """What makes the value of a member that is not set. `given` is its `@default`."""
         several = _schema.many(ref)
         if several and several.dtype:
             from ._arrays import filled

@@ -1,4 +1,4 @@
-"""What ends with a `with` block."""
+"""The base of context managers."""
 
 import abc
 from types import TracebackType
@@ -12,7 +12,7 @@ class Closing(abc.ABC):
 
     @abc.abstractmethod
     def close(self) -> None:
-        """Ends it. Nothing happens if it has ended."""
+        """Closes it. Closing it again does nothing."""
 
     def __enter__(self: _C) -> _C:  # noqa: PYI019, since Python 3.10 has no `Self`
         return self

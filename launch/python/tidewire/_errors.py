@@ -1,4 +1,4 @@
-"""What can go wrong. Each message says what to do."""
+"""Exceptions and warnings. Each message says what to do."""
 
 import difflib
 import os
@@ -13,7 +13,7 @@ class Error(Exception):
 
 
 class BusError(Error):
-    """A participant, reader or writer cannot be made, or cannot go on."""
+    """A participant, reader or writer cannot be created, or has failed."""
 
 
 class Closed(Error):
@@ -21,7 +21,7 @@ class Closed(Error):
 
 
 class QueryError(Error):
-    """A statement is wrong, or cannot be answered."""
+    """A SQL statement is invalid, or has failed."""
 
 
 class RecordingError(Error):
@@ -33,7 +33,7 @@ class SampleError(Error, ValueError):
 
 
 class Timeout(Error, TimeoutError):
-    """What was waited for has not come in time."""
+    """A wait has timed out."""
 
 
 class TypesError(Error, LookupError):
@@ -41,7 +41,7 @@ class TypesError(Error, LookupError):
 
 
 class Note(UserWarning):
-    """Something that a user should know, though the work goes on."""
+    """A warning: the operation continues."""
 
 
 for _class in (Error, *Error.__subclasses__(), Note):

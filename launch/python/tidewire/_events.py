@@ -26,7 +26,7 @@ class Events:
             return
         key, when = (sample.topic, sample.point), sample.time_ns
         known = self._open.get(key)
-        # In a fast replay a calm stretch is over before this host's clock has seen it.
+        # In a fast replay the calm period passes sooner in event time than on this host's clock.
         if known and when - known[0].end_ns > self._calm * 1e9:
             self._publish(self._open.pop(key)[0])
             known = None

@@ -17,7 +17,7 @@ def describe(paths: list[str], texts: list[tuple[str, str]]) -> list[str]: ...
 
 @final
 class Sample(Generic[_T_co]):
-    """What a reader has taken."""
+    """A sample taken by a reader."""
 
     @property
     def data(self) -> _T_co:
@@ -27,7 +27,7 @@ class Sample(Generic[_T_co]):
         """The name of the topic."""
     @property
     def point(self) -> str:
-        """The collection point: the text in the member `point`, or else the name of the writer's participant."""
+        """The collection point: the member `point`, or else the name of the writer's participant."""
     @property
     def time_ns(self) -> int:
         """When it was written, ns since the Unix epoch."""
@@ -36,7 +36,7 @@ class Sample(Generic[_T_co]):
         """When it was received, ns since the Unix epoch."""
     @property
     def sequence(self) -> int:
-        """The writer's own count, from 1."""
+        """The writer's sequence number, from 1."""
     @property
     def writer(self) -> str:
         """The GUID of its writer."""

@@ -15,28 +15,28 @@ from collections.abc import Callable
 from typing import Any
 
 from . import _native, _registry
-from ._bus import ASKING, Participant, Topic
+from ._bus import TYPE_LOOKUP_TIMEOUT, Participant, Topic
 from ._classes import Struct
 from ._errors import Error, Timeout, TypesError, suggest
 from ._events import Events
 from ._reader import Reader
 from ._writer import Writer
 
-#: Seconds between two looks for topics, and two reports.
+#: Seconds between two polls for topics, and two reports.
 _TICK = 0.05
 
-#: Samples taken from a reader before the others have their turn.
-_TURN = 256
+#: Samples taken from one reader before the next reader is served.
+_MAX_SAMPLES_PER_TURN = 256
 
 
 class _NoOutput(Error):
-    """No other sample would do better."""
+    """A fatal error in the function's output: every other sample would fail too."""
 
 
 def run(host: _native.Hosted) -> None:
-    """Works until the launcher says stop."""
+    """Runs until the launcher stops it."""
     spec = json.loads(host.spec)
-    # Its output is a log, which somebody may follow.
+    # Its output is a log, which a user may be tailing.
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(line_buffering=True)
     function = _function(spec["params"])
@@ -50,7 +50,7 @@ def run(host: _native.Hosted) -> None:
                 due = time.monotonic() + _TICK
             if not node.work():
                 bus.wait(_TICK)
-        # Sources have stopped first: what they said last is still here.
+        # Sources have stopped first: drain their last samples.
         end = time.monotonic() + 1.0
         while node.work() and time.monotonic() < end:
             pass
@@ -95,12 +95,12 @@ class _Node:
         self.output: str = remap.get(output := params.get("output", "anomaly"), output)
         self.patterns: list[str] = [remap.get(it, it) for it in params["topics"]]
         self.readers: dict[str, Reader[Any] | None] = {}
-        self.asked: dict[str, float] = {}
+        self.first_lookup: dict[str, float] = {}
         self.writer: Writer[Any] | None = None
         self.refused = 0
         self.failures: collections.Counter[str] = collections.Counter()
         self.events = Events(params["function"], params.get("threshold", 0.0), params.get("calm_s", 1.0), self.publish)
-        # As ROS 2 says them, too.
+        # Accept ROS 2's topic names, too.
         self.patterns += [f"rt{it}" for it in self.patterns if it.startswith("/")]
         self.has_profile = spec["qos"] is not None
         bus._native.follow(self.patterns, [self.output, "_tidewire/*"])
@@ -117,48 +117,48 @@ class _Node:
         try:
             cls = self.bus._type_of(topic)
         except TypesError as error:
-            since = self.asked.setdefault(topic.name, time.monotonic())
-            if self.bus._native.reads_types() and time.monotonic() < since + ASKING:
+            since = self.first_lookup.setdefault(topic.name, time.monotonic())
+            if self.bus._native.reads_types() and time.monotonic() < since + TYPE_LOOKUP_TIMEOUT:
                 return
-            told = f"topic `{topic.name}` has the type `{topic.type_name}`, which is not known: name its folder in `types`"
+            message = f"topic `{topic.name}` has the type `{topic.type_name}`, which is not known: name its folder in `types`"
             if topic.name in self.patterns:
-                raise Error(told) from error
-            print(told, file=sys.stderr)
+                raise Error(message) from error
+            print(message, file=sys.stderr)
             self.readers[topic.name] = None
             return
         self.readers[topic.name] = self.bus.reader(topic.name, cls)
 
     def work(self) -> bool:
-        """Gives the function what has come. False if that was nothing."""
+        """Passes the available samples to the function. False if there were none."""
         has_taken = False
         for reader in filter(None, self.readers.values()):
-            for _ in range(_TURN):
+            for _ in range(_MAX_SAMPLES_PER_TURN):
                 if (sample := reader.take()) is None:
                     break
                 has_taken = True
                 try:
-                    if (answer := self.function(sample)) is not None:
-                        self.heed(sample, answer)
+                    if (result := self.function(sample)) is not None:
+                        self.handle_result(sample, result)
                 except _NoOutput:
                     raise
-                except Exception as error:  # noqa: BLE001, one sample that the function cannot bear must not cost all others
+                except Exception as error:  # noqa: BLE001, one sample that makes the function fail must not stop the others
                     if not self.failures[type(error).__name__]:
                         traceback.print_exc()
                     self.failures[type(error).__name__] += 1
         return has_taken
 
-    def heed(self, sample: _native.Sample[Any], answer: Any) -> None:
-        if isinstance(answer, Struct):
-            if "output" not in self.params and type(answer).__name__ != "Anomaly":
+    def handle_result(self, sample: _native.Sample[Any], result: Any) -> None:
+        if isinstance(result, Struct):
+            if "output" not in self.params and type(result).__name__ != "Anomaly":
                 raise _NoOutput(
-                    f"`{self.params['function']}` returns a {type(answer).__name__}: say in `output` which topic that goes to"
+                    f"`{self.params['function']}` returns a {type(result).__name__}: say in `output` which topic that goes to"
                 )
-            self.publish(answer, sample.time_ns)
-        elif isinstance(answer, numbers.Real) or type(answer).__name__ in ("bool", "bool_"):
-            self.events.see(sample, float(answer))
+            self.publish(result, sample.time_ns)
+        elif isinstance(result, numbers.Real) or type(result).__name__ in ("bool", "bool_"):
+            self.events.see(sample, float(result))
         else:
             raise TypeError(
-                f"the function has returned a {type(answer).__name__}: return a score, True or False, an object of a topic's type, or None"
+                f"the function has returned a {type(result).__name__}: return a score, True or False, an object of a topic's type, or None"
             )
 
     def publish(self, data: Struct, time_ns: int | None = None) -> None:

@@ -1,4 +1,4 @@
-"""Tells how far long work is: a bar in a notebook, a line on a terminal, nothing elsewhere."""
+"""Shows the progress of long operations: a bar in a notebook, a line on a terminal, nothing elsewhere."""
 
 import html
 import sys
@@ -8,7 +8,7 @@ from typing import Any
 from ._closing import Closing
 
 #: Seconds before anything is shown, and between two changes.
-_QUIET, _EVERY = 0.5, 0.1
+_DELAY, _INTERVAL = 0.5, 0.1
 
 
 class Progress(Closing):
@@ -16,7 +16,7 @@ class Progress(Closing):
 
     def __init__(self, shown: bool | None, total: int | None = None) -> None:
         self._total = total
-        self._due = float("inf") if shown is False else time.monotonic() + (0 if shown else _QUIET)
+        self._due = float("inf") if shown is False else time.monotonic() + (0 if shown else _DELAY)
         self._is_terminal = bool(shown) or (sys.stderr is not None and sys.stderr.isatty())
         self._bar: Any = None
         self._has_line = False
@@ -25,7 +25,7 @@ class Progress(Closing):
         """Shows it, if it is time."""
         if time.monotonic() < self._due:
             return
-        self._due = time.monotonic() + _EVERY
+        self._due = time.monotonic() + _INTERVAL
         ipython = sys.modules.get("IPython")
         if ipython and getattr(ipython.get_ipython(), "kernel", None):
             how_far = f' value="{done}" max="{self._total}"' if self._total else ""

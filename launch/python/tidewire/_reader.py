@@ -15,11 +15,11 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-#: Seconds after which a loop that has no writer says so.
-_PATIENCE = 3.0
+#: Seconds after which a loop without a writer warns.
+_NO_WRITER_WARNING = 3.0
 
-#: Samples that a task takes in a row before others have their turn.
-_TURN = 64
+#: Samples that a task takes in a row before it yields to others.
+_MAX_SAMPLES_PER_TURN = 64
 
 
 class Reader(Closing, Generic[T]):
@@ -33,20 +33,20 @@ class Reader(Closing, Generic[T]):
         self._native, self._why = native, why
         self._waiting: dict[asyncio.AbstractEventLoop, set[asyncio.Future[None]]] = {}
         self._in_a_row = 0
-        self._has_told = False
+        self._has_warned = False
 
     def take(self) -> Sample[T] | None:
         """The next sample, if one is there."""
         return self._native.take(0.0)
 
     def recv(self, timeout: float | None = None) -> Sample[T]:
-        """The next sample. Raises `Timeout` if none comes within so many seconds, and `Closed` if the reader is closed."""
-        while (sample := self._native.take(_PATIENCE if timeout is None else timeout)) is None:
+        """The next sample. Raises `Timeout` if none comes within `timeout` seconds, and `Closed` if the reader is closed."""
+        while (sample := self._native.take(_NO_WRITER_WARNING if timeout is None else timeout)) is None:
             if timeout is not None:
                 raise Timeout(
                     f"no sample within {timeout} s: {f'`{self.topic}` has a writer, which is silent' if self.writers else self._why()}"
                 )
-            self._tell_why()
+            self._warn_no_writer()
         return sample
 
     async def recv_async(self) -> Sample[T]:
@@ -54,26 +54,26 @@ class Reader(Closing, Generic[T]):
         import asyncio
 
         self._in_a_row += 1
-        if self._in_a_row % _TURN == 0:
+        if self._in_a_row % _MAX_SAMPLES_PER_TURN == 0:
             await asyncio.sleep(0)
         while (sample := self._native.poll()) is None:
-            await self._bell(asyncio.get_running_loop())
+            await self._wait_readable(asyncio.get_running_loop())
         return sample
 
-    async def _bell(self, loop: "asyncio.AbstractEventLoop") -> None:
-        bell, own = self._native.fileno(), loop.create_future()
+    async def _wait_readable(self, loop: "asyncio.AbstractEventLoop") -> None:
+        event_fd, own = self._native.fileno(), loop.create_future()
         waiting = self._waiting.setdefault(loop, set())
 
-        def ring() -> None:
+        def wake() -> None:
             with contextlib.suppress(BlockingIOError):
-                os.read(bell, 8)
+                os.read(event_fd, 8)
             for future in waiting:
                 if not future.done():
                     future.set_result(None)
 
         waiting.add(own)
-        loop.add_reader(bell, ring)
-        later = None if self._has_told else loop.call_later(_PATIENCE, self._tell_why)
+        loop.add_reader(event_fd, wake)
+        later = None if self._has_warned else loop.call_later(_NO_WRITER_WARNING, self._warn_no_writer)
         try:
             await own
         finally:
@@ -82,12 +82,12 @@ class Reader(Closing, Generic[T]):
             waiting.remove(own)
             if not waiting:
                 del self._waiting[loop]
-                loop.remove_reader(bell)
+                loop.remove_reader(event_fd)
 
-    def _tell_why(self) -> None:
-        if not self._has_told and not self.writers:
+    def _warn_no_writer(self) -> None:
+        if not self._has_warned and not self.writers:
             note(f"waiting: {self._why()}")
-        self._has_told = True
+        self._has_warned = True
 
     def __iter__(self) -> Iterator[Sample[T]]:
         return self
@@ -114,7 +114,7 @@ class Reader(Closing, Generic[T]):
 
     @property
     def lost(self) -> int:
-        """Samples that were written for it and never came, or that it had no room for."""
+        """Samples that were written for it and never arrived, or that it dropped for lack of capacity."""
         return self._native.lost()
 
     @property
@@ -124,7 +124,7 @@ class Reader(Closing, Generic[T]):
 
     @property
     def loans(self) -> int:
-        """Samples that arrays still lie in. From 8 on, arrays are copies."""
+        """Samples that arrays still point into. From 8 on, arrays are copies."""
         return self._native.loans()
 
     def close(self) -> None:

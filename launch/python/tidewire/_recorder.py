@@ -30,7 +30,7 @@ class Recorder(Closing):
         return {name: counts.get("recorded", 0) for name, counts in json.loads(self._native.report())["topics"].items()}
 
     def close(self) -> None:
-        """Takes what is on its way, and closes the recording. Raises `RecordingError` if recording has failed."""
+        """Drains the samples in flight, and closes the recording. Raises `RecordingError` if recording has failed."""
         atexit.unregister(self.close)
         if not self._has_ended and self._process == os.getpid():
             self._has_ended = True
@@ -50,7 +50,7 @@ def record(
     interfaces: str | Sequence[str] = (),
     peers: str | Sequence[str] = (),
 ) -> Recorder:
-    """Begins to record all topics of a domain, or those of some names or patterns, into a folder. One that is there goes on.
+    """Begins to record all topics of a domain, or those of some names or patterns, into a folder. An existing recording is continued.
 
     `types` are files and folders with the types of topics that are not shipped. Raises `RecordingError` if it cannot begin.
     """

@@ -1,4 +1,4 @@
-"""Recordings, and the files of others, as Arrow tables."""
+"""Recordings, and files of other formats, as Arrow tables."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ if TYPE_CHECKING:
 
 
 class Recording(Closing):
-    """A recording, finished or still being written: each question sees it as it is then. `tidewire.open` makes it.
+    """A recording, finished or still being written: each query sees it as it is then. `tidewire.open` makes it.
 
-    Going through it gives the names of its topics and tables, and `recording["vibration"]` is one of them, whole.
+    Iterating over it gives the names of its topics and tables, and `recording["vibration"]` is one of them, whole.
     """
 
     def __init__(self, path: Path, folder: str | os.PathLike[str], *, partial: bool = False) -> None:
@@ -34,14 +34,14 @@ class Recording(Closing):
         self._engine, self._partial = _native.Engine(folder), partial
 
     def sql(self, statement: str, *, progress: bool | None = None) -> pa.Table:
-        """The answer to a statement. Its columns are the memory that the statement has filled, not a copy.
+        """The result of a SQL statement. Its columns are the memory that the statement has filled, not a copy.
 
         Progress is shown if it takes a while; `progress` says always or never. Raises `QueryError` for a wrong statement.
         """
         return self._collect(statement, Progress(progress))
 
     def batches(self, statement: str) -> Iterator[pa.RecordBatch]:
-        """The same piece by piece, for an answer that is larger than memory."""
+        """The same in batches, for a result that is larger than memory."""
         for part in self._parts(statement):
             yield from part.to_batches()
 
@@ -81,7 +81,7 @@ class Recording(Closing):
         names = listed["topic"].to_pylist()
         found = next((names.index(it) for it in (name, f"rt{name}") if it in names), None)
         if found is None:
-            # The statement says what there is instead.
+            # The query's error will list the existing names.
             return {"topic": name, "first": 0, "last": 0}
         first, last = (listed[column].cast(pa.int64())[found].as_py() or 0 for column in ("first", "last"))
         return {"topic": names[found], "samples": listed["samples"][found].as_py(), "first": first, "last": last}
@@ -94,23 +94,23 @@ class Recording(Closing):
             for part in self._parts(statement):
                 parts.append(part)
                 rows += part.num_rows
-                progress.show(f"{self.path.name}: {f'{rows:,} rows' if rows else 'at work'}", rows)
+                progress.show(f"{self.path.name}: {f'{rows:,} rows' if rows else 'running'}", rows)
         return pa.concat_tables(parts)
 
     def _parts(self, statement: str) -> Iterator[pa.Table]:
         import pyarrow as pa
 
-        answer = self._engine.start(statement)
+        query = self._engine.start(statement)
         try:
             is_over = False
             while not is_over:
-                rows, is_over = answer.next()
+                rows, is_over = query.next()
                 yield pa.RecordBatchReader.from_stream(rows).read_all()
-            notes, damaged = answer.remarks()
+            notes, damaged = query.remarks()
         finally:
-            answer.close()
+            query.close()
         if damaged and not self._partial:
-            remedy = f"`tidewire.open(…, partial=True)` reads the rest, and `tidewire repair {self.path}` mends it"
+            remedy = f"`tidewire.open(…, partial=True)` reads the rest, and `tidewire repair {self.path}` repairs it"
             raise RecordingError(f"a part of the recording is damaged: {'; '.join(damaged)}. {remedy}")
         for text in (*notes, *damaged):
             note(text)
@@ -135,7 +135,7 @@ class Recording(Closing):
 def open(path: str | os.PathLike[str], *, partial: bool = False, progress: bool | None = None) -> Recording:
     """The recording in a folder, or what `read` makes of a file.
 
-    A question that meets a damaged part raises `RecordingError`. With `partial` it gets the rest, and a warning.
+    A query that meets a damaged part raises `RecordingError`. With `partial` it gets the rest, and a warning.
     """
     place = Path(path).expanduser()
     if not place.exists():
@@ -143,16 +143,16 @@ def open(path: str | os.PathLike[str], *, partial: bool = False, progress: bool 
     work = _native.Import(place.absolute())
     with Progress(progress) as bar:
         while (done := work.result(0.1)) is None:
-            bar.show(work.progress() or f"{place.name}: at work")
+            bar.show(work.progress() or f"{place.name}: importing")
     folder, notes = done
     recording = Recording(place, folder, partial=partial)
     if notes:
-        told = "\n".join(notes)
-        if "`--" in told:
-            told += f"\nThese are options of `tidewire import {place} -d DIR`; then open DIR."
+        message = "\n".join(notes)
+        if "`--" in message:
+            message += f"\nThese are options of `tidewire import {place} -d DIR`; then open DIR."
         if not list(recording):
-            raise RecordingError(f"nothing of {place} could be read:\n{told}")
-        note(told)
+            raise RecordingError(f"nothing of {place} could be read:\n{message}")
+        note(message)
     return recording
 
 
@@ -181,7 +181,7 @@ def _text(text: str) -> str:
 
 
 def _instant(time: Time, about: dict[str, Any]) -> str:
-    """A time as SQL says it."""
+    """A time as a SQL literal."""
     import numpy as np
 
     if isinstance(time, str):
@@ -196,4 +196,4 @@ def _instant(time: Time, about: dict[str, Any]) -> str:
         time = np.datetime64(int(time), "ns")
     if isinstance(time, np.datetime64):
         return _text(f"{time.astype('datetime64[ns]')}Z")
-    raise QueryError(f"{time!r} is no time: give a datetime, a timedelta, ISO 8601 text, or whole ns since the Unix epoch")
+    raise QueryError(f"{time!r} is no time: give a datetime, a timedelta, ISO 8601 text, or integer ns since the Unix epoch")

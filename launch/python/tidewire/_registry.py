@@ -21,9 +21,9 @@ class Types:
     `tidewire.load` and `tidewire.parse` make it. Going through it gives the names.
     """
 
-    def __init__(self, told: Json, within: tuple[str, ...] = ()) -> None:
-        self._told, self._within = told, within
-        paths = ((tuple(_schema.path(name)), name) for name in told["types"])
+    def __init__(self, catalog: Json, within: tuple[str, ...] = ()) -> None:
+        self._catalog, self._within = catalog, within
+        paths = ((tuple(_schema.path(name)), name) for name in catalog["types"])
         self._names = {path[len(within) :]: name for path, name in paths if path[: len(within)] == within}
         self._parts = sorted({path[0] for path in self._names if path})
 
@@ -35,19 +35,19 @@ class Types:
             near = difflib.get_close_matches(re.split(r"::|[./]", name)[-1], titles, n=1)
             hint = f"did you mean `{titles[near[0]]}`?" if near else "`tidewire.load(FILE)` gives the types of a file"
             raise TypesError(f"there is no type `{name}`; {hint}")
-        return _classes.named(found, self._told)
+        return _classes.named(found, self._catalog)
 
     def _find(self, name: str) -> str | None:
         path = tuple(_schema.path(name.replace("/", "::").replace(".", "::").removeprefix("::")))
         # ROS 2 also says `std_msgs/String`.
-        return name if name in self._told["types"] else self._names.get(path) or self._names.get((path[0], "msg", *path[1:]))
+        return name if name in self._catalog["types"] else self._names.get(path) or self._names.get((path[0], "msg", *path[1:]))
 
     def __getattr__(self, part: str) -> Any:
         if part.startswith("_"):
             raise AttributeError(part)
         if part not in self._parts:
             raise AttributeError(f"there is no type or module `{'.'.join((*self._within, part))}`; {suggest(part, self._parts)}")
-        found = self[self._names[part,]] if (part,) in self._names else Types(self._told, (*self._within, part))
+        found = self[self._names[part,]] if (part,) in self._names else Types(self._catalog, (*self._within, part))
         setattr(self, part, found)
         return found
 
@@ -91,15 +91,15 @@ def parse(text: str, name: str = "text.idl") -> Types:
 
 def own(types: Types) -> Json:
     """The descriptors of those that are not shipped, and of what they refer to."""
-    every, usual = types._told["types"], shipped()._told["types"]
+    every, usual = types._catalog["types"], shipped()._catalog["types"]
     names = [name for name, definition in every.items() if usual.get(name) != definition]
     for name in names:
         names.extend(other for other in dict.fromkeys(_schema.used(name, every)) if other not in names)
-    return {"types": {name: every[name] for name in sorted(names)}, "inexact": sorted(set(names) & set(types._told["inexact"]))}
+    return {"types": {name: every[name] for name in sorted(names)}, "inexact": sorted(set(names) & set(types._catalog["inexact"]))}
 
 
 def install(package: str, types: Types) -> None:
-    """Makes the modules of the types those of a package. Classes are made when they are asked for."""
+    """Makes the modules of the types those of a package. Classes are made on first use."""
     module = sys.modules[package]
     vars(module).update(__getattr__=functools.partial(getattr, types), __dir__=types.__dir__)
     for part in dir(types):

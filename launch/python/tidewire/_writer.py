@@ -27,7 +27,7 @@ class Writer(Closing, Generic[T]):
     def write(self, data: T | Mapping[str, Any], time_ns: int | None = None) -> None:
         """Writes an object or a dict of its members, as of now or of `time_ns` since the Unix epoch.
 
-        Raises `SampleError` if a member does not fit, and `Timeout` if a reliable reader makes no room within a second.
+        Raises `SampleError` if a member does not fit, and `Timeout` if a reliable reader stays full for a second.
         """
         self._native.write(data, time_ns)
 
@@ -36,7 +36,7 @@ class Writer(Closing, Generic[T]):
         self._native.dispose(data)
 
     def wait_for_readers(self, count: int = 1, timeout: float | None = None) -> None:
-        """Waits until so many readers are matched. Raises `Timeout` after so many seconds."""
+        """Waits until `count` readers are matched. Raises `Timeout` after `timeout` seconds."""
         if timeout is None and not self._native.await_readers(count, 3.0):
             note(f"waiting: {self._why()}")
         if not self._native.await_readers(count, timeout):
@@ -54,7 +54,7 @@ class Writer(Closing, Generic[T]):
 
     @property
     def unread(self) -> int:
-        """Those of them that went to nobody, since no reader was matched."""
+        """Those of them that were written while no reader was matched."""
         return self._native.counts()[1]
 
     def close(self) -> None:

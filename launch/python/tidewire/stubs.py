@@ -41,23 +41,23 @@ def write(types: _registry.Types, package: str | os.PathLike[str]) -> None:
 
     Raises `TypesError` if there are none, or if the folder is a package that somebody else has written.
     """
-    folder, told = Path(package), _registry.own(types)
-    if not told["types"]:
+    folder, catalog = Path(package), _registry.own(types)
+    if not catalog["types"]:
         raise TypesError("there are no types but the shipped ones, which are in `tidewire.types`: name files with IDL or `.msg`")
     if not folder.absolute().name.isidentifier():
         raise TypesError(f"Python cannot import `{folder.name}`: give a folder whose name has letters, digits and `_` alone")
     if (init := folder / "__init__.py").exists() and not init.read_text().startswith(_MARK):
         raise TypesError(f"{folder} is a package already: give another folder")
-    usual = _registry.shipped()._told["types"]
-    _write_stubs(told["types"], folder, {name for name, definition in told["types"].items() if usual.get(name) == definition})
-    (folder / "types.json").write_text(json.dumps(told, indent=1) + "\n")
+    usual = _registry.shipped()._catalog["types"]
+    _write_stubs(catalog["types"], folder, {name for name, definition in catalog["types"].items() if usual.get(name) == definition})
+    (folder / "types.json").write_text(json.dumps(catalog, indent=1) + "\n")
     init.write_text(_INIT)
 
 
 def install(package: str) -> None:
     """Gives a package that `write` has made its classes."""
-    told = json.loads(Path(sys.modules[package].__path__[0], "types.json").read_text())
-    _registry.install(package, _registry.Types(told))
+    catalog = json.loads(Path(sys.modules[package].__path__[0], "types.json").read_text())
+    _registry.install(package, _registry.Types(catalog))
 
 
 def _write_stubs(types: Json, folder: Path, shipped: set[str]) -> None:
@@ -140,7 +140,7 @@ def main() -> int:
     args = parser.parse_args()
     try:
         if args.shipped:
-            _write_stubs(_registry.shipped()._told["types"], args.output, set())
+            _write_stubs(_registry.shipped()._catalog["types"], args.output, set())
         else:
             write(_registry.load(*args.paths), args.output)
     except (Error, OSError) as error:

@@ -1,40 +1,40 @@
-//! What a node is, as far as its share of a host goes.
+//! A node's resource requests.
 
 use serde::{Deserialize, Serialize};
 use tidewire_graph::Resources;
 
-/// What a node asks of its host, and what can be changed in it.
+/// The resources that a node requests, and how it can be tuned.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Demand {
     /// A node without a class keeps the priority that it has.
     pub resources: Resources,
-    /// Bytes that its kind needs for ordinary work.
+    /// The minimum memory of its kind, in bytes.
     pub least_memory: u64,
-    /// CPUs to run on; empty: all.
+    /// CPU affinity; empty: all CPUs.
     pub pin: Vec<usize>,
-    /// Niceness from -20 to 19 in place of that of its class; 0: as its class says.
+    /// Niceness from -20 to 19 that overrides its class; 0: that of its class.
     pub nice: i8,
-    /// Which of its threads samples wait for.
+    /// Which of its threads are on the samples' critical path.
     pub urgent: Urgent,
-    /// What it can be told.
+    /// Which tunings it supports.
     pub knobs: Knobs,
 }
 
-/// The threads of a node that have to run at once. They alone get real-time priority.
+/// The latency-critical threads of a node. They alone get real-time priority.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Urgent {
-    /// Nothing is known of the program: all of them in the class control, else none.
+    /// An unknown program: all threads in the class control, else none.
     #[default]
     Unknown,
-    /// Its first thread.
+    /// Its main thread.
     Main,
-    /// Those whose names begin so.
+    /// The threads whose names have this prefix.
     Named(String),
 }
 
-/// Which parts of a [`Tuning`](crate::Tuning) a node follows.
+/// Which parts of a [`Tuning`](crate::Tuning) a node supports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Knobs {
@@ -42,8 +42,8 @@ pub struct Knobs {
     pub shows: bool,
     /// It waits for samples.
     pub waits: bool,
-    /// Its usual time between two commits in ms, if that may change.
+    /// Its default commit interval in ms, if that may change.
     pub commit_ms: Option<u32>,
-    /// It can give back memory that it no longer needs.
+    /// It can release memory that it no longer needs.
     pub tidies: bool,
 }

@@ -1,8 +1,9 @@
-//! Processor and memory for the nodes of a host, by what each is for.
+//! Manages CPU and memory for the nodes of a host, according to their resource classes.
 //!
-//! The room knows processes by their numbers and nothing of buses or kinds of nodes. It may use `tidewire-graph` and
-//! `tidewire-transport`. Start at [`Manager`], which measures and applies. It hands each [`Reading`] to a [`Controller`], which
-//! decides and touches nothing. [`host`] is what Linux offers, [`place`] chooses among hosts, and [`report`] shows latencies.
+//! This crate knows processes by pid, and nothing of buses or node kinds. Start at [`Manager`],
+//! which measures and applies. It hands each [`Reading`] to a [`Controller`], which only decides.
+//! [`host`] wraps the Linux interfaces, [`place`] chooses among hosts, and [`report`] shows
+//! latencies.
 //!
 //! ```
 //! use tidewire_graph::{Class, Resources};
@@ -34,7 +35,7 @@ pub use manager::{Act, Manager};
 pub use reading::{Load, NodeReading, Reading};
 pub use setting::{Move, Step, Tuning};
 
-/// Nanoseconds as people say them: `85 µs`, `12.3 ms`.
+/// Formats nanoseconds for people: `85 µs`, `12.3 ms`.
 pub fn time(ns: i64) -> String {
     let steps = [(1e9, "s"), (1e6, "ms")];
     let (size, unit) =
@@ -54,10 +55,11 @@ fn mib(bytes: u64) -> String {
 mod tests {
     #[test]
     fn times_have_three_digits_at_most() {
-        let said = [0, 1_250, 85_000, 999_700, 1_234_000, 10_000_000, 250_000_000, 100_000_000_000]
-            .map(super::time);
+        let texts =
+            [0, 1_250, 85_000, 999_700, 1_234_000, 10_000_000, 250_000_000, 100_000_000_000]
+                .map(super::time);
         assert_eq!(
-            said,
+            texts,
             ["0 µs", "1.2 µs", "85 µs", "1 ms", "1.23 ms", "10 ms", "250 ms", "100 s"]
         );
     }

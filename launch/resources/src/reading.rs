@@ -1,63 +1,59 @@
-//! How a host and its nodes did lately.
+//! Measurements of a host and its nodes.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{Demand, Move};
 
-/// How busy a host was.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Load {
-    /// Processors that nodes may use.
+    /// CPUs that nodes may use.
     pub processors: f64,
     /// How many of them were idle.
     pub free: f64,
-    /// Threads that run or want to.
     pub runnable: u32,
-    /// Share of the time, 0 to 1, in which something waited for a processor (PSI), if the kernel tells.
+    /// Share of the time, 0 to 1, in which a task waited for a CPU (PSI), if the kernel reports it.
     pub cpu_pressure: Option<f64>,
-    /// The same for disks.
+    /// The same for I/O.
     pub io_pressure: Option<f64>,
     /// The same for memory.
     pub memory_pressure: Option<f64>,
     /// Bytes of memory: the host's, or its container's.
     pub memory: u64,
-    /// Bytes of it that can be had without swapping.
+    /// Bytes of it that are available without swapping.
     pub available: u64,
 }
 
-/// How a node did.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeReading {
     /// Its full name.
     pub name: String,
-    /// What it is.
+    /// Its resource requests.
     pub demand: Demand,
-    /// Processors that it used.
+    /// CPUs that it used.
     pub cpu: f64,
-    /// Threads of it that waited for a processor, on average.
+    /// The mean number of its threads that waited for a CPU.
     pub waited: f64,
-    /// Bytes that it holds.
+    /// Its memory usage in bytes.
     pub memory: u64,
-    /// Its priority, for people.
+    /// A description of its priority.
     pub priority: String,
-    /// How far it says it is behind, ms.
+    /// Its reported lag, ms.
     pub lag_ms: f64,
     /// The 99th percentile of how late it ran or took samples, ns.
     pub late_ns: Option<i64>,
 }
 
-/// All that a [`Controller`](crate::Controller) goes by.
+/// The input of a [`Controller`](crate::Controller).
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Reading {
-    /// The host.
     pub load: Load,
-    /// Its nodes that work.
+    /// Its running nodes.
     pub nodes: Vec<NodeReading>,
-    /// The moves that hold now, oldest first.
+    /// The active moves, oldest first.
     pub moves: Vec<Move>,
-    /// Whether a node's share can be lowered and raised again.
+    /// Whether a node's CPU weight can be lowered and raised again.
     pub weighs: bool,
 }

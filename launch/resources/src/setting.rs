@@ -1,4 +1,4 @@
-//! What a node gets: it follows from what the node is and from the moves that hold.
+//! A node's settings, which follow from its requests and from the active moves.
 
 use serde::{Deserialize, Serialize};
 use tidewire_graph::Class;
@@ -6,27 +6,27 @@ use tidewire_transport::Waiting;
 
 use crate::Demand;
 
-/// A change that a controller makes, and takes back. Most can hold several times.
+/// An adjustment that a controller makes, and later reverts. Most can be applied several times.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Move {
     /// Readers sleep at once.
     Sleep,
-    /// The class view shows half as much, and weighs less.
+    /// The class view shows half as much, and has a lower weight.
     Seen,
-    /// The class compute takes larger batches, and weighs less.
+    /// The class compute takes larger batches, and has a lower weight.
     Computed,
     /// Recorders commit half as often.
     Kept,
-    /// This node weighs more.
+    /// This node has a higher weight.
     Favour(String),
-    /// This node never sleeps.
+    /// This node busy-polls.
     Spin(String),
 }
 
 impl Move {
-    /// How many times it may hold.
-    pub(crate) fn most(&self) -> usize {
+    /// How many times it may be applied.
+    pub(crate) fn max_times(&self) -> usize {
         match self {
             Self::Sleep | Self::Spin(_) => 1,
             Self::Favour(_) => 2,
@@ -34,25 +34,25 @@ impl Move {
         }
     }
 
-    /// How many times it does.
+    /// How many times it is applied.
     pub(crate) fn times(&self, moves: &[Self]) -> usize {
-        moves.iter().filter(|it| *it == self).count().min(self.most())
+        moves.iter().filter(|it| *it == self).count().min(self.max_times())
     }
 }
 
-/// What a node has to do by itself.
+/// The settings that a node applies itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Tuning {
     /// How it waits for samples.
     pub waiting: Waiting,
-    /// Of so many samples a viewer shows one; `None`: all.
+    /// A viewer shows one in this many samples; `None`: all.
     pub shows: Option<u32>,
-    /// Time between two commits of a recorder, ms; `None`: it is left alone.
+    /// The commit interval of a recorder, ms; `None`: unchanged.
     pub commit_ms: Option<u32>,
 }
 
-/// A change of what a node gets.
+/// A change of one of a node's settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Step {
@@ -64,9 +64,8 @@ pub struct Step {
     pub setting: String,
     /// Empty for the first step.
     pub before: String,
-    /// What holds from now on.
+    /// The new value.
     pub after: String,
-    /// Why, for people.
     pub reason: String,
 }
 
@@ -82,26 +81,26 @@ impl Step {
     }
 }
 
-/// What a node gets.
+/// All settings of a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Setting {
-    /// On top of the launcher's own niceness.
+    /// Added to the launcher's own niceness.
     pub nice: i32,
     pub tuning: Tuning,
 }
 
-/// Milliseconds for which samples gather. A BEST_EFFORT reader has room for 20 ms of a fast topic.
-const GATHER: [u16; 3] = [5, 10, 20];
+/// Batching delays. A BEST_EFFORT reader has capacity for 20 ms of a fast topic.
+const BATCH_DELAYS_MS: [u16; 3] = [5, 10, 20];
 
 impl Setting {
-    /// Priorities move only if the host `weighs`: else a step could not be taken back.
+    /// Priorities change only if the host `weighs`: otherwise a step could not be reverted.
     pub fn of(name: &str, demand: &Demand, moves: &[Move], weighs: bool) -> Self {
         let Some(class) = demand.resources.class else { return Self::default() };
         let knobs = demand.knobs;
-        // Who has a deadline gives way to nobody.
-        let gives = |to: Class| class == to && demand.resources.deadline.is_none();
-        let seen = if gives(Class::View) { Move::Seen.times(moves) } else { 0 };
-        let computed = if gives(Class::Compute) { Move::Computed.times(moves) } else { 0 };
+        // A node with a deadline is never throttled.
+        let is_throttled = |to: Class| class == to && demand.resources.deadline.is_none();
+        let seen = if is_throttled(Class::View) { Move::Seen.times(moves) } else { 0 };
+        let computed = if is_throttled(Class::Compute) { Move::Computed.times(moves) } else { 0 };
         let usual = match class {
             Class::Control => -10,
             Class::Record => -5,
@@ -115,7 +114,7 @@ impl Setting {
             _ if moves.contains(&Move::Spin(name.to_owned())) => Waiting::Spin,
             0 if moves.contains(&Move::Sleep) => Waiting::Sleep,
             0 => Waiting::Look,
-            times => Waiting::Gather { ms: GATHER[times - 1] },
+            times => Waiting::Gather { ms: BATCH_DELAYS_MS[times - 1] },
         };
         let tuning = Tuning {
             waiting,
@@ -128,8 +127,8 @@ impl Setting {
 }
 
 impl Tuning {
-    /// Each part by its name, for people.
-    pub(crate) fn told(self) -> [(&'static str, String); 3] {
+    /// The name and description of each part.
+    pub(crate) fn description(self) -> [(&'static str, String); 3] {
         let waiting = match self.waiting {
             Waiting::Spin => "spins".to_owned(),
             Waiting::Look => "looks, then sleeps".to_owned(),

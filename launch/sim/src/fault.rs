@@ -1,4 +1,4 @@
-//! When which fault happens, and the announcement of it: the truth a detector is judged by.
+//! Fault injection: the schedule, and its announcement as the ground truth for detectors.
 //!
 //! A schedule is drawn from a seed before the first sample, so two runs with one seed break at the
 //! same seconds. The start of a fault goes out on topic `truth` with `end_ns` 0; its end updates
@@ -17,7 +17,6 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde::{Deserialize, Serialize};
 
-/// What can break.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
@@ -27,7 +26,7 @@ pub enum Kind {
     StuckCurrent,
     /// The temperature sensor repeats its last value.
     StuckTemperature,
-    /// The temperature sensor creeps away from the truth.
+    /// The temperature sensor drifts from the true value.
     Drift,
     /// The arm hits something: a torque step on one joint, a shock on the wrist.
     Collision,
@@ -62,8 +61,8 @@ impl Kind {
         }
     }
 
-    /// How long one lasts by default, in seconds.
-    fn lasts(self) -> f64 {
+    /// The default duration, in seconds.
+    fn default_duration(self) -> f64 {
         match self {
             Self::Bearing | Self::Drift => 12.0,
             Self::StuckCurrent | Self::StuckTemperature => 8.0,
@@ -77,13 +76,13 @@ impl Kind {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Plan {
-    /// What may break; empty: nothing does.
+    /// The kinds to inject; empty: none.
     pub kinds: Vec<Kind>,
     /// No fault before this many seconds: detectors warm up, people see the healthy signal.
     pub first_s: f64,
     /// Mean time from the start of one fault to the next, in seconds.
     pub every_s: f64,
-    /// How long each lasts, in seconds; 0: what suits its kind.
+    /// The duration of each, in seconds; 0: the default of its kind.
     pub lasts_s: f64,
 }
 
@@ -98,16 +97,13 @@ impl Default for Plan {
 pub struct Fault {
     /// Counts from 1; with point, topic and kind it is the key of `FaultTruth`.
     pub id: u32,
-    /// What breaks.
     pub kind: Kind,
-    /// When it starts.
     pub start_s: f64,
-    /// When it is over.
     pub end_s: f64,
 }
 
 impl Fault {
-    /// How far it has come at `t` seconds: 0 at the start, 1 at the end.
+    /// Its progress at `t` seconds: 0 at the start, 1 at the end.
     pub fn progress(&self, t: f64) -> f64 {
         ((t - self.start_s) / (self.end_s - self.start_s)).clamp(0.0, 1.0)
     }
@@ -139,10 +135,11 @@ impl Iterator for Schedule {
             return None;
         }
         let kind = self.plan.kinds[self.rng.random_range(0..self.plan.kinds.len())];
-        let lasts = if self.plan.lasts_s > 0.0 { self.plan.lasts_s } else { kind.lasts() };
-        let slack = (self.plan.every_s - lasts).max(1.0);
+        let default_duration =
+            if self.plan.lasts_s > 0.0 { self.plan.lasts_s } else { kind.default_duration() };
+        let slack = (self.plan.every_s - default_duration).max(1.0);
         let start_s = self.after_s + self.rng.random_range(0.0..slack / 2.0);
-        let end_s = start_s + lasts;
+        let end_s = start_s + default_duration;
         // At least a quarter of the slack is healthy again before the next one.
         self.after_s = end_s + slack * self.rng.random_range(0.25..1.25);
         self.made += 1;
@@ -153,9 +150,7 @@ impl Iterator for Schedule {
 /// What a step of the clock changed.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Change {
-    /// The fault starts now.
     Started(Fault),
-    /// The fault is over.
     Ended(Fault),
 }
 
@@ -190,7 +185,6 @@ impl Clock {
         None
     }
 
-    /// The fault going on.
     pub fn active(&self) -> Option<&Fault> {
         self.active.as_ref()
     }

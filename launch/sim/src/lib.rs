@@ -1,9 +1,9 @@
 //! Collection points to try Tidewire with: physical simulators and a CSV player.
 //!
-//! Each source writes typed samples through the bus and nothing else; it may use `tidewire-bus`,
-//! the shipped types and QoS profiles. Faults come at seeded times and the truth about them goes
-//! out on a topic of its own ([`fault`]). Start at [`pump`]: its physics is plain arithmetic
-//! without a bus, its `run` is the node; [`arm`], [`gateway`] and [`csv`] have the same two halves.
+//! Each source only writes typed samples to the bus. Faults are injected at seeded times, and the
+//! ground truth is published on a topic of its own ([`fault`]). Start at [`pump`]: its physics is
+//! plain arithmetic without a bus, its `run` is the node; [`arm`], [`gateway`] and [`csv`] have the
+//! same two halves.
 //!
 //! ```
 //! use tidewire_sim::pump::{Options, Pump};

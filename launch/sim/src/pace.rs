@@ -18,11 +18,11 @@ use std::time::{Duration, Instant};
 
 use tidewire_bus::latency::{Stage, Stopwatch};
 
-/// Longest time slept in one go, so that a stop is seen soon at low rates.
-const NAP: Duration = Duration::from_millis(50);
+/// The longest single sleep, so that a stop is seen soon at low rates.
+const MAX_SLEEP: Duration = Duration::from_millis(50);
 
-/// When this far behind (a stopped process, a laptop lid) the missed ticks are skipped, not made up.
-const GIVE_UP: Duration = Duration::from_secs(1);
+/// Beyond this lag (a stopped process, a suspended laptop) missed ticks are skipped, not made up.
+const MAX_LAG: Duration = Duration::from_secs(1);
 
 /// Counts the ticks of a fixed rate as they fall due.
 #[derive(Debug)]
@@ -52,10 +52,10 @@ impl Pacer {
             let next = Duration::from_secs_f64(self.done as f64 * self.period);
             if due > self.done {
                 let mut ticks = due - self.done;
-                let most = ((GIVE_UP.as_secs_f64() / self.period) as u64).max(1);
-                if ticks > most {
-                    self.skipped += ticks - most;
-                    ticks = most;
+                let max_ticks = ((MAX_LAG.as_secs_f64() / self.period) as u64).max(1);
+                if ticks > max_ticks {
+                    self.skipped += ticks - max_ticks;
+                    ticks = max_ticks;
                 }
                 if let Some(late) = &self.late {
                     for tick in due - ticks..due {
@@ -68,8 +68,14 @@ impl Pacer {
                 self.done = due;
                 return ticks;
             }
-            std::thread::sleep(next.saturating_sub(now).min(NAP));
+            std::thread::sleep(next.saturating_sub(now).min(MAX_SLEEP));
         }
+    }
+
+    /// Numbers the ticks from 0 as they fall due, until `stop` is set. Skipped ones get no number.
+    pub(crate) fn ticks(mut self, stop: &AtomicBool) -> impl Iterator<Item = u64> {
+        let batches = std::iter::repeat_with(move || self.wait(stop)).take_while(|due| *due > 0);
+        batches.flat_map(|due| 0..due).zip(0..).map(|(_, tick)| tick)
     }
 
     /// Time since the first tick.

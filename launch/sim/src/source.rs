@@ -1,4 +1,4 @@
-//! What every source node shares: how its topics are wired, what it counted, how it says the truth.
+//! What all source nodes share: topic wiring, counters, and the ground truth of faults.
 //!
 //! ```
 //! use tidewire_sim::Stats;
@@ -22,16 +22,17 @@ use tidewire_types::event::FaultTruth;
 use crate::error::SimError;
 use crate::fault::{Change, Clock, Fault, Plan};
 
-/// How long a participant is waited for.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// How long to wait for a participant by default.
+const DEFAULT_MATCH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a write may wait for a reader that is behind: the pacing makes up for it.
-const BLOCKING: tidewire_qos::Duration = tidewire_qos::Duration::from_millis(1000);
+/// How long a write may block on a slow reader: the pacing makes up for it.
+const MAX_BLOCKING_TIME: tidewire_qos::Duration = tidewire_qos::Duration::from_millis(1000);
 
-/// Once all waited for are discovered: how long other readers get to match.
-const SETTLE: Duration = Duration::from_secs(1);
+/// How long other readers get to match once all awaited ones are discovered.
+const MATCH_GRACE: Duration = Duration::from_secs(1);
 
-/// How a source's topics meet the bus: names, QoS, and whom to wait for before the first sample.
+/// How a source's topics map to the bus: names, QoS, and the readers to wait for before the first
+/// sample.
 #[derive(Clone, Debug, Default)]
 pub struct Wiring {
     /// Topic name in code → topic name on the bus.
@@ -53,7 +54,7 @@ impl Wiring {
 
     fn qos(&self, name: &str, mut default: Qos) -> Qos {
         if let Reliability::Reliable { max_blocking_time } = &mut default.reliability {
-            *max_blocking_time = BLOCKING;
+            *max_blocking_time = MAX_BLOCKING_TIME;
         }
         self.profile.as_ref().map_or(default, |profile| profile.writer_qos(name))
     }
@@ -90,9 +91,9 @@ impl Wiring {
         Ok((writer, stats.topic(&name)))
     }
 
-    /// Blocks until everyone in `wait_for` reads the topic called `name` on the bus, and all known
-    /// readers that fit what the writer offers are matched. `matched` is the writer's own count.
-    /// Returns early, fine, when `stop` is set.
+    /// Blocks until each participant in `wait_for` reads the topic called `name` on the bus, and
+    /// all known readers that are compatible with the writer are matched. `matched` is the writer's
+    /// own count. Returns `Ok` early when `stop` is set.
     pub fn wait_for_readers(
         &self,
         participant: &Participant,
@@ -104,7 +105,7 @@ impl Wiring {
         if self.wait_for.is_empty() {
             return Ok(());
         }
-        let patience = if self.patience.is_zero() { PATIENCE } else { self.patience };
+        let patience = if self.patience.is_zero() { DEFAULT_MATCH_TIMEOUT } else { self.patience };
         let begun = Instant::now();
         let mut seen = None;
         while !stop.load(Ordering::Relaxed) {
@@ -122,7 +123,7 @@ impl Wiring {
                     return Err(SimError::NoReader { topic: name.to_owned(), reader, seconds });
                 }
             } else if matched() >= fitting.len()
-                || seen.get_or_insert_with(Instant::now).elapsed() >= SETTLE
+                || seen.get_or_insert_with(Instant::now).elapsed() >= MATCH_GRACE
             {
                 return Ok(());
             }
@@ -132,20 +133,21 @@ impl Wiring {
     }
 }
 
-/// Whether a reader is of the participant `NAME` or `NAME@PREFIX`. RustDDS tells no names between hosts, but the GUID prefix.
+/// Whether a reader belongs to the participant `NAME` or `NAME@PREFIX`. Between hosts RustDDS
+/// reports no names, only the GUID prefix.
 fn is_of(reader: &tidewire_bus::EndpointInfo, who: &str) -> bool {
     let prefix = || tidewire_bus::Guid::prefix_text(&reader.guid.prefix());
     &*reader.participant_name == who || who.rsplit_once('@').is_some_and(|(_, hex)| hex == prefix())
 }
 
-/// Blocks until whoever follows a topic reads it, which [`RawWriter::is_followed`] says, or `stop` is set.
+/// Blocks until all followers of a topic read it ([`RawWriter::is_followed`]), or `stop` is set.
 pub(crate) fn wait_for_followers(followed: impl Fn() -> bool, stop: &AtomicBool) {
     while !stop.load(Ordering::Relaxed) && !followed() {
         std::thread::sleep(Duration::from_millis(5));
     }
 }
 
-/// A typed writer with its count: a refused sample is counted and the source goes on.
+/// A typed writer with its counters: a refused sample is counted and the source continues.
 pub struct Out<T: TypeSupport> {
     writer: Writer<T>,
     count: Arc<Count>,
@@ -163,8 +165,8 @@ impl<T: TypeSupport> Out<T> {
         self.count.note(&self.name, self.writer.write_at(sample, source_time));
     }
 
-    /// Waits until RELIABLE readers on other hosts have what was written, for at most a second: a
-    /// writer that is gone sends nothing again. Counts what nobody read.
+    /// Waits at most a second for RELIABLE readers on other hosts to acknowledge, since a closed
+    /// writer cannot retransmit. Counts the samples that no reader received.
     pub fn finish(&self) {
         self.count.add_unread(self.writer.unread());
         if !self.writer.wait_for_acknowledgments(Duration::from_secs(1)) {
@@ -192,7 +194,7 @@ impl<T: TypeSupport> Out<T> {
     }
 }
 
-/// Samples of one topic.
+/// The sample counters of one topic.
 #[derive(Debug, Default)]
 pub struct Count {
     written: AtomicU64,
@@ -201,7 +203,7 @@ pub struct Count {
 }
 
 impl Count {
-    /// Of the samples written, `count` went to nobody: [`RawWriter::unread`].
+    /// Adds `count` written samples that no reader received: [`RawWriter::unread`].
     pub fn add_unread(&self, count: u64) {
         self.unread.fetch_add(count, Ordering::Relaxed);
     }
@@ -229,11 +231,11 @@ impl Count {
 pub struct TopicCount {
     /// Name on the bus.
     pub topic: String,
-    /// Samples the bus took.
+    /// Samples written to the bus.
     pub written: u64,
     /// Samples the bus refused (back-pressure past `max_blocking_time`).
     pub refused: u64,
-    /// Samples written that nobody read. Known when the source has ended.
+    /// Samples written that no reader received. Known when the source has ended.
     pub unread: u64,
 }
 
@@ -269,7 +271,7 @@ impl Stats {
             .collect()
     }
 
-    /// Said by the node: writers exist and whoever was waited for reads them.
+    /// Records that the writers exist and all awaited readers have matched.
     pub fn set_ready(&self) {
         self.0.ready.store(true, Ordering::Release);
     }
@@ -308,7 +310,7 @@ impl Truth {
         })
     }
 
-    /// Advances to `t` seconds, announces what changes and returns the fault going on.
+    /// Advances to `t` seconds, announces changes and returns the active fault.
     pub fn advance(&mut self, t: f64) -> Option<&Fault> {
         match self.clock.advance(t) {
             Some(Change::Started(fault)) => {
@@ -321,7 +323,7 @@ impl Truth {
         self.clock.active()
     }
 
-    /// A source that stops mid-fault says that the fault ended with it.
+    /// If the source stops during a fault, announces the fault's end.
     pub fn finish(&mut self) {
         if let Some(fault) = self.clock.active().cloned() {
             self.announce(&fault, now_ns());

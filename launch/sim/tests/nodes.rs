@@ -1,4 +1,4 @@
-//! Sources on a real bus: everything written arrives, truth is told, rows keep their values.
+//! Sources on a real bus: everything written arrives, faults are announced, rows keep their values.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -80,18 +80,21 @@ fn a_fault_is_announced_and_ended_under_one_key() {
     let options = pump::Options { faults, ..Default::default() };
     let wiring =
         Wiring { remap: [("current".into(), "motor/current".into())].into(), ..Wiring::default() };
-    let mut told = Vec::new();
+    let mut announced = Vec::new();
     std::thread::scope(|scope| {
         let node = scope.spawn(|| pump::run(&ours, &options, &wiring, &stop, &stats));
         let begun = Instant::now();
-        while told.len() < 2 && begun.elapsed() < Duration::from_secs(20) && !node.is_finished() {
+        while announced.len() < 2
+            && begun.elapsed() < Duration::from_secs(20)
+            && !node.is_finished()
+        {
             while vibration.take().unwrap().is_some() {}
-            told.extend(truth.recv_timeout(Duration::from_millis(20)).unwrap());
+            announced.extend(truth.recv_timeout(Duration::from_millis(20)).unwrap());
         }
         stop.store(true, Ordering::Relaxed);
         node.join().unwrap().unwrap();
     });
-    let [start, end] = &told[..2] else { panic!("two announcements") };
+    let [start, end] = &announced[..2] else { panic!("two announcements") };
     assert_eq!((start.data.kind.as_str(), start.data.topic.as_str()), ("bearing", "vibration"));
     assert_eq!((start.data.end_ns, start.info.key), (0, end.info.key));
     assert!(end.data.end_ns >= start.data.start_ns + 250_000_000);
@@ -156,10 +159,10 @@ fn columns_that_do_not_fit_the_type_are_all_named() {
     let error =
         csv::run(&ours, &options, &tidewire_types::registry(), &Wiring::default(), &stop, &stats)
             .unwrap_err();
-    let told = error.to_string();
+    let message = error.to_string();
     assert!(
-        told.contains("amperes") && told.contains("celsius") && told.contains("humidity"),
-        "{told}"
+        ["amperes", "celsius", "humidity"].iter().all(|name| message.contains(name)),
+        "{message}"
     );
     std::fs::remove_file(&file).unwrap();
 }

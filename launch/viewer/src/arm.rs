@@ -10,7 +10,7 @@ use tidewire_types::sensor::JointState;
 use crate::ViewError;
 use crate::scene::{Scene, TIMELINE, topic_path};
 
-/// The most poses a second.
+/// The maximum number of poses a second.
 const MAX_HZ: f64 = 20.0;
 
 /// The arms of one topic.

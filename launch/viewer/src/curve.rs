@@ -1,17 +1,17 @@
-//! One curve in Rerun: values over time, thinned without losing peaks.
+//! One curve in Rerun: values over time, downsampled without losing peaks.
 
 use rerun::{RecordingStream, Scalars, SeriesLines, TimeColumn};
 
 use crate::ViewError;
 use crate::scene::TIMELINE;
 
-/// Width of a curve that is a single point, which would be hard to see else.
-const DOT: f32 = 8.0;
+/// Width of a curve that is a single point, which would otherwise be hard to see.
+const DOT_WIDTH: f32 = 8.0;
 
-/// Values of one entity on their way to a viewer.
+/// The buffered values of one entity.
 pub struct Curve {
     entity: String,
-    thin: Thinner,
+    downsampler: Downsampler,
     /// Whether a value has come since the last flush.
     moves: bool,
     /// The greatest absolute value.
@@ -27,7 +27,7 @@ impl Curve {
     pub fn new(entity: String, max_hz: f64) -> Self {
         Self {
             entity,
-            thin: Thinner::new(max_hz),
+            downsampler: Downsampler::new(max_hz),
             moves: false,
             peak: 0.0,
             sent: 0,
@@ -42,23 +42,23 @@ impl Curve {
             self.peak = self.peak.max(value.abs());
         }
         self.moves = true;
-        let Self { thin, times, values, .. } = self;
-        thin.push(time, value, |time, value| {
+        let Self { downsampler, times, values, .. } = self;
+        downsampler.push(time, value, |time, value| {
             times.push(time);
             values.push(value);
         });
     }
 
     fn settle(&mut self) {
-        let Self { thin, times, values, .. } = self;
-        thin.settle(|time, value| {
+        let Self { downsampler, times, values, .. } = self;
+        downsampler.settle(|time, value| {
             times.push(time);
             values.push(value);
         });
     }
 
-    /// Sends the points there are. What waits for more is sent, too, where nothing has come since the last call, and
-    /// in any case `at_once`.
+    /// Sends the buffered points. The open interval is sent too if no value has come since the last
+    /// call, or if `at_once`.
     ///
     /// # Errors
     /// Rerun refused them.
@@ -71,7 +71,7 @@ impl Curve {
         }
         match (self.sent, self.times.len()) {
             (0, 1) => {
-                let dot = SeriesLines::new().with_widths([DOT]);
+                let dot = SeriesLines::new().with_widths([DOT_WIDTH]);
                 stream.log_static(self.entity.as_str(), &dot)?;
             }
             (1, _) => {
@@ -91,8 +91,8 @@ impl Curve {
     }
 }
 
-/// Keeps the least and the greatest value of each interval, in the order they came.
-pub struct Thinner {
+/// Min-max downsampling: keeps the least and the greatest value of each interval, in their order.
+pub struct Downsampler {
     interval: i64,
     until: i64,
     low: (i64, f64),
@@ -100,7 +100,7 @@ pub struct Thinner {
     any: bool,
 }
 
-impl Thinner {
+impl Downsampler {
     /// At most about `max_hz` points per second come out; 0 or less keeps every point.
     pub fn new(max_hz: f64) -> Self {
         // Two points leave an interval, so it is twice as long as the wanted spacing.
@@ -129,7 +129,7 @@ impl Thinner {
         self.any = true;
     }
 
-    /// Closes the interval, though no later point has come, and hands out what it has.
+    /// Closes the interval without a later point, and hands out its points.
     pub fn settle(&mut self, mut out: impl FnMut(i64, f64)) {
         if !std::mem::take(&mut self.any) {
             return;
@@ -149,11 +149,11 @@ mod tests {
 
     #[test]
     fn thinning_keeps_the_peak_and_the_order() {
-        let mut thin = Thinner::new(100.0);
+        let mut downsampler = Downsampler::new(100.0);
         let mut kept = Vec::new();
         for i in 0..1000_i64 {
             let value = if i == 500 { 9.0 } else { (i % 3) as f64 };
-            thin.push(i * 1_000_000, value, |time, value| kept.push((time, value)));
+            downsampler.push(i * 1_000_000, value, |time, value| kept.push((time, value)));
         }
         assert!(kept.contains(&(500_000_000, 9.0)), "the one peak must survive");
         assert!(kept.windows(2).all(|pair| pair[0].0 < pair[1].0), "times must rise");
@@ -162,9 +162,9 @@ mod tests {
 
     #[test]
     fn no_limit_keeps_every_point() {
-        let mut thin = Thinner::new(0.0);
+        let mut downsampler = Downsampler::new(0.0);
         let mut kept = 0;
-        (0..10).for_each(|i| thin.push(i, 1.0, |_, _| kept += 1));
+        (0..10).for_each(|i| downsampler.push(i, 1.0, |_, _| kept += 1));
         assert_eq!(kept, 10);
     }
 }

@@ -1,6 +1,6 @@
 use std::path::PathBuf;
 
-/// What can stop the viewer node, and what to do about it.
+/// Why the viewer node stops, and what to do about it.
 #[derive(Debug, thiserror::Error)]
 pub enum ViewError {
     #[error("port {port} on 127.0.0.1 is busy ({source}); free it or pass another {option}")]
@@ -26,7 +26,7 @@ pub enum ViewError {
     NoSite,
     #[error("joining site {site} (domain {domain}): {source}")]
     Join { site: String, domain: u16, source: tidewire_bus::BusError },
-    #[error("nobody waits for the picture any more")]
+    #[error("the view was cancelled")]
     Unwanted,
     #[error(transparent)]
     Recording(#[from] tidewire_store::StoreError),

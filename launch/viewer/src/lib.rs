@@ -1,8 +1,9 @@
 //! Shows live buses and recordings in Rerun.
 //!
-//! No other crate knows Rerun. This one reads raw samples of every topic whose type is known. It turns numbers into scalars, anomalies
-//! into text, and the messages of ROS 2 into images and shapes (`robot`), and lays them out in a blueprint. Start reading at [`run`], or at
-//! [`Recorded`] for what lies in a recording; [`sink`] decides where the pictures go.
+//! No other crate uses Rerun's SDK. This one reads raw samples of every topic whose type is known.
+//! It turns numbers into scalars, anomalies into text, and the messages of ROS 2 into images and
+//! shapes (`robot`), and lays them out in a blueprint. Start reading at [`run`], or at [`Recorded`]
+//! for recordings; [`sink`] opens the output.
 //!
 //! ```
 //! use tidewire_viewer::{Target, ViewOptions};
@@ -15,17 +16,17 @@
 //! ```
 
 mod arm;
-mod courier;
 mod curve;
 mod error;
 mod options;
 pub mod page;
-mod picture;
 mod plots;
 mod recorded;
+mod renderer;
 mod robot;
 mod run;
 mod scene;
+mod sender;
 mod series;
 pub mod sink;
 

@@ -17,7 +17,7 @@ pub struct SiteSource {
     pub peers: Option<Vec<String>>,
 }
 
-/// Where the picture goes. Written `auto`, `spawn`, `web`, `connect:URL` or `save:FILE`.
+/// Where the output goes. Written `auto`, `spawn`, `web`, `connect:URL` or `save:FILE`.
 ///
 /// ```
 /// use tidewire_viewer::Target;

@@ -4,7 +4,7 @@ use tidewire_idl::{Column, ColumnType};
 
 /// Fields without a unit share a plot up to this ratio of their greatest values. Beyond it the small one
 /// would be a flat line.
-const RATIO: f64 = 50.0;
+const MAX_PEAK_RATIO: f64 = 50.0;
 
 /// Fields drawn on one axis.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,8 +19,8 @@ pub struct Plot {
 #[derive(PartialEq)]
 enum Common<'a> {
     Unit(&'a str),
-    /// The member they are parts of, such as `position` of `position.x`; empty for those of the topic
-    /// itself. Measured and counted values are told apart.
+    /// The member they are parts of, such as `position` of `position.x`; empty for those of the
+    /// topic itself. Floats and integers are kept apart.
     Member(&'a str, ColumnType),
 }
 
@@ -65,13 +65,16 @@ pub fn plots(columns: &[Column], peaks: &[Option<f64>]) -> Vec<Plot> {
         .collect()
 }
 
-/// Parts where one value is far greater than the next.
+/// Splits the fields where one peak is far greater than the next.
 fn by_size(fields: Vec<(&Column, f64)>) -> Vec<Vec<(&Column, f64)>> {
     let mut sizes: Vec<f64> = fields.iter().map(|(_, peak)| *peak).filter(|p| *p > 0.0).collect();
     sizes.sort_by(f64::total_cmp);
-    // The least of each part but the first.
-    let limits: Vec<f64> =
-        sizes.windows(2).filter(|pair| pair[1] > RATIO * pair[0]).map(|pair| pair[1]).collect();
+    // The smallest peak of each group but the first.
+    let limits: Vec<f64> = sizes
+        .windows(2)
+        .filter(|pair| pair[1] > MAX_PEAK_RATIO * pair[0])
+        .map(|pair| pair[1])
+        .collect();
     let part = |peak: f64| limits.iter().filter(|limit| peak >= **limit).count();
     let mut parts: Vec<(usize, Vec<(&Column, f64)>)> = Vec::new();
     for field in fields {

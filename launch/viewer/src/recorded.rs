@@ -1,4 +1,4 @@
-//! A stretch of a recording as Rerun has it: samples of topics, and rows of tables.
+//! Converts a time range of a recording for Rerun: samples of topics, and rows of tables.
 
 use std::ops::{ControlFlow, RangeInclusive};
 use std::path::Path;
@@ -11,16 +11,17 @@ use tidewire_store::{
 };
 
 use crate::curve::Curve;
-use crate::picture::Picture;
 use crate::plots::plots;
+use crate::renderer::Renderer;
 use crate::scene::{Scene, field_path};
 use crate::{ViewError, sink};
 
-/// Samples between two parts that are sent.
-const PART: usize = 100_000;
-const PART_BYTES: usize = 32 << 20;
+/// Samples and bytes between two flushes.
+const FLUSH_SAMPLES: usize = 100_000;
+const FLUSH_BYTES: usize = 32 << 20;
 
-/// Where the points of curves are limited, samples of this size are thinned to so many bytes of a topic in all.
+/// If points are limited, samples of at least this size are downsampled to this many bytes per
+/// topic.
 const LARGE_BYTES: usize = 16 << 10;
 const MAX_TOPIC_BYTES: f64 = 64e6;
 
@@ -44,11 +45,11 @@ pub struct Recorded<'a> {
     pub sees: &'a (dyn Fn(&str) -> bool + Sync),
     /// Types of topics that were recorded without theirs.
     pub types: TypeRegistry,
-    /// Most points per second of a curve, as in [`ViewOptions`](crate::ViewOptions).
+    /// The maximum points per second of a curve, as in [`ViewOptions`](crate::ViewOptions).
     pub max_hz: f64,
-    /// Most points of a curve in all, about.
+    /// The approximate maximum of points per curve.
     pub max_points: f64,
-    /// Asked now and then with the number of points so far: whether to go on.
+    /// Called periodically with the number of points so far; `false` cancels.
     pub goes_on: &'a (dyn Fn(usize) -> bool + Sync),
 }
 
@@ -80,7 +81,7 @@ impl<'a> Recorded<'a> {
     /// The same in memory.
     ///
     /// # Errors
-    /// The recording cannot be read, or [`Self::goes_on`] said no.
+    /// The recording cannot be read, or [`Self::goes_on`] cancelled.
     pub fn to_bytes(&self, recording: &StoreReader) -> Result<Vec<u8>, ViewError> {
         let (stream, storage) = sink::builder().memory()?;
         self.draw(recording, &stream)?;
@@ -101,14 +102,14 @@ impl<'a> Recorded<'a> {
         Ok(unknown)
     }
 
-    /// Points per second of curves that begin and end then.
+    /// The points per second for curves with this time range.
     fn hz(&self, first: i64, last: i64) -> f64 {
         let (first, last) = (first.max(*self.times.start()), last.min(*self.times.end()));
         let seconds = last.saturating_sub(first).max(1) as f64 / 1e9;
         self.max_hz.min(self.max_points / seconds)
     }
 
-    /// How long a topic shows no other large sample after one, in ns.
+    /// How long large samples of a topic are skipped after one is shown, in ns.
     fn pause_after(&self, topic: &TopicSummary, bytes: usize) -> i64 {
         let (first, last) =
             (topic.first.max(Some(*self.times.start())), topic.last.min(Some(*self.times.end())));
@@ -120,7 +121,7 @@ impl<'a> Recorded<'a> {
         }
     }
 
-    fn go_on(&self, sent: usize) -> Result<(), ViewError> {
+    fn check_cancelled(&self, sent: usize) -> Result<(), ViewError> {
         if (self.goes_on)(sent) { Ok(()) } else { Err(ViewError::Unwanted) }
     }
 
@@ -133,22 +134,22 @@ impl<'a> Recorded<'a> {
     ) -> Result<(usize, u64), ViewError> {
         let mut topics = recording.topics();
         topics.retain(|topic| (self.sees)(&topic.meta.name) && topic.meta.name != ROS_GRAPH);
-        let picture = |topic: &TopicSummary| {
+        let renderer = |topic: &TopicSummary| {
             let name = &topic.meta.name;
             let types = recording.types(name);
             let known = types.iter().rev().find_map(|meta| meta.descriptor.clone());
             let ty =
                 known.map(TypeHandle::new).or_else(|| self.types.get(&topic.meta.type_name))?;
             let hz = self.hz(topic.first?, topic.last?);
-            Some(Picture::new(self.name, name, &ty, hz))
+            Some(Renderer::new(self.name, name, &ty, hz))
         };
-        let mut pictures: Vec<_> = topics.iter().map(picture).collect();
+        let mut pictures: Vec<_> = topics.iter().map(renderer).collect();
         let names: Vec<&str> = topics.iter().map(|topic| topic.meta.name.as_str()).collect();
         let sent =
-            |pictures: &[Option<Picture>]| pictures.iter().flatten().map(Picture::sent).sum();
+            |pictures: &[Option<Renderer>]| pictures.iter().flatten().map(Renderer::sent).sum();
         let end = self.times.end().checked_add(1);
         let samples = recording.merged_at(&names, None, Some(*self.times.start()), end)?;
-        // What is latched belongs to every later time.
+        // Latched samples apply to every later time.
         let mut held = Vec::new();
         for (at, topic) in
             topics.iter().enumerate().filter(|(_, it)| it.meta.is_ros() && it.meta.is_latched())
@@ -179,18 +180,18 @@ impl<'a> Recorded<'a> {
             }
             bytes += sample.payload.len();
             if sample.info.state == InstanceState::Alive {
-                let shown = pictures[topic].as_mut().map(|picture| picture.show(&sample, out));
+                let shown = pictures[topic].as_mut().map(|renderer| renderer.show(&sample, out));
                 unknown += u64::from(!shown.transpose()?.unwrap_or(false));
             }
-            if count % PART == PART - 1 || bytes >= PART_BYTES {
+            if count % FLUSH_SAMPLES == FLUSH_SAMPLES - 1 || bytes >= FLUSH_BYTES {
                 bytes = 0;
-                for picture in pictures.iter_mut().flatten() {
-                    picture.flush(out, scene, false)?;
+                for renderer in pictures.iter_mut().flatten() {
+                    renderer.flush(out, scene, false)?;
                 }
-                self.go_on(sent(&pictures))?;
+                self.check_cancelled(sent(&pictures))?;
             }
         }
-        pictures.iter_mut().flatten().try_for_each(|picture| picture.flush(out, scene, true))?;
+        pictures.iter_mut().flatten().try_for_each(|renderer| renderer.flush(out, scene, true))?;
         Ok((sent(&pictures), unknown))
     }
 
@@ -223,7 +224,7 @@ impl<'a> Recorded<'a> {
         }
         let all = view.all_series();
         for series in view.series_in(&self.times) {
-            // A value alone may be that of several tags.
+            // A value alone is ambiguous if there are several tags.
             let tags = all.tags().enumerate().map(|(at, tag)| (tag, all.value(series, at)));
             let tags = tags.filter(|(_, value)| !value.is_empty());
             let place: Vec<String> = tags.map(|(tag, value)| format!("{tag}={value}")).collect();
@@ -254,7 +255,7 @@ impl<'a> Recorded<'a> {
                 sent += curve.sent;
             }
             scene.add(self.name, &place, title, plots(&columns, &peaks));
-            self.go_on(sent)?;
+            self.check_cancelled(sent)?;
         }
         Ok(sent)
     }

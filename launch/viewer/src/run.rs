@@ -9,30 +9,29 @@ use tidewire_idl::{InstanceState, Sample, TypeRegistry};
 use tidewire_qos::names::{ROS_GRAPH, is_called, is_ros};
 use tidewire_qos::{Durability, History, Profile, Qos};
 
-use crate::picture::Picture;
+use crate::renderer::Renderer;
 use crate::scene::Scene;
 use crate::{SiteSource, ViewError, ViewOptions, sink};
 
-const FLUSH: Duration = Duration::from_millis(100);
-/// So many samples of a topic between two looks are never thinned.
-const FEW: usize = 4;
-const DISCOVER: Duration = Duration::from_millis(500);
+const FLUSH_INTERVAL: Duration = Duration::from_millis(100);
+/// Up to this many samples of a topic per poll are never downsampled.
+const MIN_SAMPLES_TO_THIN: usize = 4;
+const DISCOVERY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// What the node has done so far; readable while it runs.
 #[derive(Debug, Default)]
 pub struct ViewStats {
-    /// Samples logged, before thinning.
+    /// Samples logged, before downsampling.
     pub samples: AtomicU64,
     /// Samples whose type is unknown or whose bytes do not fit it.
     pub undecoded: AtomicU64,
     /// Anomalies logged.
     pub anomalies: AtomicU64,
-    /// No viewer answers where the picture goes: it is kept for one meanwhile.
+    /// No viewer is connected: the data is buffered meanwhile.
     pub waits: AtomicBool,
 }
 
-/// Shows the sites until `stop` is set. `ready` is called once with the line that tells a person
-/// where to look.
+/// Shows the sites until `stop` is set. `ready` is called once with a line that says where to look.
 ///
 /// # Errors
 /// The target cannot be opened, a site cannot be joined, or Rerun fails.
@@ -46,7 +45,8 @@ pub fn run(
     run_thinned(options, types, stop, stats, &AtomicU32::new(1), ready)
 }
 
-/// The same, but of fast curves it draws one sample in `every`, which may change meanwhile. Events are all shown.
+/// Like [`run`], but draws only one in `every` samples of fast curves; `every` may change
+/// meanwhile. All events are shown.
 ///
 /// # Errors
 /// As [`run`].
@@ -78,12 +78,12 @@ pub fn run_thinned(
             site.discover(types);
             site.drain(&sink.stream, stats, every)?;
         }
-        if flushed.elapsed() >= FLUSH * every {
+        if flushed.elapsed() >= FLUSH_INTERVAL * every {
             flushed = Instant::now();
             flush(&mut sites, &sink.stream, &mut scene, false)?;
             stats.waits.store(sink.waits(), Ordering::Relaxed);
         }
-        // Several buses cannot be waited on at once; a picture every 20 ms is soon enough.
+        // Several buses cannot be waited on at once; an update every 20 ms is soon enough.
         std::thread::sleep(Duration::from_millis(20));
     }
     flush(&mut sites, &sink.stream, &mut scene, true)?;
@@ -91,12 +91,13 @@ pub fn run_thinned(
     Ok(())
 }
 
-/// By a hash of its number: every fourth sample of a writer that has four instances would be of the same one.
+/// Selects by a hash of the sequence number: every fourth sample of a writer with four instances
+/// would be of the same instance.
 fn is_chosen(sample: &Sample, every: u32) -> bool {
     ((sample.info.sequence.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) as u32).is_multiple_of(every)
 }
 
-/// Sends what there is; at the end `at_once`, what waits for more else.
+/// Sends the buffered points; with `at_once` also those of open intervals.
 fn flush(
     sites: &mut [Site],
     out: &RecordingStream,
@@ -104,7 +105,7 @@ fn flush(
     at_once: bool,
 ) -> Result<(), ViewError> {
     for feed in sites.iter_mut().flat_map(|site| site.topics.values_mut()).flatten() {
-        feed.picture.flush(out, scene, at_once)?;
+        feed.renderer.flush(out, scene, at_once)?;
     }
     scene.send(out)
 }
@@ -117,13 +118,13 @@ struct Site {
     exclude: Vec<String>,
     profile: Option<Profile>,
     max_hz: f64,
-    looked: Option<Instant>,
+    discovered: Option<Instant>,
     batch: Vec<Sample>,
 }
 
 struct Feed {
     reader: RawReader,
-    picture: Picture,
+    renderer: Renderer,
 }
 
 impl Site {
@@ -154,17 +155,17 @@ impl Site {
             exclude: options.exclude.clone(),
             profile,
             max_hz: options.max_hz,
-            looked: None,
+            discovered: None,
             batch: Vec::new(),
         })
     }
 
     /// Opens a reader for each topic that has a writer by now.
     fn discover(&mut self, types: &TypeRegistry) {
-        if self.looked.is_some_and(|then| then.elapsed() < DISCOVER) {
+        if self.discovered.is_some_and(|then| then.elapsed() < DISCOVERY_INTERVAL) {
             return;
         }
-        self.looked = Some(Instant::now());
+        self.discovered = Some(Instant::now());
         for topic in self.participant.topics() {
             let unseen = !self.topics.contains_key(&topic.name);
             let is_left_out = self.exclude.iter().any(|name| is_called(&topic.name, name))
@@ -181,7 +182,7 @@ impl Site {
                 let qos = match &self.profile {
                     Some(profile) => profile.reader_qos(&topic.name),
                     None => Qos {
-                        // What was written once, before anybody looked, is shown too.
+                        // Samples written before the viewer joined are shown too.
                         durability: if topic.writers.iter().all(is_durable) {
                             Durability::TransientLocal
                         } else {
@@ -197,15 +198,15 @@ impl Site {
                         },
                         // Must be the same on both sides.
                         ownership: topic.writers[0].qos.ownership,
-                        // Between two looks more may come than a short history of an instance keeps.
+                        // Between two polls more samples may come than a short history keeps.
                         history: History::KeepAll,
                         ..Qos::sensor_data()
                     },
                 };
                 match self.participant.raw_reader_of(&raw, &ty, &qos) {
                     Ok(reader) => {
-                        let picture = Picture::new(&self.name, &topic.name, &ty, self.max_hz);
-                        Some(Feed { reader, picture })
+                        let renderer = Renderer::new(&self.name, &topic.name, &ty, self.max_hz);
+                        Some(Feed { reader, renderer })
                     }
                     Err(error) => {
                         tracing::warn!(topic = %topic.name, %error, "topic not shown");
@@ -230,15 +231,16 @@ impl Site {
                     break;
                 }
                 let alive = |sample: &&Sample| sample.info.state == InstanceState::Alive;
-                let is_fast = matches!(feed.picture, Picture::Curves(..)) && self.batch.len() > FEW;
+                let is_fast = matches!(feed.renderer, Renderer::Curves(..))
+                    && self.batch.len() > MIN_SAMPLES_TO_THIN;
                 for sample in self.batch.iter().filter(alive) {
                     if is_fast && !is_chosen(sample, every) {
                         continue;
                     }
                     stats.samples.fetch_add(1, Ordering::Relaxed);
-                    if !feed.picture.show(sample, out)? {
+                    if !feed.renderer.show(sample, out)? {
                         stats.undecoded.fetch_add(1, Ordering::Relaxed);
-                    } else if matches!(feed.picture, Picture::Anomalies(_)) {
+                    } else if matches!(feed.renderer, Renderer::Anomalies(_)) {
                         stats.anomalies.fetch_add(1, Ordering::Relaxed);
                     }
                 }

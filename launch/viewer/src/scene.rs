@@ -1,5 +1,5 @@
-//! The layout: a part per site, a place per point and topic, what went wrong below. A topic whose fields
-//! need several plots has a tab for each.
+//! The blueprint: a container per site, a view per point and topic, and anomalies below. A topic
+//! whose fields need several plots has a tab for each.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -12,8 +12,9 @@ use crate::curve::Curve;
 use crate::plots::plots;
 use crate::scene::{Scene, field_path, topic_path};
 
-/// How long values are seen before the plots of a point are laid out, which depend on their size.
-const FIRST_LOOK: Duration = Duration::from_secs(1);
+/// How long values are observed before a point's plots are laid out, since the layout depends on
+/// their magnitude.
+const LAYOUT_DELAY: Duration = Duration::from_secs(1);
 
 /// All curves of one topic at one site: a set per point and instance.
 pub struct TopicCurves {
@@ -22,14 +23,14 @@ pub struct TopicCurves {
     columns: Columns,
     max_hz: f64,
     /// By point and instance.
-    sets: HashMap<String, Set>,
+    sets: HashMap<String, InstanceCurves>,
     /// Points whose plots are laid out.
     shown: HashSet<String>,
     row: Row,
 }
 
 /// The curves of an instance at a point.
-struct Set {
+struct InstanceCurves {
     point: String,
     since: Instant,
     curves: Vec<Option<Curve>>,
@@ -65,8 +66,11 @@ impl TopicCurves {
         }
         let instance = topic_path(&self.site, &self.row.point, &self.topic) + &self.row.key;
         if !self.sets.contains_key(&instance) {
-            let set =
-                Set { point: self.row.point.clone(), since: Instant::now(), curves: self.curves() };
+            let set = InstanceCurves {
+                point: self.row.point.clone(),
+                since: Instant::now(),
+                curves: self.curves(),
+            };
             self.sets.insert(instance.clone(), set);
         }
         let curves = self.sets.get_mut(&instance).into_iter().flat_map(|set| &mut set.curves);
@@ -91,10 +95,10 @@ impl TopicCurves {
         self.columns.columns().iter().map(|column| draws(column).then(|| curve(column))).collect()
     }
 
-    /// Lays out the plots of points that are new, `at_once` or after a first look at their values.
+    /// Lays out the plots of new points, `at_once` or after observing their values.
     pub fn lay_out(&mut self, scene: &mut Scene, at_once: bool) {
-        let is_due = |set: &&Set| {
-            !self.shown.contains(&set.point) && (at_once || set.since.elapsed() >= FIRST_LOOK)
+        let is_due = |set: &&InstanceCurves| {
+            !self.shown.contains(&set.point) && (at_once || set.since.elapsed() >= LAYOUT_DELAY)
         };
         let due: HashSet<String> =
             self.sets.values().filter(is_due).map(|set| set.point.clone()).collect();
@@ -121,8 +125,8 @@ impl TopicCurves {
         sets.flat_map(|set| &set.curves).flatten().map(|curve| curve.sent).sum()
     }
 
-    /// Sends what gathered since the last call. What a curve still holds goes too if no value has come
-    /// since then, and in any case `at_once`.
+    /// Sends the points buffered since the last call. A curve's open interval is sent too if no
+    /// value has come since then, or if `at_once`.
     ///
     /// # Errors
     /// Rerun refused the chunk.
@@ -135,7 +139,6 @@ impl TopicCurves {
     }
 }
 
-/// What a key column says.
 #[derive(Clone, Copy, PartialEq)]
 enum Role {
     Value,

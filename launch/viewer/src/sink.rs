@@ -1,4 +1,4 @@
-//! Opens the place the picture goes to: a file, a running viewer, a spawned one, or the web page.
+//! Opens the output: a file, a running viewer, a spawned one, or the web page.
 //!
 //! ```
 //! assert!(tidewire_viewer::sink::speaks("rerun-cli 0.36.1 [rustc 1.92.0]", "0.36.3"));
@@ -12,7 +12,7 @@ use std::process::Command;
 use rerun::external::re_uri::{self, ProxyUri};
 use rerun::{RecordingStream, RecordingStreamBuilder};
 
-use crate::courier::Courier;
+use crate::sender::Sender;
 use crate::{RERUN_VERSION, Target, ViewError, ViewOptions};
 
 /// An open target. Dropping it ends its servers.
@@ -21,27 +21,27 @@ pub struct Sink {
     pub stream: RecordingStream,
     /// One line for the person at the terminal: where to look.
     pub notice: String,
-    /// Rerun's page server, whose type it keeps to itself.
+    /// Rerun's page server, whose type is private.
     _page: Option<Box<dyn std::any::Any>>,
-    /// Who brings it to a viewer in another process.
-    courier: Option<Courier>,
+    /// Sends to a viewer in another process.
+    sender: Option<Sender>,
 }
 
 impl Sink {
     fn new(stream: RecordingStream, notice: String) -> Self {
-        Self { stream, notice, _page: None, courier: None }
+        Self { stream, notice, _page: None, sender: None }
     }
 
-    /// Whether no viewer answers yet, or any more.
+    /// Whether it waits for a viewer to connect.
     pub fn waits(&self) -> bool {
-        self.courier.as_ref().is_some_and(|courier| !courier.answers())
+        self.sender.as_ref().is_some_and(|sender| !sender.is_connected())
     }
 }
 
 impl Drop for Sink {
     fn drop(&mut self) {
-        if let Some(courier) = &self.courier {
-            courier.end();
+        if let Some(sender) = &self.sender {
+            sender.end();
         }
     }
 }
@@ -74,16 +74,16 @@ pub(crate) fn file(path: &Path) -> Result<RecordingStream, ViewError> {
     builder().save(path).map_err(failed)
 }
 
-/// A viewer in another process, which must never hold up the bus.
+/// A viewer in another process, which must never block the bus.
 fn connect(url: &str, options: &ViewOptions, notice: String) -> Result<Sink, ViewError> {
     let wrong = |detail: String| ViewError::Url { url: url.to_owned(), detail };
     let uri: ProxyUri = url.parse().map_err(|error: re_uri::Error| wrong(error.to_string()))?;
     let limit = usize::try_from(options.memory_mib << 20).unwrap_or(usize::MAX);
-    let courier = Courier::start(uri, limit)?;
+    let sender = Sender::start(uri, limit)?;
     let stream = builder().buffered()?;
-    stream.set_sink(Box::new(courier.clone()));
+    stream.set_sink(Box::new(sender.clone()));
     let mut sink = Sink::new(stream, notice);
-    sink.courier = Some(courier);
+    sink.sender = Some(sender);
     Ok(sink)
 }
 

@@ -10,12 +10,12 @@ use crate::contender::{Contender, Endpoint, Role};
 /// waitset to wait for them; RELIABLE, KEEP_ALL, no key.
 pub struct Raw<const N: usize> {
     pub domain: u16,
-    /// Several samples in a packet.
+    /// Batch several samples into a packet.
     pub packed: bool,
 }
 
 /// Bytes of the encapsulation header.
-const HEADER: usize = 4;
+const HEADER_BYTES: usize = 4;
 
 struct End<const N: usize> {
     participant: c::dds_entity_t,
@@ -24,7 +24,7 @@ struct End<const N: usize> {
     waitset: c::dds_entity_t,
     ty: *const c::ddsi_sertype,
     buffer: Vec<u8>,
-    /// Samples sent, if they are packed.
+    /// Samples sent, if they are batched.
     sent: Option<usize>,
 }
 
@@ -32,7 +32,7 @@ fn check(code: c::dds_return_t) -> Result<c::dds_return_t, BenchError> {
     if code >= 0 {
         return Ok(code);
     }
-    // SAFETY: the function knows every number and returns a static string.
+    // SAFETY: the function accepts every code and returns a static string.
     let text = unsafe { CStr::from_ptr(c::dds_strretcode(code)) };
     Err(BenchError { bench: "bus", what: format!("Cyclone DDS: {}", text.to_string_lossy()) })
 }
@@ -43,8 +43,8 @@ impl<const N: usize> Contender for Raw<N> {
             Role::Ping => (c"ping", c"pong"),
             Role::Pong => (c"pong", c"ping"),
         };
-        // SAFETY: all arguments are valid; strings and policies are copied. What is left when a call
-        // fails goes with the process.
+        // SAFETY: all arguments are valid; strings and policies are copied. What a failed call
+        // leaks is freed when the process exits.
         unsafe {
             let none = ptr::null();
             let participant =
@@ -69,7 +69,7 @@ impl<const N: usize> Contender for Raw<N> {
             check(c::dds_waitset_attach(waitset, reader, 0))?;
             let mut ty = ptr::null();
             check(c::dds_get_entity_sertype(writer, &mut ty))?;
-            let mut buffer = vec![0; HEADER + N];
+            let mut buffer = vec![0; HEADER_BYTES + N];
             buffer[1] = 1;
             let sent = self.packed.then_some(0);
             Ok(Box::new(End::<N> { participant, writer, reader, waitset, ty, buffer, sent }))
@@ -81,7 +81,7 @@ impl<const N: usize> End<N> {
     fn take(&mut self) -> Result<Option<u64>, BenchError> {
         let mut serdata = ptr::null_mut();
         let any = c::DDS_ANY_STATE;
-        // SAFETY: there is room for one sample, which is given back after its bytes were read.
+        // SAFETY: the buffer holds one sample, whose loan is returned after its bytes were read.
         unsafe {
             let mut info: c::dds_sample_info = std::mem::zeroed();
             if check(c::dds_takecdr(self.reader, &mut serdata, 1, &mut info, any))? == 0 {
@@ -91,7 +91,7 @@ impl<const N: usize> End<N> {
             let size = c::ddsi_serdata_size(serdata) as usize;
             let held = c::ddsi_serdata_to_ser_ref(serdata, 0, size, &mut part);
             let bytes = std::slice::from_raw_parts(part.iov_base.cast::<u8>(), part.iov_len);
-            let sum = super::sum(&bytes[HEADER.min(bytes.len())..]);
+            let sum = super::sum(&bytes[HEADER_BYTES.min(bytes.len())..]);
             c::ddsi_serdata_to_ser_unref(held, &part);
             c::ddsi_serdata_unref(serdata);
             Ok(Some(sum))
@@ -101,7 +101,7 @@ impl<const N: usize> End<N> {
 
 impl<const N: usize> Endpoint for End<N> {
     fn send(&mut self, fill: u8) -> Result<(), BenchError> {
-        self.buffer[HEADER..].fill(fill);
+        self.buffer[HEADER_BYTES..].fill(fill);
         let (at, size) = (self.buffer.as_mut_ptr(), self.buffer.len());
         let part = c::ddsrt_iovec_t { iov_base: at.cast(), iov_len: size };
         // SAFETY: the bytes are copied; the sample is handed over.
@@ -113,7 +113,7 @@ impl<const N: usize> Endpoint for End<N> {
         check(result)?;
         if let Some(sent) = &mut self.sent {
             *sent += 1;
-            if sent.is_multiple_of(super::PACKED) {
+            if sent.is_multiple_of(super::BATCH_SAMPLES) {
                 // SAFETY: the writer is ours.
                 check(unsafe { c::dds_write_flush(self.writer) })?;
             }
@@ -125,16 +125,21 @@ impl<const N: usize> Endpoint for End<N> {
         if let Some(sum) = self.take()? {
             return Ok(Some(sum));
         }
-        // SAFETY: no triggers are asked for.
+        // SAFETY: no triggers are requested.
         let waited = unsafe {
-            c::dds_waitset_wait(self.waitset, ptr::null_mut(), 0, super::WAIT.as_nanos() as i64)
+            c::dds_waitset_wait(
+                self.waitset,
+                ptr::null_mut(),
+                0,
+                super::WAIT_TIMEOUT.as_nanos() as i64,
+            )
         };
         check(waited)?;
         self.take()
     }
 
     fn connected(&mut self) -> bool {
-        // SAFETY: no room for handles is given, so none are written.
+        // SAFETY: no buffer for handles is given, so none are written.
         unsafe {
             c::dds_get_matched_subscriptions(self.writer, ptr::null_mut(), 0) > 0
                 && c::dds_get_matched_publications(self.reader, ptr::null_mut(), 0) > 0

@@ -1,7 +1,8 @@
 //! The second process of the bus benchmark, and how the first one drives it.
 //!
-//! The far side says `made`, is told `connect`, says `connected`, is told `go`, and reports its figure.
-//! It lives until its standard input closes, so that nothing it has sent goes with it.
+//! The far side prints `made`, receives `connect`, prints `connected`, receives `go`, and prints
+//! its result. It lives until its standard input closes, so that no sample it has sent is lost with
+//! it.
 
 use std::fmt;
 use std::process::Command;
@@ -15,13 +16,13 @@ use super::cyclone;
 use super::{iceoryx, ours, rustdds, wake};
 use crate::BenchError;
 use crate::contender::{Contender, Measure, Role, connect};
-use crate::process::{Far, await_order, say};
-use crate::side::{Kept, Side};
+use crate::process::{Far, await_command, fail, print_line};
+use crate::side::{Pinned, Side};
 
-/// What pacing begins with, samples a second.
+/// The first paced rate, in samples a second.
 const LOWEST_RATE: u32 = 4_000;
 
-/// A contender by name, as it is told to another process.
+/// Names a contender for the other process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Ours {
@@ -44,7 +45,7 @@ pub enum Kind {
     /// The same with a key, 64 B.
     OursKeyed,
     RustDdsKeyed,
-    /// The same where every sample counts, 64 B.
+    /// The same with KEEP_ALL, 64 B.
     OursAll,
     RustDdsAll,
     /// Ours by shared memory, 64 B, waiting instead of polling.
@@ -61,7 +62,7 @@ pub enum Kind {
     Cyclone {
         bytes: usize,
     },
-    /// Both of 64 B, several in a packet.
+    /// Both with 64 B samples, batched into packets.
     #[cfg(feature = "cyclone")]
     OursPacked,
     #[cfg(feature = "cyclone")]
@@ -69,7 +70,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Name in the figures.
+    /// Its name in the results.
     pub fn name(self) -> &'static str {
         match self {
             Self::Ours { .. }
@@ -108,13 +109,13 @@ pub struct Job {
     pub kind: Kind,
     pub measure: Measure,
     pub domain: u16,
-    /// Tells runs that follow each other apart.
+    /// Distinguishes consecutive runs.
     pub run: u32,
 }
 
 impl Job {
-    /// Who writes flat out and who is paced want different processors: both have all.
-    fn side(self, side: Side) -> Option<Kept> {
+    /// Unthrottled and paced writers need different CPUs, so both get all of them.
+    fn side(self, side: Side) -> Option<Pinned> {
         (!matches!(self.kind, Kind::OursAll | Kind::RustDdsAll)).then(|| side.keep())
     }
 
@@ -263,51 +264,47 @@ impl FromStr for Job {
     }
 }
 
-fn fail(what: String) -> BenchError {
-    BenchError { bench: "bus", what }
-}
-
-/// Plays the far side, as the process that [`Far::start`] starts.
+/// Runs the far side, in the process that [`Far::start`] starts.
 ///
 /// # Errors
-/// An end cannot be made, or the other process falls silent.
+/// An endpoint cannot be created, or the other process stops responding.
 pub fn far_end(job: &str) -> Result<(), BenchError> {
     let job: Job = job.parse()?;
     let _half = job.side(Side::Far);
     let contender = job.contender()?;
     let mut end = contender.endpoint(Role::Pong)?;
-    say("made");
-    await_order("connect")?;
+    print_line("made");
+    await_command("connect")?;
     connect(&mut *end)?;
-    say("connected");
-    await_order("go")?;
-    say(&job.measure.pong(&mut *end)?.to_string());
-    let _ = await_order("");
+    print_line("connected");
+    await_command("go")?;
+    print_line(&job.measure.pong(&mut *end)?.to_string());
+    let _ = await_command("");
     Ok(())
 }
 
 /// Runs a job, with `far` to start the second process.
 ///
 /// # Errors
-/// An end cannot be made, or a sample does not come.
+/// An endpoint cannot be created, or a sample does not arrive.
 pub fn measure(job: Job, far: &dyn Fn(&str) -> Command) -> Result<f64, BenchError> {
     let mut other = Far::start(far(&job.to_string()))?;
     let _half = job.side(Side::Near);
     let contender = job.contender()?;
     let mut end = contender.endpoint(Role::Ping)?;
-    other.answer()?;
-    other.order("connect")?;
+    other.read_line()?;
+    other.send_command("connect")?;
     connect(&mut *end)?;
-    other.answer()?;
-    other.order("go")?;
+    other.read_line()?;
+    other.send_command("go")?;
     job.measure.ping(&mut *end, || {
-        let answer = other.answer()?;
-        answer.parse().map_err(|_| fail(format!("the second process said `{answer}`")))
+        let line = other.read_line()?;
+        line.parse().map_err(|_| fail(format!("the second process printed `{line}`")))
     })
 }
 
-/// The highest rate at which all samples of a second arrive, a quarter more being tried until one is
-/// missing twice in a row.
+/// The highest rate at which all samples of a second arrive. The rate grows by a quarter until a
+/// sample is lost twice in a row.
 ///
 /// # Errors
 /// As [`measure`].

@@ -6,8 +6,8 @@ use iceoryx2::prelude::*;
 use crate::BenchError;
 use crate::contender::{Contender, Endpoint, Role};
 
-/// Raw iceoryx2: `[u8; N]` by publish-subscribe, blocking when the reader's queue is full.
-/// The number tells runs apart.
+/// Raw iceoryx2: `[u8; N]` by publish-subscribe, blocking when the reader's queue is full. The
+/// number distinguishes runs.
 pub struct Raw<const N: usize>(pub u32);
 
 struct End<const N: usize> {
@@ -23,7 +23,7 @@ impl<const N: usize> Contender for Raw<N> {
 }
 
 impl<const N: usize> Raw<N> {
-    /// Its end, which does not refer to it.
+    /// Creates an endpoint that does not borrow from it.
     pub fn end(&self, role: Role) -> Result<Box<dyn Endpoint>, BenchError> {
         let fail = BenchError::of("bus");
         let node = NodeBuilder::new()
@@ -74,7 +74,7 @@ impl<const N: usize> Endpoint for End<N> {
     }
 
     fn connected(&mut self) -> bool {
-        // A publisher learns of new subscribers when it is asked to.
+        // A publisher discovers new subscribers only on request.
         self.publisher.update_connections().is_ok()
     }
 }

@@ -1,17 +1,17 @@
 //! Our typed path beside raw iceoryx2 (shared memory) and raw RustDDS (loopback).
 //!
-//! Two processes, each with its own participant or node and on half of the processors. They poll without
-//! sleeping; on DDS, whose threads need the processors, they wait for samples where a row does not say
-//! otherwise. A sample is filled byte by byte in place and read byte by byte, on both sides alike. Latency
-//! is half a round trip, the median after a warm-up; throughput is what arrives while one process writes as
-//! fast as it is let. Waiting readers wait instead of polling, beside a bare futex, which carries nothing,
-//! and beside iceoryx2's event; in the rows about waking-up each side waits until the other is asleep. In
-//! the row about lossless rates we write as fast as we are let, and raw RustDDS, which loses samples then,
-//! at the highest of the rates tried at which it does not, both on all processors. Not measured: many readers,
-//! network cards.
+//! Two processes, each with its own participant or node and on half of the CPUs. They busy-poll; on
+//! DDS, whose threads need the CPUs, they block for samples unless a row says otherwise. A sample
+//! is filled byte by byte in place and read byte by byte, on both sides alike. Latency is half a
+//! round trip, the median after a warm-up; throughput is what arrives while one process writes
+//! unthrottled. Waiting readers block instead of polling, beside a bare futex, which carries no
+//! data, and beside iceoryx2's event; in the wake-up rows each side waits until the other is
+//! asleep. In the row on lossless rates we write unthrottled, and raw RustDDS, which then loses
+//! samples, at the highest rate tried at which it does not, both on all CPUs. Not measured: many
+//! readers, network cards.
 //!
-//! With the feature `cyclone` also our Cyclone backend beside raw Cyclone DDS; both wait for samples
-//! rather than poll, as Cyclone's receive threads need the processors.
+//! With the feature `cyclone` also our Cyclone backend beside raw Cyclone DDS; both block for
+//! samples rather than poll, as Cyclone's receive threads need the CPUs.
 //!
 //! ```no_run
 //! let far = |job: &str| {
@@ -46,16 +46,15 @@ use far::{Job, Kind};
 const ROUNDS: usize = 20_000;
 const DDS_ROUNDS: usize = 4_000;
 
-/// Samples after which a raw Cyclone writer that packs them is flushed; divides what is sent.
+/// Samples after which a batching raw Cyclone writer is flushed; divides the number sent.
 #[cfg(feature = "cyclone")]
-const PACKED: usize = 32;
+const BATCH_SAMPLES: usize = 32;
 
-/// How long a contender that waits for samples does so at a time.
-const WAIT: std::time::Duration = std::time::Duration::from_millis(1);
+/// The timeout of one blocking wait for samples.
+const WAIT_TIMEOUT: std::time::Duration = std::time::Duration::from_millis(1);
 
-/// Runs all contenders `runs` times, interleaved; of the figures only those whose name has `only`
-/// in it. `far` starts the second process, which must call
-/// [`far_end`] with the text it is given.
+/// Runs all contenders `runs` times, interleaved, for the measurements whose name contains `only`.
+/// `far` starts the second process, which must call [`far_end`] with the text it is given.
 ///
 /// # Errors
 /// A contender cannot be set up.

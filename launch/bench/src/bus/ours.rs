@@ -12,11 +12,11 @@ pub struct Typed<T> {
     transports: Transports,
     domain: u16,
     backend: Backend,
-    /// LATENCY_BUDGET, within which samples may wait for each other.
+    /// LATENCY_BUDGET, within which samples may be batched.
     budget: Duration,
     /// Whether it waits for samples instead of polling.
     waits: bool,
-    /// Whether every sample counts: KEEP_ALL.
+    /// Whether the history is KEEP_ALL.
     all: bool,
     _type: PhantomData<fn() -> T>,
 }
@@ -46,7 +46,7 @@ impl<T> Typed<T> {
         Self { waits: true, ..Self::new(domain, true) }
     }
 
-    /// The same where every sample counts.
+    /// The same with KEEP_ALL.
     pub fn all(domain: u16) -> Self {
         Self { all: true, ..Self::waiting(domain) }
     }
@@ -161,10 +161,10 @@ impl<T: Bytes> Endpoint for End<T> {
             Ok(sample.map(|sample| super::sum(sample.bytes())))
         };
         let Some(bus) = &self.waits else { return take() };
-        // Read before looking: what comes in between ends the wait.
+        // Read the epoch first: a sample that arrives in between ends the wait.
         let epoch = bus.epoch();
         match take()? {
-            None if bus.wait_since(epoch, super::WAIT) => take(),
+            None if bus.wait_since(epoch, super::WAIT_TIMEOUT) => take(),
             taken => Ok(taken),
         }
     }

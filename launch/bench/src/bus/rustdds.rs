@@ -22,7 +22,7 @@ pub struct Raw {
     pub keyed: bool,
     /// Whether it waits for samples instead of polling.
     pub waits: bool,
-    /// Whether every sample counts: KEEP_ALL, otherwise KEEP_LAST(256).
+    /// Whether the history is KEEP_ALL, otherwise KEEP_LAST(256).
     pub all: bool,
 }
 
@@ -33,8 +33,8 @@ impl Raw {
     }
 }
 
-/// Samples that KEEP_ALL has room for.
-const ROOM: i32 = 8192;
+/// The resource limit of KEEP_ALL.
+const MAX_SAMPLES: i32 = 8192;
 
 struct Block(Bytes);
 
@@ -47,9 +47,9 @@ impl Keyed for Block {
 }
 
 /// Bytes in, bytes out: no serialiser is as fast.
-struct AsItIs;
+struct Passthrough;
 
-impl no_key::SerializerAdapter<Block> for AsItIs {
+impl no_key::SerializerAdapter<Block> for Passthrough {
     type Error = Infallible;
 
     fn output_encoding() -> RepresentationIdentifier {
@@ -61,13 +61,13 @@ impl no_key::SerializerAdapter<Block> for AsItIs {
     }
 }
 
-impl with_key::SerializerAdapter<Block> for AsItIs {
+impl with_key::SerializerAdapter<Block> for Passthrough {
     fn key_to_bytes(key: &u32) -> Result<Bytes, Infallible> {
         Ok(Bytes::copy_from_slice(&key.to_le_bytes()))
     }
 }
 
-impl no_key::DeserializerAdapter<Block> for AsItIs {
+impl no_key::DeserializerAdapter<Block> for Passthrough {
     type Error = Infallible;
     type Decoded = Block;
 
@@ -80,7 +80,7 @@ impl no_key::DeserializerAdapter<Block> for AsItIs {
     }
 }
 
-impl with_key::DeserializerAdapter<Block> for AsItIs {
+impl with_key::DeserializerAdapter<Block> for Passthrough {
     type DecodedKey = u32;
 
     fn transform_decoded_key(decoded: u32) -> u32 {
@@ -113,19 +113,19 @@ impl<'de> with_key::Decode<'de, Block, u32> for Copied {
     }
 }
 
-impl no_key::DefaultDecoder<Block> for AsItIs {
+impl no_key::DefaultDecoder<Block> for Passthrough {
     type Decoder = Copied;
     const DECODER: Copied = Copied;
 }
 
-impl with_key::DefaultDecoder<Block> for AsItIs {
+impl with_key::DefaultDecoder<Block> for Passthrough {
     type Decoder = Copied;
     const DECODER: Copied = Copied;
 }
 
 enum Ports {
-    Unkeyed(no_key::DataWriter<Block, AsItIs>, no_key::DataReader<Block, AsItIs>),
-    Keyed(with_key::DataWriter<Block, AsItIs>, with_key::DataReader<Block, AsItIs>),
+    Unkeyed(no_key::DataWriter<Block, Passthrough>, no_key::DataReader<Block, Passthrough>),
+    Keyed(with_key::DataWriter<Block, Passthrough>, with_key::DataReader<Block, Passthrough>),
 }
 
 impl Ports {
@@ -138,7 +138,7 @@ impl Ports {
 
     fn write(&self, block: Block) -> Result<(), BenchError> {
         let fail = BenchError::of("bus");
-        // As DDS has it, and we do.
+        // DDS requires a source timestamp, and we send one too.
         let time = Some(Timestamp::now());
         match self {
             Self::Unkeyed(writer, _) => writer.write(block, time).map_err(|e| fail(&e)),
@@ -190,9 +190,9 @@ impl Contender for Raw {
         let qos = if self.all {
             // Without limits it keeps 64.
             qos.history(History::KeepAll).resource_limits(ResourceLimits {
-                max_samples: ROOM,
+                max_samples: MAX_SAMPLES,
                 max_instances: 1,
-                max_samples_per_instance: ROOM,
+                max_samples_per_instance: MAX_SAMPLES,
             })
         } else {
             qos.history(History::KeepLast { depth: 256 })
@@ -249,7 +249,7 @@ impl Endpoint for End {
     fn poll(&mut self) -> Result<Option<u64>, BenchError> {
         let sum = self.ports.take()?;
         let (None, Some((poll, events))) = (sum, &mut self.waits) else { return Ok(sum) };
-        poll.poll(events, Some(super::WAIT)).map_err(|e| BenchError::of("bus")(&e))?;
+        poll.poll(events, Some(super::WAIT_TIMEOUT)).map_err(|e| BenchError::of("bus")(&e))?;
         self.ports.take()
     }
 

@@ -1,4 +1,4 @@
-//! What waking costs: a bare futex, and iceoryx2's event beside its samples.
+//! The cost of a wake-up: a bare futex, and iceoryx2's event beside its samples.
 
 use std::fs::OpenOptions;
 use std::os::fd::AsRawFd;
@@ -10,14 +10,15 @@ use iceoryx2::port::listener::Listener;
 use iceoryx2::port::notifier::Notifier;
 use iceoryx2::prelude::*;
 
-use super::WAIT;
+use super::WAIT_TIMEOUT;
 use super::iceoryx::Raw;
 use crate::BenchError;
 use crate::contender::{Contender, Endpoint, Role};
 
-/// Two words in a shared file: the least a wake-up between two processes can be. Nothing is carried.
+/// Two words in a shared file: the cheapest possible wake-up between two processes. It carries no
+/// data.
 pub struct Futex {
-    /// Tells runs apart.
+    /// Distinguishes runs.
     pub run: u32,
 }
 
@@ -77,7 +78,8 @@ impl Endpoint for Words {
     fn poll(&mut self) -> Result<Option<u64>, BenchError> {
         let word = self.word(if self.role == Role::Ping { Role::Pong } else { Role::Ping });
         if word.load(Ordering::SeqCst) == self.seen {
-            let limit = libc::timespec { tv_sec: 0, tv_nsec: WAIT.as_nanos() as libc::c_long };
+            let limit =
+                libc::timespec { tv_sec: 0, tv_nsec: WAIT_TIMEOUT.as_nanos() as libc::c_long };
             // SAFETY: a wait on a mapped word, with a time that lives until it returns.
             unsafe {
                 let address = word.as_ptr();
@@ -111,7 +113,7 @@ impl Drop for Words {
 
 /// iceoryx2's samples with its event service to wake their reader.
 pub struct Events {
-    /// Tells runs apart.
+    /// Distinguishes runs.
     pub run: u32,
 }
 
@@ -157,7 +159,7 @@ impl Endpoint for Woken {
         if let Some(sum) = self.samples.poll()? {
             return Ok(Some(sum));
         }
-        self.listener.timed_wait(|_| {}, WAIT).map_err(|e| BenchError::of("bus")(&e))?;
+        self.listener.timed_wait(|_| {}, WAIT_TIMEOUT).map_err(|e| BenchError::of("bus")(&e))?;
         self.samples.poll()
     }
 

@@ -1,17 +1,18 @@
-//! Cyclone DDS's own measuring program, run as its two processes and read.
+//! Runs Cyclone DDS's own benchmark program as two processes, and parses its output.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use super::fail;
 use crate::side::Side;
 use crate::{BenchError, median};
 
-/// How a reader learns of its samples.
+/// How a reader is notified of samples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
     /// Called on the receive thread.
     Listener,
-    /// Woken by it.
+    /// A thread is woken by the receive thread.
     WaitSet,
 }
 
@@ -24,19 +25,14 @@ impl Mode {
     }
 }
 
-/// What a process is told to do, and where: each part where ours is.
+/// A process's CPUs, the same as for ours, and its arguments.
 type Part<'a> = (Side, &'a [&'a str]);
 
-/// The program.
 #[derive(Clone, Debug)]
 pub struct Ddsperf(PathBuf);
 
-/// Seconds of a run, of which the first is not counted: the two find each other in it.
+/// Seconds of a run. The first is not counted, since discovery happens in it.
 const SECONDS: &str = "3.5";
-
-fn fail(what: impl ToString) -> BenchError {
-    BenchError { bench: "dds", what: what.to_string() }
-}
 
 impl Ddsperf {
     /// The one given, or the first that exists: what `deploy/ddsperf.sh` has built, the system's.
@@ -71,7 +67,7 @@ impl Ddsperf {
         value(found.skip(1).map(|micros: f64| micros * 1e3).collect(), &lines)
     }
 
-    /// Samples of `bytes` a second that arrive while one process writes as fast as it is let.
+    /// Samples of `bytes` that arrive per second while one process writes unthrottled.
     pub fn throughput(&self, domain: u16, bytes: usize, mode: Mode) -> Result<f64, BenchError> {
         let size = bytes.to_string();
         let lines = self.both(
@@ -86,7 +82,7 @@ impl Ddsperf {
         value(found.skip(1).map(|thousands| thousands * 1e3).collect(), &lines)
     }
 
-    /// Runs both, RELIABLE and KEEP_ALL, and gives what the second one says.
+    /// Runs both, RELIABLE and KEEP_ALL, and returns the second one's output.
     fn both(
         &self,
         domain: u16,
@@ -101,12 +97,12 @@ impl Ddsperf {
             command.spawn().map_err(|e| fail(format!("cannot start {}: {e}", self.0.display())))
         };
         let other = start(first)?;
-        let said = start(second).and_then(|second| second.wait_with_output().map_err(fail));
-        // It ends by itself; nothing it says is needed.
+        let output = start(second).and_then(|second| second.wait_with_output().map_err(fail));
+        // It exits by itself; its output is not needed.
         let ended = other.wait_with_output().map_err(fail);
-        let said = said?;
+        let output = output?;
         ended?;
-        Ok(String::from_utf8_lossy(&said.stdout).lines().map(str::to_owned).collect())
+        Ok(String::from_utf8_lossy(&output.stdout).lines().map(str::to_owned).collect())
     }
 }
 
@@ -118,7 +114,7 @@ fn after<'a>(line: &'a str, mark: &str) -> Option<&'a str> {
 fn value(found: Vec<f64>, lines: &[String]) -> Result<f64, BenchError> {
     if found.is_empty() {
         let last = lines.last().map_or("nothing", String::as_str);
-        return Err(fail(format!("ddsperf gave no figure: {last}")));
+        return Err(fail(format!("ddsperf gave no result: {last}")));
     }
     Ok(median(&found))
 }

@@ -7,10 +7,9 @@ use std::str::FromStr;
 use super::ddsperf::Mode;
 use super::{cyclone, fail};
 use crate::BenchError;
-use crate::process::{Far, await_order, say};
+use crate::process::{Far, await_command, print_line};
 use crate::side::Side;
 
-/// What is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Measure {
     Latency,
@@ -64,36 +63,36 @@ impl Job {
     pub fn measure(self, far: &dyn Fn(&str) -> Command) -> Result<f64, BenchError> {
         let mut other = Far::start(far(&self.to_string()))?;
         let _half = Side::Near.keep();
-        let figure = |answer: String| {
-            answer.parse().map_err(|_| fail(format!("the second process said `{answer}`")))
+        let figure = |line: String| {
+            line.parse().map_err(|_| fail(format!("the second process printed `{line}`")))
         };
         match self.measure {
             Measure::Latency => {
-                cyclone::ping(self.domain, self.bytes, self.mode, || other.answer())
+                cyclone::ping(self.domain, self.bytes, self.mode, || other.read_line())
             }
             Measure::Throughput => cyclone::flood(self.domain, self.bytes, || {
-                other.answer()?;
-                figure(other.answer()?)
+                other.read_line()?;
+                figure(other.read_line()?)
             }),
         }
     }
 
     /// The far side.
-    pub fn answer(self) -> Result<(), BenchError> {
+    pub fn run_far_side(self) -> Result<(), BenchError> {
         let Self { domain, mode, .. } = self;
         let _half = Side::Far.keep();
         match self.measure {
             Measure::Latency => cyclone::pong(domain, mode, || {
-                say("ready");
-                let _ = await_order("");
+                print_line("ready");
+                let _ = await_command("");
                 Ok(())
             }),
             Measure::Throughput => {
                 let rate = cyclone::count(domain, mode, || {
-                    say("ready");
+                    print_line("ready");
                     Ok(())
                 })?;
-                say(&rate.to_string());
+                print_line(&rate.to_string());
                 Ok(())
             }
         }

@@ -1,10 +1,10 @@
-//! The Cyclone backend at full speed, beside the program of those who make Cyclone DDS.
+//! The Cyclone backend at full speed, beside Cyclone DDS's own `ddsperf`.
 //!
-//! Their `ddsperf` is run as a user runs it, in two processes, and so are we; each process has half of the
-//! processors. Both sides write and take the same type (a number, a key, a sequence of bytes), RELIABLE.
-//! Latency is half the round trip of one sample (KEEP_LAST 1), throughput is what arrives while one process
-//! writes as fast as it is let (KEEP_ALL), small samples sharing packets. How readers learn of samples is the
-//! same on both sides: a listener is called on the thread that received them; or a thread is woken. A run
+//! Both run as a user runs them, in two processes; each process has half of the CPUs. Both sides
+//! write and take the same type (a number, a key, a sequence of bytes), RELIABLE. Latency is half
+//! the round trip of one sample (KEEP_LAST 1), throughput is what arrives while one process writes
+//! unthrottled (KEEP_ALL), with small samples batched into packets. Readers are notified in the
+//! same way on both sides: a listener is called on the receive thread, or a thread is woken. A run
 //! takes three seconds.
 //!
 //! Not measured: several readers, two machines, network cards.
@@ -29,17 +29,17 @@ fn fail(what: impl ToString) -> BenchError {
     BenchError { bench: "dds", what: what.to_string() }
 }
 
-/// Plays the far side.
+/// Runs the far side.
 ///
 /// # Errors
-/// An end cannot be made, or the other process falls silent.
+/// An endpoint cannot be created, or the other process stops responding.
 pub fn far_end(job: &str) -> Result<(), BenchError> {
-    job.parse::<Job>()?.answer()
+    job.parse::<Job>()?.run_far_side()
 }
 
-/// Runs both sides `runs` times, interleaved; of the figures only those whose name has `only` in it. `far`
-/// starts the second process, which must call [`far_end`] with the text it is given. `note` is told which
-/// ddsperf stands beside us; without one its figures are NaN.
+/// Runs both sides `runs` times, interleaved, for the measurements whose name contains `only`.
+/// `far` starts the second process, which must call [`far_end`] with the text it is given. `note`
+/// gets the path of the ddsperf in use; without one its results are NaN.
 ///
 /// # Errors
 /// A side cannot be set up, or samples are lost; the Cyclone backend is not built in.

@@ -1,4 +1,4 @@
-//! Loads and temperatures of a transformer, each hour for two years.
+//! The ETT data set: hourly loads and temperatures of a transformer, for two years.
 
 use std::path::Path;
 
@@ -7,10 +7,12 @@ use tidewire_forecast::{ForecastOptions, Forecaster, Ridge};
 use super::{fail, read};
 use crate::{BenchError, Figure};
 
-/// Hours that are learned and compared with each other, and the end: 12, 4 and 4 months, as others divide them.
+/// The ends of the training, validation and test sets in hours: 12, 4 and 4 months, the usual
+/// split.
 const SPLIT: [usize; 3] = [8640, 11_520, 14_400];
 
-/// Hours that are looked at for the next four days, and the penalty that the second part has chosen.
+/// The input window and the horizon (four days) in hours, and the penalty chosen on the validation
+/// set.
 const INPUTS: usize = 504;
 const STEPS: usize = 96;
 const PENALTY: f64 = 0.03;

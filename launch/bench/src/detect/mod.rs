@@ -1,6 +1,7 @@
-//! Detection and forecasts on public data, beside something that does not look at them.
+//! Detection and forecasts on public data sets, beside a baseline that ignores the data.
 //!
-//! A control stands beside each figure: whoever is no better has found nothing out. Labels are those of the data sets' authors.
+//! Each result has a trivial baseline beside it: a method that is no better has learned nothing.
+//! Labels are those of the data sets' authors.
 
 mod ett;
 mod nab;
@@ -14,24 +15,25 @@ use tidewire_novelty::{Field, FieldOptions};
 
 use crate::{BenchError, Figure};
 
-/// Folders below the one that is given, at most.
-const DEEP: usize = 4;
+/// How deep below the given folder data sets are searched.
+const MAX_DEPTH: usize = 4;
 
 fn fail(what: impl ToString) -> BenchError {
     BenchError { bench: "detect", what: what.to_string() }
 }
 
-/// Measures on what a folder has of NAB, SKAB and ETT, only figures whose name has `only` in it.
+/// Runs the measurements whose name contains `only`, on those of NAB, SKAB and ETT that a folder
+/// has.
 ///
 /// # Errors
-/// It has none of them, or a file that is not as its authors wrote it.
+/// It has none of them, or a file is not in its published format.
 pub fn run(
     data: &Path,
     runs: usize,
     only: &str,
     progress: &mut dyn FnMut(&str),
 ) -> Result<Vec<Figure>, BenchError> {
-    let find = |name: &str| find(data, name, DEEP);
+    let find = |name: &str| find(data, name, MAX_DEPTH);
     let labels = find("combined_windows.json").or_else(|| find("windows.json"));
     let (valves, loads) = (find("anomaly-free"), find("ETTh1.csv"));
     if labels.is_none() && valves.is_none() && loads.is_none() {
@@ -61,7 +63,7 @@ pub fn run(
 }
 
 /// A file or folder of this name.
-fn find(dir: &Path, name: &str, deep: usize) -> Option<PathBuf> {
+fn find(dir: &Path, name: &str, depth: usize) -> Option<PathBuf> {
     let own = dir.join(name);
     if own.exists() {
         return Some(own);
@@ -69,24 +71,20 @@ fn find(dir: &Path, name: &str, deep: usize) -> Option<PathBuf> {
     let mut below: Vec<PathBuf> = fs::read_dir(dir).ok()?.flatten().map(|it| it.path()).collect();
     below.sort();
     let folders = below.iter().filter(|path| path.is_dir());
-    folders.filter(|_| deep > 0).find_map(|dir| find(dir, name, deep - 1))
+    folders.filter(|_| depth > 0).find_map(|dir| find(dir, name, depth - 1))
 }
 
 fn read(file: &Path) -> Result<String, BenchError> {
     fs::read_to_string(file).map_err(|error| fail(format!("{}: {error}", file.display())))
 }
 
-/// `2014-04-01 00:05:00` in seconds; they are only compared.
+/// Parses `2014-04-01 00:05:00` into seconds since 1970. A fraction after it is ignored.
 fn seconds(text: &str) -> Option<i64> {
-    let number = |at: std::ops::Range<usize>| text.get(at)?.parse::<i64>().ok();
-    let (year, month, day) = (number(0..4)?, number(5..7)?, number(8..10)?);
-    // March is the first month, so that a leap day is the last one.
-    let (year, month) = if month < 3 { (year - 1, month + 9) } else { (year, month - 3) };
-    let days = 365 * year + year / 4 - year / 100 + year / 400 + (306 * month + 5) / 10 + day;
-    Some(((days * 24 + number(11..13)?) * 60 + number(14..16)?) * 60 + number(17..19)?)
+    let time: jiff::civil::DateTime = text.get(..19)?.parse().ok()?;
+    Some(jiff::tz::Offset::UTC.to_timestamp(time).ok()?.as_second())
 }
 
-/// Time for a value of one field, beside what 100 fields at 100 Hz may take: a tenth of a processor.
+/// The time per value of one field, beside the budget for 100 fields at 100 Hz: a tenth of a CPU.
 fn speed(runs: usize) -> Figure {
     const VALUES: u64 = 50_000;
     let once = || {

@@ -11,18 +11,19 @@ use tidewire_novelty::{Field, FieldOptions, Quota};
 use super::{fail, find, read, seconds};
 use crate::{BenchError, Figure};
 
-/// What an alarm in vain and a missed window cost.
+/// The costs of a false alarm and of a missed window.
 const PROFILES: [(&str, f64, f64); 3] =
     [("standard", 0.11, 1.0), ("low false alarms", 0.22, 1.0), ("low misses", 0.11, 2.0)];
 
-/// The control has an alarm after so many rows.
-const BLIND: usize = 300;
+/// The baseline raises an alarm once in this many rows.
+const BASELINE_INTERVAL: usize = 300;
 
-/// False alarms a day, as `tidewire detect` has them.
-const ALARMS: f64 = 0.3;
+/// False alarms a day, the default of `tidewire detect`.
+const FALSE_ALARMS_PER_DAY: f64 = 0.3;
 
-/// Rows of a series on which alarms do not count: a share of it, and the most.
-const START: (f64, f64) = (0.15, 750.0);
+/// The probationary period, in which alarms do not count: its share of a series, and its maximum in
+/// rows.
+const PROBATION: (f64, f64) = (0.15, 750.0);
 
 /// A series: its values with their times, and the rows of its windows, both ends included.
 struct Series {
@@ -37,13 +38,15 @@ pub fn run(data: &Path, labels: &Path) -> Result<Vec<Figure>, BenchError> {
     for (name, windows) in &labels {
         let (folder, file) =
             name.split_once('/').ok_or_else(|| fail(format!("no series {name}")))?;
-        let Some(folder) = find(data, folder, super::DEEP) else { continue };
+        let Some(folder) = find(data, folder, super::MAX_DEPTH) else { continue };
         all.push(series(&folder.join(file), windows)?);
     }
     let (ours, blind): (Vec<_>, Vec<_>) = all
         .iter()
         .map(|own| {
-            let blind = (0..own.rows.len()).map(|row| row % BLIND == BLIND - 1).collect();
+            let blind = (0..own.rows.len())
+                .map(|row| row % BASELINE_INTERVAL == BASELINE_INTERVAL - 1)
+                .collect();
             (alarms(&own.rows), blind)
         })
         .unzip();
@@ -88,10 +91,11 @@ fn series(file: &Path, windows: &[(String, String)]) -> Result<Series, BenchErro
     Ok(Series { rows, windows })
 }
 
-/// Where `tidewire detect` would tell of something.
+/// The rows at which `tidewire detect` would raise an alarm.
 fn alarms(rows: &[(i64, f64)]) -> Vec<bool> {
     let options = FieldOptions::default();
-    let (mut field, mut quota) = (Field::new(options), Quota::new(ALARMS, options.threshold));
+    let (mut field, mut quota) =
+        (Field::new(options), Quota::new(FALSE_ALARMS_PER_DAY, options.threshold));
     let alarms = rows.iter().map(|(time, value)| {
         field.set_threshold(quota.limit());
         let judged = field.push(*value);
@@ -101,7 +105,7 @@ fn alarms(rows: &[(i64, f64)]) -> Vec<bool> {
     alarms.collect()
 }
 
-/// From 1 well before an end over 0 there to -1 well behind it.
+/// NAB's scaled sigmoid: 1 well before a window's end, 0 at it, and -1 well after it.
 fn early(place: f64) -> f64 {
     if place > 3.0 { -1.0 } else { 2.0 / (1.0 + (5.0 * place).exp()) - 1.0 }
 }
@@ -109,7 +113,7 @@ fn early(place: f64) -> f64 {
 impl Series {
     fn score(&self, alarms: &[bool], vain: f64, missed: f64) -> f64 {
         let count = self.rows.len() as f64;
-        let start = (START.0 * count).floor().min(START.1);
+        let start = (PROBATION.0 * count).floor().min(PROBATION.1);
         let mut best = vec![-missed; self.windows.len()];
         let mut cost = 0.0;
         for (row, _) in
@@ -129,7 +133,7 @@ impl Series {
                     early((row - last) as f64 / (last - first) as f64)
                 });
         }
-        // A window in the first rows has no alarm that counts, and is none to find.
+        // A window within the probationary period does not count.
         let counts = |(_, last): &&(usize, usize)| *last as f64 >= start;
         let sum: f64 = self
             .windows

@@ -1,6 +1,7 @@
 //! The Skoltech Anomaly Benchmark: is the water circuit in another state than in the first 400 s?
 //!
-//! F1 alone says little: "always abnormal from row 570" has more of it than any detector. So it stands beside, with its false alarms.
+//! F1 alone says little: "always abnormal from row 570" scores higher than any detector. So that is
+//! the baseline, shown with its false alarms.
 
 use std::path::Path;
 
@@ -9,37 +10,37 @@ use tidewire_novelty::{FieldOptions, Kind, Watch};
 use super::{fail, read};
 use crate::{BenchError, Figure};
 
-/// Rows of each file that are only learned.
-const LEARNED: usize = 400;
+/// Rows of each file that are only used for training.
+const TRAINING_ROWS: usize = 400;
 
-/// The control calls all rows from here on abnormal.
-const ALWAYS: usize = 570;
+/// The baseline calls all rows from here on abnormal.
+const BASELINE_START_ROW: usize = 570;
 
-/// Right and wrong rows.
+/// The confusion matrix.
 #[derive(Default)]
 struct Counts {
-    hit: f64,
-    vain: f64,
-    missed: f64,
-    calm: f64,
+    true_positives: f64,
+    false_positives: f64,
+    false_negatives: f64,
+    true_negatives: f64,
 }
 
 impl Counts {
-    fn add(&mut self, said: bool, true_: bool) {
-        *match (said, true_) {
-            (true, true) => &mut self.hit,
-            (true, false) => &mut self.vain,
-            (false, true) => &mut self.missed,
-            (false, false) => &mut self.calm,
+    fn add(&mut self, predicted: bool, actual: bool) {
+        *match (predicted, actual) {
+            (true, true) => &mut self.true_positives,
+            (true, false) => &mut self.false_positives,
+            (false, true) => &mut self.false_negatives,
+            (false, false) => &mut self.true_negatives,
         } += 1.0;
     }
 
     fn figures(&self) -> [f64; 3] {
-        let Self { hit, vain, missed, calm } = self;
+        let Self { true_positives, false_positives, false_negatives, true_negatives } = self;
         [
-            2.0 * hit / (2.0 * hit + vain + missed),
-            100.0 * vain / (vain + calm),
-            100.0 * missed / (missed + hit),
+            2.0 * true_positives / (2.0 * true_positives + false_positives + false_negatives),
+            100.0 * false_positives / (false_positives + true_negatives),
+            100.0 * false_negatives / (false_negatives + true_positives),
         ]
     }
 }
@@ -54,10 +55,10 @@ pub fn run(folder: &Path) -> Result<Vec<Figure>, BenchError> {
         for path in paths {
             let (rows, labels) = table(&path)?;
             files += 1;
-            let said = states(&rows);
-            for (row, label) in labels.iter().enumerate().skip(LEARNED) {
-                ours.add(said[row], *label);
-                always.add(row >= ALWAYS, *label);
+            let predicted = states(&rows);
+            for (row, label) in labels.iter().enumerate().skip(TRAINING_ROWS) {
+                ours.add(predicted[row], *label);
+                always.add(row >= BASELINE_START_ROW, *label);
             }
         }
     }
@@ -71,7 +72,7 @@ pub fn run(folder: &Path) -> Result<Vec<Figure>, BenchError> {
         .collect())
 }
 
-/// Eight sensors a second, and whether somebody had labelled the second as a fault.
+/// Eight sensors a second, and whether the second is labelled as a fault.
 fn table(file: &Path) -> Result<(Vec<Vec<f64>>, Vec<bool>), BenchError> {
     let text = read(file)?;
     let rows = text.lines().skip(1).map(|line| {
@@ -95,9 +96,10 @@ fn states(rows: &[Vec<f64>]) -> Vec<bool> {
         .flat_map(|(row, values)| watch.push(row as i64 * 1_000_000_000, values))
         .collect();
     found.extend(watch.end());
-    let mut said = vec![false; rows.len()];
+    let mut predicted = vec![false; rows.len()];
     for it in found.iter().filter(|it| it.kind == Kind::State) {
-        said[(it.start / 1_000_000_000) as usize..=(it.end / 1_000_000_000) as usize].fill(true);
+        predicted[(it.start / 1_000_000_000) as usize..=(it.end / 1_000_000_000) as usize]
+            .fill(true);
     }
-    said
+    predicted
 }

@@ -1,12 +1,12 @@
-//! UDP by every way of the ingress, beside blocking `recv`.
+//! UDP by each receive method of the ingress, beside blocking `recv`.
 //!
-//! Two network namespaces of this process, joined by a veth pair. Rates are those of one processor
-//! that does everything in turn: it sends a burst, the kernel carries it over, the receiver takes it.
-//! Nothing sleeps and nothing overlaps, so the time is the work, and blocking `recv` is at its best.
-//! Since the sender's part is the same for all and belongs to another machine in practice, it is
-//! measured as well (the same bursts for a MAC address nobody has, which the far kernel drops on
-//! arrival) and taken off in a second figure. Latency is one way, by one clock: once for datagrams that come every millisecond to a
-//! receiver that has gone to sleep, once for a steady stream.
+//! Two network namespaces of this process, joined by a veth pair. Rates are those of one CPU that
+//! does everything in turn: it sends a burst, the kernel carries it over, the receiver takes it.
+//! Nothing sleeps and nothing overlaps, so the time is the work, and blocking `recv` is at its
+//! best. The sender's part is the same for all, and belongs to another machine in practice. So it
+//! is measured too (the same bursts to an unused MAC address, which the far kernel drops on
+//! arrival) and subtracted in a second result. Latency is one way, by one clock: once for datagrams
+//! that come every millisecond to a sleeping receiver, once for a steady stream.
 //!
 //! Not measured: network cards, zero-copy, the bus behind the ingress.
 
@@ -24,14 +24,13 @@ use traffic::{BURST, Sender};
 
 /// Datagrams of 64 bytes for each rate.
 const PACKETS: usize = 60_000;
-/// Datagrams of a latency: with the receiver asleep, and awake.
-const ASLEEP: usize = 200;
-const AWAKE: usize = 4000;
-const SIZE: usize = 64;
-/// Longer than anything takes.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// Datagrams per latency measurement: with the receiver asleep, and awake.
+const ASLEEP_DATAGRAMS: usize = 200;
+const AWAKE_DATAGRAMS: usize = 4000;
+const DATAGRAM_BYTES: usize = 64;
+const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The contenders, blocking last: the others stand beside it.
+/// The contenders. Blocking `recv`, the baseline, is last.
 const RUNGS: [(Rung, &str); 4] = [
     (Rung::XdpNative, "AF_XDP native"),
     (Rung::XdpGeneric, "AF_XDP generic"),
@@ -54,8 +53,8 @@ struct Run {
     awake_ns: f64,
 }
 
-/// Runs all ways `runs` times, interleaved; of the figures only those whose name has `only` in it. A
-/// way that does not work here is left out; `note` is told which ways there are and why.
+/// Runs all methods `runs` times, interleaved, for the measurements whose name contains `only`. A
+/// method that does not work here is left out; `note` gets the available methods and the reasons.
 ///
 /// # Errors
 /// Namespaces are not permitted (it takes root), or ordinary sockets do not work.
@@ -80,7 +79,7 @@ pub fn run(
     let mut values: Vec<Vec<Run>> = vec![Vec::new(); rungs.len()];
     let mut sending = Vec::new();
     for round in 0..runs {
-        // Every other round backwards, so that nobody is always first.
+        // Reverse every other round, so that no contender is always first.
         let mut order: Vec<usize> = (0..rungs.len()).collect();
         if round % 2 == 1 {
             order.reverse();
@@ -90,7 +89,7 @@ pub fn run(
             progress(&format!("run {} of {runs}: {name}", round + 1));
             values[at].push(measure(&pair, rung)?);
         }
-        sending.push(alone(&pair)?);
+        sending.push(send_only(&pair)?);
     }
     let sending = median(&sending);
     let of =
@@ -117,7 +116,7 @@ pub fn run(
     Ok(figures)
 }
 
-/// Name, unit, and how a run tells it.
+/// Name, unit, and how to read it from a run.
 type Quantity<'a> = (&'a str, &'static str, &'a dyn Fn(&Run) -> f64);
 
 fn address() -> SocketAddrV4 {
@@ -131,11 +130,11 @@ fn open(pair: &Pair, rung: Rung) -> Result<Receiver, BenchError> {
 
 fn measure(pair: &Pair, rung: Rung) -> Result<Run, BenchError> {
     let mut receiver = open(pair, rung)?;
-    let mut sender = pair.there.run(|| Sender::new("vb", SIZE)).map_err(fail)?;
+    let mut sender = pair.there.run(|| Sender::new("vb", DATAGRAM_BYTES)).map_err(fail)?;
     let each = rate(&mut receiver, &mut sender)?;
     let (receiver, sender, asleep_ns) =
-        latency(receiver, sender, ASLEEP, Duration::from_millis(1))?;
-    let (_, _, awake_ns) = latency(receiver, sender, AWAKE, Duration::from_micros(20))?;
+        latency(receiver, sender, ASLEEP_DATAGRAMS, Duration::from_millis(1))?;
+    let (_, _, awake_ns) = latency(receiver, sender, AWAKE_DATAGRAMS, Duration::from_micros(20))?;
     Ok(Run { each, asleep_ns, awake_ns })
 }
 
@@ -150,7 +149,7 @@ fn rate(receiver: &mut Receiver, sender: &mut Sender) -> Result<f64, BenchError>
             let take = |datagram: udp::Datagram<'_>| {
                 sum += datagram.bytes.iter().map(|byte| u64::from(*byte)).sum::<u64>();
             };
-            let count = receiver.receive(PATIENCE, take).map_err(fail)?;
+            let count = receiver.receive(TIMEOUT, take).map_err(fail)?;
             if count == 0 {
                 let dropped = receiver.dropped();
                 return Err(fail(format!("a datagram is missing ({dropped} dropped)")));
@@ -175,10 +174,10 @@ fn median_burst(mut burst: impl FnMut() -> Result<(), BenchError>) -> Result<f64
     Ok(median(&times))
 }
 
-/// Seconds for sending one datagram to nobody: the far kernel drops it on arrival for its MAC address.
-fn alone(pair: &Pair) -> Result<f64, BenchError> {
-    let mut sender = pair.there.run(|| Sender::new("vb", SIZE)).map_err(fail)?;
-    sender.address_nobody();
+/// Seconds for only sending one datagram: the far kernel drops it on arrival for its MAC address.
+fn send_only(pair: &Pair) -> Result<f64, BenchError> {
+    let mut sender = pair.there.run(|| Sender::new("vb", DATAGRAM_BYTES)).map_err(fail)?;
+    sender.use_unknown_mac();
     median_burst(|| sender.burst().map_err(fail))
 }
 
@@ -193,7 +192,7 @@ fn latency(
     let receiving = std::thread::spawn(move || -> Result<(Receiver, Vec<f64>), BenchError> {
         let mut times = Vec::with_capacity(count);
         while times.len() < count {
-            let got = receiver.receive(PATIENCE, |datagram| {
+            let got = receiver.receive(TIMEOUT, |datagram| {
                 let now = zero.elapsed().as_nanos() as u64;
                 if let Some(sent) = datagram.bytes.first_chunk::<8>() {
                     times.push(now.saturating_sub(u64::from_le_bytes(*sent)) as f64);

@@ -1,4 +1,4 @@
-//! A sender that costs little: ready-made Ethernet frames, many a call.
+//! A cheap sender: prebuilt Ethernet frames, many per system call.
 
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
@@ -18,17 +18,17 @@ pub struct Sender {
 impl Sender {
     /// For datagrams of `size` bytes on `link`, in the namespace of the calling thread.
     pub fn new(link: &str, size: usize) -> io::Result<Self> {
-        // SAFETY: numbers only.
+        // SAFETY: the call takes only integers.
         let fd = unsafe { libc::socket(libc::AF_PACKET, libc::SOCK_RAW | libc::SOCK_CLOEXEC, 0) };
         if fd < 0 {
             return Err(io::Error::last_os_error());
         }
-        // SAFETY: the call that succeeded made this descriptor for us; nobody else has it.
+        // SAFETY: the successful call created this descriptor, and nothing else owns it.
         let fd = unsafe { OwnedFd::from_raw_fd(fd) };
         let name = std::ffi::CString::new(link)?;
         // SAFETY: the name ends with a NUL and outlives the call.
         let index = unsafe { libc::if_nametoindex(name.as_ptr()) };
-        // SAFETY: numbers and bytes: zero is a value of each.
+        // SAFETY: the struct has only integers and bytes, for which zero is valid.
         let mut address: libc::sockaddr_ll = unsafe { std::mem::zeroed() };
         address.sll_family = libc::AF_PACKET as u16;
         address.sll_ifindex = index.cast_signed();
@@ -57,8 +57,8 @@ impl Sender {
         Ok(Self { fd, frames: vec![frame(size); BURST] })
     }
 
-    /// From now on to a MAC address nobody has.
-    pub fn address_nobody(&mut self) {
+    /// Sends to an unused MAC address from now on.
+    pub fn use_unknown_mac(&mut self) {
         for frame in &mut self.frames {
             frame[5] = 0xee;
         }
@@ -74,7 +74,7 @@ impl Sender {
         let mut messages: Vec<libc::mmsghdr> = parts
             .iter_mut()
             .map(|part| {
-                // SAFETY: numbers and pointers: zero is a value of each.
+                // SAFETY: the struct has only integers and pointers, for which zero is valid.
                 let mut message: libc::mmsghdr = unsafe { std::mem::zeroed() };
                 message.msg_hdr.msg_iov = &raw mut *part;
                 message.msg_hdr.msg_iovlen = 1;

@@ -22,7 +22,7 @@ SIZES = {"64 B": 64, "1 MB": 1_000_000}
 SECONDS = 1.0
 ROWS = 10_000_000
 DOMAIN = 229
-PATIENCE = 30.0
+TIMEOUT = 30.0
 LOOPBACK = (
     '<General><Interfaces><NetworkInterface name="lo"/></Interfaces><AllowMulticast>false</AllowMulticast></General>'
     '<Discovery><ParticipantIndex>auto</ParticipantIndex><Peers><Peer address="127.0.0.1"/></Peers></Discovery>'
@@ -38,10 +38,10 @@ def ours(writes: str, reads: str, size: int) -> Ends:
     block = tidewire.parse(f"@final struct Block {{ long number; octet data[{size}]; }};").Block
     bus = tidewire.Participant(DOMAIN, interfaces="lo")
     reader, writer = bus.reader(reads, block, reliable=True), bus.writer(writes, block)
-    writer.wait_for_readers(1, PATIENCE)
+    writer.wait_for_readers(1, TIMEOUT)
 
     def take() -> list[int]:
-        data = reader.recv(PATIENCE).data
+        data = reader.recv(TIMEOUT).data
         return [data.number] if data.data[-1] == 7 else []
 
     return lambda number, data: writer.write(block(number, data)), take
@@ -54,14 +54,14 @@ def theirs(writes: str, reads: str, size: int) -> Ends:
     )
     # Its fastest way: an array of octets is copied whole, a sequence number by number.
     block = idl.make_idl_struct("Block", "Block", {"number": idl.types.int32, "data": idl.types.array[idl.types.uint8, size]})
-    limit = int(PATIENCE * 1e9)
+    limit = int(TIMEOUT * 1e9)
     policies = core.Policy.Reliability.Reliable(limit), core.Policy.History.KeepAll, core.Policy.ResourceLimits(max_samples=4096)
     bus, qos = domain.DomainParticipant(DOMAIN), core.Qos(*policies)
     reader = sub.DataReader(bus, topic.Topic(bus, reads, block), qos)
     writer = pub.DataWriter(bus, topic.Topic(bus, writes, block), qos)
     waits = core.WaitSet(bus)
     waits.attach(core.ReadCondition(reader, core.SampleState.Any | core.ViewState.Any | core.InstanceState.Any))
-    end = time.monotonic() + PATIENCE
+    end = time.monotonic() + TIMEOUT
     while not (writer.get_matched_subscriptions() and reader.get_matched_publications()) and time.monotonic() < end:
         time.sleep(0.01)
 
@@ -81,7 +81,7 @@ def near(side: str, kind: str, size: int) -> float:
     """Samples a second that it takes, or microseconds there and back."""
     write, take = SIDES[side]("ask", "answer", size)
     data, figure = bytes([7]) * size, 0.0
-    # The first answer says that both ways are matched.
+    # The first reply shows that both directions are matched.
     write(0, data)
     take()
     if kind == "rate":
@@ -105,7 +105,7 @@ def near(side: str, kind: str, size: int) -> float:
 
 
 def far(side: str, size: int) -> None:
-    """Answers each sample with one, and a 1 with as many as it can for a while."""
+    """Echoes each sample. A sample numbered 1 makes it write unthrottled for a while."""
     write, take = SIDES[side]("answer", "ask", size)
     data = bytes([7]) * size
     while True:
@@ -122,7 +122,7 @@ def far(side: str, size: int) -> None:
 def exchange(side: str, kind: str, size: int) -> float:
     with subprocess.Popen([sys.executable, __file__, "far", side, str(size)]) as other:
         try:
-            return float(subprocess.check_output([sys.executable, __file__, "near", side, kind, str(size)], timeout=4 * PATIENCE))
+            return float(subprocess.check_output([sys.executable, __file__, "near", side, kind, str(size)], timeout=4 * TIMEOUT))
         finally:
             with contextlib.suppress(subprocess.TimeoutExpired):
                 other.wait(1)

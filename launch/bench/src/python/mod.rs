@@ -1,4 +1,5 @@
-//! The Python package beside `cyclonedds` and `duckdb`. `measure.py` does the runs, and tells each as a line of JSON.
+//! The Python package beside `cyclonedds` and `duckdb`. `measure.py` does the runs, and prints each
+//! as a line of JSON.
 
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader};
@@ -9,7 +10,7 @@ use serde::Deserialize;
 
 use crate::{BenchError, Figure};
 
-/// By the word that the script has for it: the unit of a figure, and its peer.
+/// For each kind of the script: the unit of the measurement, and its peer.
 const KINDS: [(&str, &str, &str); 3] =
     [("rate", "1/s", "cyclonedds"), ("trip", "µs", "cyclonedds"), ("rows", "1/s", "duckdb")];
 
@@ -21,7 +22,8 @@ struct Run {
     theirs: f64,
 }
 
-/// Measures in an interpreter that has the packages, with scratch files under `dir`. Figures have to contain `only`.
+/// Measures in an interpreter that has the packages, with scratch files under `dir`. Reports the
+/// measurements whose name contains `only`.
 ///
 /// # Errors
 /// The interpreter cannot be run, or a package is missing.
@@ -45,11 +47,13 @@ pub fn run(
     for line in child.stdout.take().into_iter().flat_map(|out| BufReader::new(out).lines()) {
         match serde_json::from_str(&line.map_err(cannot)?) {
             Ok(serde_json::Value::String(what)) => progress(&what),
-            told => all.push(told.and_then(serde_json::from_value).map_err(|it| fail(&it))?),
+            run_json => {
+                all.push(run_json.and_then(serde_json::from_value).map_err(|it| fail(&it))?)
+            }
         }
     }
     if !child.wait().map_err(cannot)?.success() {
-        return Err(fail(&"it has failed, as is told above"));
+        return Err(fail(&"it has failed: see its output above"));
     }
     let figure = |runs: &[Run]| {
         let (_, unit, peer) = KINDS.into_iter().find(|(kind, ..)| *kind == runs[0].kind)?;

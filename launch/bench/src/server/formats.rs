@@ -5,7 +5,7 @@ use std::fmt::Write;
 
 use prost::Message;
 
-/// A format, and where its points go.
+/// A write format, and its endpoint.
 #[derive(Debug)]
 pub struct Format {
     pub name: &'static str,

@@ -1,9 +1,10 @@
 //! `tidewire serve` by each of its formats, beside InfluxDB's line protocol, and under subscribers.
 //!
-//! The rows are those of [`tsdb`](crate::tsdb), with two decimals. Both servers run on loopback with their
-//! defaults. They take turns, and the one that is not measured is stopped, so that what it still has to do
-//! counts as its own time. A row counts as written once it is answered for: both have it on disk then.
-//! Subscribers are on this machine, but only count what they get. Not measured: networks.
+//! The rows are those of [`tsdb`](crate::tsdb), with two decimals. Both servers run on loopback
+//! with their defaults. They take turns, and the one that is not measured is suspended, so that its
+//! background work counts as its own time. A row counts as written once it is acknowledged: both
+//! have it on disk then. Subscribers are on this machine, but only count what they receive. Not
+//! measured: networks.
 //!
 //! ```
 //! use tidewire_bench::server::FORMATS;
@@ -14,29 +15,27 @@
 //! # Ok::<(), std::string::FromUtf8Error>(())
 //! ```
 
-mod followers;
 mod formats;
+mod subscribers;
 
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use crate::tsdb::{Database, Lines, Listener, Load, Programs, Server, interrupted};
 use crate::{BenchError, Figure};
-use followers::Followers;
 pub use formats::{FORMATS, Format};
+use subscribers::Subscribers;
 
-/// Connections that write at a time.
+/// Concurrent writing connections.
 const CLIENTS: usize = 2;
-/// Rows of a request.
-const BATCH: usize = 5000;
-/// Rows of a run.
-const ROWS: usize = 200_000;
-/// Runs that others follow have so many times the rows: these take long enough that what the store does from time
-/// to time happens in each.
-const PARTS: usize = 10;
-/// How long files rest between these runs.
-const REST: Duration = Duration::from_secs(1);
-/// Who follows, and what.
+const ROWS_PER_REQUEST: usize = 5000;
+const ROWS_PER_RUN: usize = 200_000;
+/// Runs with subscribers have this many times the rows, so that each includes the store's periodic
+/// work.
+const SUBSCRIBER_RUN_FACTOR: usize = 10;
+/// How long files must be unchanged between these runs.
+const SETTLE_TIME: Duration = Duration::from_secs(1);
+/// The numbers of subscribers and of their tables.
 const SUBSCRIBERS: usize = 200;
 const TABLES: usize = 20;
 
@@ -44,7 +43,7 @@ fn fail(what: impl ToString) -> BenchError {
     BenchError { bench: "server", what: what.to_string() }
 }
 
-/// What is measured, and who is told.
+/// The settings of a benchmark, and its progress listener.
 struct Bench<'a, 'l> {
     runs: usize,
     only: &'a str,
@@ -53,11 +52,11 @@ struct Bench<'a, 'l> {
     listener: &'a mut Listener<'l>,
 }
 
-/// Measures in a folder below `scratch`, which is gone afterwards, only figures whose name has `only` in it. Without
+/// Runs the measurements whose name contains `only`, in a temporary folder below `scratch`. Without
 /// InfluxDB on this machine Tidewire is measured alone.
 ///
 /// # Errors
-/// A server does not start or refuses the rows, or somebody wants it to end early.
+/// A server does not start or refuses the rows, or the run is interrupted.
 pub fn run(
     runs: usize,
     only: &str,
@@ -80,7 +79,7 @@ impl Bench<'_, '_> {
         Server::start(database, self.programs, self.scratch, CLIENTS, self.listener.stop)
     }
 
-    /// Told before each run.
+    /// Reports progress before each run.
     fn begin(&mut self, run: usize, what: &str) -> Result<(), BenchError> {
         (self.listener.progress)(&format!("run {run} of {}: {what}", self.runs));
         interrupted(self.listener.stop)
@@ -100,7 +99,7 @@ impl Bench<'_, '_> {
                 None
             }
         };
-        let mut rows = Rows::new(self.runs * (wanted.len() + 1) * ROWS);
+        let mut rows = Rows::new(self.runs * (wanted.len() + 1) * ROWS_PER_RUN);
         let (mut rates, mut peers) = (vec![Vec::new(); wanted.len()], Vec::new());
         for run in 1..=self.runs {
             if let Some(theirs) = &mut theirs {
@@ -128,25 +127,27 @@ impl Bench<'_, '_> {
         if !name.contains(self.only) {
             return Ok(Vec::new());
         }
-        let mut rows = Rows::new(2 * self.runs * PARTS * ROWS);
+        let mut rows = Rows::new(2 * self.runs * SUBSCRIBER_RUN_FACTOR * ROWS_PER_RUN);
         let (mut rates, mut each) = ([Vec::new(), Vec::new()], Vec::new());
         for run in 1..=self.runs {
-            // Who goes first alternates.
+            // Alternate which case goes first.
             for followed in [run % 2 == 1, run % 2 == 0] {
                 self.begin(run, if followed { "with subscribers" } else { "without subscribers" })?;
-                // What the last run left to do is no part of this one.
-                ours.settle(REST, self.listener.stop)?;
-                let followers = followed
-                    .then(|| Followers::start(ours.address(), SUBSCRIBERS, "*cpu_*"))
+                // Background work of the last run must not count in this one.
+                ours.settle(SETTLE_TIME, self.listener.stop)?;
+                let subscribers = followed
+                    .then(|| Subscribers::start(ours.address(), SUBSCRIBERS, "*cpu_*"))
                     .transpose()?;
                 let mut seconds = 0.0;
-                for _ in 0..PARTS {
+                for _ in 0..SUBSCRIBER_RUN_FACTOR {
                     interrupted(self.listener.stop)?;
-                    seconds += ROWS as f64 / rate(ours, &FORMATS[0], &rows.next_of_tables())?;
+                    seconds +=
+                        ROWS_PER_RUN as f64 / rate(ours, &FORMATS[0], &rows.next_of_tables())?;
                 }
-                rates[usize::from(followed)].push((PARTS * ROWS) as f64 / seconds);
-                if let Some(followers) = followers {
-                    each.push(followers.end()? as f64 / seconds);
+                rates[usize::from(followed)]
+                    .push((SUBSCRIBER_RUN_FACTOR * ROWS_PER_RUN) as f64 / seconds);
+                if let Some(subscribers) = subscribers {
+                    each.push(subscribers.end()? as f64 / seconds);
                 }
             }
         }
@@ -160,12 +161,12 @@ impl Bench<'_, '_> {
 
 /// Rows a second.
 fn rate(server: &mut Server, format: &Format, batches: &[Vec<u8>]) -> Result<f64, BenchError> {
-    // Made first: what it takes is not the server's.
+    // Encode first, so that it does not count as the server's time.
     let bodies: Vec<Vec<u8>> = batches.iter().map(|rows| format.encode(rows)).collect();
     let params = [server.database.writes_to(), format.params].concat();
     let start = Instant::now();
     server.post(format.path, &params, &bodies)?;
-    Ok((batches.len() * BATCH) as f64 / start.elapsed().as_secs_f64())
+    Ok((batches.len() * ROWS_PER_REQUEST) as f64 / start.elapsed().as_secs_f64())
 }
 
 /// New rows for each run.
@@ -180,13 +181,13 @@ impl Rows {
     }
 
     fn next(&mut self) -> Vec<Vec<u8>> {
-        (0..ROWS / BATCH).map(|_| self.0.take(BATCH)).collect()
+        (0..ROWS_PER_RUN / ROWS_PER_REQUEST).map(|_| self.0.take(ROWS_PER_REQUEST)).collect()
     }
 
     /// The same, with the hosts spread over the tables `cpu_0` to `cpu_19`.
     fn next_of_tables(&mut self) -> Vec<Vec<u8>> {
         let spread = |rows: Vec<u8>| {
-            let mut spread = Vec::with_capacity(rows.len() + 3 * BATCH);
+            let mut spread = Vec::with_capacity(rows.len() + 3 * ROWS_PER_REQUEST);
             for (at, row) in rows.split_inclusive(|byte| *byte == b'\n').enumerate() {
                 spread.extend_from_slice(format!("cpu_{}", at % TABLES).as_bytes());
                 spread.extend_from_slice(row.strip_prefix(b"cpu").unwrap_or(row));

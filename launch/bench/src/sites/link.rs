@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 use super::{BENCH, free_port};
 use crate::BenchError;
 
-/// Bytes of a packet, and of its heads.
-const PACKET: usize = 1448;
-const HEADS: usize = 66;
+/// Bytes of a packet's payload, and of its headers.
+const PACKET_BYTES: usize = 1448;
+const HEADER_BYTES: usize = 66;
 
-/// Leads from one port to another, once it is open.
+/// Forwards from one port to another, once it is open.
 pub struct Link {
     pub from: u16,
     pub to: u16,
@@ -49,8 +49,8 @@ impl Link {
                 if own.is_open.load(Ordering::Relaxed) {
                     // The bridge tries again.
                     let _ = TcpStream::connect(("127.0.0.1", to)).and_then(|far| {
-                        own.carry(near.try_clone()?, far.try_clone()?, true)?;
-                        own.carry(far, near, false)
+                        own.forward(near.try_clone()?, far.try_clone()?, true)?;
+                        own.forward(far, near, false)
                     });
                 }
             }
@@ -62,7 +62,7 @@ impl Link {
         self.shared.is_open.store(true, Ordering::Relaxed);
     }
 
-    /// Bytes that have gone forth, with the heads that their packets would have.
+    /// Bytes forwarded, including the headers that their packets would have.
     pub fn carried(&self) -> u64 {
         self.shared.carried.load(Ordering::Relaxed)
     }
@@ -76,7 +76,7 @@ impl Drop for Link {
 }
 
 impl Shared {
-    fn carry(
+    fn forward(
         self: &Arc<Self>,
         mut from: TcpStream,
         mut to: TcpStream,
@@ -86,12 +86,12 @@ impl Shared {
         let ((packets, queue), own) =
             (std::sync::mpsc::channel::<(Instant, Vec<u8>)>(), self.clone());
         std::thread::spawn(move || {
-            let (mut packet, mut free) = ([0; PACKET], Instant::now());
+            let (mut packet, mut free) = ([0; PACKET_BYTES], Instant::now());
             while let Ok(len @ 1..) = from.read(&mut packet) {
                 free = free.max(Instant::now())
-                    + Duration::from_secs_f64((len + HEADS) as f64 / own.rate);
+                    + Duration::from_secs_f64((len + HEADER_BYTES) as f64 / own.rate);
                 own.carried.fetch_add(
-                    if is_counted { (len + HEADS) as u64 } else { 0 },
+                    if is_counted { (len + HEADER_BYTES) as u64 } else { 0 },
                     Ordering::Relaxed,
                 );
                 if packets.send((free + own.delay, packet[..len].to_vec())).is_err() {

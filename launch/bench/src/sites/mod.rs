@@ -14,18 +14,17 @@ use ours::Bridged;
 
 const BENCH: &str = "sites";
 
-/// What anything gets before it counts as broken.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The slow link: bytes a second, and the time of one way.
-const RATE: f64 = 1.25e6;
-const DELAY: Duration = Duration::from_millis(300);
+/// The slow link: bytes a second, and the one-way delay.
+const LINK_RATE: f64 = 1.25e6;
+const LINK_DELAY: Duration = Duration::from_millis(300);
 
-/// How long catching up is watched, and the limit on bandwidth.
-const WATCHED: Duration = Duration::from_secs(20);
-const LIMIT: f64 = 250e3;
+/// How long catching up is observed, and the bandwidth limit.
+const CATCH_UP_TIME: Duration = Duration::from_secs(20);
+const BANDWIDTH_LIMIT: f64 = 250e3;
 
-/// A way from one site to another.
+/// A transport from one site to another.
 trait Way: Sync {
     fn send(&self, payload: &[u8]) -> Result<(), BenchError>;
     /// Waits for the next sample.
@@ -39,12 +38,13 @@ impl Way for Pair {
 
     fn receive(&self) -> Result<(), BenchError> {
         let fail = BenchError::of(BENCH);
-        let has_come = self.take(PATIENCE).map_err(|error| fail(&error))?;
+        let has_come = self.take(TIMEOUT).map_err(|error| fail(&error))?;
         has_come.then_some(()).ok_or_else(|| fail(&"zenoh has lost a sample"))
     }
 }
 
-/// Measures the figures whose name contains `only`, `runs` times. `program` is `tidewire`; logs lie below `scratch`.
+/// Runs the measurements whose name contains `only`, `runs` times. `program` is `tidewire`; logs
+/// lie below `scratch`.
 ///
 /// # Errors
 /// A bridge cannot be started, or samples do not arrive.
@@ -65,7 +65,7 @@ pub fn run(
             let options: &[&str] = if is_durable { &["--durable", "log"] } else { &[] };
             let (ours, theirs) = (
                 Bridged::start(program, scratch, options, None)?,
-                Pair::start(free_port()?, PATIENCE)
+                Pair::start(free_port()?, TIMEOUT)
                     .map_err(|error| BenchError::of(BENCH)(&error))?,
             );
             let ways: [&dyn Way; 2] = [&ours.topic("bench")?, &theirs];
@@ -97,13 +97,13 @@ pub fn run(
     };
     let each = |all: &[[f64; 3]], at: usize| all.iter().map(|run| run[at]).collect::<Vec<_>>();
     if names[..2].iter().any(|name| name.contains(only)) {
-        let (all, delay) = (watch(names[0], &[])?, DELAY.as_secs_f64() * 1e3);
+        let (all, delay) = (watch(names[0], &[])?, LINK_DELAY.as_secs_f64() * 1e3);
         figures.push(Figure::of_runs(
             names[0],
             "B/s",
             &each(&all, 0),
             "the link",
-            &vec![RATE; runs],
+            &vec![LINK_RATE; runs],
         ));
         figures.push(Figure::of_runs(
             names[1],
@@ -120,7 +120,7 @@ pub fn run(
             "B/s",
             &each(&all, 2),
             "the limit",
-            &vec![LIMIT; runs],
+            &vec![BANDWIDTH_LIMIT; runs],
         ));
     }
     figures.retain(|figure| figure.name.contains(only));
@@ -156,20 +156,20 @@ fn rate(way: &dyn Way, payload: &[u8], count: usize) -> Result<f64, BenchError> 
 /// After an outage: the bytes of old samples that arrive in a second, from the first one on; how long the latest live sample took, in
 /// ms; and all bytes on the link in a second of the second half.
 fn catch_up(program: &Path, scratch: &Path, options: &[&str]) -> Result<[f64; 3], BenchError> {
-    let link = Link::new(RATE, DELAY)?;
+    let link = Link::new(LINK_RATE, LINK_DELAY)?;
     let sites =
         Bridged::start(program, scratch, &[&["--durable", "log"], options].concat(), Some(&link))?;
     let (old, live, payload) = (sites.topic("old")?, sites.topic("live")?, payload(1000));
-    (0..(RATE * WATCHED.as_secs_f64()) as usize / payload.len())
+    (0..(LINK_RATE * CATCH_UP_TIME.as_secs_f64()) as usize / payload.len())
         .try_for_each(|_| old.send(&payload))?;
-    // The other site has the writer of live samples before they are timed.
+    // The other site must discover the writer of live samples before they are timed.
     live.send(&payload[..64])?;
     link.open();
     old.receive().and_then(|()| live.receive())?;
     old.arrived();
     let (begun, mut arrived, mut latest, mut half) = (Instant::now(), 0, 0, None);
     let mut due = begun;
-    while begun.elapsed() < WATCHED {
+    while begun.elapsed() < CATCH_UP_TIME {
         if Instant::now() >= due {
             live.send(&payload[..64])?;
             due += Duration::from_millis(20);
@@ -177,13 +177,17 @@ fn catch_up(program: &Path, scratch: &Path, options: &[&str]) -> Result<[f64; 3]
         std::thread::sleep(Duration::from_millis(1));
         arrived += old.arrived().len();
         latest = live.arrived().into_iter().fold(latest, i64::max);
-        if begun.elapsed() >= WATCHED / 2 {
+        if begun.elapsed() >= CATCH_UP_TIME / 2 {
             half.get_or_insert_with(|| (Instant::now(), link.carried()));
         }
     }
     let (then, before) = half.unwrap_or((begun, 0));
     let carried = (link.carried() - before) as f64 / then.elapsed().as_secs_f64();
-    Ok([(arrived * payload.len()) as f64 / WATCHED.as_secs_f64(), latest as f64 / 1e6, carried])
+    Ok([
+        (arrived * payload.len()) as f64 / CATCH_UP_TIME.as_secs_f64(),
+        latest as f64 / 1e6,
+        carried,
+    ])
 }
 
 fn free_port() -> Result<u16, BenchError> {

@@ -9,7 +9,7 @@ use tidewire_bus::{Participant, RawReader, RawTopic, RawWriter, WriteError, now_
 use tidewire_qos::Qos;
 
 use super::link::Link;
-use super::{BENCH, PATIENCE, Way, free_port};
+use super::{BENCH, TIMEOUT, Way, free_port};
 use crate::BenchError;
 
 pub struct Bridged {
@@ -70,17 +70,17 @@ impl Bridged {
             (BenchError::of(BENCH), RawTopic::new(name, "Bytes", false), Qos::reliable());
         let reader = self.sites[0].bus.raw_reader(&raw, &qos).map_err(|error| fail(&error))?;
         let writer = self.sites[1].bus.raw_writer(&raw, &qos).map_err(|error| fail(&error))?;
-        writer.wait_for_readers(1, PATIENCE).map_err(|error| fail(&error))?;
+        writer.wait_for_readers(1, TIMEOUT).map_err(|error| fail(&error))?;
         let (topic, begun) = (Topic { writer, reader }, Instant::now());
-        // Until samples cross, and all of these have.
+        // Wait until samples cross, and then until all of these probes have.
         while self.is_linked && topic.arrived().is_empty() {
-            if begun.elapsed() > PATIENCE {
+            if begun.elapsed() > TIMEOUT {
                 return Err(fail(&"no sample crosses"));
             }
             topic.send(&[0, 1, 0, 0])?;
             std::thread::sleep(std::time::Duration::from_millis(500));
         }
-        while self.is_linked && matches!(topic.reader.recv_timeout(PATIENCE / 60), Ok(Some(_))) {}
+        while self.is_linked && matches!(topic.reader.recv_timeout(TIMEOUT / 60), Ok(Some(_))) {}
         Ok(topic)
     }
 }
@@ -94,7 +94,7 @@ impl Drop for Site {
 }
 
 impl Topic {
-    /// How long each sample took that has arrived, in ns.
+    /// The latency of each sample that has arrived, in ns.
     pub fn arrived(&self) -> Vec<i64> {
         let mut samples = Vec::new();
         self.reader.take_into(&mut samples, usize::MAX);
@@ -107,7 +107,7 @@ impl Way for Topic {
         let begun = Instant::now();
         loop {
             match self.writer.write(payload, now_ns(), None) {
-                Err(WriteError::Timeout { .. }) if begun.elapsed() < PATIENCE => {
+                Err(WriteError::Timeout { .. }) if begun.elapsed() < TIMEOUT => {
                     self.writer.take_back();
                 }
                 written => return written.map_err(|error| BenchError::of(BENCH)(&error)),
@@ -117,7 +117,7 @@ impl Way for Topic {
 
     fn receive(&self) -> Result<(), BenchError> {
         let fail = BenchError::of(BENCH);
-        let sample = self.reader.recv_timeout(PATIENCE).map_err(|error| fail(&error))?;
+        let sample = self.reader.recv_timeout(TIMEOUT).map_err(|error| fail(&error))?;
         sample.map(drop).ok_or_else(|| fail(&"a sample has not crossed"))
     }
 }

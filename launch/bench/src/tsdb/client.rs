@@ -1,14 +1,14 @@
-//! As much of HTTP/1.1 as databases on this host need, over one connection.
+//! A minimal HTTP/1.1 client for databases on this host, over one connection.
 //!
 //! A general client takes a quarter of a millisecond for a request where it is not optimised, as in
-//! this project's build. Some answers take no longer.
+//! this project's build. Some queries take no longer.
 
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// How long a server that is overloaded is left alone, if it does not say.
-const PAUSE: Duration = Duration::from_millis(100);
+/// The delay before retrying an overloaded server that sends no `Retry-After`.
+const DEFAULT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Sends one request after the other.
 ///
@@ -26,7 +26,7 @@ pub struct Client {
     stream: Option<BufReader<TcpStream>>,
 }
 
-/// What comes before a body.
+/// The head of a response.
 #[derive(Debug, Default)]
 struct Head {
     status: u16,
@@ -42,10 +42,10 @@ impl Client {
         Self { server, stream: None }
     }
 
-    /// Asks for a path. Returns the status and the body.
+    /// Sends a GET request. Returns the status and the body.
     ///
     /// # Errors
-    /// The server is not there or breaks off.
+    /// The server is unreachable or closes the connection.
     pub fn get(
         &mut self,
         path: &str,
@@ -55,7 +55,7 @@ impl Client {
         Ok((head.status, body))
     }
 
-    /// Sends a body. A server that is overloaded is asked again until it takes it.
+    /// Sends a POST request. It is retried while the server is overloaded.
     ///
     /// # Errors
     /// As [`Client::get`].
@@ -66,11 +66,11 @@ impl Client {
         body: &[u8],
     ) -> io::Result<(u16, Vec<u8>)> {
         loop {
-            let (head, answer) = self.exchange("POST", path, params, body)?;
+            let (head, response) = self.exchange("POST", path, params, body)?;
             if head.status != 503 {
-                return Ok((head.status, answer));
+                return Ok((head.status, response));
             }
-            std::thread::sleep(head.retry_after.map_or(PAUSE, Duration::from_secs));
+            std::thread::sleep(head.retry_after.map_or(DEFAULT_RETRY_DELAY, Duration::from_secs));
         }
     }
 
@@ -95,7 +95,8 @@ impl Client {
         );
         if let Some(stream) = self.stream.take() {
             match self.attempt(stream, &head, body) {
-                // It has closed a connection that was idle. Rows that came twice all the same are one.
+                // The server closed an idle connection. If the rows arrive twice, they overwrite
+                // each other.
                 Err(error) if is_gone(&error) => {}
                 other => return other,
             }
@@ -114,13 +115,13 @@ impl Client {
         stream.get_mut().write_all(head.as_bytes())?;
         stream.get_mut().write_all(body)?;
         let head = Head::read(&mut stream)?;
-        let mut answer = vec![0; head.length];
-        stream.read_exact(&mut answer)?;
+        let mut response = vec![0; head.length];
+        stream.read_exact(&mut response)?;
         if head.chunked {
-            chunks(&mut stream, &mut answer)?;
+            chunks(&mut stream, &mut response)?;
         }
         self.stream = (!head.closes).then_some(stream);
-        Ok((head, answer))
+        Ok((head, response))
     }
 }
 
@@ -128,7 +129,7 @@ impl Head {
     fn read(stream: &mut impl BufRead) -> io::Result<Self> {
         let status = line(stream)?;
         let status = status.split(' ').nth(1).and_then(|status| status.parse().ok());
-        let status = status.ok_or_else(|| wrong("the answer is not HTTP"))?;
+        let status = status.ok_or_else(|| wrong("the response is not HTTP"))?;
         let mut head = Self { status, ..Self::default() };
         loop {
             let line = line(stream)?;
@@ -145,7 +146,7 @@ impl Head {
     }
 }
 
-/// Adds a body that comes in pieces, each behind its size.
+/// Appends a body in chunked transfer encoding.
 fn chunks(stream: &mut impl BufRead, body: &mut Vec<u8>) -> io::Result<()> {
     loop {
         let size = line(stream)?;
@@ -178,7 +179,7 @@ fn wrong(what: &str) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, what)
 }
 
-/// Adds a text as an address takes it.
+/// Appends a percent-encoded string.
 fn encode(text: &str, out: &mut String) {
     for byte in text.bytes() {
         match byte {
@@ -196,21 +197,21 @@ mod tests {
 
     use super::*;
 
-    /// Answers each connection's requests with these texts, then closes it.
+    /// Responds to each connection's requests with these texts, then closes it.
     fn server(
         connections: Vec<Vec<&'static str>>,
     ) -> (SocketAddr, std::thread::JoinHandle<String>) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let at = listener.local_addr().unwrap();
         let thread = std::thread::spawn(move || {
-            let mut heard = String::new();
-            for answers in connections {
+            let mut received = String::new();
+            for responses in connections {
                 let mut stream = BufReader::new(listener.accept().unwrap().0);
-                for answer in answers {
+                for response in responses {
                     let mut length = 0;
                     loop {
                         let line = line(&mut stream).unwrap();
-                        heard += &format!("{line}\n");
+                        received += &format!("{line}\n");
                         if let Some(value) = line.strip_prefix("content-length: ") {
                             length = value.parse().unwrap();
                         }
@@ -220,16 +221,16 @@ mod tests {
                     }
                     let mut body = vec![0; length];
                     stream.read_exact(&mut body).unwrap();
-                    stream.get_mut().write_all(answer.as_bytes()).unwrap();
+                    stream.get_mut().write_all(response.as_bytes()).unwrap();
                 }
             }
-            heard
+            received
         });
         (at, thread)
     }
 
     #[test]
-    fn answers_come_whole_over_connections_that_end_at_any_time() {
+    fn responses_come_whole_over_connections_that_end_at_any_time() {
         let (at, server) = server(vec![
             vec![
                 "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\nA;x\r\n0123456789\r\n0\r\n\r\n",
@@ -244,7 +245,7 @@ mod tests {
         let query = [("q", "a b='ü'")];
         assert_eq!(client.get("/query", &query).unwrap(), (200, b"abc0123456789".to_vec()));
         assert_eq!(client.get("/ping", &[("", ""); 0]).unwrap(), (204, Vec::new()));
-        // The server has closed the connection; then it is busy; then it answers.
+        // The server has closed the connection; then it is busy; then it responds.
         assert_eq!(client.post("/write", &query, b"row").unwrap(), (400, b"why".to_vec()));
         assert!(server.join().unwrap().starts_with("GET /query?q=a%20b%3D%27%C3%BC%27 HTTP/1.1\n"));
     }

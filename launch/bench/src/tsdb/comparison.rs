@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::database::Database;
 use crate::{Figure, median};
 
-/// A figure of Tidewire's, and those of the others.
+/// A measurement of Tidewire, and those of the other databases.
 #[derive(Clone, Debug, Serialize)]
 pub struct Comparison {
     /// Tidewire beside the better one of the others.
@@ -15,7 +15,7 @@ pub struct Comparison {
     pub figure: Figure,
     /// The median of each of the others.
     pub peers: BTreeMap<&'static str, f64>,
-    /// Of questions: whether all gave the same answers.
+    /// For queries: whether all returned the same results.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub agree: Option<bool>,
 }

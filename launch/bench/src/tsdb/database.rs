@@ -1,13 +1,12 @@
-//! The databases that stand side by side: how each is started, settled and asked.
+//! The compared databases: how each is started, settled and queried.
 
 use std::path::Path;
 use std::process::Command;
 
-use super::answer::Answer;
-use super::question::Question;
+use super::query::Query;
+use super::result::QueryResult;
 use super::{Programs, influxql, metricsql};
 
-/// A database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Database {
     Tidewire,
@@ -15,7 +14,7 @@ pub enum Database {
     InfluxDb,
 }
 
-/// What a query goes to.
+/// The path and parameters of a request.
 pub type Request = (&'static str, Vec<(&'static str, String)>);
 
 /// The database, as the two that speak InfluxQL call it.
@@ -41,9 +40,10 @@ impl Database {
             Self::InfluxDb => ("influxd", "influxdb"),
         };
         let path = std::env::var_os("PATH").unwrap_or_default();
-        let there = std::env::split_paths(&path).any(|folder| folder.join(program).is_file());
+        let is_installed =
+            std::env::split_paths(&path).any(|folder| folder.join(program).is_file());
         let name = self.name();
-        (!there).then(|| {
+        (!is_installed).then(|| {
             format!(
                 "{name} is left out: there is no `{program}`; `apt-get install {package}` brings it"
             )
@@ -80,7 +80,7 @@ impl Database {
                     ("META_DIR", &format!("{folder}/meta")),
                     ("DATA_DIR", &format!("{folder}/data")),
                     ("DATA_WAL_DIR", &format!("{folder}/wal")),
-                    // Logs and figures about itself cost time.
+                    // Logs and self-monitoring cost time.
                     ("DATA_QUERY_LOG_ENABLED", "false"),
                     ("HTTP_LOG_ENABLED", "false"),
                     ("MONITOR_STORE_ENABLED", "false"),
@@ -96,12 +96,12 @@ impl Database {
         }
     }
 
-    /// What answers once it is there.
-    pub fn greeting(self) -> &'static str {
+    /// The path that responds once it is up.
+    pub fn health_path(self) -> &'static str {
         if self == Self::VictoriaMetrics { "/health" } else { "/ping" }
     }
 
-    /// What must be said before the first row.
+    /// The request that must precede the first write.
     pub fn preparation(self) -> Option<Request> {
         let statement = format!("CREATE DATABASE {NAME}");
         (self != Self::VictoriaMetrics).then(|| ("/query", vec![("q", statement)]))
@@ -112,19 +112,19 @@ impl Database {
         if self == Self::VictoriaMetrics { &[] } else { &[("db", NAME)] }
     }
 
-    pub fn request(self, question: &Question) -> Request {
+    pub fn request(self, query: &Query) -> Request {
         if self == Self::VictoriaMetrics {
-            return metricsql::request(question);
+            return metricsql::request(query);
         }
         let epoch = ("epoch", "ms".to_owned());
-        ("/query", vec![("db", NAME.to_owned()), epoch, ("q", influxql::statement(question))])
+        ("/query", vec![("db", NAME.to_owned()), epoch, ("q", influxql::statement(query))])
     }
 
-    /// Reads an answer; `None` if it is none.
-    pub fn answer(self, question: &Question, body: &[u8]) -> Option<Answer> {
+    /// Parses a query result; `None` if it is invalid.
+    pub fn result(self, query: &Query, body: &[u8]) -> Option<QueryResult> {
         match self {
-            Self::VictoriaMetrics => metricsql::answer(question, body),
-            _ => influxql::answer(question, body),
+            Self::VictoriaMetrics => metricsql::result(query, body),
+            _ => influxql::result(query, body),
         }
     }
 }

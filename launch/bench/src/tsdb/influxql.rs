@@ -1,23 +1,22 @@
-//! Questions in InfluxQL, and what comes back: Tidewire and InfluxDB.
+//! The queries in InfluxQL, and their results: for Tidewire and InfluxDB.
 
 use serde_json::Value;
 
-use super::answer::Answer;
-use super::question::{Kind, Question};
+use super::query::{Kind, Query};
+use super::result::QueryResult;
 
-/// A statement.
-pub fn statement(question: &Question) -> String {
-    let Question { start, end, step, .. } = question;
+pub fn statement(query: &Query) -> String {
+    let Query { start, end, step, .. } = query;
     let fields = |function: &str| {
-        let fields = question.fields.iter().map(|f| format!("{function}(\"{f}\") AS \"{f}\""));
+        let fields = query.fields.iter().map(|f| format!("{function}(\"{f}\") AS \"{f}\""));
         fields.collect::<Vec<_>>().join(", ")
     };
     let mut within = format!("time >= {start}s AND time < {end}s");
-    if !question.hosts.is_empty() {
-        let hosts = question.hosts.iter().map(|host| format!("\"hostname\" = '{host}'"));
+    if !query.hosts.is_empty() {
+        let hosts = query.hosts.iter().map(|host| format!("\"hostname\" = '{host}'"));
         within += &format!(" AND ({})", hosts.collect::<Vec<_>>().join(" OR "));
     }
-    match question.kind {
+    match query.kind {
         Kind::Max => {
             format!("SELECT {} FROM \"cpu\" WHERE {within} GROUP BY time({step}s)", fields("max"))
         }
@@ -31,38 +30,37 @@ pub fn statement(question: &Question) -> String {
             fields("max")
         ),
         Kind::Last => {
-            let from =
-                if question.bounded { format!(" WHERE time >= {start}s") } else { "".into() };
+            let from = if query.bounded { format!(" WHERE time >= {start}s") } else { "".into() };
             format!("SELECT * FROM \"cpu\"{from} GROUP BY \"hostname\" ORDER BY time DESC LIMIT 1")
         }
         Kind::Count => format!("SELECT {} FROM \"cpu\"", fields("count")),
     }
 }
 
-/// Reads an answer; `None` if it is none.
-pub fn answer(question: &Question, body: &[u8]) -> Option<Answer> {
+/// Parses a query result; `None` if it is invalid.
+pub fn result(query: &Query, body: &[u8]) -> Option<QueryResult> {
     let body: Value = serde_json::from_slice(body).ok()?;
-    let result = &body["results"][0];
-    if !result["error"].is_null() {
+    let statement = &body["results"][0];
+    if !statement["error"].is_null() {
         return None;
     }
-    let mut answer = Answer::default();
-    for series in result["series"].as_array().into_iter().flatten() {
+    let mut result = QueryResult::default();
+    for series in statement["series"].as_array().into_iter().flatten() {
         let columns: Vec<&str> =
             series["columns"].as_array()?.iter().flat_map(Value::as_str).collect();
         let host = columns.iter().position(|column| *column == "hostname");
         for row in series["values"].as_array()? {
             let host = host.map_or(&series["tags"]["hostname"], |at| &row[at]).as_str();
-            let time = match question.kind {
+            let time = match query.kind {
                 Kind::Last | Kind::Count => 0,
                 _ => row[0].as_i64()? / 1000,
             };
             for (at, column) in columns.iter().enumerate() {
-                if let Some(value) = row[at].as_f64().filter(|_| question.fields.contains(column)) {
-                    answer.push(host.unwrap_or_default(), time, column, value);
+                if let Some(value) = row[at].as_f64().filter(|_| query.fields.contains(column)) {
+                    result.push(host.unwrap_or_default(), time, column, value);
                 }
             }
         }
     }
-    Some(answer)
+    Some(result)
 }

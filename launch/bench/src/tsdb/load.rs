@@ -1,7 +1,7 @@
-//! The devops load of TSBS in line protocol: hosts that tell ten figures of their processors.
+//! The devops load of TSBS in line protocol: hosts that report ten CPU metrics.
 //!
-//! One measurement, ten tags, ten bounded random walks; all hosts tell of one time before the next.
-//! The same options make the same bytes.
+//! One measurement, ten tags, ten bounded random walks; all hosts report one timestamp before the
+//! next. The same options make the same bytes.
 
 use std::ops::Range;
 
@@ -10,7 +10,7 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use rand_distr::StandardNormal;
 
-/// What each host tells.
+/// The fields that each host reports.
 pub const FIELDS: [&str; 10] = [
     "usage_user",
     "usage_system",
@@ -51,9 +51,9 @@ pub struct Load {
     pub step: u32,
     /// Of the random walks and the tags.
     pub seed: u64,
-    /// Decimals of the values; 0 for whole numbers.
+    /// Decimals of the values; 0 for integral values.
     pub decimals: u32,
-    /// Whole numbers are written as integers (`12i`), not as floating point numbers (`12`).
+    /// Integral values are written as integers (`12i`), not as floats (`12`).
     pub integers: bool,
 }
 
@@ -64,12 +64,10 @@ impl Default for Load {
 }
 
 impl Load {
-    /// Rows of each host.
     pub fn rows_of_a_host(&self) -> usize {
         ((self.hours * 3600.0) as usize / self.step as usize).max(1)
     }
 
-    /// Rows in all.
     pub fn rows(&self) -> usize {
         self.hosts * self.rows_of_a_host()
     }
@@ -85,7 +83,7 @@ impl Load {
     }
 }
 
-/// Rows on their way into line protocol. It holds the hosts, not the rows.
+/// Generates rows in line protocol. It holds the hosts, not the rows.
 pub struct Lines {
     rng: StdRng,
     /// Measurement and tags of each host.

@@ -1,9 +1,11 @@
-//! `tidewire serve` beside VictoriaMetrics and InfluxDB: the devops load of TSBS, written and asked.
+//! `tidewire serve` beside VictoriaMetrics and InfluxDB: the devops load of TSBS, written and
+//! queried.
 //!
 //! Each database runs on loopback in a folder of its own, with its defaults. One after the other
-//! takes the same rows and settles. Then all are asked the same questions in turns, each in its own
-//! language, and the answers are compared. A row counts as written once it is answered for: Tidewire
-//! has it on disk then, the others in memory. Not measured: networks, many users at a time.
+//! ingests the same rows and settles. Then all run the same queries in turn, each in its own
+//! language, and the results are compared. A row counts as written once it is acknowledged:
+//! Tidewire has it on disk then, the others in memory. Not measured: networks, many concurrent
+//! users.
 //!
 //! ```
 //! use tidewire_bench::tsdb::{Load, SHAPES};
@@ -16,15 +18,15 @@
 //! # Ok::<(), std::string::FromUtf8Error>(())
 //! ```
 
-mod answer;
-mod ask;
 mod client;
 mod comparison;
 mod database;
 mod influxql;
 mod load;
 mod metricsql;
-mod question;
+mod query;
+mod read;
+mod result;
 mod server;
 mod write;
 
@@ -39,7 +41,7 @@ pub use client::Client;
 pub use comparison::Comparison;
 pub(crate) use database::Database;
 pub use load::{Lines, Load};
-pub use question::{SHAPES, Shape};
+pub use query::{Query, SHAPES, Shape};
 pub(crate) use server::Server;
 
 /// What is measured.
@@ -48,13 +50,13 @@ pub struct Options {
     pub load: Load,
     /// Rows of a write; the writes of each size take turns.
     pub batches: Vec<usize>,
-    /// Connections that write at a time.
+    /// Concurrent writing connections.
     pub clients: usize,
-    /// Questions of each shape.
+    /// Queries of each shape.
     pub questions: usize,
-    /// How long files rest once a database has settled.
+    /// How long files must be unchanged for a database to count as settled.
     pub rest: Duration,
-    /// Only figures whose name has this in it.
+    /// Only measurements whose name contains this.
     pub only: String,
 }
 
@@ -66,18 +68,17 @@ pub struct Programs<'a> {
     pub run: &'a dyn Fn(&[String]) -> Command,
 }
 
-/// Told what is going on.
+/// Receives progress, and can interrupt.
 pub struct Listener<'a> {
-    /// What is done now.
+    /// The current step.
     pub progress: &'a mut dyn FnMut(&str),
-    /// What somebody should know at the end, too.
+    /// A note to show at the end, too.
     pub note: &'a mut dyn FnMut(&str),
-    /// Set by who wants it to end early, with an error.
+    /// Set to end the benchmark early, with an error.
     pub stop: &'a AtomicBool,
 }
 
-/// Measures in a folder below `scratch`, which is gone afterwards. A database that is not installed is
-/// left out.
+/// Measures in a temporary folder below `scratch`. A database that is not installed is left out.
 ///
 /// # Errors
 /// A database does not start or refuses the rows, or `stop` was set.
@@ -103,7 +104,7 @@ pub fn run(
     }
     let mut found = write::comparisons(&written, options);
     found.retain(|comparison| comparison.figure.name.contains(&options.only));
-    found.extend(ask::measure(&mut servers, options, listener)?);
+    found.extend(read::measure(&mut servers, options, listener)?);
     Ok(found)
 }
 
@@ -114,3 +115,7 @@ fn fail(what: impl ToString) -> BenchError {
 pub(crate) fn interrupted(stop: &AtomicBool) -> Result<(), BenchError> {
     if stop.load(Ordering::Relaxed) { Err(fail("interrupted")) } else { Ok(()) }
 }
+
+#[doc(hidden)]
+#[deprecated(note = "use `Query`")]
+pub type Question = Query;

@@ -1,4 +1,4 @@
-//! One database at work: a process with a folder of its own.
+//! A running database: a process with its own folder.
 
 use std::fs::File;
 use std::net::SocketAddr;
@@ -14,14 +14,13 @@ use super::database::{Database, Request};
 use super::{Programs, fail, interrupted};
 use crate::{BenchError, disk};
 
-/// How long one may take to start.
-const START: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long one may take until its files rest.
-const SETTLE: Duration = Duration::from_secs(3600);
+/// How long one may take until its files stop changing.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// Linux counts the time of processors in hundredths of a second, whatever its own clock does.
-const TICKS: f64 = 100.0;
+/// USER_HZ: Linux reports CPU time in hundredths of a second, whatever its own tick rate.
+const TICKS_PER_SECOND: f64 = 100.0;
 
 /// A database that runs. It is killed when dropped.
 pub struct Server {
@@ -44,7 +43,7 @@ impl Server {
         Self::start_with(database, database.name(), &[], programs, scratch, clients, stop)
     }
 
-    /// The same with a folder's name and more options. It is ready once it takes something.
+    /// The same with a folder's name and more options. It is ready once it accepts a write.
     pub fn start_with(
         database: Database,
         name: &str,
@@ -66,7 +65,7 @@ impl Server {
         let address = ([127, 0, 0, 1], port).into();
         let clients = (0..clients).map(|_| Client::new(address)).collect();
         let mut server = Self { database, process, address, dir, clients };
-        let deadline = Instant::now() + START;
+        let deadline = Instant::now() + START_TIMEOUT;
         while !server.is_ready() {
             interrupted(stop)?;
             let ended = server.process.try_wait().map_err(fail)?.is_some();
@@ -74,7 +73,7 @@ impl Server {
                 let words = std::fs::read(&log).unwrap_or_default();
                 let words = String::from_utf8_lossy(&words[words.len().saturating_sub(2000)..]);
                 let name = database.name();
-                return Err(fail(format!("{name} does not start; it said: {}", words.trim())));
+                return Err(fail(format!("{name} does not start; its output: {}", words.trim())));
             }
             std::thread::sleep(Duration::from_millis(50));
         }
@@ -83,31 +82,30 @@ impl Server {
 
     fn is_ready(&mut self) -> bool {
         let database = self.database;
-        let greeted = self.get(database.greeting(), &[]).is_ok();
+        let greeted = self.get(database.health_path(), &[]).is_ok();
         greeted
             && database.preparation().is_none_or(|(path, params)| {
-                let answer = self.clients[0].post(path, &params, b"").map_err(fail);
-                answer.and_then(|answer| body_of(database, path, answer)).is_ok()
+                let result = self.clients[0].post(path, &params, b"").map_err(fail);
+                result.and_then(|result| body_of(database, path, result)).is_ok()
             })
     }
 
-    /// The number of its process.
+    /// Its pid.
     pub fn process(&self) -> u32 {
         self.process.id()
     }
 
-    /// Where it listens.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Stops it where it is, or lets it go on.
+    /// Suspends or resumes the process.
     pub fn pause(&self, stopped: bool) -> Result<(), BenchError> {
         let signal = if stopped { Signal::STOP } else { Signal::CONT };
         kill_process(Pid::from_child(&self.process), signal).map_err(fail)
     }
 
-    /// Writes batches of lines over all connections; returns once the last one is answered for.
+    /// Writes batches of lines over all connections; returns once the last one is acknowledged.
     pub fn write(&mut self, batches: &[Vec<u8>]) -> Result<(), BenchError> {
         self.post("/write", self.database.writes_to(), batches)
     }
@@ -123,8 +121,8 @@ impl Server {
         let database = self.database;
         let work = |client: &mut Client| {
             while let Some(batch) = batches.get(next.fetch_add(1, Ordering::Relaxed)) {
-                let answer = client.post(path, params, batch).map_err(fail)?;
-                body_of(database, path, answer)?;
+                let result = client.post(path, params, batch).map_err(fail)?;
+                body_of(database, path, result)?;
             }
             Ok(())
         };
@@ -136,29 +134,29 @@ impl Server {
         })
     }
 
-    /// Asks; returns the answer's bytes and how many milliseconds it took until the last one.
-    pub fn ask(&mut self, (path, params): &Request) -> Result<(f64, Vec<u8>), BenchError> {
+    /// Runs a query; returns the milliseconds until the last byte, and the response body.
+    pub fn query(&mut self, (path, params): &Request) -> Result<(f64, Vec<u8>), BenchError> {
         let start = Instant::now();
         let body = self.get(path, params)?;
         Ok((start.elapsed().as_secs_f64() * 1e3, body))
     }
 
     fn get(&mut self, path: &str, params: &[(&str, String)]) -> Result<Vec<u8>, BenchError> {
-        let answer = self.clients[0].get(path, params).map_err(fail)?;
-        body_of(self.database, path, answer)
+        let result = self.clients[0].get(path, params).map_err(fail)?;
+        body_of(self.database, path, result)
     }
 
-    /// Returns once it has put its files in order: none has come, gone or grown for `rest`.
+    /// Returns once compaction has ended: no file has appeared, vanished or grown for `rest`.
     pub fn settle(&mut self, rest: Duration, stop: &AtomicBool) -> Result<(), BenchError> {
         if self.database == Database::VictoriaMetrics {
             self.get("/internal/force_flush", &[])?;
-            // It answers at once and works on.
+            // It responds at once and merges in the background.
             self.get("/internal/force_merge", &[])?;
         }
         let (begun, mut since, mut last) = (Instant::now(), Instant::now(), Vec::new());
         while since.elapsed() < rest {
             interrupted(stop)?;
-            if begun.elapsed() > SETTLE {
+            if begun.elapsed() > SETTLE_TIMEOUT {
                 return Err(fail(format!("{} does not settle", self.database.name())));
             }
             let now = disk::files(&self.dir);
@@ -170,22 +168,20 @@ impl Server {
         Ok(())
     }
 
-    /// Bytes that its files take.
     pub fn disk_bytes(&self) -> u64 {
         disk::size(&self.dir)
     }
 
-    /// Seconds of processors that it has used.
     pub fn cpu_seconds(&self) -> Result<f64, BenchError> {
         let stat = self.proc("stat")?;
         // The name, in brackets, may hold anything.
         let fields =
             stat.rsplit(')').next().unwrap_or_default().split_whitespace().skip(11).take(2);
         let ticks: u64 = fields.filter_map(|ticks| ticks.parse::<u64>().ok()).sum();
-        Ok(ticks as f64 / TICKS)
+        Ok(ticks as f64 / TICKS_PER_SECOND)
     }
 
-    /// Its memory in MiB: now and at its highest.
+    /// Its current and peak memory in MiB.
     pub fn memory(&self) -> Result<[f64; 2], BenchError> {
         let status = self.proc("status")?;
         Ok(["VmRSS:", "VmHWM:"].map(|key| {
@@ -201,14 +197,14 @@ impl Server {
 }
 
 impl Drop for Server {
-    /// Its folder goes as well: nothing is worth a clean end.
+    /// Kills it and deletes its folder: nothing needs a clean shutdown.
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
 }
 
-/// The body of an answer that says that all went well.
+/// The body of a successful response.
 fn body_of(
     database: Database,
     path: &str,

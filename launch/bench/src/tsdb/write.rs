@@ -1,4 +1,5 @@
-//! Rows in: how fast, and what they cost until everything is in its place.
+//! The ingest benchmark: write rates, and the cost in CPU, disk and memory until the database has
+//! settled.
 
 use std::time::Instant;
 
@@ -9,20 +10,20 @@ use super::server::Server;
 use super::{Listener, Options, interrupted};
 use crate::{BenchError, median};
 
-/// Runs of each size of a write, at least.
-const RUNS: usize = 5;
+/// The minimum number of runs for each batch size.
+const MIN_RUNS: usize = 5;
 
-/// Rows that are made before they are sent, at most: about 80 MB.
-const MOST: usize = 200_000;
+/// Rows that are generated before they are sent, at most: about 80 MB.
+const MAX_ROWS_PER_RUN: usize = 200_000;
 
-/// What writing took.
+/// The cost of writing.
 pub struct Written {
     /// Rows a second of each run, by size of a write.
     rates: Vec<Vec<f64>>,
-    /// Seconds of processors from the start until it had settled.
+    /// CPU seconds from the start until it had settled.
     cpu_seconds: f64,
     disk_bytes: u64,
-    /// In MiB: once it had settled, and at its highest.
+    /// In MiB: once it had settled, and at its peak.
     memory: [f64; 2],
 }
 
@@ -43,7 +44,7 @@ pub fn measure(
         interrupted(listener.stop)?;
         let begun = rows - lines.left();
         (listener.progress)(&format!("{name}: {begun} of {rows} rows"));
-        // Made first: what it takes is not the database's.
+        // Generate first, so that it does not count as the database's time.
         let batches = cut(&mut lines, run, options.batches[size], options.clients);
         let count = rows - lines.left() - begun;
         let start = Instant::now();
@@ -60,11 +61,11 @@ pub fn measure(
     })
 }
 
-/// So many that there are enough runs, and enough writes in each.
+/// Rows per run, chosen so that there are enough runs and enough writes in each.
 fn rows_of_a_run(rows: usize, options: &Options) -> usize {
     let largest = options.batches.iter().max().copied().unwrap_or(1);
-    let enough = (2 * options.clients * largest).min(MOST);
-    let run = (rows / (RUNS * options.batches.len())).clamp(enough, MOST);
+    let enough = (2 * options.clients * largest).min(MAX_ROWS_PER_RUN);
+    let run = (rows / (MIN_RUNS * options.batches.len())).clamp(enough, MAX_ROWS_PER_RUN);
     // The last run is as long as the others.
     rows.div_ceil(rows.div_ceil(run))
 }
@@ -81,7 +82,7 @@ fn cut(lines: &mut Lines, rows: usize, size: usize, clients: usize) -> Vec<Vec<u
     batches.filter(|batch| !batch.is_empty()).collect()
 }
 
-/// Name, unit, and how it is told.
+/// Name, unit, and how to read it.
 type Quantity<'a> = (&'a str, &'static str, &'a dyn Fn(&Written) -> f64);
 
 /// The databases side by side, Tidewire first.

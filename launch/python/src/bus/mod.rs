@@ -10,11 +10,11 @@ use serde_json::json;
 use tidewire_bus::{Backend, RawTopic, TopicFollower, why};
 use tidewire_qos::Profile;
 
-use self::policies::Wishes;
+use self::policies::QosOverrides;
 pub use self::reader::Reader;
 pub use self::writer::Writer;
 use crate::error::{BusError, Raise, TypesError};
-use crate::own::Own;
+use crate::fork_safe::ForkSafe;
 use crate::sample::Type;
 use crate::wait;
 
@@ -25,7 +25,7 @@ pub fn selects(pattern: &str, topic: &str) -> bool {
 }
 
 #[pyclass(frozen, module = "tidewire._native")]
-pub struct Participant(Own<Member>);
+pub struct Participant(ForkSafe<Member>);
 
 struct Member {
     followers: Mutex<Vec<TopicFollower>>,
@@ -54,21 +54,22 @@ impl Participant {
             let profile = qos.map(tidewire_qos::load).transpose()?;
             Ok(Member { followers: Mutex::default(), bus, profile })
         };
-        Ok(Self(Own::new("participant", py.detach(join).raise::<BusError>()?)))
+        Ok(Self(ForkSafe::new("participant", py.detach(join).raise::<BusError>()?)))
     }
 
-    /// Name, type, and how many write and read each, as JSON.
+    /// Each topic's name, type and numbers of writers and readers, as JSON.
     fn topics(&self) -> PyResult<String> {
         let topics = self.0.get()?.bus.topics().into_iter();
-        let told =
+        let topics_json =
             topics.map(|it| json!([it.name, it.type_name, it.writers.len(), it.readers.len()]));
-        Ok(told.collect::<serde_json::Value>().to_string())
+        Ok(topics_json.collect::<serde_json::Value>().to_string())
     }
 
-    /// The descriptor that somebody has announced for a topic, as JSON. It waits only briefly: ask again.
+    /// The descriptor that another participant has announced for a topic, as JSON. It waits only
+    /// briefly, so the caller retries.
     fn announced(&self, py: Python<'_>, topic: &str) -> PyResult<String> {
         let member = self.0.get()?;
-        let ty = py.detach(|| member.bus.discovered_type(topic, wait::MOMENT / 2));
+        let ty = py.detach(|| member.bus.discovered_type(topic, wait::SIGNAL_CHECK_INTERVAL / 2));
         serde_json::to_string(&*ty.raise::<TypesError>()?).raise::<TypesError>()
     }
 
@@ -76,7 +77,7 @@ impl Participant {
         Ok(self.0.get()?.bus.reads_types())
     }
 
-    /// What keeps our endpoints on a topic from those of others, each with its remedy.
+    /// The mismatches between our endpoints on a topic and others', each with its remedy.
     fn mismatches(&self, topic: &str) -> PyResult<Vec<String>> {
         let topics = self.0.get()?.bus.topics();
         let pairs = topics.iter().filter(|it| it.name == topic).flat_map(why::pairs);
@@ -84,7 +85,7 @@ impl Participant {
         Ok(reasons.map(|reason| format!("{reason}; {}", reason.remedy())).collect())
     }
 
-    /// Has new writers of these topics wait until we read them.
+    /// Makes new writers of these topics wait until we read them.
     fn follow(&self, take: Vec<String>, leave: Vec<String>) -> PyResult<()> {
         let member = self.0.get()?;
         let follower = member.bus.follow_topics(&take, &leave).raise::<BusError>()?;
@@ -106,7 +107,7 @@ impl Participant {
         only: Option<&str>,
     ) -> PyResult<Reader> {
         let (member, own) = (self.0.get()?, ty.get());
-        let qos = Wishes::parse(wishes)?.of_reader(member.profile.as_ref(), topic)?;
+        let qos = QosOverrides::parse(wishes)?.of_reader(member.profile.as_ref(), topic)?;
         let raw = RawTopic::new(topic, &own.handle.name, own.keys.is_some());
         let made = py.detach(|| match only {
             Some(only) => member.bus.raw_reader_filtered(&raw, &own.handle, &qos, only, &[]),
@@ -117,7 +118,8 @@ impl Participant {
 
     fn writer(&self, py: Python<'_>, topic: &str, ty: Py<Type>, wishes: &str) -> PyResult<Writer> {
         let (member, own) = (self.0.get()?, ty.get());
-        let qos = Wishes::parse(wishes)?.of_writer(member.profile.as_ref(), topic, &own.handle)?;
+        let qos =
+            QosOverrides::parse(wishes)?.of_writer(member.profile.as_ref(), topic, &own.handle)?;
         let raw = RawTopic::new(topic, &own.handle.name, own.keys.is_some());
         let made = py.detach(|| member.bus.raw_writer_of(&raw, &own.handle, &qos));
         Ok(Writer::new(made.raise::<BusError>()?, ty))

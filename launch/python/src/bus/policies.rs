@@ -1,4 +1,4 @@
-//! The QoS of an endpoint: a profile or what is usual, and on top of that what its keywords say.
+//! The QoS of an endpoint: a profile or the defaults, overridden by keyword arguments.
 
 use pyo3::prelude::*;
 use tidewire_idl::{Definition, Extensibility, TypeDescriptor};
@@ -8,7 +8,7 @@ use tidewire_qos::{Durability, History, Profile, Qos, Reliability};
 use crate::error::{BusError, Raise};
 
 #[derive(serde::Deserialize)]
-pub struct Wishes {
+pub struct QosOverrides {
     qos: Option<String>,
     reliable: Option<bool>,
     durable: Option<bool>,
@@ -16,13 +16,13 @@ pub struct Wishes {
     partition: Option<Vec<String>>,
 }
 
-impl Wishes {
+impl QosOverrides {
     pub fn parse(json: &str) -> PyResult<Self> {
         serde_json::from_str(json).raise::<BusError>()
     }
 
-    /// Unless it is told, a reader is BEST_EFFORT: one that is forgotten in a notebook must not stop a plant. It is
-    /// KEEP_ALL, under which all that it has no room for counts as lost.
+    /// A reader is BEST_EFFORT by default: one that is forgotten in a notebook must not block a
+    /// plant. It is KEEP_ALL, so that samples beyond its capacity count as lost.
     pub fn of_reader(self, profile: Option<&Profile>, topic: &str) -> PyResult<Qos> {
         let usual = match self.reliable.or(self.durable) {
             Some(true) => Qos::reliable(),
@@ -38,7 +38,8 @@ impl Wishes {
         ty: &TypeDescriptor,
     ) -> PyResult<Qos> {
         let usual = if self.durable == Some(true) { Qos::event() } else { Qos::reliable() };
-        // Readers of other vendors take nothing else of types that may grow or lack members.
+        // Other vendors' readers accept only XCDR2 for types that are extensible or have optional
+        // members.
         let representation = if ty.types.values().any(varies) { Xcdr2 } else { Xcdr1 };
         self.apply(profile, usual, |profile| profile.writer_qos(topic), &[representation])
     }

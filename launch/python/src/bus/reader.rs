@@ -1,4 +1,4 @@
-//! Taking objects: at once, after waiting, or for an event loop.
+//! Takes samples as objects: at once, blocking, or from an event loop.
 
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::pin::Pin;
@@ -13,7 +13,7 @@ use rustix::event::{EventfdFlags, eventfd};
 use tidewire_bus::{InstanceState, RawReader, ReadError};
 
 use crate::error::{BusError, Raise, SampleError};
-use crate::own::Own;
+use crate::fork_safe::ForkSafe;
 use crate::sample::{Lender, Sample, Type};
 use crate::wait;
 
@@ -21,41 +21,42 @@ type Next = Pin<Box<dyn Future<Output = Result<tidewire_bus::Sample, ReadError>>
 
 #[pyclass(frozen, module = "tidewire._native")]
 pub struct Reader {
-    raw: Own<RawReader>,
-    /// What an event loop waits for, which rings the bell.
-    next: Own<Mutex<Option<Next>>>,
-    bell: Arc<Bell>,
+    raw: ForkSafe<RawReader>,
+    /// The pending read of an event loop; its waker signals the eventfd.
+    next: ForkSafe<Mutex<Option<Next>>>,
+    event_fd: Arc<EventFd>,
     ty: Py<Type>,
     topic: Py<PyAny>,
     lender: Lender,
     undecodable: AtomicU64,
 }
 
-/// A file that becomes readable: no thread of ours ever needs the interpreter's lock.
-struct Bell(OwnedFd);
+/// An eventfd that wakes the event loop, so that no thread of ours needs the GIL.
+struct EventFd(OwnedFd);
 
-impl Wake for Bell {
+impl Wake for EventFd {
     fn wake(self: Arc<Self>) {
-        // It fails only when it has rung very often already.
+        // It fails only if the counter is full, and then it is readable anyway.
         let _ = rustix::io::write(&self.0, &1u64.to_ne_bytes());
     }
 }
 
 impl Reader {
     pub fn new(py: Python<'_>, raw: RawReader, ty: Py<Type>) -> PyResult<Self> {
-        let bell = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK);
+        let event_fd = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK);
         Ok(Self {
             topic: PyString::new(py, raw.topic()).into_any().unbind(),
-            raw: Own::new("reader", raw),
-            next: Own::new("reader", Mutex::default()),
-            bell: Bell(bell.raise::<BusError>()?).into(),
+            raw: ForkSafe::new("reader", raw),
+            next: ForkSafe::new("reader", Mutex::default()),
+            event_fd: EventFd(event_fd.raise::<BusError>()?).into(),
             ty,
             lender: Lender::default(),
             undecodable: AtomicU64::new(0),
         })
     }
 
-    /// The first sample with data that `next` gives. One that is not of the type is counted, and the first of those is told.
+    /// The first sample with data that `next` gives. Undecodable samples are counted, and the first
+    /// one causes a warning.
     fn first(
         &self,
         py: Python<'_>,
@@ -74,11 +75,11 @@ impl Reader {
                 Err(error) if self.undecodable.fetch_add(1, Ordering::Relaxed) == 0 => {
                     let (topic, ty, error) =
                         (&self.topic, &self.ty.get().handle.name, error.value(py));
-                    let told = format!(
+                    let warning = format!(
                         "a sample of `{topic}` is no {ty} as it is known here: {error}. Use the writer's IDL; such samples are \
                          left out, and `reader.undecodable` counts them"
                     );
-                    py.import("tidewire._errors")?.call_method1("note", (told,))?;
+                    py.import("tidewire._errors")?.call_method1("note", (warning,))?;
                 }
                 Err(_) => py.check_signals()?,
             }
@@ -89,12 +90,12 @@ impl Reader {
 
 #[pymethods]
 impl Reader {
-    /// The next sample, if one comes within so many seconds.
+    /// The next sample, if one arrives within `timeout` seconds.
     fn take(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<Option<Sample>> {
         let begun = std::time::Instant::now();
         self.first(py, || match self.raw.get()?.take().raise::<BusError>()? {
             None if timeout != Some(0.0) => {
-                // What is no timeout stays what it is, and is refused.
+                // An invalid timeout is passed on unchanged, and refused there.
                 let spent = |all: f64| begun.elapsed().as_secs_f64().min(all.max(0.0));
                 wait::until(py, timeout.map(|all| all - spent(all)), |moment| {
                     self.raw.get()?.recv_timeout(moment).raise::<BusError>()
@@ -112,7 +113,7 @@ impl Reader {
                 return Ok(Some(taken));
             }
             let mut future: Next = Box::pin(async move { raw.recv().await });
-            let waker = Waker::from(self.bell.clone());
+            let waker = Waker::from(self.event_fd.clone());
             match future.as_mut().poll(&mut Context::from_waker(&waker)) {
                 Poll::Ready(taken) => taken.map(Some).raise::<BusError>(),
                 Poll::Pending => {
@@ -124,7 +125,7 @@ impl Reader {
     }
 
     fn fileno(&self) -> i32 {
-        self.bell.0.as_raw_fd()
+        self.event_fd.0.as_raw_fd()
     }
 
     fn matched(&self) -> PyResult<usize> {
@@ -146,6 +147,6 @@ impl Reader {
     fn close(&self, py: Python<'_>) {
         self.next.end(py);
         self.raw.end(py);
-        self.bell.wake_by_ref();
+        self.event_fd.wake_by_ref();
     }
 }

@@ -5,13 +5,13 @@ use tidewire_bus::{RawWriter, WriteError, now_ns};
 use tidewire_idl::Encoding;
 
 use crate::error::{BusError, Raise, SampleError, Timeout};
-use crate::own::Own;
+use crate::fork_safe::ForkSafe;
 use crate::sample::Type;
 use crate::wait;
 
 #[pyclass(frozen, module = "tidewire._native")]
 pub struct Writer {
-    raw: Own<RawWriter>,
+    raw: ForkSafe<RawWriter>,
     ty: Py<Type>,
     encoding: Encoding,
 }
@@ -19,7 +19,7 @@ pub struct Writer {
 impl Writer {
     pub fn new(raw: RawWriter, ty: Py<Type>) -> Self {
         let encoding = tidewire::embed::encoding(raw.qos());
-        Self { raw: Own::new("writer", raw), ty, encoding }
+        Self { raw: ForkSafe::new("writer", raw), ty, encoding }
     }
 }
 
@@ -56,7 +56,7 @@ impl Writer {
         py.detach(|| Ok(self.raw.get()?.matched_readers()))
     }
 
-    /// Samples that were written, and those of them that nobody read.
+    /// Samples written, and those of them that no reader received.
     fn counts(&self) -> PyResult<(u64, u64)> {
         self.raw.get().map(|raw| (raw.written(), raw.unread()))
     }
@@ -71,7 +71,7 @@ impl Writer {
         Ok(wait::until(py, timeout, attempt)?.is_some())
     }
 
-    /// Whether readers on other hosts have acknowledged everything within so many seconds.
+    /// Whether readers on other hosts have acknowledged everything within `timeout` seconds.
     fn await_acknowledgments(&self, py: Python<'_>, timeout: f64) -> PyResult<bool> {
         let attempt = |moment| Ok(self.raw.get()?.wait_for_acknowledgments(moment).then_some(()));
         Ok(wait::until(py, Some(timeout), attempt)?.is_some())

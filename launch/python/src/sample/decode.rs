@@ -1,4 +1,4 @@
-//! From a value to an object.
+//! Converts a value to a Python object.
 
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;

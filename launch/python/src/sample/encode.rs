@@ -1,4 +1,4 @@
-//! From an object to a value.
+//! Converts a Python object to a value.
 
 use pyo3::exceptions::{PyException, PyTypeError, PyValueError};
 use pyo3::prelude::*;
@@ -9,19 +9,19 @@ use tidewire_idl::Value;
 use super::shape::{Aggregate, Field, Numbers, Shape};
 use crate::error::SampleError;
 
-/// What is wrong, and in which member.
-pub struct Misfit {
+/// A conversion error, and the member that caused it.
+pub struct EncodeError {
     error: PyErr,
     place: String,
 }
 
-impl From<PyErr> for Misfit {
+impl From<PyErr> for EncodeError {
     fn from(error: PyErr) -> Self {
         Self { error, place: String::new() }
     }
 }
 
-impl Misfit {
+impl EncodeError {
     fn within(self, part: &str) -> Self {
         Self { place: format!("{part}{}", self.place), ..self }
     }
@@ -34,12 +34,12 @@ impl Misfit {
     }
 }
 
-fn wanted(what: &str, found: &Bound<'_, PyAny>) -> Misfit {
+fn wanted(what: &str, found: &Bound<'_, PyAny>) -> EncodeError {
     let name = found.get_type().name().map(|name| name.to_string()).unwrap_or_default();
     PyTypeError::new_err(format!("it takes {what}, not {name}")).into()
 }
 
-pub fn value(shape: &Shape, it: &Bound<'_, PyAny>) -> Result<Value, Misfit> {
+pub fn value(shape: &Shape, it: &Bound<'_, PyAny>) -> Result<Value, EncodeError> {
     match shape {
         Shape::Bool => it.extract().map(Value::Bool).map_err(|_| wanted("True or False", it)),
         Shape::Float => it.extract().map(Value::F64).map_err(|_| wanted("a number", it)),
@@ -50,7 +50,7 @@ pub fn value(shape: &Shape, it: &Bound<'_, PyAny>) -> Result<Value, Misfit> {
         Shape::Text => Err(wanted("a str", it)),
         Shape::Int | Shape::Named(_) => {
             let number = it.extract().map(Value::I64).or_else(|_| it.extract().map(Value::U64));
-            number.map_err(|_| wanted("a whole number of 64 bits at most", it))
+            number.map_err(|_| wanted("an integer of 64 bits at most", it))
         }
         Shape::Numbers(numbers) => Ok(Value::Bytes(packed(numbers, it)?)),
         Shape::List(element) => {
@@ -60,21 +60,27 @@ pub fn value(shape: &Shape, it: &Bound<'_, PyAny>) -> Result<Value, Misfit> {
                 .filter(|_| matches!(**element, Shape::Char) || !it.is_instance_of::<PyString>());
             let items = items.ok_or_else(|| wanted("a list", it))?.enumerate();
             let item = |(at, item): (usize, PyResult<_>)| {
-                value(element, &item?).map_err(|misfit| misfit.within(&format!("[{at}]")))
+                value(element, &item?)
+                    .map_err(|encode_error| encode_error.within(&format!("[{at}]")))
             };
             Ok(Value::Sequence(items.map(item).collect::<Result<_, _>>()?))
         }
         Shape::Struct(aggregate) => {
             let it = object(aggregate, it)?;
             let member = |field: &Field| Ok((field.name.clone(), member(field, &it)?));
-            Ok(Value::Struct(aggregate.fields.iter().map(member).collect::<Result<_, Misfit>>()?))
+            Ok(Value::Struct(
+                aggregate.fields.iter().map(member).collect::<Result<_, EncodeError>>()?,
+            ))
         }
         Shape::Union(aggregate) => union(aggregate, &object(aggregate, it)?),
     }
 }
 
 /// A dict stands for an object, and so does another object with the same attributes, such as a message of rclpy.
-fn object<'py>(aggregate: &Aggregate, it: &Bound<'py, PyAny>) -> Result<Bound<'py, PyAny>, Misfit> {
+fn object<'py>(
+    aggregate: &Aggregate,
+    it: &Bound<'py, PyAny>,
+) -> Result<Bound<'py, PyAny>, EncodeError> {
     let class = aggregate.class.bind(it.py());
     if let Ok(members) = it.cast::<PyDict>() {
         return Ok(class.call((), Some(members))?);
@@ -86,15 +92,16 @@ fn object<'py>(aggregate: &Aggregate, it: &Bound<'py, PyAny>) -> Result<Bound<'p
     Err(wanted(&format!("a {} or a dict", class.getattr("__name__")?), it))
 }
 
-fn member(field: &Field, of: &Bound<'_, PyAny>) -> Result<Value, Misfit> {
+fn member(field: &Field, of: &Bound<'_, PyAny>) -> Result<Value, EncodeError> {
     let it = of.getattr(&field.attribute)?;
     if field.optional && it.is_none() {
         return Ok(Value::Null);
     }
-    value(&field.shape, &it).map_err(|misfit| misfit.within(&format!(".{}", field.attribute)))
+    value(&field.shape, &it)
+        .map_err(|encode_error| encode_error.within(&format!(".{}", field.attribute)))
 }
 
-fn union(aggregate: &Aggregate, it: &Bound<'_, PyAny>) -> Result<Value, Misfit> {
+fn union(aggregate: &Aggregate, it: &Bound<'_, PyAny>) -> Result<Value, EncodeError> {
     let (first, cases) = (&aggregate.fields[0], &aggregate.fields[1..]);
     let mut chosen: Option<(&Field, Value)> = None;
     for case in cases {
@@ -119,7 +126,7 @@ fn union(aggregate: &Aggregate, it: &Bound<'_, PyAny>) -> Result<Value, Misfit> 
     Ok(Value::Union { discriminator: discriminator.into(), member })
 }
 
-/// The numbers one after the other, little endian.
+/// The numbers as contiguous little-endian bytes.
 fn packed(numbers: &Numbers, it: &Bound<'_, PyAny>) -> PyResult<Vec<u8>> {
     static PACK: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
     let bytes = match it.cast::<PyBytes>() {

@@ -1,4 +1,4 @@
-//! Arrays that lie in the payload they came in, which may be the writer's shared memory.
+//! Zero-copy arrays that point into a payload, which may be the writer's shared memory.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -9,22 +9,22 @@ use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyBytes, PyDict, PyTuple};
 
 use super::shape::Numbers;
-use crate::own::Own;
+use crate::fork_safe::ForkSafe;
 
-/// Arrays of up to so many bytes are copies: that is faster, and they keep no sample.
-const SMALL: usize = 4096;
+/// Arrays up to this size are copied: that is faster, and pins no sample.
+const MAX_COPIED_BYTES: usize = 4096;
 
-/// Samples of a reader that arrays may keep. A RELIABLE writer of large ones has 32 places, and would wait for ever for a program
-/// that collects them in a list.
-const LOANS: usize = 8;
+/// Samples of a reader that arrays may pin. A RELIABLE writer of large samples has 32 slots, and
+/// would block for ever on a program that collects them in a list.
+const MAX_LOANS: usize = 8;
 
-/// Counts the samples of a reader that arrays keep.
+/// Counts the samples of a reader that arrays pin.
 #[derive(Default)]
 pub struct Lender(Arc<()>);
 
 impl Lender {
     pub fn lend(&self, bytes: Bytes) -> Payload<'_> {
-        Payload { bytes, lender: self, kept: None }
+        Payload { bytes, lender: self, pinned: None }
     }
 
     pub fn loans(&self) -> usize {
@@ -35,14 +35,14 @@ impl Lender {
 pub struct Payload<'a> {
     bytes: Bytes,
     lender: &'a Lender,
-    kept: Option<Arc<Kept>>,
+    pinned: Option<Arc<Pinned>>,
 }
 
-/// A payload, and its count.
-type Kept = Own<(Bytes, Arc<()>)>;
+/// A payload, and its share of the loan count.
+type Pinned = ForkSafe<(Bytes, Arc<()>)>;
 
 impl Payload<'_> {
-    /// An array that cannot be changed, of the numbers at a place.
+    /// A read-only array of the numbers at an offset.
     pub fn array<'py>(
         &mut self,
         py: Python<'py>,
@@ -54,11 +54,12 @@ impl Payload<'_> {
         // RTPS 2.5, 10.2: the last bit of the encapsulation's name is set for little endian.
         let is_big = self.bytes[1] & 1 == 0;
         let part = &self.bytes[place];
-        let may_keep = self.kept.is_some() || self.lender.loans() < LOANS;
-        let array = if part.len() > SMALL && may_keep {
-            let keep = || Own::new("array", (self.bytes.clone(), self.lender.0.clone())).into();
+        let may_keep = self.pinned.is_some() || self.lender.loans() < MAX_LOANS;
+        let array = if part.len() > MAX_COPIED_BYTES && may_keep {
+            let keep =
+                || ForkSafe::new("array", (self.bytes.clone(), self.lender.0.clone())).into();
             let loan = Loan {
-                _kept: self.kept.get_or_insert_with(keep).clone(),
+                _pinned: self.pinned.get_or_insert_with(keep).clone(),
                 address: part.as_ptr() as usize,
                 count: part.len() / numbers.size,
                 code: (if is_big { '>' } else { '<' }, numbers.code),
@@ -78,7 +79,7 @@ impl Payload<'_> {
 /// The base of an array: the sample goes back to its writer when the last view of it is gone.
 #[pyclass(frozen, module = "tidewire._native")]
 struct Loan {
-    _kept: Arc<Kept>,
+    _pinned: Arc<Pinned>,
     address: usize,
     count: usize,
     code: (char, &'static str),
@@ -89,11 +90,11 @@ impl Loan {
     /// The buffer protocol is not in the stable ABI of Python 3.10.
     #[getter]
     fn __array_interface__<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {
-        let told = PyDict::new(py);
-        told.set_item("version", 3)?;
-        told.set_item("shape", (self.count,))?;
-        told.set_item("typestr", format!("{}{}", self.code.0, self.code.1))?;
-        told.set_item("data", (self.address, true))?;
-        Ok(told)
+        let interface = PyDict::new(py);
+        interface.set_item("version", 3)?;
+        interface.set_item("shape", (self.count,))?;
+        interface.set_item("typestr", format!("{}{}", self.code.0, self.code.1))?;
+        interface.set_item("data", (self.address, true))?;
+        Ok(interface)
     }
 }

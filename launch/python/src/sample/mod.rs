@@ -1,4 +1,5 @@
-//! Samples as Python objects. `tidewire._classes` makes a dataclass of each type; `shape` says where its members lie.
+//! Samples as Python objects. `tidewire._classes` makes a dataclass of each type; `shape` maps its
+//! members.
 
 mod decode;
 mod encode;
@@ -32,7 +33,7 @@ pub fn describe(
     py.detach(load).raise::<TypesError>()
 }
 
-/// A type, and the way between its payloads and its objects.
+/// A type, and the conversion between its payloads and its objects.
 #[pyclass(frozen, module = "tidewire._native")]
 pub struct Type {
     pub handle: TypeHandle,
@@ -42,7 +43,7 @@ pub struct Type {
 }
 
 impl Type {
-    /// `payload` keeps what large arrays of the object lie in.
+    /// Decodes a payload. Large arrays of the object point into `payload`.
     pub fn object<'py>(
         &self,
         py: Python<'py>,
@@ -88,7 +89,7 @@ impl Type {
     }
 }
 
-/// What a reader has taken: `data`, and who wrote it when.
+/// A sample taken by a reader: `data`, and its writer and timestamps.
 #[pyclass(frozen, generic, module = "tidewire")]
 pub struct Sample {
     /// An object of the topic's type.
@@ -114,14 +115,14 @@ impl Sample {
         self.info.reception_time
     }
 
-    /// The collection point: the text in the member `point`, or else the name of the writer's participant.
+    /// The collection point: the member `point`, or else the name of the writer's participant.
     #[getter]
     fn point(&self, py: Python<'_>) -> String {
         let own = || self.data.bind(py).getattr("point")?.extract::<String>();
         own().unwrap_or_else(|_| self.info.point.to_string())
     }
 
-    /// The writer's own count, from 1.
+    /// The writer's sequence number, from 1.
     #[getter]
     fn sequence(&self) -> u64 {
         self.info.sequence

@@ -1,4 +1,4 @@
-//! What each part of a type is in Python.
+//! The Python representation of each part of a type.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ pub enum Shape {
 }
 
 pub struct Numbers {
-    /// As numpy says it, without the byte order: `f4`.
+    /// The numpy type code, without the byte order: `f4`.
     pub code: &'static str,
     pub size: usize,
     /// None for a sequence.

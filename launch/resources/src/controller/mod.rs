@@ -1,4 +1,5 @@
-//! Decides who gives way. It makes one move at a time, and takes the last one back first.
+//! The overload controller: decides which nodes are throttled. It makes one move at a time, and
+//! reverts the last one first.
 
 #[cfg(test)]
 mod tests;
@@ -9,25 +10,24 @@ use tidewire_graph::Class;
 use crate::setting::Setting;
 use crate::{Load, Move, NodeReading, Reading, time};
 
-/// A node of the class record that is further behind is in trouble, ms.
-const BEHIND_MS: f64 = 100.0;
+/// A node of the class record that lags more than this is overloaded.
+const MAX_LAG_MS: f64 = 100.0;
 
-/// Readings in a row that tell of trouble before a move is made: a node's start is none.
-const SURE: u32 = 2;
+/// Consecutive overloaded readings before a move is made, so that a node's start-up causes none.
+const OVERLOAD_READINGS: u32 = 2;
 
-/// Calm readings before a move is taken back: at first, and at most.
-const CALM: u32 = 5;
-const MOST_CALM: u32 = 160;
+/// Calm readings before a move is reverted: initially, and at most.
+const MIN_CALM_READINGS: u32 = 5;
+const MAX_CALM_READINGS: u32 = 160;
 
-/// Readings in which spinning has to help.
-const TRIAL: u32 = 4;
+/// Readings within which spinning must help.
+const SPIN_TRIAL_READINGS: u32 = 4;
 
-/// The moves that are to hold from now on.
+/// The moves that apply from now on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Decision {
     /// Oldest first.
     pub moves: Vec<Move>,
-    /// For people.
     pub reason: String,
 }
 
@@ -47,13 +47,11 @@ pub struct Decision {
 /// ```
 #[derive(Debug)]
 pub struct Controller {
-    troubled: u32,
+    overloaded: u32,
     calm: u32,
-    /// Calm readings that it waits for. Twice as many after it has taken a move back too soon.
-    patience: u32,
-    /// Readings since it took one back.
-    since_back: Option<u32>,
-    /// Readings since it has made the last one.
+    /// Calm readings required before a revert. Doubles after a revert that came too soon.
+    calm_needed: u32,
+    since_revert: Option<u32>,
     since_move: u32,
     /// Nodes that spinning has not helped.
     spun: Vec<String>,
@@ -62,10 +60,10 @@ pub struct Controller {
 impl Default for Controller {
     fn default() -> Self {
         Self {
-            troubled: 0,
+            overloaded: 0,
             calm: 0,
-            patience: CALM,
-            since_back: None,
+            calm_needed: MIN_CALM_READINGS,
+            since_revert: None,
             since_move: 0,
             spun: Vec::new(),
         }
@@ -76,43 +74,43 @@ impl Controller {
     /// What to change, if anything.
     pub fn decide(&mut self, reading: &Reading) -> Option<Decision> {
         self.since_move = self.since_move.saturating_add(1);
-        self.since_back = self.since_back.map(|count| count.saturating_add(1));
-        if self.since_back == Some(4 * MOST_CALM) {
-            (self.patience, self.spun) = (CALM, Vec::new());
+        self.since_revert = self.since_revert.map(|count| count.saturating_add(1));
+        if self.since_revert == Some(4 * MAX_CALM_READINGS) {
+            (self.calm_needed, self.spun) = (MIN_CALM_READINGS, Vec::new());
         }
-        let (short, suffering) = (shortage(&reading.load), sufferer(reading));
+        let (short, suffering) = (shortage(&reading.load), overloaded_node(reading));
         if let Some(decision) = self.stop_spinning(reading) {
             return Some(decision);
         }
         if short.is_none() && suffering.is_none() {
-            self.troubled = 0;
-            return self.take_back(reading);
+            self.overloaded = 0;
+            return self.revert(reading);
         }
-        (self.troubled, self.calm) = (self.troubled.saturating_add(1), 0);
-        if self.troubled < SURE {
+        (self.overloaded, self.calm) = (self.overloaded.saturating_add(1), 0);
+        if self.overloaded < OVERLOAD_READINGS {
             return None;
         }
         let mut open = self.remedies(reading, short.is_some(), suffering.as_ref().map(|it| it.0));
         open.retain(|it| has_effect(it, reading));
         let moves = [&reading.moves[..], &[open.into_iter().next()?]].concat();
-        if self.since_back.take().is_some_and(|count| count <= 2 * CALM) {
-            self.patience = (2 * self.patience).min(MOST_CALM);
+        if self.since_revert.take().is_some_and(|count| count <= 2 * MIN_CALM_READINGS) {
+            self.calm_needed = (2 * self.calm_needed).min(MAX_CALM_READINGS);
         }
         self.since_move = 0;
         let reasons: Vec<String> = suffering.map(|it| it.1).into_iter().chain(short).collect();
         Some(Decision { moves, reason: reasons.join("; ") })
     }
 
-    /// What may help, in the order in which it is tried.
+    /// The candidate moves, in the order in which they are tried.
     fn remedies(
         &self,
         reading: &Reading,
         is_short: bool,
-        sufferer: Option<&NodeReading>,
+        overloaded_node: Option<&NodeReading>,
     ) -> Vec<Move> {
         let mut moves =
             if is_short { vec![Move::Sleep, Move::Seen, Move::Computed] } else { Vec::new() };
-        let Some(node) = sufferer else { return moves };
+        let Some(node) = overloaded_node else { return moves };
         if node.waited > 0.02 {
             moves.push(Move::Favour(node.name.clone()));
         }
@@ -120,21 +118,21 @@ impl Controller {
         if is_short || is_behind(node) && (is_disk_busy || node.demand.knobs.commit_ms.is_some()) {
             moves.push(Move::Kept);
         }
-        // One processor for it, and half of one to spare.
+        // Spinning needs one CPU, and half of one to spare.
         if misses(node) && reading.load.free >= 1.5 && !self.spun.contains(&node.name) {
             moves.push(Move::Spin(node.name.clone()));
         }
         moves
     }
 
-    /// Spinning ends when the processor is needed, or when it has not helped.
+    /// Spinning ends when its CPU is needed, or when it has not helped.
     fn stop_spinning(&mut self, reading: &Reading) -> Option<Decision> {
         reading.moves.iter().enumerate().find_map(|(at, it)| {
             let Move::Spin(name) = it else { return None };
             let node = reading.nodes.iter().find(|node| node.name == *name);
             let reason = if reading.load.free < 0.25 {
-                "no processor is left for spinning".to_owned()
-            } else if self.since_move == TRIAL && node.is_none_or(misses) {
+                "no CPU is left for spinning".to_owned()
+            } else if self.since_move == SPIN_TRIAL_READINGS && node.is_none_or(misses) {
                 self.spun.push(name.clone());
                 format!("spinning has not helped {name}")
             } else {
@@ -146,14 +144,14 @@ impl Controller {
         })
     }
 
-    fn take_back(&mut self, reading: &Reading) -> Option<Decision> {
-        // Between short and free nothing moves.
+    fn revert(&mut self, reading: &Reading) -> Option<Decision> {
+        // Hysteresis: between overloaded and idle nothing changes.
         self.calm = if reading.load.free >= 0.25 { self.calm.saturating_add(1) } else { 0 };
-        let (_, rest) = reading.moves.split_last().filter(|_| self.calm >= self.patience)?;
-        // The next one follows soon.
-        (self.calm, self.since_back) = (self.patience - SURE, Some(0));
+        let (_, rest) = reading.moves.split_last().filter(|_| self.calm >= self.calm_needed)?;
+        // The next revert follows soon.
+        (self.calm, self.since_revert) = (self.calm_needed - OVERLOAD_READINGS, Some(0));
         let Load { free, processors, .. } = reading.load;
-        let reason = format!("all keep up, and {free:.1} of {processors} processors are free");
+        let reason = format!("all keep up, and {free:.1} of {processors} CPUs are free");
         Some(Decision { moves: rest.to_vec(), reason })
     }
 }
@@ -162,26 +160,26 @@ fn has_effect(one: &Move, reading: &Reading) -> bool {
     let more = [&reading.moves[..], std::slice::from_ref(one)].concat();
     let of =
         |node: &NodeReading, moves| Setting::of(&node.name, &node.demand, moves, reading.weighs);
-    one.times(&reading.moves) < one.most()
+    one.times(&reading.moves) < one.max_times()
         && reading.nodes.iter().any(|node| of(node, &more) != of(node, &reading.moves))
 }
 
-/// Why there are not processors enough, if so.
+/// Describes the CPU shortage, if there is one.
 fn shortage(load: &Load) -> Option<String> {
     if load.free >= 0.1 {
         return None;
     }
     match load.cpu_pressure {
         Some(share) => (share > 0.2).then(|| {
-            format!("no processor is free, and threads wait {:.0} % of the time", share * 100.0)
+            format!("no CPU is free, and threads wait {:.0} % of the time", share * 100.0)
         }),
         None => (f64::from(load.runnable) > load.processors)
-            .then(|| format!("{} threads want {} processors", load.runnable, load.processors)),
+            .then(|| format!("{} threads want {} CPUs", load.runnable, load.processors)),
     }
 }
 
-/// The most urgent node that does not keep up, and how that shows.
-fn sufferer(reading: &Reading) -> Option<(&NodeReading, String)> {
+/// The most urgent node that does not keep up, and its symptom.
+fn overloaded_node(reading: &Reading) -> Option<(&NodeReading, String)> {
     let all = reading.nodes.iter().filter(|node| misses(node) || is_behind(node));
     let node = all.min_by_key(|node| node.demand.resources.class.unwrap_or(Class::View))?;
     let how = match (node.late_ns, node.demand.resources.deadline) {
@@ -201,10 +199,11 @@ fn misses(node: &NodeReading) -> bool {
 
 fn is_behind(node: &NodeReading) -> bool {
     node.demand.resources.class.is_some_and(|class| class <= Class::Record)
-        && behind_ms(node) > BEHIND_MS
+        && behind_ms(node) > MAX_LAG_MS
 }
 
-/// Samples that carry an older time than that of their writing look late: they count only if the node has waited, too.
+/// Samples with a source time before their write look late: they count only if the node has also
+/// waited for a CPU.
 fn behind_ms(node: &NodeReading) -> f64 {
     let late = node.late_ns.filter(|_| node.waited > 0.1).unwrap_or(0);
     node.lag_ms.max(late as f64 / 1e6)

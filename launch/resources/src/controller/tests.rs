@@ -32,7 +32,7 @@ impl Plant {
         }
     }
 
-    /// The reasons of what is decided in so many readings.
+    /// The reasons for the decisions of this many readings.
     fn run(&mut self, (free, pressure): (f64, f64), readings: usize) -> Vec<String> {
         self.reading.load =
             Load { processors: 2.0, free, cpu_pressure: Some(pressure), ..self.reading.load };
@@ -51,13 +51,13 @@ impl Plant {
 }
 
 #[test]
-fn what_is_seen_goes_before_what_is_computed_and_that_before_what_is_kept() {
+fn view_is_throttled_before_compute_and_compute_before_record() {
     let mut plant = Plant::new();
-    assert_eq!(plant.run(BUSY, 50)[0], "no processor is free, and threads wait 80 % of the time");
+    assert_eq!(plant.run(BUSY, 50)[0], "no CPU is free, and threads wait 80 % of the time");
     let shed = "[Sleep, Seen, Seen, Seen, Computed, Computed, Computed";
     assert_eq!(plant.moves(), format!("{shed}]"), "a recorder that keeps up is left alone");
     (plant.reading.nodes[0].lag_ms, plant.reading.nodes[0].waited) = (400.0, 0.5);
-    assert!(plant.run(BUSY, 50)[0].starts_with("recorder is 400 ms behind; no processor"));
+    assert!(plant.run(BUSY, 50)[0].starts_with("recorder is 400 ms behind; no CPU"));
     let favour = "Favour(\"recorder\")";
     assert_eq!(plant.moves(), format!("{shed}, {favour}, {favour}, Kept, Kept, Kept]"));
     plant.reading.nodes[0].lag_ms = 0.0;
@@ -79,7 +79,7 @@ fn a_moment_of_load_and_a_host_that_is_just_full_change_nothing() {
 }
 
 #[test]
-fn a_move_that_is_needed_is_taken_back_more_and_more_rarely() {
+fn a_needed_move_is_reverted_more_and_more_rarely() {
     let mut plant = Plant::new();
     let mut steps = 0;
     for _ in 0..3600 {
@@ -98,20 +98,20 @@ fn a_slow_disk_gets_larger_commits_and_costs_the_viewer_nothing() {
 }
 
 #[test]
-fn a_reader_spins_for_its_deadline_while_a_processor_is_free_and_it_helps() {
+fn a_reader_spins_for_its_deadline_while_a_cpu_is_free_and_it_helps() {
     let mut plant = Plant::new();
     plant.reading.nodes[1].demand.resources.deadline = Some(Duration::from_micros(50));
     plant.reading.nodes[1].late_ns = Some(200_000);
     assert!(plant.run((1.0, 0.0), 10).is_empty());
     assert_eq!(plant.run(IDLE, 1), ["detector misses its deadline of 50 µs (p99 200 µs)"]);
     assert_eq!(plant.moves(), "[Spin(\"detector\")]");
-    assert_eq!(plant.run(BUSY, 1), ["no processor is left for spinning"]);
+    assert_eq!(plant.run(BUSY, 1), ["no CPU is left for spinning"]);
     assert_eq!(plant.run(IDLE, 100)[1..], ["spinning has not helped detector"]);
     assert_eq!(plant.moves(), "[]");
 }
 
 #[test]
-fn without_pressure_figures_the_run_queue_tells_and_weights_that_cannot_return_stay() {
+fn without_psi_the_run_queue_is_used_and_irreversible_weights_stay() {
     let mut plant = Plant::new();
     plant.reading.weighs = false;
     plant.reading.nodes.iter_mut().for_each(|node| node.demand.knobs = Knobs::default());
@@ -119,8 +119,5 @@ fn without_pressure_figures_the_run_queue_tells_and_weights_that_cannot_return_s
     assert!((0..10).all(|_| plant.controller.decide(&plant.reading).is_none()));
     plant.reading.weighs = true;
     let decision = plant.controller.decide(&plant.reading).unwrap();
-    assert_eq!(
-        (&*decision.reason, decision.moves),
-        ("6 threads want 2 processors", vec![Move::Seen])
-    );
+    assert_eq!((&*decision.reason, decision.moves), ("6 threads want 2 CPUs", vec![Move::Seen]));
 }

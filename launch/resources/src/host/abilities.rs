@@ -1,23 +1,24 @@
-//! How far the kernel lets this process go. Priorities are tried, on a thread that ends at once.
+//! Probes what the kernel permits this process. Priorities are tried on a short-lived thread.
 
 use rustix::process::{Resource, getrlimit};
 use serde::{Deserialize, Serialize};
 use tidewire_graph::Class;
 
-use super::awake;
-use super::cgroup::Tree;
-use super::load::{self, Gauge};
+use super::cgroup::Hierarchy;
+use super::cpu_latency;
+use super::load::{self, LoadGauge};
 use super::read;
 use super::sched::{self, Policy};
 use crate::{Demand, mib};
 
-/// Of the class control: below the kernel's threads for interrupts, which have 50.
-const REALTIME: u8 = 20;
+/// The real-time priority of the class control: below the kernel's interrupt threads, which have
+/// 50.
+const REALTIME_PRIORITY: u8 = 20;
 
-const DELEGATE: &str = "start it in a control group of its own: `systemd-run --user --scope -p Delegate=yes tidewire up …`, \
+const DELEGATE_REMEDY: &str = "start it in a control group of its own: `systemd-run --user --scope -p Delegate=yes tidewire up …`, \
                         or `Delegate=yes` in its service";
 
-/// What a host allows.
+/// What a host permits.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Abilities {
@@ -25,19 +26,19 @@ pub struct Abilities {
     pub realtime: Option<u8>,
     /// The niceness of this process.
     pub nice: i32,
-    /// The lowest that it may give.
+    /// The lowest niceness that it may set.
     pub least_nice: i32,
-    /// Whether a thread may ask for short turns.
+    /// Whether a thread may request short time slices.
     pub short_turns: bool,
-    /// The version of control groups that weigh and ration processors; or why there are none.
+    /// The cgroup version that provides CPU weights and quotas, or why there is none.
     pub cpu_groups: Groups,
-    /// The same for memory.
+    /// The same for memory limits.
     pub memory_groups: Groups,
     /// Whether any amount of memory may be locked.
     pub locks: bool,
-    /// Whether idle processors may be kept awake.
+    /// Whether idle CPUs may be kept out of deep sleep states.
     pub awake: bool,
-    /// Whether the kernel tells of pressure.
+    /// Whether the kernel reports pressure stall information (PSI).
     pub pressure: bool,
     /// The CPUs that nodes may be pinned to.
     pub cpus: Vec<usize>,
@@ -45,13 +46,13 @@ pub struct Abilities {
     pub memory: u64,
 }
 
-/// Whether control groups can be made.
+/// Whether cgroups can be created.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Groups {
-    /// Of version 1 or 2.
+    /// They can, with cgroup v1 or v2.
     Version(u8),
-    /// Why not.
+    /// They cannot, for this reason.
     Hindered(String),
 }
 
@@ -63,28 +64,30 @@ impl Default for Groups {
 
 impl Groups {
     fn of(controller: &'static str) -> Self {
-        Tree::of(controller).map_or_else(Self::default, |tree| match tree.hindrance() {
-            Some(why) => Self::Hindered(why.to_owned()),
-            None => Self::Version(1 + u8::from(tree.is_v2)),
+        Hierarchy::of(controller).map_or_else(Self::default, |tree| {
+            match tree.unavailable_reason() {
+                Some(why) => Self::Hindered(why.to_owned()),
+                None => Self::Version(1 + u8::from(tree.is_v2)),
+            }
         })
     }
 
-    /// Whether they can.
+    /// Whether cgroups are available.
     pub fn work(&self) -> bool {
         matches!(self, Self::Version(_))
     }
 }
 
-/// A way to steer nodes.
+/// A kernel mechanism for managing nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Means {
     /// SCHED_FIFO.
     Realtime,
     /// Niceness below the launcher's.
     Nice,
-    /// Weights and quotas of control groups.
+    /// CPU weights and quotas of cgroups.
     Shares,
-    /// Their limits on memory.
+    /// Memory limits of cgroups.
     Limits,
     /// `mlockall`.
     Locks,
@@ -95,7 +98,6 @@ pub enum Means {
 }
 
 impl Means {
-    /// All of them.
     pub const ALL: [Self; 7] = [
         Self::Realtime,
         Self::Nice,
@@ -106,7 +108,7 @@ impl Means {
         Self::Pressure,
     ];
 
-    /// For people.
+    /// A human-readable name.
     pub fn name(self) -> &'static str {
         match self {
             Self::Realtime => "real-time priority",
@@ -120,26 +122,27 @@ impl Means {
     }
 }
 
-/// How far something can be had.
+/// How far a mechanism is available.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// What there is, or what is done in its place.
+    /// What is available, or the fallback.
     pub found: String,
-    /// How to get the rest; `None` if nothing is missing.
+    /// How to enable the rest; `None` if nothing is missing.
     pub remedy: Option<&'static str>,
 }
 
 impl Abilities {
-    /// Finds out, and changes nothing.
+    /// Probes the host without changing anything.
     pub fn probe() -> Self {
         let nice = sched::nice(0).unwrap_or(0);
         let attempts = move || {
-            let short_turns = sched::set_policy(0, Policy::Prompt).is_ok()
-                && sched::policy(0).is_ok_and(|it| it == Some(Policy::Prompt));
+            let short_turns = sched::set_policy(0, Policy::ShortSlice).is_ok()
+                && sched::policy(0).is_ok_and(|it| it == Some(Policy::ShortSlice));
             let least_nice =
                 (-20..nice).find(|nice| sched::set_nice(0, *nice).is_ok()).unwrap_or(nice);
-            let realtime =
-                (1..=REALTIME).rev().find(|it| sched::set_policy(0, Policy::Realtime(*it)).is_ok());
+            let realtime = (1..=REALTIME_PRIORITY)
+                .rev()
+                .find(|it| sched::set_policy(0, Policy::Realtime(*it)).is_ok());
             (short_turns, least_nice, realtime)
         };
         let tried = std::thread::Builder::new().spawn(attempts).ok().and_then(|it| it.join().ok());
@@ -152,10 +155,10 @@ impl Abilities {
             cpu_groups: Groups::of("cpu"),
             memory_groups: Groups::of("memory"),
             locks: Self::may_lock(),
-            awake: awake::is_allowed(),
+            awake: cpu_latency::is_allowed(),
             pressure: load::stalled("cpu").is_some(),
             cpus: sched::cpus(),
-            memory: Gauge::new().memory().0,
+            memory: LoadGauge::new().memory().0,
         }
     }
 
@@ -166,7 +169,7 @@ impl Abilities {
         let mask = status
             .lines()
             .find_map(|line| u64::from_str_radix(line.strip_prefix("CapEff:")?.trim(), 16).ok());
-        // It counts in the first user namespace alone, which has all ids.
+        // The capability counts only in the initial user namespace, which maps all ids.
         let is_first = read("/proc/self/uid_map")
             .split_whitespace()
             .nth(2)
@@ -175,12 +178,12 @@ impl Abilities {
             || is_first && mask.is_some_and(|mask| mask & CAP_IPC_LOCK != 0)
     }
 
-    /// Whether a node's share can be lowered and raised again.
+    /// Whether a node's CPU weight can be lowered and raised again.
     pub fn weighs(&self) -> bool {
         self.cpu_groups.work() || self.least_nice < self.nice
     }
 
-    /// How far one of the means can be had.
+    /// How far a mechanism is available.
     pub fn finding(&self, means: Means) -> Finding {
         let fine = |found: String| Finding { found, remedy: None };
         let lacks = |found: String, remedy| Finding { found, remedy: Some(remedy) };
@@ -191,7 +194,7 @@ impl Abilities {
                     format!(
                         "SCHED_FIFO is not allowed{}",
                         if self.short_turns {
-                            "; urgent threads get short turns in its place"
+                            "; urgent threads get short time slices instead"
                         } else {
                             ""
                         }
@@ -203,21 +206,24 @@ impl Abilities {
                 fine(format!("nice down to {}", self.least_nice))
             }
             (Means::Nice, ..) => lacks(
-                format!("no nice below {}: nodes can give way, but not go first", self.least_nice),
+                format!(
+                    "no nice below {}: priorities can be lowered, but not raised",
+                    self.least_nice
+                ),
                 "allow it with `ulimit -e 40` (nice in /etc/security/limits.conf), or `LimitNICE=-20` in its service",
             ),
             (Means::Shares, Groups::Version(version), _) => {
                 fine(format!("weights and quotas by cgroup v{version}"))
             }
             (Means::Shares, Groups::Hindered(why), _) => {
-                lacks(format!("no weights and quotas, since {why}"), DELEGATE)
+                lacks(format!("no weights and quotas, since {why}"), DELEGATE_REMEDY)
             }
             (Means::Limits, _, Groups::Version(version)) => fine(format!("by cgroup v{version}")),
             (Means::Limits, _, Groups::Hindered(why)) => lacks(
                 format!(
-                    "memory is looked at ten times a second, but the kernel sets no limit, since {why}"
+                    "memory is checked ten times a second, but the kernel sets no limit, since {why}"
                 ),
-                DELEGATE,
+                DELEGATE_REMEDY,
             ),
             (Means::Locks, ..) if self.locks => fine("any amount".to_owned()),
             (Means::Locks, ..) => lacks(
@@ -225,15 +231,14 @@ impl Abilities {
                 "allow it with `ulimit -l unlimited` (memlock in /etc/security/limits.conf), or `LimitMEMLOCK=infinity` in its service",
             ),
             (Means::Awake, ..) if self.awake => {
-                fine("idle processors can be kept awake for a deadline".to_owned())
+                fine("idle CPUs can be kept awake for a deadline".to_owned())
             }
             (Means::Awake, ..) => lacks(
-                "idle processors cannot be kept awake, and may take milliseconds to wake"
-                    .to_owned(),
+                "idle CPUs cannot be kept awake, and may take milliseconds to wake".to_owned(),
                 "let this user write to /dev/cpu_dma_latency",
             ),
             (Means::Pressure, ..) if self.pressure => {
-                fine("the kernel tells who waits (PSI)".to_owned())
+                fine("the kernel reports pressure stalls (PSI)".to_owned())
             }
             (Means::Pressure, ..) => lacks(
                 "the kernel has no PSI; run queues stand in for it".to_owned(),
@@ -242,54 +247,58 @@ impl Abilities {
         }
     }
 
-    /// What cannot be had of what a launch file asks for, each beginning with its key.
-    pub fn lacks(&self, asked: &Demand) -> Vec<Finding> {
-        let wish = asked.resources;
+    /// The requests of a launch file that the host cannot meet, each starting with its key.
+    pub fn lacks(&self, demand: &Demand) -> Vec<Finding> {
+        let requested = demand.resources;
         let is_first =
-            wish.class.is_some_and(|class| class <= Class::Record) && !self.cpu_groups.work();
+            requested.class.is_some_and(|class| class <= Class::Record) && !self.cpu_groups.work();
         let needs = [
-            ("class", Means::Realtime, wish.class == Some(Class::Control) && asked.nice == 0),
-            ("class", Means::Nice, is_first && asked.nice == 0),
-            ("nice", Means::Nice, asked.nice != 0 && i32::from(asked.nice) < self.least_nice),
-            ("cpu", Means::Shares, wish.cpu.is_some()),
-            ("memory", Means::Limits, wish.memory.is_some()),
-            ("deadline", Means::Locks, wish.deadline.is_some() && asked.knobs.tidies),
-            ("deadline", Means::Awake, wish.deadline.is_some_and(|it| it <= awake::TIGHT)),
+            ("class", Means::Realtime, requested.class == Some(Class::Control) && demand.nice == 0),
+            ("class", Means::Nice, is_first && demand.nice == 0),
+            ("nice", Means::Nice, demand.nice != 0 && i32::from(demand.nice) < self.least_nice),
+            ("cpu", Means::Shares, requested.cpu.is_some()),
+            ("memory", Means::Limits, requested.memory.is_some()),
+            ("deadline", Means::Locks, requested.deadline.is_some() && demand.knobs.tidies),
+            (
+                "deadline",
+                Means::Awake,
+                requested.deadline.is_some_and(|it| it <= cpu_latency::TIGHT_DEADLINE),
+            ),
         ];
         let needed = needs.into_iter().filter(|(.., is_needed)| *is_needed);
         let mut all: Vec<_> = needed.map(|(key, means, _)| (key, self.finding(means))).collect();
         let mut add =
             |key, found: String, remedy| all.push((key, Finding { found, remedy: Some(remedy) }));
-        if let Some(cpu) = asked.pin.iter().find(|cpu| !self.cpus.contains(cpu)) {
+        if let Some(cpu) = demand.pin.iter().find(|cpu| !self.cpus.contains(cpu)) {
             add(
                 "pin",
                 format!("there is no CPU {cpu} to run on"),
                 "`taskset -cp $$` lists those that there are",
             );
         }
-        let processors = if asked.pin.is_empty() { self.cpus.len() } else { asked.pin.len() };
-        if let Some(cpu) = wish.cpu.filter(|cpu| *cpu > processors as f64) {
+        let processors = if demand.pin.is_empty() { self.cpus.len() } else { demand.pin.len() };
+        if let Some(cpu) = requested.cpu.filter(|cpu| *cpu > processors as f64) {
             add(
                 "cpu",
-                format!("{cpu} processors are no limit where it has {processors}"),
+                format!("{cpu} CPUs are no limit where it has {processors}"),
                 "ask for fewer",
             );
         }
-        if let Some(memory) = wish.memory.filter(|memory| *memory > self.memory) {
+        if let Some(memory) = requested.memory.filter(|memory| *memory > self.memory) {
             add(
                 "memory",
                 format!("{} are no limit where there are {}", mib(memory), mib(self.memory)),
                 "ask for less",
             );
         }
-        if wish.memory.is_some_and(|memory| memory < asked.least_memory) {
+        if requested.memory.is_some_and(|memory| memory < demand.least_memory) {
             let found = format!(
                 "with less than {} a node of its kind may be stopped again and again",
-                mib(asked.least_memory)
+                mib(demand.least_memory)
             );
             add("memory", found, "give it more");
         }
-        if wish.deadline.is_some() && !asked.knobs.tidies {
+        if requested.deadline.is_some() && !demand.knobs.tidies {
             let found = "a program is not timed, and its memory is not locked".to_owned();
             add(
                 "deadline",

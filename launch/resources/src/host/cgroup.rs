@@ -1,23 +1,25 @@
-//! Control groups, version 2 or 1. Groups are made inside the one that this process was started in, so its limits hold for them.
+//! Control groups, v2 or v1. Cgroups are created inside the one that this process was started in,
+//! so its limits apply to them.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use super::{figure, read};
+use super::{counter, read};
 
-/// In version 2 a group has either processes or groups with limits: ours move into this one.
+/// In v2 a cgroup has either processes or child cgroups with limits, so our processes move into
+/// this leaf.
 const LEAF: &str = "tidewire-launcher";
 
-/// Before the number of the process that has made a group.
+/// Precedes the pid of the process that created a cgroup.
 const PREFIX: &str = "tidewire-";
 
-/// Of a quota, µs.
-const PERIOD: u64 = 100_000;
+/// The period of a CPU quota.
+const QUOTA_PERIOD_US: u64 = 100_000;
 
-/// Our own group in the hierarchy that has a controller.
+/// This process's cgroup in the hierarchy of one controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Tree {
+pub(crate) struct Hierarchy {
     dir: PathBuf,
     /// Where the hierarchy is mounted.
     top: PathBuf,
@@ -25,7 +27,7 @@ pub(crate) struct Tree {
     pub is_v2: bool,
 }
 
-/// Never makes a file: one that is missing is a limit that cannot be had.
+/// Never creates a file: a missing one is an unsupported limit.
 fn write(file: PathBuf, value: impl ToString) -> io::Result<()> {
     let written = OpenOptions::new()
         .write(true)
@@ -34,8 +36,8 @@ fn write(file: PathBuf, value: impl ToString) -> io::Result<()> {
     written.map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", file.display())))
 }
 
-impl Tree {
-    /// `cpu` or `memory`.
+impl Hierarchy {
+    /// Finds the hierarchy of the controller `cpu` or `memory`.
     pub fn of(controller: &'static str) -> Option<Self> {
         Self::find(controller, &read("/proc/self/cgroup"), &read("/proc/self/mountinfo"))
     }
@@ -72,8 +74,8 @@ impl Tree {
         read(self.dir.join(file)).split_whitespace().any(|it| it == self.controller)
     }
 
-    /// Why no groups can be made here, if so.
-    pub fn hindrance(&self) -> Option<&'static str> {
+    /// Why no cgroups can be created here, if so.
+    pub fn unavailable_reason(&self) -> Option<&'static str> {
         let is_alone = || {
             read(self.dir.join("cgroup.procs"))
                 .lines()
@@ -92,7 +94,8 @@ impl Tree {
         }
     }
 
-    /// Root may write to every group, but systemd undoes changes to those that it has not delegated.
+    /// Root may write to every cgroup, but systemd undoes changes to those that it has not
+    /// delegated.
     fn is_withheld_by_systemd(&self) -> bool {
         let unit = self.dir.file_name().and_then(|name| name.to_str());
         let Some(unit) = unit.filter(|it| it.ends_with(".service") || it.ends_with(".scope"))
@@ -100,26 +103,26 @@ impl Tree {
             return false;
         };
         // A unit of a user's own manager is unknown to the system's.
-        let ask = ["show", "--property=Delegate,LoadState", "--", unit];
-        let is_withheld = |said: &str| {
+        let args = ["show", "--property=Delegate,LoadState", "--", unit];
+        let is_withheld = |output: &str| {
             ["LoadState=loaded", "Delegate=no"]
                 .iter()
-                .all(|it| said.lines().any(|line| line == *it))
+                .all(|it| output.lines().any(|line| line == *it))
         };
         rustix::process::geteuid().is_root()
             && std::path::Path::new("/run/systemd/system").exists()
-            && (std::process::Command::new("systemctl").args(ask).output())
-                .is_ok_and(|said| is_withheld(&String::from_utf8_lossy(&said.stdout)))
+            && (std::process::Command::new("systemctl").args(args).output())
+                .is_ok_and(|output| is_withheld(&String::from_utf8_lossy(&output.stdout)))
     }
 
-    /// The top of a container's hierarchy is not.
+    /// The top of a container's hierarchy is not the root cgroup.
     fn is_root(&self) -> bool {
         !self.dir.join("cgroup.type").exists()
     }
 
-    /// Makes it ready for groups.
+    /// Enables the controller for child cgroups.
     pub fn open(&self) -> io::Result<()> {
-        if let Some(why) = self.hindrance() {
+        if let Some(why) = self.unavailable_reason() {
             return Err(io::Error::other(why));
         }
         self.sweep();
@@ -133,8 +136,8 @@ impl Tree {
         Ok(())
     }
 
-    /// Removes empty groups: those that killed launchers have left, and ours. So no node of ours may run: its threads may all be
-    /// [outside](Group::let_out).
+    /// Removes empty cgroups: those left by killed launchers, and ours. No node of ours may run
+    /// meanwhile, since all its threads may be [outside](Cgroup::move_thread_out) its cgroup.
     pub fn sweep(&self) {
         for entry in fs::read_dir(&self.dir).into_iter().flatten().flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();
@@ -150,7 +153,8 @@ impl Tree {
         }
     }
 
-    /// Takes back what [`Self::open`] did, unless others depend on it: else no process could be started in the group again.
+    /// Undoes [`Self::open`], unless others depend on it. Otherwise no process could be started in
+    /// the cgroup again.
     pub fn close(&self) {
         let leaf = self.dir.join(LEAF);
         let groups =
@@ -165,8 +169,8 @@ impl Tree {
         }
     }
 
-    /// Puts a process into a group of its own. In version 2 that is the same one for both controllers.
-    pub fn group(&self, node: &str, pid: u32) -> io::Result<Group> {
+    /// Moves a process into its own cgroup. In v2 both controllers share it.
+    pub fn group(&self, node: &str, pid: u32) -> io::Result<Cgroup> {
         let node: String = node
             .chars()
             .take(100)
@@ -174,13 +178,13 @@ impl Tree {
             .collect();
         let dir = self.dir.join(format!("{PREFIX}{}-{node}-{pid}", std::process::id()));
         fs::create_dir_all(&dir)?;
-        let group = Group { dir, is_v2: self.is_v2 };
+        let group = Cgroup { dir, is_v2: self.is_v2 };
         write(group.dir.join("cgroup.procs"), pid)?;
         Ok(group)
     }
 
-    /// Of our group and those around it the least memory, and the least that is left: bytes.
-    pub fn room(&self) -> Option<(u64, u64)> {
+    /// The lowest memory limit and the lowest headroom of our cgroup and its ancestors, in bytes.
+    pub fn memory_headroom(&self) -> Option<(u64, u64)> {
         let (limits, used, idle): (&[&str], _, _) = match self.is_v2 {
             true => {
                 (&["memory.max", "memory.high"], "memory.current", ["inactive_file", "active_file"])
@@ -193,11 +197,11 @@ impl Tree {
         };
         let of = |dir: &Path| {
             let number = |file: &str| read(dir.join(file)).trim().parse::<u64>().ok();
-            // Version 1 says "no limit" with a number.
+            // v1 reports "no limit" as a huge number.
             let limit =
                 limits.iter().filter_map(|file| number(file)).min().filter(|it| *it < 1 << 60)?;
             let stat = read(dir.join("memory.stat"));
-            let cache: u64 = idle.iter().filter_map(|name| figure(&stat, name)).sum();
+            let cache: u64 = idle.iter().filter_map(|name| counter(&stat, name)).sum();
             Some((limit, limit.saturating_sub(number(used)?.saturating_sub(cache))))
         };
         let all = self.dir.ancestors().take_while(|dir| dir.starts_with(&self.top)).filter_map(of);
@@ -205,15 +209,15 @@ impl Tree {
     }
 }
 
-/// The group of one node; it is removed when dropped, if its processes have ended.
+/// The cgroup of one node. It is removed when dropped, if its processes have ended.
 #[derive(Debug)]
-pub(crate) struct Group {
+pub(crate) struct Cgroup {
     dir: PathBuf,
     is_v2: bool,
 }
 
-impl Group {
-    /// The whole group counts as one thread of this niceness.
+impl Cgroup {
+    /// Sets the CPU weight of the whole cgroup to that of one thread of this niceness.
     pub fn weigh(&self, nice: i32) -> io::Result<()> {
         let share = 1.25f64.powi(-nice);
         match self.is_v2 {
@@ -224,56 +228,58 @@ impl Group {
         }
     }
 
-    /// At most so many processors.
-    pub fn ration(&self, processors: f64) -> io::Result<()> {
-        let quota = (processors * PERIOD as f64).round() as u64;
+    /// Sets the CPU quota, in CPUs.
+    pub fn set_quota(&self, cpus: f64) -> io::Result<()> {
+        let quota = (cpus * QUOTA_PERIOD_US as f64).round() as u64;
         if self.is_v2 {
-            return write(self.dir.join("cpu.max"), format!("{quota} {PERIOD}"));
+            return write(self.dir.join("cpu.max"), format!("{quota} {QUOTA_PERIOD_US}"));
         }
-        write(self.dir.join("cpu.cfs_period_us"), PERIOD)?;
+        write(self.dir.join("cpu.cfs_period_us"), QUOTA_PERIOD_US)?;
         write(self.dir.join("cpu.cfs_quota_us"), quota)
     }
 
-    /// Version 1 may give a group no real time at all. Threads that are to have some stay outside, where the launcher is.
-    pub fn let_out(&self, thread: u32, is_out: bool) -> io::Result<()> {
+    /// v1 may give a cgroup no real-time budget at all. Real-time threads therefore stay outside,
+    /// in the launcher's cgroup.
+    pub fn move_thread_out(&self, thread: u32, is_out: bool) -> io::Result<()> {
         match self.dir.parent().filter(|_| self.dir.join("cpu.rt_runtime_us").exists()) {
             Some(outside) => write(if is_out { outside } else { &self.dir }.join("tasks"), thread),
             None => Ok(()),
         }
     }
 
-    /// Past `high` bytes it is slowed down, and past `most` the kernel ends it.
-    pub fn limit(&self, high: u64, most: u64) -> io::Result<()> {
+    /// Sets memory limits: above `high` bytes it is throttled, above `max` the OOM killer ends it.
+    pub fn limit(&self, high: u64, max: u64) -> io::Result<()> {
         if !self.is_v2 {
-            return write(self.dir.join("memory.limit_in_bytes"), most);
+            return write(self.dir.join("memory.limit_in_bytes"), max);
         }
         write(self.dir.join("memory.high"), high)?;
-        write(self.dir.join("memory.max"), most)
+        write(self.dir.join("memory.max"), max)
     }
 
     pub fn forbid_swap(&self) -> io::Result<()> {
         write(self.dir.join(if self.is_v2 { "memory.swap.max" } else { "memory.swappiness" }), 0)
     }
 
-    /// Bytes of it that the kernel cannot take back: with shared memory that it has written first.
+    /// Bytes that the kernel cannot reclaim, including shared memory that this cgroup touched
+    /// first.
     pub fn unreclaimable(&self) -> u64 {
         let stat = read(self.dir.join("memory.stat"));
         [if self.is_v2 { "anon" } else { "rss" }, "shmem"]
             .iter()
-            .filter_map(|name| figure(&stat, name))
+            .filter_map(|name| counter(&stat, name))
             .sum()
     }
 
-    /// Whether the kernel has ended a process of it for want of memory.
-    pub fn has_burst(&self) -> bool {
+    /// Whether the OOM killer has ended one of its processes.
+    pub fn was_oom_killed(&self) -> bool {
         let file = if self.is_v2 { "memory.events" } else { "memory.oom_control" };
-        figure(&read(self.dir.join(file)), "oom_kill").is_some_and(|count| count > 0)
+        counter(&read(self.dir.join(file)), "oom_kill").is_some_and(|count| count > 0)
     }
 }
 
-impl Drop for Group {
+impl Drop for Cgroup {
     fn drop(&mut self) {
-        // What a node has left running keeps it for a later sweep.
+        // If the node left processes running, a later sweep removes the cgroup.
         let _ = fs::remove_dir(&self.dir);
     }
 }
@@ -290,7 +296,8 @@ mod tests {
 
     #[test]
     fn our_own_group_is_found_wherever_it_is_mounted() {
-        let dir = |groups, mounts| Tree::find("cpu", groups, mounts).map(|it| (it.dir, it.is_v2));
+        let dir =
+            |groups, mounts| Hierarchy::find("cpu", groups, mounts).map(|it| (it.dir, it.is_v2));
         let service = Some(("/sys/fs/cgroup/system.slice/a.service".into(), true));
         assert_eq!(dir("0::/system.slice/a.service\n", V2), service);
         assert_eq!(dir("0::/system.slice/a.service/tidewire-launcher\n", V2), service);
@@ -303,12 +310,12 @@ mod tests {
     }
 
     #[test]
-    fn the_tightest_limit_around_us_counts_and_cached_files_are_free() {
+    fn the_tightest_ancestor_limit_counts_and_the_page_cache_is_free() {
         let top = tempfile::tempdir().unwrap();
         let dir = top.path().join("a/b");
         fs::create_dir_all(&dir).unwrap();
-        let tree = Tree { dir, top: top.path().into(), controller: "memory", is_v2: true };
-        assert_eq!(tree.room(), None);
+        let tree = Hierarchy { dir, top: top.path().into(), controller: "memory", is_v2: true };
+        assert_eq!(tree.memory_headroom(), None);
         let stat = "anon 500\ninactive_file 200\nactive_file 100\n";
         for (file, text) in [
             ("b/memory.max", "max\n"),
@@ -318,6 +325,6 @@ mod tests {
         ] {
             fs::write(top.path().join("a").join(file), text).unwrap();
         }
-        assert_eq!(tree.room(), Some((1000, 400)));
+        assert_eq!(tree.memory_headroom(), Some((1000, 400)));
     }
 }

@@ -1,39 +1,39 @@
-//! How busy the host is: see proc_stat(5), proc_meminfo(5) and the kernel's accounting/psi.rst.
+//! The load of the host: see proc_stat(5), proc_meminfo(5) and the kernel's accounting/psi.rst.
 
 use std::time::Instant;
 
-use super::cgroup::Tree;
-use super::{figure, read, sched};
+use super::cgroup::Hierarchy;
+use super::{counter, read, sched};
 use crate::Load;
 
-/// Counters of one moment.
+/// A snapshot of the kernel's counters.
 struct Counters {
     at: Instant,
-    /// Ticks of our CPUs: idle ones, and all.
+    /// Idle and total ticks of our CPUs.
     ticks: [u64; 2],
-    /// Microseconds in which something waited for a processor, a disk, memory.
+    /// Microseconds stalled on CPU, I/O and memory.
     stalled: [Option<u64>; 3],
     runnable: u32,
 }
 
-/// Tells the load between two looks.
-pub(crate) struct Gauge {
+/// Measures the load between two samples.
+pub(crate) struct LoadGauge {
     cpus: Vec<usize>,
     /// Fewer than `cpus` under a quota.
     processors: f64,
-    memory: Option<Tree>,
+    memory: Option<Hierarchy>,
     last: Counters,
 }
 
-impl Gauge {
+impl LoadGauge {
     pub fn new() -> Self {
         let cpus = sched::cpus();
         let processors = std::thread::available_parallelism().map_or(1, usize::from) as f64;
-        Self { last: count(&cpus), cpus, processors, memory: Tree::of("memory") }
+        Self { last: count(&cpus), cpus, processors, memory: Hierarchy::of("memory") }
     }
 
-    /// `used` processors went to nodes.
-    pub fn look(&mut self, used: f64) -> Load {
+    /// The load since the last call, during which nodes consumed `used` CPUs.
+    pub fn sample(&mut self, used: f64) -> Load {
         let then = std::mem::replace(&mut self.last, count(&self.cpus));
         let now = &self.last;
         let [idle, all] = [0, 1].map(|at| now.ticks[at].saturating_sub(then.ticks[at]) as f64);
@@ -56,19 +56,20 @@ impl Gauge {
         }
     }
 
-    /// Bytes that there are, and that can be had without swapping.
+    /// Total memory, and what is available without swapping, in bytes.
     pub fn memory(&self) -> (u64, u64) {
         let text = read("/proc/meminfo");
-        // Where nothing is known, nothing is short.
+        // If nothing is known, assume that there is no shortage.
         let [total, available] = ["MemTotal:", "MemAvailable:"]
-            .map(|name| figure(&text, name).map_or(1 << 50, |kib| kib << 10));
-        let (most, left) = self.memory.as_ref().and_then(Tree::room).unwrap_or((total, available));
-        (total.min(most), available.min(left))
+            .map(|name| counter(&text, name).map_or(1 << 50, |kib| kib << 10));
+        let (limit, left) =
+            self.memory.as_ref().and_then(Hierarchy::memory_headroom).unwrap_or((total, available));
+        (total.min(limit), available.min(left))
     }
 }
 
 pub(crate) fn has_swap() -> bool {
-    figure(&read("/proc/meminfo"), "SwapTotal:").is_some_and(|kib| kib > 0)
+    counter(&read("/proc/meminfo"), "SwapTotal:").is_some_and(|kib| kib > 0)
 }
 
 pub(crate) fn stalled(what: &str) -> Option<u64> {
@@ -80,14 +81,14 @@ fn count(cpus: &[usize]) -> Counters {
     let mut ticks = [0; 2];
     for (cpu, times) in stat.lines().filter_map(|line| line.strip_prefix("cpu")?.split_once(' ')) {
         if cpu.parse().is_ok_and(|cpu| cpus.contains(&cpu)) {
-            // User, nice, system, idle, waiting for a disk, two kinds of interrupts, stolen.
+            // user, nice, system, idle, iowait, irq, softirq, steal.
             let times: Vec<u64> =
                 times.split(' ').take(8).filter_map(|it| it.parse().ok()).collect();
             ticks[0] += times.iter().skip(3).take(2).sum::<u64>();
             ticks[1] += times.iter().sum::<u64>();
         }
     }
-    // Without the thread that asks.
-    let runnable = figure(&stat, "procs_running").unwrap_or(0).saturating_sub(1) as u32;
+    // Without the calling thread.
+    let runnable = counter(&stat, "procs_running").unwrap_or(0).saturating_sub(1) as u32;
     Counters { at: Instant::now(), ticks, stalled: ["cpu", "io", "memory"].map(stalled), runnable }
 }

@@ -1,29 +1,30 @@
-//! Priorities of single threads: see sched(7), sched_setattr(2) and ioprio_set(2).
+//! Scheduling of single threads: see sched(7), sched_setattr(2) and ioprio_set(2).
 
 use std::io;
 
 use rustix::process::{Pid, getpriority_process, setpriority_process};
 use rustix::thread::{CpuSet, sched_setaffinity};
 
-/// How a thread is scheduled.
+/// A thread's scheduling policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Policy {
-    /// Before all others, with this priority.
+    /// SCHED_FIFO with this priority.
     Realtime(u8),
-    /// In short turns, which from Linux 6.12 on come sooner. Its share stays the same.
-    Prompt,
-    Usual,
-    /// It interrupts nobody when it wakes.
+    /// Short time slices, which from Linux 6.12 on are scheduled sooner. Its CPU share stays the
+    /// same.
+    ShortSlice,
+    Normal,
+    /// SCHED_BATCH: it preempts no other thread when it wakes.
     Batch,
 }
 
-/// The shortest turn that Linux grants, ns.
-const SHORT: u64 = 100_000;
+/// The shortest time slice that Linux grants.
+const MIN_SLICE_NS: u64 = 100_000;
 
 /// `struct sched_attr` of Linux 3.14.
 #[repr(C)]
 #[derive(Default)]
-struct Attributes {
+struct SchedAttr {
     size: u32,
     policy: u32,
     flags: u64,
@@ -34,7 +35,7 @@ struct Attributes {
     period: u64,
 }
 
-const SIZE: u32 = size_of::<Attributes>() as u32;
+const SIZE: u32 = size_of::<SchedAttr>() as u32;
 
 /// Thread 0 is the caller.
 fn pid(thread: u32) -> Option<Pid> {
@@ -47,13 +48,13 @@ fn checked(result: libc::c_long) -> io::Result<()> {
 
 /// `None` for a policy that we never set.
 pub(crate) fn policy(thread: u32) -> io::Result<Option<Policy>> {
-    let mut it = Attributes::default();
+    let mut it = SchedAttr::default();
     // SAFETY: the kernel writes at most `SIZE` bytes to `it`, which outlives the call.
     checked(unsafe { libc::syscall(libc::SYS_sched_getattr, thread, &raw mut it, SIZE, 0) })?;
     Ok(match it.policy as i32 {
         libc::SCHED_FIFO => Some(Policy::Realtime(it.priority as u8)),
-        libc::SCHED_OTHER if it.runtime == SHORT => Some(Policy::Prompt),
-        libc::SCHED_OTHER => Some(Policy::Usual),
+        libc::SCHED_OTHER if it.runtime == MIN_SLICE_NS => Some(Policy::ShortSlice),
+        libc::SCHED_OTHER => Some(Policy::Normal),
         libc::SCHED_BATCH => Some(Policy::Batch),
         _ => None,
     })
@@ -62,12 +63,12 @@ pub(crate) fn policy(thread: u32) -> io::Result<Option<Policy>> {
 pub(crate) fn set_policy(thread: u32, policy: Policy) -> io::Result<()> {
     let (policy, priority, runtime) = match policy {
         Policy::Realtime(priority) => (libc::SCHED_FIFO, priority.into(), 0),
-        Policy::Prompt => (libc::SCHED_OTHER, 0, SHORT),
-        Policy::Usual => (libc::SCHED_OTHER, 0, 0),
+        Policy::ShortSlice => (libc::SCHED_OTHER, 0, MIN_SLICE_NS),
+        Policy::Normal => (libc::SCHED_OTHER, 0, 0),
         Policy::Batch => (libc::SCHED_BATCH, 0, 0),
     };
     let (policy, nice) = (policy as u32, nice(thread)?);
-    let it = Attributes { size: SIZE, policy, nice, priority, runtime, ..Attributes::default() };
+    let it = SchedAttr { size: SIZE, policy, nice, priority, runtime, ..SchedAttr::default() };
     // SAFETY: the kernel reads `it.size` bytes of `it`, which outlives the call.
     checked(unsafe { libc::syscall(libc::SYS_sched_setattr, thread, &raw const it, 0) })
 }
@@ -97,6 +98,6 @@ pub(crate) fn set_io_level(thread: u32, level: u8) -> io::Result<()> {
     const THREAD: libc::c_int = 1;
     const BEST_EFFORT: libc::c_int = 2 << 13;
     let priority = BEST_EFFORT | libc::c_int::from(level);
-    // SAFETY: the call takes numbers alone.
+    // SAFETY: the call takes only integers.
     checked(unsafe { libc::syscall(libc::SYS_ioprio_set, THREAD, thread, priority) })
 }

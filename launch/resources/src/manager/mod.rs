@@ -1,4 +1,5 @@
-//! Measures the nodes of a host, and gives each what follows from its class and from the moves that hold.
+//! Measures the nodes of a host, and applies the settings that follow from their classes and from
+//! the active moves.
 
 mod memory;
 mod share;
@@ -8,28 +9,28 @@ use std::time::Instant;
 
 use tidewire_transport::latency::{Histogram, Measured, Stage};
 
-use self::memory::{Holding, Verdict};
+use self::memory::{MemoryUsage, Verdict};
 use self::share::Share;
-use crate::host::awake::Awake;
-use crate::host::cgroup::{Group, Tree};
-use crate::host::family::{self, Families};
-use crate::host::load::{self, Gauge};
+use crate::host::cgroup::{Cgroup, Hierarchy};
+use crate::host::cpu_latency::Awake;
+use crate::host::load::{self, LoadGauge};
+use crate::host::process::{self, ProcessTrees};
 use crate::host::{Abilities, Groups};
 use crate::setting::Setting;
 use crate::{Decision, Demand, Move, NodeReading, Reading, Step, Tuning, mib};
 
-/// Readings that a controller has to answer after a move before that counts as good.
-const PROVEN: u32 = 3;
+/// Readings that a controller must answer after a move before the move counts as good.
+const PROVEN_READINGS: u32 = 3;
 
-/// What a node needs to start at all, bytes.
-const TO_START: u64 = 32 << 20;
+/// The memory that a node needs to start at all.
+const MIN_START_BYTES: u64 = 32 << 20;
 
-/// What whoever runs the nodes has to do.
+/// An action for the supervisor of the nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Act {
-    /// Tell the node.
+    /// Send this tuning to the node.
     Tune(Tuning),
-    /// Have it give back memory that it does not need.
+    /// Ask it to release memory that it does not need.
     Tidy,
     /// Stop it, and start it again.
     Restart,
@@ -42,30 +43,30 @@ struct Node {
     demand: Demand,
     is_ready: bool,
     share: Share,
-    holding: Holding,
-    memory: Option<Group>,
+    memory_usage: MemoryUsage,
+    memory: Option<Cgroup>,
     awake: Option<Awake>,
     tuning: Tuning,
     lag_ms: f64,
     late: Histogram,
-    /// What it used lately, processors.
+    /// Its recent CPU usage, in CPUs.
     cpu: f64,
 }
 
-/// The resource manager of one host. Call [`guard`](Self::guard) ten times a second and [`read`](Self::read) once, and then
-/// [take](Self::take_acts) what is to be done.
+/// The resource manager of one host. Call [`guard`](Self::guard) ten times a second and
+/// [`read`](Self::read) once, and then [take](Self::take_acts) the resulting actions.
 pub struct Manager {
     abilities: Abilities,
-    cpu: Option<Tree>,
-    memory: Option<Tree>,
-    gauge: Gauge,
-    families: Families,
+    cpu: Option<Hierarchy>,
+    memory: Option<Hierarchy>,
+    gauge: LoadGauge,
+    process_trees: ProcessTrees,
     nodes: BTreeMap<String, Node>,
     moves: Vec<Move>,
-    /// The last moves that have held for a while.
+    /// The last known good moves.
     good: Vec<Move>,
-    /// Answers of the controller since the last move.
-    answers: u32,
+    /// Readings that the controller has answered since the last move.
+    responses: u32,
     read: Instant,
     acts: Vec<(String, Act)>,
     steps: Vec<Step>,
@@ -78,11 +79,12 @@ impl Default for Manager {
 }
 
 impl Manager {
-    /// One with all the means that the host allows. Under cgroup v2 this process moves into a group inside its own.
+    /// Creates a manager that uses all mechanisms the host permits. Under cgroup v2 this process
+    /// moves into a leaf cgroup.
     pub fn new() -> Self {
         let mut abilities = Abilities::probe();
         let open = |controller, groups: &mut Groups| {
-            let tree = Tree::of(controller).filter(|_| groups.work())?;
+            let tree = Hierarchy::of(controller).filter(|_| groups.work())?;
             tree.open()
                 .inspect_err(|error| *groups = Groups::Hindered(error.to_string()))
                 .ok()
@@ -93,24 +95,23 @@ impl Manager {
         Self::with(abilities, cpu, memory)
     }
 
-    fn with(abilities: Abilities, cpu: Option<Tree>, memory: Option<Tree>) -> Self {
+    fn with(abilities: Abilities, cpu: Option<Hierarchy>, memory: Option<Hierarchy>) -> Self {
         Self {
             cpu,
             memory,
             abilities,
-            gauge: Gauge::new(),
-            families: Families::default(),
+            gauge: LoadGauge::new(),
+            process_trees: ProcessTrees::default(),
             nodes: BTreeMap::new(),
             moves: Vec::new(),
             good: Vec::new(),
-            answers: 0,
+            responses: 0,
             read: Instant::now(),
             acts: Vec::new(),
             steps: Vec::new(),
         }
     }
 
-    /// What the host allows.
     pub fn abilities(&self) -> &Abilities {
         &self.abilities
     }
@@ -118,20 +119,21 @@ impl Manager {
     /// Why no node can start now without making the host swap, if so.
     pub fn refusal(&self) -> Option<String> {
         let (total, available) = self.gauge.memory();
-        (available < TO_START)
+        (available < MIN_START_BYTES)
             .then(|| format!("only {} of {} of memory are available", mib(available), mib(total)))
     }
 
-    /// Takes charge of a process that has one thread and has not begun its work: what it starts later inherits what it gets.
+    /// Takes charge of a process that has one thread and has not begun its work, so that its later
+    /// threads and children inherit the settings.
     pub fn admit(&mut self, name: &str, pid: u32, demand: Demand) {
         let share = Share::new(name, pid, &demand, self.cpu.as_ref(), &self.abilities);
         let limit = demand.resources.memory;
         let tree = self.memory.as_ref().filter(|_| limit.is_some() || load::has_swap());
         let memory = tree.and_then(|tree| {
             let made = tree.group(name, pid).and_then(|group| {
-                // A kernel that does not count swap has no such limit.
+                // A kernel without swap accounting has no such limit.
                 let _ = group.forbid_swap();
-                limit.map(memory::bounds).map_or(Ok(()), |[high, most]| group.limit(high, most))?;
+                limit.map(memory::bounds).map_or(Ok(()), |[high, max]| group.limit(high, max))?;
                 Ok(group)
             });
             made.inspect_err(
@@ -140,13 +142,13 @@ impl Manager {
             .ok()
         });
         let tuning = Setting::of(name, &demand, &[], false).tuning;
-        let (holding, late) = (Holding::default(), Histogram::default());
+        let (memory_usage, late) = (MemoryUsage::default(), Histogram::default());
         let node = Node {
             pid,
             demand,
             is_ready: false,
             share,
-            holding,
+            memory_usage,
             memory,
             awake: None,
             tuning,
@@ -157,7 +159,8 @@ impl Manager {
         self.nodes.insert(name.to_owned(), node);
     }
 
-    /// The node works. Before that it neither gives way nor is rationed, so that it starts soon.
+    /// Records that the node has started. Until then it is not throttled and has no quota, so that
+    /// it starts quickly.
     pub fn ready(&mut self, name: &str) {
         let Some(node) = self.nodes.get_mut(name).filter(|node| !node.is_ready) else { return };
         node.is_ready = true;
@@ -175,7 +178,7 @@ impl Manager {
                 "it has a deadline",
             ));
         }
-        node.share.begin(&node.demand, &self.families.of(node.pid));
+        node.share.begin(&node.demand, &self.process_trees.of(node.pid));
         let reason = match node.demand.resources.class {
             _ if node.demand.nice != 0 => "its launch file says so".to_owned(),
             Some(class) if self.moves.is_empty() => format!("its class is {}", class.name()),
@@ -184,10 +187,10 @@ impl Manager {
             }
             None => return,
         };
-        self.settle(name, &reason);
+        self.apply_setting(name, &reason);
     }
 
-    /// The node is told to end: it gives way no longer, so that it ends soon.
+    /// Records that the node was asked to stop: it is no longer throttled, so that it ends quickly.
     pub fn release(&mut self, name: &str) {
         if let Some(node) = self.nodes.get_mut(name) {
             node.is_ready = false;
@@ -195,18 +198,19 @@ impl Manager {
         }
     }
 
-    /// The node's process has ended. Returns why, if that was for its memory.
+    /// Records that the node's process has ended. Returns the reason, if that was its memory usage.
     pub fn dismiss(&mut self, name: &str) -> Option<String> {
         let node = self.nodes.remove(name)?;
-        if node.holding.stopped().is_some() {
-            self.acts.push((name.to_owned(), Act::Kill(self.families.of(node.pid).split_off(1))));
-            return node.holding.stopped().map(str::to_owned);
+        if node.memory_usage.stopped().is_some() {
+            self.acts
+                .push((name.to_owned(), Act::Kill(self.process_trees.of(node.pid).split_off(1))));
+            return node.memory_usage.stopped().map(str::to_owned);
         }
         let limit = node
             .demand
             .resources
             .memory
-            .filter(|_| node.memory.as_ref().is_some_and(Group::has_burst))?;
+            .filter(|_| node.memory.as_ref().is_some_and(Cgroup::was_oom_killed))?;
         let reason = format!("it took more than its {}, and the kernel ended it", mib(limit));
         self.steps.push(Step::now(
             name,
@@ -217,12 +221,12 @@ impl Manager {
         Some(reason)
     }
 
-    /// A node says how far it is behind, ms.
+    /// Records a node's reported lag, in ms.
     pub fn lags(&mut self, name: &str, ms: f64) {
         self.nodes.entry(name.to_owned()).and_modify(|node| node.lag_ms = ms);
     }
 
-    /// A node says how long its samples took.
+    /// Records a node's reported latencies.
     pub fn timed(&mut self, name: &str, measured: &[Measured]) {
         let Some(node) = self.nodes.get_mut(name) else { return };
         for it in measured.iter().filter(|it| matches!(it.stage, Stage::Wake | Stage::Bus)) {
@@ -230,34 +234,35 @@ impl Manager {
         }
     }
 
-    /// Looks at the memory of all nodes.
+    /// Checks the memory usage of all nodes.
     pub fn guard(&mut self) {
-        // Nodes of ours start no processes.
+        // Built-in nodes start no processes.
         let programs: Vec<u32> =
             self.nodes.values().filter(|it| !it.demand.knobs.tidies).map(|it| it.pid).collect();
         if !programs.is_empty() {
-            self.families.look(&programs);
+            self.process_trees.scan(&programs);
         }
-        let room = self.gauge.memory();
+        let memory_headroom = self.gauge.memory();
         for node in self.nodes.values_mut() {
-            let processes = self.families.of(node.pid);
-            let mut own = processes.iter().copied().map(family::memory).sum();
+            let processes = self.process_trees.of(node.pid);
+            let mut own = processes.iter().copied().map(process::memory).sum();
             let matters = node.demand.resources.memory.is_some_and(|limit| own > limit)
-                || room.1 < room.0 / 4;
+                || memory_headroom.1 < memory_headroom.0 / 4;
             if matters && processes.len() > 1 {
-                own = processes.into_iter().map(family::own_memory).sum();
+                own = processes.into_iter().map(process::own_memory).sum();
             }
-            // Shared memory counts only where the kernel would slow the node down for it, for ever.
+            // Shared memory counts only where the kernel would throttle the node for it
+            // indefinitely.
             let stalls =
                 node.demand.resources.memory.map(|limit| memory::bounds(limit)[0] - (8 << 20));
-            let all = stalls.and_then(|most| {
-                node.memory.as_ref().map(Group::unreclaimable).filter(|all| *all > most)
+            let all = stalls.and_then(|max| {
+                node.memory.as_ref().map(Cgroup::unreclaimable).filter(|all| *all > max)
             });
-            node.holding.see(all.unwrap_or(0).max(own));
+            node.memory_usage.see(all.unwrap_or(0).max(own));
         }
         let culprit = memory::culprit(
-            self.nodes.iter().map(|(name, it)| (name, &it.holding, &it.demand)),
-            room,
+            self.nodes.iter().map(|(name, it)| (name, &it.memory_usage, &it.demand)),
+            memory_headroom,
         )
         .cloned();
         for (name, node) in &mut self.nodes {
@@ -265,30 +270,31 @@ impl Manager {
             let is_culprit = culprit.as_ref() == Some(name);
             let mut step =
                 |sizes, reason: &str| self.steps.push(Step::now(name, "memory", sizes, reason));
-            let act = match node.holding.judge(&node.demand, room, is_culprit, rests) {
-                None => continue,
-                Some(Verdict::Tidy) => Act::Tidy,
-                Some(Verdict::Kill) => Act::Kill(self.families.of(node.pid)),
-                Some(Verdict::Stop(reason)) => {
-                    step([mib(node.holding.bytes()), "stopped".to_owned()], &reason);
-                    Act::Restart
-                }
-                Some(Verdict::Freed(before, reason)) => {
-                    step([mib(before), mib(node.holding.bytes())], reason);
-                    continue;
-                }
-            };
+            let act =
+                match node.memory_usage.judge(&node.demand, memory_headroom, is_culprit, rests) {
+                    None => continue,
+                    Some(Verdict::Tidy) => Act::Tidy,
+                    Some(Verdict::Kill) => Act::Kill(self.process_trees.of(node.pid)),
+                    Some(Verdict::Stop(reason)) => {
+                        step([mib(node.memory_usage.bytes()), "stopped".to_owned()], &reason);
+                        Act::Restart
+                    }
+                    Some(Verdict::Freed(before, reason)) => {
+                        step([mib(before), mib(node.memory_usage.bytes())], reason);
+                        continue;
+                    }
+                };
             self.acts.push((name.clone(), act));
         }
     }
 
-    /// How the host and its nodes did since the last call. Threads that are new get their priority.
+    /// Measures the host and its nodes since the last call, and sets the priority of new threads.
     pub fn read(&mut self) -> Reading {
         let seconds =
             std::mem::replace(&mut self.read, Instant::now()).elapsed().as_secs_f64().max(1e-3);
         let (mut nodes, mut used, mut changed) = (Vec::new(), 0.0, Vec::new());
         for (name, node) in &mut self.nodes {
-            let usage = node.share.measure(&node.demand, &self.families.of(node.pid), seconds);
+            let usage = node.share.measure(&node.demand, &self.process_trees.of(node.pid), seconds);
             let late_ns = std::mem::take(&mut node.late).quantile(0.99);
             (used, node.cpu) = (used + usage.cpu, usage.cpu);
             if !node.is_ready {
@@ -301,37 +307,38 @@ impl Manager {
                 demand: node.demand.clone(),
                 cpu: usage.cpu,
                 waited: usage.waited,
-                memory: node.holding.bytes(),
-                priority: node.share.told().to_owned(),
+                memory: node.memory_usage.bytes(),
+                priority: node.share.description().to_owned(),
                 lag_ms: node.lag_ms,
                 late_ns,
             });
         }
         for (name, reason) in changed {
-            self.settle(&name, reason.as_deref().unwrap_or("its threads have changed"));
+            self.apply_setting(&name, reason.as_deref().unwrap_or("its threads have changed"));
         }
         Reading {
-            load: self.gauge.look(used),
+            load: self.gauge.sample(used),
             nodes,
             moves: self.moves.clone(),
             weighs: self.abilities.weighs(),
         }
     }
 
-    /// The controller has answered a reading.
+    /// Applies the controller's response to a reading.
     pub fn obey(&mut self, decision: Option<Decision>) {
-        self.answers = self.answers.saturating_add(1);
-        if self.answers >= PROVEN || decision.is_some() {
-            // A controller that goes on from some moves has seen what they did.
+        self.responses = self.responses.saturating_add(1);
+        if self.responses >= PROVEN_READINGS || decision.is_some() {
+            // A controller that builds on some moves has seen their effect.
             self.good.clone_from(&self.moves);
         }
         if let Some(Decision { moves, reason }) = decision {
-            self.answers = 0;
+            self.responses = 0;
             self.hold(moves, &reason);
         }
     }
 
-    /// The controller has ended. A move that it has not seen through is taken back; all others stay.
+    /// Records that the controller has ended. A move that it has not confirmed is reverted; all
+    /// others stay.
     pub fn fall_back(&mut self) {
         let both = ["runs".to_owned(), "ended".to_owned()];
         self.steps.push(Step::now(
@@ -343,12 +350,12 @@ impl Manager {
         self.hold(self.good.clone(), "the controller has ended: back to the last good setting");
     }
 
-    /// What is to be done, each with the name of its node.
+    /// The pending actions, each with the name of its node.
     pub fn take_acts(&mut self) -> Vec<(String, Act)> {
         std::mem::take(&mut self.acts)
     }
 
-    /// What has changed since the last call.
+    /// The changes of settings since the last call.
     pub fn take_steps(&mut self) -> Vec<Step> {
         std::mem::take(&mut self.steps)
     }
@@ -356,12 +363,12 @@ impl Manager {
     fn hold(&mut self, moves: Vec<Move>, reason: &str) {
         self.moves = moves;
         for name in self.nodes.keys().cloned().collect::<Vec<_>>() {
-            self.settle(&name, reason);
+            self.apply_setting(&name, reason);
         }
     }
 
-    /// Gives a node what is due to it.
-    fn settle(&mut self, name: &str, reason: &str) {
+    /// Applies a node's current setting.
+    fn apply_setting(&mut self, name: &str, reason: &str) {
         let has_share =
             |node: &&mut Node| node.demand.resources.class.is_some() || node.demand.nice != 0;
         let Some(node) = self.nodes.get_mut(name).filter(|node| node.is_ready).filter(has_share)
@@ -370,12 +377,12 @@ impl Manager {
         };
         let Setting { nice, tuning } =
             Setting::of(name, &node.demand, &self.moves, self.abilities.weighs());
-        let before = node.share.told().to_owned();
-        node.share.give(&node.demand, nice, tuning.waiting == tidewire_transport::Waiting::Spin);
-        let parts = node.tuning.told().into_iter().zip(tuning.told());
+        let before = node.share.description().to_owned();
+        node.share.apply(&node.demand, nice, tuning.waiting == tidewire_transport::Waiting::Spin);
+        let parts = node.tuning.description().into_iter().zip(tuning.description());
         let parts = parts.map(|((setting, before), (_, after))| (setting, [before, after]));
         for (setting, both) in
-            [("priority", [before, node.share.told().to_owned()])].into_iter().chain(parts)
+            [("priority", [before, node.share.description().to_owned()])].into_iter().chain(parts)
         {
             if both[0] != both[1] {
                 self.steps.push(Step::now(name, setting, both, reason));
@@ -390,8 +397,8 @@ impl Manager {
 impl Drop for Manager {
     fn drop(&mut self) {
         self.nodes.clear();
-        self.cpu.iter().chain(&self.memory).for_each(Tree::sweep);
-        self.cpu.iter().chain(&self.memory).for_each(Tree::close);
+        self.cpu.iter().chain(&self.memory).for_each(Hierarchy::sweep);
+        self.cpu.iter().chain(&self.memory).for_each(Hierarchy::close);
     }
 }
 
@@ -400,14 +407,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_move_of_a_dead_controller_is_taken_back_unless_it_has_held() {
+    fn the_last_move_of_a_dead_controller_is_reverted_unless_proven() {
         let mut manager = Manager::with(Abilities::probe(), None, None);
         let decide = |moves: &[Move]| Some(Decision { moves: moves.into(), reason: String::new() });
-        for (answers, left) in [(PROVEN - 1, 1), (PROVEN, 2)] {
+        for (responses, left) in [(PROVEN_READINGS - 1, 1), (PROVEN_READINGS, 2)] {
             let moves = [Move::Sleep, Move::Seen];
             manager.obey(decide(&moves[..1]));
             manager.obey(decide(&moves));
-            (0..answers).for_each(|_| manager.obey(None));
+            (0..responses).for_each(|_| manager.obey(None));
             manager.fall_back();
             assert_eq!(manager.read().moves, moves[..left]);
         }

@@ -1,9 +1,9 @@
-//! The report as a page: for each way a bar from its median to its slowest sample, on one scale.
+//! The report as a page: for each path a bar from its median to its slowest sample, on one scale.
 
 use super::{Line, PERCENTILES, Report, meaning};
 
-/// The scale has a power of ten of nanoseconds at each end.
-const FIRST: i32 = 3;
+/// The scale is logarithmic, and starts at 10 to this power in ns.
+const MIN_EXPONENT: i32 = 3;
 const WIDTH: f64 = 420.0;
 
 const STYLE: &str = "
@@ -27,12 +27,13 @@ fn escaped(text: &str) -> String {
 pub(super) fn page(report: &Report, title: &str) -> String {
     let lines = report.lines();
     let slowest = lines.iter().filter_map(|it| it.max_ns).max().unwrap_or(0);
-    let last = ((slowest.max(1) as f64).log10().ceil() as i32).clamp(FIRST + 4, 18);
+    let last = ((slowest.max(1) as f64).log10().ceil() as i32).clamp(MIN_EXPONENT + 4, 18);
     let x = |ns: i64| {
-        (((ns.max(1) as f64).log10() - f64::from(FIRST)) / f64::from(last - FIRST)).clamp(0.0, 1.0)
+        (((ns.max(1) as f64).log10() - f64::from(MIN_EXPONENT)) / f64::from(last - MIN_EXPONENT))
+            .clamp(0.0, 1.0)
             * WIDTH
     };
-    let marks: Vec<i64> = (FIRST..=last).map(|power| 10i64.pow(power as u32)).collect();
+    let marks: Vec<i64> = (MIN_EXPONENT..=last).map(|power| 10i64.pow(power as u32)).collect();
     let title = escaped(title);
     let mut page = format!(
         "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><title>Latency of {title}</title><style>{STYLE}</style>\

@@ -1,4 +1,4 @@
-//! How long samples took from their sources to each reader, stage by stage.
+//! The latency report: from the sources to each reader, stage by stage.
 //!
 //! ```
 //! use tidewire_resources::report::Report;
@@ -48,30 +48,24 @@ pub struct Line {
     pub node: String,
     /// Empty for all topics of the node.
     pub topic: String,
-    /// Which part of the way.
+    /// Which part of the path.
     pub stage: Stage,
     /// How many were timed.
     pub samples: u64,
-    /// The median.
     pub p50_ns: Option<i64>,
-    /// Nine of ten took no longer.
     pub p90_ns: Option<i64>,
-    /// 99 of 100.
     pub p99_ns: Option<i64>,
-    /// 999 of 1,000.
     pub p999_ns: Option<i64>,
-    /// 9,999 of 10,000.
     pub p9999_ns: Option<i64>,
-    /// The longest.
     pub max_ns: Option<i64>,
     /// How many took longer than the node's deadline, if it has one. The stages wake and bus count.
     pub missed: Option<u64>,
-    /// How many came before they were written: the clocks of two hosts disagree.
+    /// How many arrived before they were written: the clocks of two hosts are skewed.
     pub early: u64,
 }
 
 impl Line {
-    /// The [`PERCENTILES`] and the longest, for people.
+    /// The [`PERCENTILES`] and the maximum, formatted.
     pub fn cells(&self) -> [String; 6] {
         let all = [self.p50_ns, self.p90_ns, self.p99_ns, self.p999_ns, self.p9999_ns, self.max_ns];
         all.map(|ns| ns.map_or("-".to_owned(), crate::time))
@@ -98,7 +92,7 @@ impl Report {
         }
     }
 
-    /// Has the samples counted that a node is later for than this.
+    /// Sets a node's deadline, so that its misses are counted.
     pub fn expect(&mut self, node: &str, deadline: std::time::Duration) {
         self.deadlines.insert(node.to_owned(), deadline.as_nanos() as i64);
     }
@@ -146,7 +140,7 @@ impl Report {
     }
 }
 
-/// What a stage is, for people.
+/// A description of a stage.
 pub fn meaning(stage: Stage) -> &'static str {
     match stage {
         Stage::Wake => "from when a source was due until it ran",

@@ -1,4 +1,4 @@
-//! Where the wrist is, what it feels, and what the drives must push: a UR5-sized arm.
+//! Kinematics and dynamics of a UR5-sized arm: the wrist's motion and the joints' torques.
 //!
 //! Denavit–Hartenberg parameters as the maker publishes them; inertia is a diagonal estimate, which
 //! is enough for efforts that look and react right (no Coriolis terms).

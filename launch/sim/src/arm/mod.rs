@@ -1,4 +1,4 @@
-//! A six-joint robot arm moving between poses: joint states, and an IMU on the wrist that feels it.
+//! A six-joint robot arm moving between poses: joint states, and an IMU on the wrist.
 //!
 //! Moves have trapezoidal speed and all joints arrive together ([`trajectory`]); efforts come from
 //! inertia, gravity and friction, the IMU from forward kinematics ([`dynamics`]).
@@ -42,7 +42,7 @@ pub struct Options {
     pub point: String,
     /// Seed of poses, noise and faults.
     pub seed: u64,
-    /// What breaks and when; by default nothing does.
+    /// The faults to inject; by default none.
     pub faults: Plan,
 }
 
@@ -98,7 +98,7 @@ impl Arm {
         self.trajectory.advance(t);
     }
 
-    /// Applies the fault going on, or none.
+    /// Applies the active fault, or none.
     pub fn fault(&mut self, fault: Option<&Fault>) {
         self.hit = fault.filter(|f| f.kind == Kind::Collision).map(|f| self.t - f.start_s);
     }

@@ -28,37 +28,29 @@ pub fn run(
     stats.set_ready();
 
     let mut arm = Arm::new(options);
-    let mut tick = 0u64;
-    let mut pacer = Pacer::new(RATE);
-    loop {
-        let due = pacer.wait(stop);
-        if due == 0 {
-            imu.finish();
-            joint_states.finish();
-            truth.finish();
-            return Ok(());
-        }
-        for _ in 0..due {
-            let t = tick as f64 / RATE;
-            arm.advance(t);
-            arm.fault(truth.advance(t));
-            let inertial = arm.imu();
-            imu.write(&Imu {
+    for tick in Pacer::new(RATE).ticks(stop) {
+        let t = tick as f64 / RATE;
+        arm.advance(t);
+        arm.fault(truth.advance(t));
+        let inertial = arm.imu();
+        imu.write(&Imu {
+            point: options.point.clone(),
+            orientation: inertial.orientation,
+            angular_velocity: inertial.angular_velocity,
+            linear_acceleration: inertial.linear_acceleration,
+        });
+        if tick.is_multiple_of(2) {
+            let joints = arm.joints();
+            joint_states.write(&JointState {
                 point: options.point.clone(),
-                orientation: inertial.orientation,
-                angular_velocity: inertial.angular_velocity,
-                linear_acceleration: inertial.linear_acceleration,
+                position: joints.position,
+                velocity: joints.velocity,
+                effort: joints.effort,
             });
-            if tick.is_multiple_of(2) {
-                let joints = arm.joints();
-                joint_states.write(&JointState {
-                    point: options.point.clone(),
-                    position: joints.position,
-                    velocity: joints.velocity,
-                    effort: joints.effort,
-                });
-            }
-            tick += 1;
         }
     }
+    imu.finish();
+    joint_states.finish();
+    truth.finish();
+    Ok(())
 }

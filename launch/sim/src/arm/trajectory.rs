@@ -15,10 +15,10 @@ use rand::{Rng, SeedableRng};
 use super::dynamics::JOINTS;
 
 /// Highest joint speed, rad/s.
-const SPEED: f64 = 1.6;
+const MAX_SPEED: f64 = 1.6;
 
 /// Highest joint acceleration, rad/s².
-const ACCELERATION: f64 = 4.0;
+const MAX_ACCELERATION: f64 = 4.0;
 
 /// The work space used: centre and half-width of each joint's range, rad.
 const RANGE: [(f64, f64); JOINTS] =
@@ -32,8 +32,8 @@ struct Move {
     start: f64,
     /// Time spent speeding up, and slowing down again.
     ramp: f64,
-    /// From the first motion to the last.
-    lasts: f64,
+    /// Duration from the first motion to the last.
+    duration: f64,
     pause: f64,
 }
 
@@ -41,28 +41,28 @@ impl Move {
     fn new(from: [f64; JOINTS], to: [f64; JOINTS], start: f64, pause: f64) -> Self {
         let far = (0..JOINTS).map(|j| (to[j] - from[j]).abs()).fold(1e-3, f64::max);
         // The slowest joint decides; short moves never reach full speed.
-        let ramp = (SPEED / ACCELERATION).min((far / ACCELERATION).sqrt());
-        let cruise = (far / (ACCELERATION * ramp) - ramp).max(0.0);
-        Self { from, to, start, ramp, lasts: 2.0 * ramp + cruise, pause }
+        let ramp = (MAX_SPEED / MAX_ACCELERATION).min((far / MAX_ACCELERATION).sqrt());
+        let cruise = (far / (MAX_ACCELERATION * ramp) - ramp).max(0.0);
+        Self { from, to, start, ramp, duration: 2.0 * ramp + cruise, pause }
     }
 
     fn end(&self) -> f64 {
-        self.start + self.lasts + self.pause
+        self.start + self.duration + self.pause
     }
 
-    /// Way, speed and acceleration along the move, as shares of it.
+    /// Distance, speed and acceleration along the move, as shares of it.
     fn along(&self, t: f64) -> (f64, f64, f64) {
-        let (t, ramp, lasts) = (t - self.start, self.ramp, self.lasts);
-        let peak = 1.0 / (lasts - ramp);
+        let (t, ramp, duration) = (t - self.start, self.ramp, self.duration);
+        let peak = 1.0 / (duration - ramp);
         let acceleration = peak / ramp;
         if t <= 0.0 {
             (0.0, 0.0, 0.0)
         } else if t < ramp {
             (0.5 * acceleration * t * t, acceleration * t, acceleration)
-        } else if t < lasts - ramp {
+        } else if t < duration - ramp {
             (peak * (t - 0.5 * ramp), peak, 0.0)
-        } else if t < lasts {
-            let left = lasts - t;
+        } else if t < duration {
+            let left = duration - t;
             (1.0 - 0.5 * acceleration * left * left, acceleration * left, -acceleration)
         } else {
             (1.0, 0.0, 0.0)
@@ -70,7 +70,8 @@ impl Move {
     }
 }
 
-/// Endless seeded moves; keeps the current and the last one, so a little of the past can be asked.
+/// Endless seeded moves. Keeps the current and the previous one, so that the recent past can be
+/// evaluated.
 #[derive(Clone, Debug)]
 pub struct Trajectory {
     rng: StdRng,
@@ -135,7 +136,7 @@ mod tests {
                     "joint {j} at {t}: {slope} and {}",
                     velocity[j]
                 );
-                assert!(velocity[j].abs() <= SPEED + 1e-9);
+                assert!(velocity[j].abs() <= MAX_SPEED + 1e-9);
             }
         }
     }

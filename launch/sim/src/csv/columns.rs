@@ -41,7 +41,7 @@ pub fn member_name(header: &str) -> String {
     name
 }
 
-/// Letters with marks, and powers, in ASCII: IDL has no others.
+/// Transliterates letters with diacritics, and superscripts: IDL names are ASCII.
 fn plain(c: char) -> impl Iterator<Item = char> {
     let text = match c {
         'ä' | 'æ' => "ae",
@@ -119,7 +119,7 @@ fn structure(module: &str, name: &str, members: &[(&str, String)]) -> String {
     text
 }
 
-/// Whether IDL wants an underscore before this name of a member.
+/// Whether a member's name must be escaped with an underscore in IDL.
 fn is_keyword(member: &str) -> bool {
     let text = format!("struct Row {{ double {member}; }};");
     TypeRegistry::new().add_str("member.idl", &text).is_err()

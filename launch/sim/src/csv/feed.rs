@@ -7,7 +7,7 @@ use super::Options;
 use super::columns::{Origin, declare, normal, pair};
 use crate::error::SimError;
 
-/// What goes out of a file.
+/// The rows of a file, as values of an IDL type.
 pub(super) struct Feed {
     pub desc: TypeHandle,
     table: Table,
@@ -18,7 +18,7 @@ pub(super) struct Feed {
 }
 
 impl Feed {
-    /// Tells how to read the file, and says what it had to guess.
+    /// Detects the file's layout, and logs what had to be guessed.
     pub fn open(options: &Options, registry: &TypeRegistry) -> Result<Self, SimError> {
         let mut table = Table::open(&options.file, &options.reading())?;
         let is_label =
@@ -40,9 +40,11 @@ impl Feed {
                 let members = pair(&options.file, &desc, &names)?;
                 (desc, members)
             }
-            None if options.type_name.is_empty() => made(options, "csv::Row", &columns)?,
-            // Its IDL is wanted: so it is a new one.
-            None if options.idl_out.is_some() => made(options, &options.type_name, &columns)?,
+            None if options.type_name.is_empty() => derive_type(options, "csv::Row", &columns)?,
+            // Its IDL is to be written, so it is a new type.
+            None if options.idl_out.is_some() => {
+                derive_type(options, &options.type_name, &columns)?
+            }
             None => return Err(SimError::UnknownType { type_name: options.type_name.clone() }),
         };
         for (member, origin) in &mut members {
@@ -111,8 +113,8 @@ impl Feed {
     }
 }
 
-/// A type made from the header, and written down as IDL where that is wanted.
-fn made(
+/// Derives a type from the header, and writes its IDL if requested.
+fn derive_type(
     options: &Options,
     name: &str,
     columns: &[&Column],

@@ -2,8 +2,8 @@
 //!
 //! The IDL type of a row comes from the registry (`type: skab::Row`): columns and members are
 //! paired by name, ignoring case and punctuation ([`columns`]). Label columns (`anomaly`,
-//! `changepoint`) are no sensor values: they go out on `<topic>_label`. Without a type one is made
-//! from the header, and can be written down as IDL for those who will read the recording.
+//! `changepoint`) are not sensor values: they are published on `<topic>_label`. Without a type, one
+//! is derived from the header, and can be saved as IDL for readers of the recording.
 //!
 //! ```
 //! use tidewire_sim::csv::Table;
@@ -34,7 +34,7 @@ pub use read::{Row, Table};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Options {
-    /// The file; how it is written is told from its cells.
+    /// The file; its layout is detected from its cells.
     pub file: PathBuf,
     /// IDL type of a row (`module::Name`); empty: made from the header as `csv::Row`. With `idl_out` it may be the
     /// name of a new type.
@@ -55,7 +55,7 @@ pub struct Options {
     pub stamp: Stamp,
     /// Writes the row type as IDL to this file.
     pub idl_out: Option<PathBuf>,
-    /// What separates cells; this and what follows is told from the file where it is empty.
+    /// The delimiter. This and the following options are detected from the file if empty.
     pub separator: String,
     /// The decimal sign, `.` or `,`.
     pub decimal: String,
@@ -74,7 +74,7 @@ pub struct Options {
 }
 
 impl Options {
-    /// What the file's reader takes for granted.
+    /// The options for the CSV reader.
     pub fn reading(&self) -> tidewire_csv::Options {
         tidewire_csv::Options {
             separator: self.separator.clone(),

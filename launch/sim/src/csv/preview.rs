@@ -14,9 +14,9 @@ pub struct Preview {
     pub members: Vec<Shown>,
     /// Columns that would go to `<topic>_label`.
     pub labels: Vec<String>,
-    /// How the file is read: what it is, and how that is told.
+    /// The detected layout, and the evidence for it.
     pub facts: Vec<(&'static str, String)>,
-    /// What could be meant otherwise, and what is left out.
+    /// Ambiguities, and what is skipped.
     pub guesses: Vec<String>,
     /// How many samples there would be.
     pub samples: u64,
@@ -35,7 +35,7 @@ pub struct Shown {
     pub kind: &'static str,
     /// The column it comes from, if it comes from the file.
     pub column: Option<String>,
-    /// The column's unit, if the file tells it.
+    /// The column's unit, if the file gives one.
     pub unit: Option<String>,
 }
 
@@ -43,7 +43,7 @@ impl Preview {
     /// Reads the file as [`run`](super::run) would, and keeps the first `rows`.
     ///
     /// # Errors
-    /// What [`run`](super::run) would say of the file.
+    /// The errors of [`run`](super::run) for this file.
     pub fn new(options: &Options, registry: &TypeRegistry, rows: usize) -> Result<Self, SimError> {
         let feed = Feed::open(options, registry)?;
         let table = feed.table();

@@ -1,4 +1,4 @@
-//! Events that beget events: a Hawkes process with exponential memory (Hawkes, Biometrika 58, 1971),
+//! Self-exciting arrivals: a Hawkes process with exponential memory (Hawkes, Biometrika 58, 1971),
 //! the usual model of order flow.
 //!
 //! ```
@@ -23,7 +23,6 @@ const DECAY: f64 = 15.0;
 /// Highest intensity over the mean: an exchange throttles its feed, and so do we.
 const CAP: f64 = 4.0;
 
-/// When events come.
 #[derive(Clone, Debug)]
 pub struct Arrivals {
     rate: f64,

@@ -48,7 +48,7 @@ pub struct Options {
     pub rate: f64,
     /// Share of the events that are trades.
     pub trades: f64,
-    /// What breaks and when.
+    /// The faults to inject.
     pub faults: Plan,
 }
 
@@ -69,7 +69,6 @@ impl Default for Options {
 pub enum Event {
     /// A new best bid and offer.
     Quote {
-        /// Ticker.
         symbol: &'static str,
         /// Best bid.
         bid: f64,
@@ -82,7 +81,6 @@ pub enum Event {
     },
     /// A trade at the bid or the offer.
     Trade {
-        /// Ticker.
         symbol: &'static str,
         /// Price paid.
         price: f64,
@@ -100,7 +98,7 @@ pub struct Gateway {
     market: Market,
     arrivals: Arrivals,
     trades: f64,
-    /// Book last sent for each symbol: a stale feed sends it again.
+    /// The last quote sent for each symbol: a stale feed repeats it.
     sent: [Option<(f64, f64, u32, u32)>; SYMBOLS],
     stale: bool,
 }
@@ -118,7 +116,7 @@ impl Gateway {
         }
     }
 
-    /// Applies the fault going on at `t` seconds, or none.
+    /// Applies the fault that is active at `t` seconds, or none.
     pub fn fault(&mut self, fault: Option<&Fault>, t: f64) {
         let crash = fault.filter(|f| f.kind == Kind::FlashCrash).map(|f| f.progress(t));
         self.market.crash(crash);

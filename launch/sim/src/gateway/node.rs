@@ -10,7 +10,7 @@ use crate::pace::Pacer;
 use crate::source::{Stats, Truth, Wiring};
 
 /// How often the feed is polled, in Hz: packets of a real feed carry some milliseconds of events.
-const POLLS: f64 = 500.0;
+const POLL_HZ: f64 = 500.0;
 
 /// Publishes `quotes`, `trades` and `truth` until `stop` is set.
 pub fn run(
@@ -31,39 +31,31 @@ pub fn run(
     stats.set_ready();
 
     let mut gateway = Gateway::new(options);
-    let mut tick = 0u64;
-    let mut pacer = Pacer::new(POLLS);
-    loop {
-        let due = pacer.wait(stop);
-        if due == 0 {
-            quotes.finish();
-            trades.finish();
-            truth.finish();
-            return Ok(());
-        }
-        for _ in 0..due {
-            let t = tick as f64 / POLLS;
-            gateway.fault(truth.advance(t), t);
-            gateway.step(1.0 / POLLS, |event| match event {
-                Event::Quote { symbol, bid, ask, bid_size, ask_size } => quotes.write(&Quote {
-                    point: options.point.clone(),
-                    symbol: symbol.to_owned(),
-                    bid,
-                    ask,
-                    bid_size,
-                    ask_size,
-                }),
-                Event::Trade { symbol, price, size, bought } => trades.write(&Trade {
-                    point: options.point.clone(),
-                    symbol: symbol.to_owned(),
-                    price,
-                    size,
-                    side: if bought { Side::Buy } else { Side::Sell },
-                }),
-            });
-            tick += 1;
-        }
+    for tick in Pacer::new(POLL_HZ).ticks(stop) {
+        let t = tick as f64 / POLL_HZ;
+        gateway.fault(truth.advance(t), t);
+        gateway.step(1.0 / POLL_HZ, |event| match event {
+            Event::Quote { symbol, bid, ask, bid_size, ask_size } => quotes.write(&Quote {
+                point: options.point.clone(),
+                symbol: symbol.to_owned(),
+                bid,
+                ask,
+                bid_size,
+                ask_size,
+            }),
+            Event::Trade { symbol, price, size, bought } => trades.write(&Trade {
+                point: options.point.clone(),
+                symbol: symbol.to_owned(),
+                price,
+                size,
+                side: if bought { Side::Buy } else { Side::Sell },
+            }),
+        });
     }
+    quotes.finish();
+    trades.finish();
+    truth.finish();
+    Ok(())
 }
 
 fn check(options: &Options) -> Result<(), SimError> {

@@ -1,4 +1,4 @@
-//! Twenty prices that move together and apart.
+//! Twenty correlated prices.
 //!
 //! ```
 //! use rand::{SeedableRng, rngs::StdRng};

@@ -52,7 +52,7 @@ pub struct Options {
     pub shaft_hz: f64,
     /// How much of the rated load it carries on average, 0 to 1.
     pub load: f64,
-    /// What breaks and when.
+    /// The faults to inject.
     pub faults: Plan,
 }
 
@@ -119,7 +119,7 @@ impl Pump {
         pump
     }
 
-    /// Applies the fault going on at `t` seconds, or none.
+    /// Applies the fault that is active at `t` seconds, or none.
     pub fn fault(&mut self, fault: Option<&Fault>, t: f64) {
         let kind = fault.map(|f| f.kind);
         let progress = fault.map_or(0.0, |f| f.progress(t));

@@ -31,32 +31,22 @@ pub fn run(
     stats.set_ready();
 
     let mut pump = Pump::new(options);
-    let mut tick = 0u64;
-    let mut pacer = Pacer::new(RATE);
-    loop {
-        let due = pacer.wait(stop);
-        if due == 0 {
-            vibration.finish();
-            current.finish();
-            temperature.finish();
-            truth.finish();
-            return Ok(());
+    for tick in Pacer::new(RATE).ticks(stop) {
+        let t = tick as f64 / RATE;
+        pump.fault(truth.advance(t), t);
+        let a = pump.vibration();
+        vibration.write(&Vibration { point: options.point.clone(), x: a.x, y: a.y, z: a.z });
+        if tick.is_multiple_of(10) {
+            current.write(&Current { point: options.point.clone(), amperes: pump.current() });
         }
-        for _ in 0..due {
-            let t = tick as f64 / RATE;
-            pump.fault(truth.advance(t), t);
-            let a = pump.vibration();
-            vibration.write(&Vibration { point: options.point.clone(), x: a.x, y: a.y, z: a.z });
-            if tick.is_multiple_of(10) {
-                current.write(&Current { point: options.point.clone(), amperes: pump.current() });
-            }
-            if tick.is_multiple_of(100) {
-                temperature.write(&Temperature {
-                    point: options.point.clone(),
-                    celsius: pump.temperature(),
-                });
-            }
-            tick += 1;
+        if tick.is_multiple_of(100) {
+            temperature
+                .write(&Temperature { point: options.point.clone(), celsius: pump.temperature() });
         }
     }
+    vibration.finish();
+    current.finish();
+    temperature.finish();
+    truth.finish();
+    Ok(())
 }

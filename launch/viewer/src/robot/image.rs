@@ -47,7 +47,7 @@ fn channels(encoding: &str) -> Option<(ColorModel, Type)> {
     Some((model, ty))
 }
 
-/// So many rows without their padding.
+/// The pixel rows without their padding.
 fn pixels(message: &Value, rows: usize, row_bytes: usize) -> Option<Vec<u8>> {
     let (data, step) = (message.bytes("data")?, message.size("step")?.max(row_bytes).max(1));
     let own: Vec<&[u8]> =

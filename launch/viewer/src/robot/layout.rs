@@ -30,7 +30,7 @@ impl Layout {
         }
     }
 
-    /// Returns whether there are other views now.
+    /// Merges in another layout. Returns whether the views have changed.
     pub fn merge(&mut self, new: Self) -> bool {
         let size = |it: &Self| {
             [

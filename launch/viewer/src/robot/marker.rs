@@ -27,7 +27,7 @@ const POINTS: usize = 8;
 const TEXT: usize = 9;
 const TRIANGLE_LIST: usize = 11;
 
-/// One that cannot be drawn does not keep the others from it.
+/// A marker that cannot be drawn does not prevent the others.
 pub(super) fn many(canvas: &mut Canvas<'_>, message: &Value) -> Option<()> {
     let failed = message.list("markers")?.iter().filter(|marker| one(canvas, marker).is_none());
     (failed.count() == 0).then_some(())

@@ -1,4 +1,4 @@
-//! The messages of ROS 2 as what they are: images, point clouds, frames, maps, markers and log lines.
+//! Renders ROS 2 messages as images, point clouds, frames, maps, markers and log lines.
 //!
 //! Archetypes and the names of frames are those of Rerun's own MCAP importer, so that layouts made for it fit
 //! (`docs/decisions/0022-ros-in-rerun.md`).
@@ -60,14 +60,14 @@ fn draw_of(type_name: &str) -> Option<Draw> {
     })
 }
 
-/// A topic of ROS 2 on its way to a viewer.
+/// Renders one ROS 2 topic.
 pub struct Robot {
     site: String,
     path: EntityPath,
     is_static: bool,
     codec: Codec,
     draw: Draw,
-    /// What the layout has not heard of yet.
+    /// Layout changes that the scene has not received yet.
     layout: Layout,
     /// The markers that are shown.
     markers: BTreeSet<EntityPath>,
@@ -112,7 +112,7 @@ impl Robot {
         canvas.result.map(|()| drawn.is_some())
     }
 
-    /// What was sent, as so many points of a curve.
+    /// The data sent so far, as a number of curve points.
     pub fn sent(&self) -> usize {
         self.bytes / POINT_BYTES
     }
@@ -122,7 +122,7 @@ impl Robot {
     }
 }
 
-/// Any text is one part of a path.
+/// Appends `name` as a single part of an entity path, whatever it contains.
 fn child(path: &EntityPath, name: &str) -> EntityPath {
     path.join(&EntityPath::from_single_string(name))
 }

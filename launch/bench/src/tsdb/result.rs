@@ -1,19 +1,18 @@
-//! Answers in a form in which those of several languages can be compared.
+//! Query results in a form that can be compared across query languages.
 
-/// The values, each under the host, time and field that it is of.
+/// The values, each keyed by host, time and field.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Answer(Vec<(String, f64)>);
+pub struct QueryResult(Vec<(String, f64)>);
 
-/// Beyond this share of a value it is another one: sums of floats depend on their order.
-const CLOSE: f64 = 1e-9;
+/// Relative tolerance: sums of floats depend on their order.
+const TOLERANCE: f64 = 1e-9;
 
-impl Answer {
-    /// Adds a value. Host and time are empty and 0 where a question has none.
+impl QueryResult {
+    /// Adds a value. Host and time are empty and 0 where a query has none.
     pub fn push(&mut self, host: &str, time: i64, field: &str, value: f64) {
         self.0.push((format!("{field} of {host:?} at {time}"), value));
     }
 
-    /// How many values there are.
     pub fn len(&self) -> usize {
         self.0.len()
     }
@@ -24,11 +23,11 @@ impl Answer {
         self.0.sort_unstable_by(by_name);
         other.0.sort_unstable_by(by_name);
         let same = |(a, b): &(&(String, f64), &(String, f64))| {
-            a.0 == b.0 && (a.1 - b.1).abs() <= CLOSE * a.1.abs().max(b.1.abs()).max(1.0)
+            a.0 == b.0 && (a.1 - b.1).abs() <= TOLERANCE * a.1.abs().max(b.1.abs()).max(1.0)
         };
-        let tell = |(name, value): &(String, f64)| format!("{name} is {value}");
+        let describe = |(name, value): &(String, f64)| format!("{name} is {value}");
         match self.0.iter().zip(&other.0).find(|pair| !same(pair)) {
-            Some((a, b)) => Some(format!("{}, and {}", tell(a), tell(b))),
+            Some((a, b)) => Some(format!("{}, and {}", describe(a), describe(b))),
             None if self.len() != other.len() => {
                 Some(format!("{} values, and {}", self.len(), other.len()))
             }
@@ -43,15 +42,15 @@ mod tests {
 
     #[test]
     fn order_and_the_last_digits_do_not_matter() {
-        let answer = |values: &[(&str, f64)]| {
-            let mut answer = Answer::default();
-            values.iter().for_each(|(host, value)| answer.push(host, 0, "load", *value));
-            answer
+        let result = |values: &[(&str, f64)]| {
+            let mut result = QueryResult::default();
+            values.iter().for_each(|(host, value)| result.push(host, 0, "load", *value));
+            result
         };
-        let mut ours = answer(&[("a", 0.1 + 0.2), ("b", 4.0)]);
-        assert_eq!(ours.differs(&mut answer(&[("b", 4.0), ("a", 0.3)])), None);
+        let mut ours = result(&[("a", 0.1 + 0.2), ("b", 4.0)]);
+        assert_eq!(ours.differs(&mut result(&[("b", 4.0), ("a", 0.3)])), None);
         for other in [&[("a", 0.3)][..], &[("a", 0.3), ("b", 5.0)], &[("a", 0.3), ("c", 4.0)]] {
-            assert!(ours.differs(&mut answer(other)).is_some(), "{other:?}");
+            assert!(ours.differs(&mut result(other)).is_some(), "{other:?}");
         }
     }
 }

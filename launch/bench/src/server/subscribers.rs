@@ -1,4 +1,4 @@
-//! Subscribers that count what they get, and throw it away.
+//! Subscribers that count the bytes they receive, and discard them.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -15,16 +15,16 @@ use super::fail;
 use crate::BenchError;
 
 /// Fewer bytes hold no row.
-const LEAST: u64 = 100;
+const MIN_ROW_BYTES: u64 = 100;
 
-/// Connections that follow tables. One thread reads them all.
-pub struct Followers {
+/// Connections that subscribe to tables. One thread reads them all.
+pub struct Subscribers {
     stop: Arc<AtomicBool>,
     reader: JoinHandle<Result<Vec<u64>, rustix::io::Errno>>,
 }
 
-impl Followers {
-    /// Returns once all of them follow.
+impl Subscribers {
+    /// Returns once all of them are subscribed.
     pub fn start(server: SocketAddr, count: usize, tables: &str) -> Result<Self, BenchError> {
         let connect = |_| connect(server, tables);
         let streams: Vec<TcpStream> = (0..count).map(connect).collect::<Result<_, _>>()?;
@@ -39,14 +39,14 @@ impl Followers {
         Ok(Self { stop, reader })
     }
 
-    /// Bytes that each one got.
+    /// Bytes that each one received.
     ///
     /// # Errors
-    /// One got nothing.
+    /// One received nothing.
     pub fn end(self) -> Result<u64, BenchError> {
         self.stop.store(true, Ordering::Relaxed);
         let bytes = self.reader.join().map_err(|_| fail("a thread panicked"))?.map_err(fail)?;
-        if bytes.iter().any(|bytes| *bytes < LEAST) {
+        if bytes.iter().any(|bytes| *bytes < MIN_ROW_BYTES) {
             return Err(fail("a subscriber got no rows"));
         }
         Ok(bytes.iter().sum::<u64>() / bytes.len() as u64)
@@ -60,11 +60,11 @@ fn connect(server: SocketAddr, tables: &str) -> Result<TcpStream, BenchError> {
          upgrade: websocket\r\nsec-websocket-version: 13\r\nsec-websocket-key: dGlkZXdpcmUgYmVuY2hlcw==\r\n\r\n"
     );
     stream.write_all(request.as_bytes()).map_err(fail)?;
-    // Nothing comes behind the head before rows are written.
+    // Nothing follows the response head until rows are written.
     let mut head = BufReader::new(&stream).lines();
     let status = head.next().transpose().map_err(fail)?.unwrap_or_default();
     if !status.contains(" 101 ") {
-        return Err(fail(format!("nobody can follow: {status}")));
+        return Err(fail(format!("cannot subscribe: {status}")));
     }
     for line in head {
         if line.map_err(fail)?.is_empty() {
@@ -82,15 +82,15 @@ fn read(
     stop: &AtomicBool,
 ) -> Result<Vec<u64>, rustix::io::Errno> {
     let mut bytes = vec![0; streams.len()];
-    let mut room = vec![0; 1 << 20];
+    let mut buffer = vec![0; 1 << 20];
     let mut ready = Vec::with_capacity(streams.len());
-    let patience = Duration::from_millis(10).try_into().ok();
+    let timeout = Duration::from_millis(10).try_into().ok();
     while !stop.load(Ordering::Relaxed) {
-        epoll::wait(poll, rustix::buffer::spare_capacity(&mut ready), patience.as_ref())?;
+        epoll::wait(poll, rustix::buffer::spare_capacity(&mut ready), timeout.as_ref())?;
         for event in ready.drain(..) {
             let at = event.data.u64() as usize;
-            // The kernel throws the bytes away and does not copy them: they would go over a network.
-            let (_, count) = recv(&streams[at], &mut room[..], RecvFlags::TRUNC)?;
+            // The kernel discards the bytes without copying them: they would go over a network.
+            let (_, count) = recv(&streams[at], &mut buffer[..], RecvFlags::TRUNC)?;
             bytes[at] += count as u64;
         }
     }

@@ -1,17 +1,17 @@
-//! Questions: how long each database takes, and whether they agree.
+//! The query benchmark: how long each database takes, and whether their results match.
 
-use super::answer::Answer;
 use super::comparison::{Better, Comparison};
 use super::database::Database;
-use super::question::{Kind, Question, SHAPES, Shape};
+use super::query::{Kind, Query, SHAPES, Shape};
+use super::result::QueryResult;
 use super::server::Server;
 use super::{Listener, Options, fail, interrupted};
 use crate::BenchError;
 
-/// Answers of each shape that are compared.
-const COMPARED: usize = 5;
+/// Results of each shape that are compared.
+const COMPARED_RESULTS: usize = 5;
 
-/// Asks all databases the questions of each shape in turns.
+/// Runs the queries of each shape on all databases in turn.
 pub fn measure(
     servers: &mut [Server],
     options: &Options,
@@ -34,46 +34,46 @@ fn of_shape(
     let mut runs: Vec<(Database, Vec<f64>)> =
         servers.iter().map(|server| (server.database, Vec::new())).collect();
     let mut difference = None;
-    for (round, question) in shape.questions(&options.load).take(options.questions).enumerate() {
-        let mut answers = vec![Answer::default(); servers.len()];
-        // Another one begins each time.
+    for (round, query) in shape.questions(&options.load).take(options.questions).enumerate() {
+        let mut results = vec![QueryResult::default(); servers.len()];
+        // A different database goes first each time.
         for turn in 0..servers.len() {
             interrupted(listener.stop)?;
             let at = (round + turn) % servers.len();
             let database = servers[at].database;
-            let (took, body) = servers[at].ask(&database.request(&question))?;
+            let (took, body) = servers[at].query(&database.request(&query))?;
             runs[at].1.push(took);
-            if round < COMPARED {
+            if round < COMPARED_RESULTS {
                 let wrong = || {
                     let words = String::from_utf8_lossy(&body[..body.len().min(300)]).into_owned();
                     fail(format!("{} answers {}: {words}", database.name(), shape.name))
                 };
-                answers[at] = database.answer(&question, &body).ok_or_else(wrong)?;
+                results[at] = database.result(&query, &body).ok_or_else(wrong)?;
             }
         }
-        if round < COMPARED {
-            difference = difference.or_else(|| compare(&question, servers, answers, options));
+        if round < COMPARED_RESULTS {
+            difference = difference.or_else(|| compare(&query, servers, results, options));
         }
     }
     if let Some(what) = &difference {
-        (listener.note)(&format!("{}: the answers differ: {what}", shape.name));
+        (listener.note)(&format!("{}: the results differ: {what}", shape.name));
     }
     let mut found = Comparison::of_runs(shape.name.to_owned(), "ms", Better::Less, &runs);
     found.agree = Some(difference.is_none());
     Ok(found)
 }
 
-/// Where answers differ from the first one, or that one from what was written.
+/// Where results differ from the first one, or that one from what was written.
 fn compare(
-    question: &Question,
+    query: &Query,
     servers: &[Server],
-    mut answers: Vec<Answer>,
+    mut results: Vec<QueryResult>,
     options: &Options,
 ) -> Option<String> {
-    let (ours, others) = answers.split_first_mut()?;
-    if question.kind == Kind::Count {
-        let mut written = Answer::default();
-        question.fields.iter().for_each(|f| written.push("", 0, f, options.load.rows() as f64));
+    let (ours, others) = results.split_first_mut()?;
+    if query.kind == Kind::Count {
+        let mut written = QueryResult::default();
+        query.fields.iter().for_each(|f| written.push("", 0, f, options.load.rows() as f64));
         if let Some(what) = ours.differs(&mut written) {
             return Some(format!("{} finds and was given: {what}", servers[0].database.name()));
         }

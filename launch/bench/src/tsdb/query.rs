@@ -1,18 +1,18 @@
-//! The fifteen shapes of questions that TSBS asks of the devops load, and two more.
+//! The fifteen query shapes of TSBS for the devops load, and two more.
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 use super::load::{FIELDS, Load};
 
-/// What is asked.
+/// What a query computes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// The greatest values in each window.
     Max,
     /// The means of each host in each window.
     Mean,
-    /// The rows of busy processors.
+    /// The rows of busy CPUs.
     Busy,
     /// The greatest values of the last five minutes before a time.
     Latest,
@@ -22,7 +22,7 @@ pub enum Kind {
     Count,
 }
 
-/// A family of questions, which differ in hosts and times.
+/// A family of queries, which differ in hosts and times.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Shape {
     /// As TSBS calls it.
@@ -31,7 +31,7 @@ pub struct Shape {
     fields: usize,
     /// 0 is all of them.
     hosts: usize,
-    /// 0 is all there is.
+    /// 0 is the whole time range.
     hours: f64,
     /// Seconds of a window.
     window: i64,
@@ -48,7 +48,6 @@ const fn shape(
     Shape { name, kind, fields, hosts, hours, window }
 }
 
-/// All shapes.
 pub const SHAPES: [Shape; 17] = [
     shape("single-groupby-1-1-1", Kind::Max, 1, 1, 1.0, 60),
     shape("single-groupby-1-1-12", Kind::Max, 1, 1, 12.0, 60),
@@ -69,10 +68,10 @@ pub const SHAPES: [Shape; 17] = [
     shape("count-all", Kind::Count, 10, 0, 0.0, 0),
 ];
 
-/// One question. Its times are seconds since 1970 and begin with a whole window, so that each
-/// language must give the same numbers.
+/// One query. Its times are seconds since 1970 and aligned to a window, so that each language must
+/// give the same numbers.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Question {
+pub struct Query {
     pub kind: Kind,
     pub fields: &'static [&'static str],
     /// Empty for all.
@@ -88,18 +87,18 @@ pub struct Question {
 }
 
 impl Shape {
-    /// Its questions, the same for the same load.
-    pub fn questions(&self, load: &Load) -> impl Iterator<Item = Question> + use<> {
+    /// Its queries, the same for the same load.
+    pub fn questions(&self, load: &Load) -> impl Iterator<Item = Query> + use<> {
         let (shape, load) = (*self, load.clone());
         let name = self
             .name
             .bytes()
             .fold(load.seed, |sum, byte| sum.wrapping_mul(31).wrapping_add(u64::from(byte)));
         let mut rng = StdRng::seed_from_u64(name);
-        std::iter::repeat_with(move || shape.question(&load, &mut rng))
+        std::iter::repeat_with(move || shape.query(&load, &mut rng))
     }
 
-    fn question(&self, load: &Load, rng: &mut StdRng) -> Question {
+    fn query(&self, load: &Load, rng: &mut StdRng) -> Query {
         let times = load.times();
         let step = if self.window == 0 { i64::from(load.step) } else { self.window };
         let whole = times.end - times.start;
@@ -124,7 +123,7 @@ impl Shape {
             0 => Vec::new(),
             some => rand::seq::index::sample(rng, load.hosts, some.min(load.hosts)).into_vec(),
         };
-        Question {
+        Query {
             kind: self.kind,
             fields: &FIELDS[..self.fields],
             hosts: hosts.iter().map(|host| format!("host_{host}")).collect(),
@@ -141,15 +140,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn questions_stay_within_the_load_and_begin_with_a_whole_window() {
+    fn queries_stay_within_the_load_and_begin_with_a_whole_window() {
         let load = Load { hosts: 5, ..Load::default() };
         let times = load.times();
         for shape in SHAPES {
-            for question in shape.questions(&load).take(50) {
-                assert!(question.start >= times.start && question.end <= times.end, "{question:?}");
-                assert!(question.start < question.end, "{question:?}");
-                assert_eq!((question.start - times.start) % question.step, 0, "{question:?}");
-                assert!(question.hosts.len() <= 5, "{question:?}");
+            for query in shape.questions(&load).take(50) {
+                assert!(query.start >= times.start && query.end <= times.end, "{query:?}");
+                assert!(query.start < query.end, "{query:?}");
+                assert_eq!((query.start - times.start) % query.step, 0, "{query:?}");
+                assert!(query.hosts.len() <= 5, "{query:?}");
             }
             assert!(shape.questions(&load).take(5).eq(shape.questions(&load).take(5)));
         }

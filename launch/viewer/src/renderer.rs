@@ -1,4 +1,5 @@
-//! How the samples of a topic are shown: as curves, as parts of a robot, or as lines of text where they tell what happened.
+//! How the samples of a topic are shown: as curves, as parts of a robot, or, for events, as lines
+//! of text.
 
 use rerun::{RecordingStream, Scalars, TextLog, TextLogLevel};
 use tidewire_idl::{Sample, TypeHandle, TypeSupport};
@@ -11,19 +12,19 @@ use crate::robot::Robot;
 use crate::scene::{Scene, TIMELINE, topic_path};
 use crate::series::TopicCurves;
 
-/// A topic on its way to a viewer.
-pub enum Picture {
+/// Renders the samples of one topic.
+pub enum Renderer {
     /// With the arms in 3D, where it has their joints.
     Curves(Box<TopicCurves>, Option<Arms>),
     Robot(Box<Robot>),
-    /// Of the site of this name.
+    /// With the name of the site.
     Anomalies(String),
-    /// The same.
+    /// With the name of the site.
     Truths(String),
     Forecasts(String),
 }
 
-impl Picture {
+impl Renderer {
     pub fn new(site: &str, topic: &str, ty: &TypeHandle, max_hz: f64) -> Self {
         match ty.name.as_str() {
             Anomaly::TYPE_NAME => Self::Anomalies(site.to_owned()),
@@ -75,7 +76,7 @@ impl Picture {
         }
     }
 
-    /// Sends what there is; at the end `at_once`, what waits for more else.
+    /// Sends the buffered points; with `at_once` also those of open intervals.
     ///
     /// # Errors
     /// Rerun refused it.
@@ -98,7 +99,7 @@ impl Picture {
     }
 }
 
-/// An anomaly is a line of text beside the curves it speaks of, and its score a curve of its own.
+/// Logs an anomaly as a line of text beside its curves, and its score as a curve of its own.
 fn log_anomaly(site: &str, anomaly: &Anomaly, out: &RecordingStream) -> Result<(), ViewError> {
     let path = topic_path(site, &anomaly.point, &anomaly.topic);
     out.set_timestamp_nanos_since_epoch(TIMELINE, anomaly.end_ns);
@@ -116,7 +117,8 @@ fn log_anomaly(site: &str, anomaly: &Anomaly, out: &RecordingStream) -> Result<(
     Ok(())
 }
 
-/// Of each forecast the last value is drawn, with its band: so there is a curve ahead of the values, which then come to it.
+/// Draws the last value of each forecast with its prediction interval, as a curve that runs ahead
+/// of the actual values.
 fn log_forecast(site: &str, next: &Forecast, out: &RecordingStream) -> Result<(), ViewError> {
     let path = topic_path(site, &next.point, &next.topic);
     let Some(last) = next.values.len().checked_sub(1) else { return Ok(()) };

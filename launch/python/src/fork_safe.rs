@@ -1,7 +1,7 @@
-//! What belongs to the process that made it.
+//! Fork-safe handles, which belong to the process that created them.
 //!
-//! A child of `fork` has the memory of its parent, but none of its threads. Were it to drop a participant or a loan, it would take
-//! them from the parent.
+//! A child of `fork` has the memory of its parent, but none of its threads. If it dropped a
+//! participant or a loan, the parent would lose it.
 
 use std::mem::ManuallyDrop;
 use std::sync::Arc;
@@ -12,24 +12,25 @@ use parking_lot::Mutex;
 use pyo3::prelude::*;
 
 use crate::error::Closed;
-use crate::wait::MOMENT;
+use crate::wait::SIGNAL_CHECK_INTERVAL;
 
 static FORKS: AtomicU32 = AtomicU32::new(0);
 
-/// Says that this process is a new child.
+/// Records that this process is a newly forked child.
 #[pyfunction]
 pub fn forked() {
     FORKS.fetch_add(1, Ordering::Relaxed);
 }
 
-/// Something that can be closed while other threads use it, and that a child neither uses nor drops.
-pub struct Own<T> {
+/// A value that can be closed while other threads use it, and that a forked child neither uses nor
+/// drops.
+pub struct ForkSafe<T> {
     what: &'static str,
     forks: u32,
     it: ManuallyDrop<Mutex<Option<Arc<T>>>>,
 }
 
-impl<T> Own<T> {
+impl<T> ForkSafe<T> {
     pub fn new(what: &'static str, it: T) -> Self {
         let it = ManuallyDrop::new(Mutex::new(Some(Arc::new(it))));
         Self { what, forks: FORKS.load(Ordering::Relaxed), it }
@@ -50,25 +51,29 @@ impl<T> Own<T> {
         open.ok_or_else(|| Closed::new_err(format!("this {what} is closed: make another one")))
     }
 
-    /// It ends when what this returns is dropped, and those who use it just now are done.
+    /// Closes the handle. The value is dropped once the result is dropped and its current users are
+    /// done.
     pub fn close(&self) -> Option<Arc<T>> {
         self.is_ours().then(|| self.it.lock().take()).flatten()
     }
 }
 
-impl<T: Send + Sync> Own<T> {
-    /// Closes it, and gives threads that wait in it the time to leave: else a program that ends now would leave its files behind.
+impl<T: Send + Sync> ForkSafe<T> {
+    /// Closes it, and gives threads that are blocked in it time to return. Otherwise a program that
+    /// exits now would leave its files behind.
     pub fn end(&self, py: Python<'_>) {
         py.detach(|| {
             let (last, begun) = (self.close(), Instant::now());
-            while last.iter().any(|it| Arc::strong_count(it) > 1) && begun.elapsed() < 4 * MOMENT {
-                std::thread::sleep(MOMENT / 50);
+            while last.iter().any(|it| Arc::strong_count(it) > 1)
+                && begun.elapsed() < 4 * SIGNAL_CHECK_INTERVAL
+            {
+                std::thread::sleep(SIGNAL_CHECK_INTERVAL / 50);
             }
         });
     }
 }
 
-impl<T> Drop for Own<T> {
+impl<T> Drop for ForkSafe<T> {
     fn drop(&mut self) {
         self.close();
     }

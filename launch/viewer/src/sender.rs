@@ -1,4 +1,4 @@
-//! Brings the picture to a viewer that runs by itself: it may not be there yet, go away and come back.
+//! Sends log messages to an external viewer, which may start late, disconnect and come back.
 
 use std::collections::VecDeque;
 use std::mem::ManuallyDrop;
@@ -10,67 +10,68 @@ use rerun::external::re_uri::ProxyUri;
 use rerun::log::{ChunkBatcherConfig, LogMsg};
 use rerun::sink::{GrpcSink, GrpcSinkConnectionState, LogSink, SinkFlushError};
 
-/// How long a viewer may take to answer before it is told that there is none.
-const PATIENCE: Duration = Duration::from_millis(500);
+/// How long a viewer may take to connect before a warning is logged.
+const CONNECT_WARNING_DELAY: Duration = Duration::from_millis(500);
 
-/// How often to look whether it answers.
-const LOOK: Duration = Duration::from_millis(50);
+/// How often the connection state is polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A connection. To drop it would wait for a viewer that may be gone.
+/// A connection. Dropping it would block on a viewer that may be gone.
 type Viewer = ManuallyDrop<GrpcSink>;
 
-/// Takes messages without ever waiting; a thread of its own sends them. Rerun's own client waits for room
-/// while nobody answers, and all that read the bus with it.
+/// A sink that never blocks; its own thread sends the messages. Rerun's client blocks when its
+/// queue is full and no viewer is connected, which would stall reading the bus.
 #[derive(Clone)]
-pub struct Courier(Arc<Bag>);
+pub struct Sender(Arc<Shared>);
 
-struct Bag {
+struct Shared {
     uri: ProxyUri,
-    /// Bytes of samples that are kept for a viewer.
+    /// Bytes of samples that are buffered for a viewer.
     limit: usize,
     state: Mutex<State>,
-    news: Condvar,
+    wakeup: Condvar,
 }
 
 #[derive(Default)]
 struct State {
-    /// What every viewer needs first: which recording it is, and the layout.
-    basics: Vec<LogMsg>,
-    /// What is not sent yet, and how many bytes each is.
+    /// What every viewer needs first: the store info and the blueprint.
+    preamble: Vec<LogMsg>,
+    /// Unsent messages, each with its size in bytes.
     waiting: VecDeque<(LogMsg, usize)>,
     bytes: usize,
-    answers: bool,
-    /// Somebody waits until everything is sent.
+    is_connected: bool,
+    /// A caller waits until everything is sent.
     flushing: bool,
     ended: bool,
 }
 
-impl Courier {
-    /// Starts to look for the viewer.
+impl Sender {
+    /// Starts connecting to the viewer.
     ///
     /// # Errors
     /// No thread can be started.
     pub fn start(uri: ProxyUri, limit: usize) -> std::io::Result<Self> {
-        let bag = Bag { uri, limit, state: Mutex::default(), news: Condvar::new() };
-        let courier = Self(Arc::new(bag));
-        let bag = courier.0.clone();
-        std::thread::Builder::new().name("viewer-courier".into()).spawn(move || bag.carry())?;
-        Ok(courier)
+        let shared = Shared { uri, limit, state: Mutex::default(), wakeup: Condvar::new() };
+        let sender = Self(Arc::new(shared));
+        let shared = sender.0.clone();
+        std::thread::Builder::new()
+            .name("viewer-courier".into())
+            .spawn(move || shared.send_loop())?;
+        Ok(sender)
     }
 
-    /// Whether the viewer takes what is sent.
-    pub fn answers(&self) -> bool {
-        self.0.state.lock().answers
+    pub fn is_connected(&self) -> bool {
+        self.0.state.lock().is_connected
     }
 
-    /// Lets the thread end.
+    /// Stops the thread.
     pub fn end(&self) {
         self.0.state.lock().ended = true;
-        self.0.news.notify_all();
+        self.0.wakeup.notify_all();
     }
 }
 
-impl LogSink for Courier {
+impl LogSink for Sender {
     fn send(&self, message: LogMsg) {
         let mut state = self.0.state.lock();
         let size = match &message {
@@ -78,8 +79,8 @@ impl LogSink for Courier {
                 arrow.batch.get_array_memory_size()
             }
             _ => {
-                state.basics.push(message.clone());
-                if !state.answers {
+                state.preamble.push(message.clone());
+                if !state.is_connected {
                     return;
                 }
                 0
@@ -92,21 +93,21 @@ impl LogSink for Courier {
         {
             state.bytes -= size;
         }
-        self.0.news.notify_all();
+        self.0.wakeup.notify_all();
     }
 
-    /// Where nobody answers there is nothing to wait for.
+    /// Returns at once if no viewer is connected.
     fn flush_blocking(&self, timeout: Duration) -> Result<(), SinkFlushError> {
         let begun = Instant::now();
         let mut state = self.0.state.lock();
         state.flushing = true;
-        self.0.news.notify_all();
-        while state.flushing && state.answers {
+        self.0.wakeup.notify_all();
+        while state.flushing && state.is_connected {
             let left = timeout.saturating_sub(begun.elapsed());
             if left.is_zero() {
                 return Err(SinkFlushError::Timeout);
             }
-            self.0.news.wait_for(&mut state, left.min(LOOK));
+            self.0.wakeup.wait_for(&mut state, left.min(POLL_INTERVAL));
         }
         Ok(())
     }
@@ -116,12 +117,12 @@ impl LogSink for Courier {
     }
 }
 
-impl Bag {
-    /// Finds the viewer and sends, again and again, until the end.
-    fn carry(&self) {
+impl Shared {
+    /// Connects and sends, and reconnects until stopped.
+    fn send_loop(&self) {
         while let Some(viewer) = self.find() {
-            let basics = self.state.lock().basics.clone();
-            viewer.send_all(basics);
+            let preamble = self.state.lock().preamble.clone();
+            viewer.send_all(preamble);
             while let Some(messages) = self.next(&viewer) {
                 viewer.send_all(messages);
             }
@@ -132,28 +133,28 @@ impl Bag {
         }
     }
 
-    /// A connection to the viewer, once there is one; `None` at the end.
+    /// Waits for a connection to the viewer; `None` when stopped.
     fn find(&self) -> Option<Viewer> {
         let connect = || ManuallyDrop::new(GrpcSink::new(self.uri.clone()));
         let (mut viewer, begun) = (connect(), Instant::now());
-        let mut told = false;
+        let mut warned = false;
         let mut state = self.state.lock();
         while !state.ended {
             match viewer.status() {
                 GrpcSinkConnectionState::Connected => {
-                    state.answers = true;
+                    state.is_connected = true;
                     return Some(viewer);
                 }
                 GrpcSinkConnectionState::Connecting { .. } => {}
-                // It gives up then.
+                // Rerun's client has given up: start a new one.
                 GrpcSinkConnectionState::Disconnected(_) => {
                     viewer = connect();
                 }
             }
-            if begun.elapsed() > PATIENCE && !std::mem::replace(&mut told, true) {
+            if begun.elapsed() > CONNECT_WARNING_DELAY && !std::mem::replace(&mut warned, true) {
                 self.warn();
             }
-            self.news.wait_for(&mut state, LOOK);
+            self.wakeup.wait_for(&mut state, POLL_INTERVAL);
         }
         None
     }
@@ -168,12 +169,12 @@ impl Bag {
         );
     }
 
-    /// What to send next; `None` if the viewer has gone, or at the end.
+    /// The next messages to send; `None` if the viewer has disconnected, or when stopped.
     fn next(&self, viewer: &GrpcSink) -> Option<Vec<LogMsg>> {
         let mut state = self.state.lock();
         loop {
             if !matches!(viewer.status(), GrpcSinkConnectionState::Connected) {
-                state.answers = false;
+                state.is_connected = false;
                 return None;
             }
             if !state.waiting.is_empty() {
@@ -185,12 +186,12 @@ impl Bag {
                     viewer.flush_blocking(Duration::from_secs(1)).ok()
                 });
                 state.flushing = false;
-                self.news.notify_all();
+                self.wakeup.notify_all();
             }
             if state.ended {
                 return None;
             }
-            self.news.wait_for(&mut state, LOOK);
+            self.wakeup.wait_for(&mut state, POLL_INTERVAL);
         }
     }
 }

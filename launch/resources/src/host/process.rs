@@ -1,21 +1,22 @@
-//! The processes and threads of a node, and what they have used.
+//! The process tree and threads of each node, and their resource usage.
 
 use std::collections::HashMap;
 
-use super::{figure, numbers, read};
+use super::{counter, numbers, read};
 
-/// Knows which node each process of the host belongs to.
+/// Maps each process of the host to its node.
 #[derive(Default)]
-pub(crate) struct Families {
-    /// By process: the first process of its node, if it has one.
+pub(crate) struct ProcessTrees {
+    /// For each pid, the first process of its node, if it belongs to one.
     heads: HashMap<u32, Option<u32>>,
 }
 
-impl Families {
-    /// Looks at the processes that are new. One belongs to a node if its parent does, or if it is in the node's process group.
-    pub fn look(&mut self, nodes: &[u32]) {
+impl ProcessTrees {
+    /// Classifies new processes. One belongs to a node if its parent does, or if it is in the
+    /// node's process group.
+    pub fn scan(&mut self, nodes: &[u32]) {
         let mut all = numbers("/proc");
-        // Parents first, unless numbers have wrapped.
+        // Parents come first, unless pids have wrapped.
         all.sort_unstable();
         self.heads.retain(|pid, _| all.binary_search(pid).is_ok());
         self.heads.extend(nodes.iter().map(|pid| (*pid, Some(*pid))));
@@ -43,29 +44,30 @@ pub(crate) fn name(pid: u32, thread: u32) -> String {
     read(format!("/proc/{pid}/task/{thread}/comm"))
 }
 
-/// Nanoseconds that a thread has run, and has waited for a processor.
+/// A thread's CPU time and run-queue wait, in ns.
 pub(crate) fn times(pid: u32, thread: u32) -> Option<[u64; 2]> {
     let text = read(format!("/proc/{pid}/task/{thread}/schedstat"));
     let mut numbers = text.split(' ').filter_map(|it| it.parse().ok());
     Some([numbers.next()?, numbers.next()?])
 }
 
-/// Bytes that a process holds: neither files nor shared memory, which others use too.
+/// A process's private resident memory in bytes: without files and shared memory.
 pub(crate) fn memory(pid: u32) -> u64 {
     let text = read(format!("/proc/{pid}/statm"));
     let mut pages = text.split(' ').skip(1).filter_map(|it| it.parse::<u64>().ok());
     let (resident, shared) = (pages.next().unwrap_or(0), pages.next().unwrap_or(0));
-    // SAFETY: the call takes a number alone.
+    // SAFETY: the call takes only an integer.
     resident.saturating_sub(shared) * unsafe { libc::sysconf(libc::_SC_PAGESIZE) }.max(0) as u64
 }
 
-/// The same, with a page that it shares with a parent or a child counted in part. That takes milliseconds.
+/// The same with pages shared with a parent or child counted proportionally (PSS). That takes
+/// milliseconds.
 pub(crate) fn own_memory(pid: u32) -> u64 {
-    figure(&read(format!("/proc/{pid}/smaps_rollup")), "Pss_Anon:")
+    counter(&read(format!("/proc/{pid}/smaps_rollup")), "Pss_Anon:")
         .map_or_else(|| memory(pid), |kib| kib << 10)
 }
 
-/// Nanoseconds that the ended children of a process have run.
+/// The CPU time of a process's ended children, in ns.
 pub(crate) fn children_time(pid: u32) -> u64 {
     // In ticks of 10 ms.
     stat(pid, 16).map_or(0, |[user, system]| (user + system) * 10_000_000)
