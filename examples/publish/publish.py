@@ -11,4 +11,4 @@ with tidewire.Participant(name="oven") as bus:
     for step in range(int(sys.argv[1]) if sys.argv[1:] else 100):
         writer.write(Temperature(point="oven", celsius=20.0 + step))
         time.sleep(0.1)
-    print(f"{writer.written} samples written, {writer.unread} of them to nobody")
+    print(f"{writer.written} samples written, {writer.unread} of them without a reader")

@@ -14,6 +14,6 @@ fn main() -> anyhow::Result<()> {
         writer.write(&Temperature { point: "oven".into(), celsius: 20.0 + f64::from(step) })?;
         std::thread::sleep(Duration::from_millis(100));
     }
-    println!("{} samples written, {} of them to nobody", writer.written(), writer.unread());
+    println!("{} samples written, {} of them without a reader", writer.written(), writer.unread());
     Ok(())
 }

@@ -1,4 +1,4 @@
-"""Asks a recording, or a file such as a ROS 2 bag, how hot each point was: `python query.py FOLDER`."""
+"""Queries a recording, or a file such as a ROS 2 bag, for each point's highest temperature: `python query.py FOLDER`."""
 
 import sys
 

@@ -1,4 +1,4 @@
-//! Asks a recording how hot each point was: `query FOLDER`.
+//! Queries a recording for the highest temperature of each point: `query FOLDER`.
 
 use anyhow::Context;
 use tidewire_query::Engine;

@@ -34,7 +34,7 @@ pub enum Extensibility {
 #[serde(rename_all = "lowercase")]
 pub enum Primitive {
     Bool,
-    /// `octet`, which DDS-XTypes tells from `uint8` though both are the same on the wire.
+    /// `octet`, which DDS-XTypes distinguishes from `uint8` though both are the same on the wire.
     Octet,
     /// `uint8`.
     U8,
@@ -133,7 +133,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// One that no annotation says anything of.
+    /// A member without annotations.
     pub fn new(id: usize, name: &str, ty: TypeRef) -> Self {
         Self {
             name: name.to_owned(),
@@ -185,7 +185,7 @@ pub enum Definition {
 }
 
 impl Definition {
-    /// A struct that nothing follows, as ROS 2 has them.
+    /// A final struct without a base, as ROS 2 has them.
     pub fn structure(members: Vec<Member>) -> Self {
         Self::Struct { extensibility: Extensibility::Final, base: None, members }
     }
@@ -201,12 +201,12 @@ pub struct TypeDescriptor {
     pub name: String,
     /// `name` and every type reachable from it, by scoped name.
     pub types: BTreeMap<String, Definition>,
-    /// Those among them of which others announce more than is kept here: typedefs, `@nested`,
-    /// `@autoid(HASH)`. It changes the hash that stands for them, and nothing else.
+    /// The types of which other vendors announce more than is kept here: typedefs, `@nested`,
+    /// `@autoid(HASH)`. That changes their type hash, and nothing else.
     pub inexact: BTreeSet<String>,
 }
 
-/// As it was written, maybe before it was noted what is inexact: then everything may be.
+/// The stored form. Old ones lack `inexact`: then every type may be inexact.
 #[derive(Deserialize)]
 struct Stored {
     name: String,

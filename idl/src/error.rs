@@ -1,4 +1,4 @@
-//! What can be wrong with IDL, said the way compilers do: place, line, caret, remedy.
+//! Compiler-style diagnostics for IDL: position, source line, caret and remedy.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -12,56 +12,31 @@ pub enum IdlError {
     Source(Diagnostics),
     /// A file or directory could not be read.
     #[error("cannot read {}: {source}; check the path and its permissions", path.display())]
-    Read {
-        /// Which.
-        path: PathBuf,
-        /// Why.
-        source: std::io::Error,
-    },
-    /// A file holds something else than text.
+    Read { path: PathBuf, source: std::io::Error },
+    /// A file is not text.
     #[error("{} is no text: {reason}; save it as UTF-8, or move it away if it holds no types", path.display())]
-    NoText {
-        /// Which.
-        path: PathBuf,
-        /// What tells it.
-        reason: String,
-    },
+    NoText { path: PathBuf, reason: String },
     /// The generated code could not be written.
     #[error("cannot write {}: {source}; check the path, its permissions and the disk", path.display())]
-    Write {
-        /// Which.
-        path: PathBuf,
-        /// Why.
-        source: std::io::Error,
-    },
+    Write { path: PathBuf, source: std::io::Error },
     /// Two files define one type differently.
     #[error(
         "type `{name}` is already defined differently; rename one of them, or load only one of the \
          two definitions (second one in {file})"
     )]
-    Conflict {
-        /// Scoped name.
-        name: String,
-        /// File of the second definition.
-        file: String,
-    },
-    /// The code generator was not told where to write.
+    Conflict { name: String, file: String },
+    /// The code generator has no output directory.
     #[error(
         "no output directory: call `.out_dir(…)`, or run in a build script, where cargo sets OUT_DIR"
     )]
     NoOutDir,
     /// A type has no Rust counterpart.
     #[error("cannot generate Rust for `{name}`: {reason}")]
-    Codegen {
-        /// Scoped name.
-        name: String,
-        /// Why, and what to do.
-        reason: String,
-    },
+    Codegen { name: String, reason: String },
 }
 
 impl IdlError {
-    /// The places, if the text was wrong.
+    /// The diagnostics, if the text was invalid.
     pub fn diagnostics(&self) -> &[Diagnostic] {
         match self {
             Self::Source(diagnostics) => &diagnostics.0,
@@ -69,7 +44,7 @@ impl IdlError {
         }
     }
 
-    /// In one line: the first place, what is wrong there and what to do.
+    /// The first diagnostic on one line: position, message and remedy.
     pub fn brief(&self) -> String {
         let Some(Diagnostic { file, line, column, message, help, .. }) = self.diagnostics().first()
         else {
@@ -79,7 +54,7 @@ impl IdlError {
         format!("{file}:{line}:{column}: {message}{help}")
     }
 
-    /// Both, if both are about texts; else the one that is not.
+    /// Combines the diagnostics of two errors. An error of another kind takes precedence.
     pub(crate) fn and(self, other: Self) -> Self {
         match (self, other) {
             (Self::Source(Diagnostics(mut all)), Self::Source(Diagnostics(more))) => {
@@ -93,7 +68,7 @@ impl IdlError {
     }
 }
 
-/// Everything wrong with one text, in the order found; at most [`Diagnostics::MAX`].
+/// The diagnostics of one text, in the order found; at most [`Diagnostics::MAX`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Diagnostics(pub Vec<Diagnostic>);
 
@@ -102,7 +77,7 @@ impl Diagnostics {
     pub const MAX: usize = 20;
 }
 
-/// One thing wrong: where, what and what to do.
+/// One error: its position, message and remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Diagnostic {
     /// As given to the parser.

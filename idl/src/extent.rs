@@ -1,20 +1,20 @@
-//! How large the samples of a type are.
+//! Estimates the maximum sample size of a type.
 
 use std::collections::HashMap;
 
 use crate::cdr::Dialect;
 use crate::descriptor::{Definition, Member, TypeDescriptor, TypeRef};
 
-/// Bytes that are counted for a key's string without a smaller bound: it is a name.
-const NAME: usize = 256;
+/// The assumed length of a key's string without a smaller bound: it is a name.
+const KEY_STRING_BYTES: usize = 256;
 
-/// Bytes up to which what has a bound is counted in full. A larger bound says how much there may be, not how
-/// much there is.
-const BOUNDED: usize = 4 << 10;
+/// Bounded members up to this size are counted in full. A larger bound is a limit, not a typical
+/// size.
+const MAX_BOUNDED_BYTES: usize = 4 << 10;
 
 impl TypeDescriptor {
-    /// Bytes that a sample has at most, as long as its keys are short. `None` where texts or sequences decide,
-    /// which may be of any length.
+    /// The maximum size of a sample, as long as its keys are short. `None` if it depends on strings
+    /// or sequences of any length.
     ///
     /// ```
     /// use tidewire_idl::TypeRegistry;
@@ -32,12 +32,12 @@ impl TypeDescriptor {
     }
 }
 
-/// Each definition is looked at once, however often it is used.
+/// Memoises the size of each definition.
 struct Sizes<'ty> {
     ty: &'ty TypeDescriptor,
     /// Bytes of a wide character.
     wide: usize,
-    /// `None` also while it is being found out: what holds itself has no size.
+    /// `None` also while it is being computed: a recursive type has no size.
     known: HashMap<&'ty str, Option<usize>>,
 }
 
@@ -76,7 +76,7 @@ impl<'ty> Sizes<'ty> {
         self.of(&member.ty, member.key)
     }
 
-    /// With the gap before it, or a parameter's header, if there is one.
+    /// Including the padding before it, or a parameter's header, if there is one.
     fn of(&mut self, ty: &'ty TypeRef, key: bool) -> Option<usize> {
         let own = match ty {
             TypeRef::Primitive(primitive) => Some(primitive.size()),
@@ -84,7 +84,7 @@ impl<'ty> Sizes<'ty> {
             TypeRef::WString { bound } => text(*bound, self.wide, key),
             TypeRef::Sequence { element, bound } => {
                 let all = self.of_all(element, (*bound)? as usize)?;
-                Some(4 + all).filter(|_| all <= BOUNDED)
+                Some(4 + all).filter(|_| all <= MAX_BOUNDED_BYTES)
             }
             TypeRef::Array { element, dims } => {
                 let count = dims.iter().try_fold(1usize, |n, dim| n.checked_mul(*dim as usize))?;
@@ -105,11 +105,11 @@ impl<'ty> Sizes<'ty> {
 }
 
 fn text(bound: Option<u32>, width: usize, key: bool) -> Option<usize> {
-    let most = bound.map_or(usize::MAX, |bound| (bound as usize).saturating_mul(width));
-    if most <= BOUNDED {
-        return Some(4 + most);
+    let max_bytes = bound.map_or(usize::MAX, |bound| (bound as usize).saturating_mul(width));
+    if max_bytes <= MAX_BOUNDED_BYTES {
+        return Some(4 + max_bytes);
     }
-    key.then_some(4 + NAME * width)
+    key.then_some(4 + KEY_STRING_BYTES * width)
 }
 
 #[cfg(test)]
@@ -177,7 +177,7 @@ mod tests {
         let element = Box::new(TypeRef::Primitive(Primitive::F64));
         assert_eq!(with(TypeRef::Array { element, dims: vec![u32::MAX; 3] }), None);
         assert_eq!(with(TypeRef::Named("T".into())), None, "it holds itself");
-        assert_eq!(with(TypeRef::Named("U".into())), None, "nobody knows it");
+        assert_eq!(with(TypeRef::Named("U".into())), None, "it is not defined");
         let nothing = TypeDescriptor { name: "V".into(), ..TypeDescriptor::clone(&ty) };
         assert_eq!(nothing.usual_size(), None);
     }

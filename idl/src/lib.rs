@@ -1,9 +1,9 @@
 //! OMG IDL 4.2 and ROS 2's `.msg`, `.srv` and `.action` in; Rust types, run-time descriptions and CDR out.
 //!
-//! This room knows what a sample's bytes mean: the parser, the codecs for types known when building
-//! ([`codegen`]) or only when running ([`cdr`], [`Value`]), and the shape all samples share
-//! ([`Sample`]). It may use `tidewire-text` only. Start with [`TypeRegistry`] (text to types), then
-//! [`cdr::decode`]; what generated types can do is in [`typed`].
+//! This crate defines what a sample's bytes mean: the parser, the codecs for types known at build
+//! time ([`codegen`]) or only at run time ([`cdr`], [`Value`]), and the form that all samples share
+//! ([`Sample`]). Start with [`TypeRegistry`] (text to types), then [`cdr::decode`]; the traits of
+//! generated types are in [`typed`].
 //!
 //! ```
 //! use tidewire_idl::{decode, encode, Encoding, TypeRegistry, Value};

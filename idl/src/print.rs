@@ -1,4 +1,4 @@
-//! Types as text again: IDL for anybody, and `.msg` for what ROS 2 can say.
+//! Prints types: as IDL, and as `.msg` where ROS 2 can express them.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -9,7 +9,7 @@ use crate::descriptor::{
 use crate::parse::cursor::KEYWORDS;
 
 /// Between the definitions of one text, as MCAP and rosbag2 write them.
-const RULE: &str =
+const SEPARATOR: &str =
     "================================================================================";
 
 impl TypeDescriptor {
@@ -44,8 +44,9 @@ impl TypeDescriptor {
         out
     }
 
-    /// The type as ROS 2's `.msg`, with all that it refers to behind lines with their names, as MCAP's schema encoding
-    /// `ros2msg` has it. `None` if it is no type of ROS 2, or `.msg` cannot say what it is.
+    /// The type as ROS 2's `.msg`, followed by all that it refers to under their names, as in
+    /// MCAP's schema encoding `ros2msg`. `None` if it is not a ROS 2 type, or `.msg` cannot express
+    /// it.
     pub fn to_ros(&self) -> Option<String> {
         let (mut order, mut known) = (Vec::new(), BTreeSet::new());
         self.visit(&self.name, &mut known, &mut order);
@@ -56,7 +57,7 @@ impl TypeDescriptor {
             };
             if name != self.name {
                 let (package, own) = ros_name(name)?;
-                write!(out, "{RULE}\nMSG: {package}/{own}\n").ok()?;
+                write!(out, "{SEPARATOR}\nMSG: {package}/{own}\n").ok()?;
             }
             for member in members {
                 // What an empty message has on the wire.
@@ -150,7 +151,7 @@ impl TypeDescriptor {
         written.unwrap_or(());
     }
 
-    /// The first id behind those of a struct.
+    /// The first id after those of a struct.
     fn ids(&self, name: &str) -> u32 {
         match self.get(name) {
             Some(Definition::Struct { base, members, .. }) => {

@@ -1,4 +1,4 @@
-//! The one shape every sample has on its way through the house: payload bytes and their info.
+//! The form of every sample inside Tidewire: payload bytes and their info.
 //!
 //! ```
 //! use tidewire_idl::{Guid, InstanceState};
@@ -30,8 +30,8 @@ impl Guid {
         prefix.map(|byte| format!("{byte:02x}")).concat()
     }
 
-    /// The last byte of the entity id tells keyed from unkeyed endpoints (RTPS 2.5, table 9.1):
-    /// `0x02`/`0x07` are user-defined writer/reader with key, `0x03`/`0x04` without.
+    /// The last byte of the entity id distinguishes keyed from unkeyed endpoints (RTPS 2.5, table
+    /// 9.1): `0x02`/`0x07` are user-defined writer/reader with key, `0x03`/`0x04` without.
     pub fn is_keyed(&self) -> bool {
         matches!(self.0[15] & 0x3f, 0x02 | 0x07)
     }
@@ -99,9 +99,9 @@ pub struct SampleInfo {
     pub source_time: i64,
     /// When this host received it: ns since the Unix epoch, UTC.
     pub reception_time: i64,
-    /// Who wrote it.
+    /// The writer's GUID.
     pub writer: Guid,
-    /// The writer's own count, from 1, without gaps.
+    /// The writer's sequence number, from 1, without gaps.
     pub sequence: u64,
     /// Which instance it belongs to.
     pub key: KeyHash,
@@ -115,7 +115,7 @@ pub struct SampleInfo {
 /// A sample as the bus, the recorder, the bridge and replay move it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sample {
-    /// Who, when, which instance.
+    /// Writer, timestamps and instance.
     pub info: SampleInfo,
     /// CDR with its 4-byte encapsulation header (RTPS 2.5, 10.2): never re-encoded on the way.
     pub payload: Bytes,

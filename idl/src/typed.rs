@@ -1,4 +1,4 @@
-//! What generated types can do.
+//! The traits of generated types.
 //!
 //! Generated code lives in `tidewire-types` and in the crates of users; this page shows the traits
 //! on a type written by hand the way the generator writes it.
@@ -52,7 +52,7 @@ pub trait CdrType: Sized {
     /// Fewest bytes a value takes on the wire.
     const MIN_SIZE: usize;
 
-    /// Writes the value at the pen.
+    /// Writes the value at the writer's position.
     fn write(&self, w: &mut Writer<'_>);
 
     /// Reads a value at the cursor.

@@ -1,4 +1,4 @@
-//! What people read when their IDL is wrong.
+//! The diagnostics for invalid IDL.
 
 use tidewire_idl::{IdlError, TypeRegistry};
 

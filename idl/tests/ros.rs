@@ -165,9 +165,9 @@ fn what_cannot_be_used_costs_itself() {
         "{loaded:?}"
     );
     let root = format!("{}/", dir.path().display());
-    let mut told: Vec<_> =
+    let mut messages: Vec<_> =
         loaded.unusable.iter().map(|error| error.brief().replace(&root, "")).collect();
-    told.sort();
+    messages.sort();
     let expected = [
         "idl/half.idl:1:8: struct `Half` is not closed",
         "silo/msg/Loop.msg:1:1: unusable type description: `silo::msg::dds_::Loop_` contains itself",
@@ -178,12 +178,15 @@ fn what_cannot_be_used_costs_itself() {
         "silo/srv/Plan.srv:1:1: message `road_msgs/Map` is not here",
         "type `Good` is already defined differently",
     ];
-    assert_eq!(told.len(), expected.len(), "{told:#?}");
-    for (told, expected) in told.iter().zip(expected) {
-        assert!(told.starts_with(expected), "{told}");
+    assert_eq!(messages.len(), expected.len(), "{messages:#?}");
+    for (messages, expected) in messages.iter().zip(expected) {
+        assert!(messages.starts_with(expected), "{messages}");
     }
-    assert!(loaded.unusable.iter().all(|error| error.diagnostics().len() < 2), "each told once");
-    // Who wants all of it right is told so.
+    assert!(
+        loaded.unusable.iter().all(|error| error.diagnostics().len() < 2),
+        "each reported once"
+    );
+    // `add_dir` requires all files to be valid, and fails.
     let error = TypeRegistry::new().add_dir(dir.path()).unwrap_err();
     assert!(!matches!(error, IdlError::Source(_)), "what is no text cannot be shown: {error}");
     assert!(types.load(dir.path().join("nothing")).unwrap_err().to_string().contains("nothing"));
@@ -248,14 +251,14 @@ fn comments_in_a_code_page_cost_nothing_and_names_do() {
     let loaded = types.load(dir.path()).unwrap();
     assert_eq!(loaded.types, ["Lid", "Oven", "kiln::msg::dds_::Heat_"]);
     let root = format!("{}/", dir.path().display());
-    let told: Vec<_> =
+    let messages: Vec<_> =
         loaded.unusable.iter().map(|error| error.brief().replace(&root, "")).collect();
-    assert_eq!(told.len(), 2, "{told:?}");
+    assert_eq!(messages.len(), 2, "{messages:?}");
     assert!(
-        told[0].starts_with("kiln/msg/Bad.msg:1:9: ")
-            && told[0].ends_with("save the file as UTF-8")
+        messages[0].starts_with("kiln/msg/Bad.msg:1:9: ")
+            && messages[0].ends_with("save the file as UTF-8")
     );
-    assert!(told[1].starts_with("oven.idl:2:9: `wärme` has letters"), "{}", told[1]);
+    assert!(messages[1].starts_with("oven.idl:2:9: `wärme` has letters"), "{}", messages[1]);
     let heat = Codec::new(&types.get("kiln/Heat").unwrap()).unwrap().default_value().unwrap();
     assert_eq!(heat.to_json(), json!({ "heat": 20.0, "unit": "°C" }));
 }

@@ -46,7 +46,8 @@ mod plant {
 fn main() -> Result<(), Box<dyn Error>> {
     let domain = std::env::args().nth(1).map_or(Ok(0), |domain| domain.parse())?;
     let participant = ParticipantBuilder::new().with_domain(domain).create()?;
-    // Lost packets are sent again, and who joins later still gets the last sample of each pump.
+    // RELIABLE and TRANSIENT_LOCAL: lost packets are resent, and a late joiner gets the last sample
+    // of each pump.
     let mut qos = DdsQos::create()?;
     qos.set_reliability(dds_reliability_kind::DDS_RELIABILITY_RELIABLE, Duration::from_secs(1))
         .set_durability(dds_durability_kind::DDS_DURABILITY_TRANSIENT_LOCAL);
@@ -58,7 +59,8 @@ fn main() -> Result<(), Box<dyn Error>> {
 
     let mut count = 0;
     loop {
-        // One at a time: where the first of several says that a writer has left, the others are lost.
+        // One at a time: if the first of several samples only reports that a writer has left, the
+        // others are lost.
         let mut taken = SampleBuffer::new(1);
         if orders.take_now(&mut taken).is_err() {
             std::thread::sleep(Duration::from_millis(20));

@@ -52,7 +52,8 @@ impl Keyed for Status {
 fn main() -> Result<(), Box<dyn Error>> {
     let domain = std::env::args().nth(1).map_or(Ok(0), |domain| domain.parse())?;
     let participant = DomainParticipant::new(domain)?;
-    // Lost packets are sent again, and who joins later still gets what was written before.
+    // RELIABLE and TRANSIENT_LOCAL: lost packets are resent, and a late joiner gets earlier
+    // samples.
     let qos = QosPolicyBuilder::new()
         .reliability(Reliability::Reliable { max_blocking_time: rustdds::Duration::from_secs(1) })
         .durability(Durability::TransientLocal)
@@ -73,7 +74,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     // Taken at once: RustDDS forgets samples that still wait when their writer leaves.
     let mut count = 0;
     for order in block_on_stream(orders.async_sample_stream()) {
-        // The other kind of news is that an instance was disposed.
+        // The other kind of sample reports that an instance was disposed.
         let Sample::Value(Order { pump, speed, reason }) = order?.into_value() else { continue };
         println!("{pump} is to run at {speed}/min: {reason}");
         count += 1;

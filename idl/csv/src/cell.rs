@@ -1,9 +1,9 @@
-//! What one cell is by itself.
+//! Classifies a single cell.
 
 use crate::number::{self, Shape};
-use crate::time::spell;
+use crate::time::parse;
 
-/// Words for "no value", beside an empty cell.
+/// Markers of a missing value, besides an empty cell.
 const MISSING: [&str; 22] = [
     "nan",
     "-nan",
@@ -30,58 +30,58 @@ const MISSING: [&str; 22] = [
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Sort {
+pub(crate) enum CellKind {
     Empty,
-    /// A word that stands for no value.
+    /// A marker of a missing value.
     Missing,
     Number(Shape),
     Flag(bool),
     Text,
 }
 
-/// `missing` are more words for "no value".
-pub(crate) fn sort(cell: &str, missing: &[String]) -> Sort {
+/// Classifies a cell. `missing` are further markers of a missing value.
+pub(crate) fn sort(cell: &str, missing: &[String]) -> CellKind {
     let cell = cell.trim();
     if cell.is_empty() {
-        return Sort::Empty;
+        return CellKind::Empty;
     }
     if missing.iter().any(|word| word.trim() == cell) {
-        return Sort::Missing;
+        return CellKind::Missing;
     }
     if let Some(shape) = number::shape(cell) {
-        return Sort::Number(shape);
+        return CellKind::Number(shape);
     }
     let is = |word: &&str| word.eq_ignore_ascii_case(cell);
     if cell.len() <= 9 {
         if MISSING.iter().any(is) {
-            return Sort::Missing;
+            return CellKind::Missing;
         }
         if let Some(value) = ["false", "true"].iter().position(is) {
-            return Sort::Flag(value == 1);
+            return CellKind::Flag(value == 1);
         }
         // `inf` and the like.
         if cell.parse::<f64>().is_ok() {
-            return Sort::Number(Shape::Whole);
+            return CellKind::Number(Shape::Whole);
         }
     }
-    Sort::Text
+    CellKind::Text
 }
 
-/// Whether a cell looks like data rather than like a name.
+/// What a cell looks like, to distinguish data from headers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Look {
+pub(crate) enum Appearance {
     Nothing,
     Number,
     Time,
     Words,
 }
 
-pub(crate) fn look(cell: &str, missing: &[String]) -> Look {
+pub(crate) fn look(cell: &str, missing: &[String]) -> Appearance {
     match sort(cell, missing) {
-        Sort::Empty | Sort::Missing => Look::Nothing,
-        Sort::Number(_) | Sort::Flag(_) => Look::Number,
-        Sort::Text if spell::read(cell).is_some() || is_standard_time(cell) => Look::Time,
-        Sort::Text => Look::Words,
+        CellKind::Empty | CellKind::Missing => Appearance::Nothing,
+        CellKind::Number(_) | CellKind::Flag(_) => Appearance::Number,
+        CellKind::Text if parse::read(cell).is_some() || is_standard_time(cell) => Appearance::Time,
+        CellKind::Text => Appearance::Words,
     }
 }
 

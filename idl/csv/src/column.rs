@@ -1,20 +1,19 @@
-//! What a column holds, from all its cells.
+//! Infers a column's type from all its cells.
 
-use crate::cell::{Sort, sort};
+use crate::cell::{CellKind, sort};
 use crate::number::{self, Shape};
 
-/// What the cells of a column are.
+/// The type of a column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// A number; a cell without a value is NaN. Also true and false, as 1 and 0, where cells are empty.
     Number,
-    /// True or false.
     Flag,
-    /// Text, without blanks around it.
+    /// A string, trimmed.
     Text,
 }
 
-/// Which integers the cells of a column are.
+/// The integer type of a column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Whole {
     /// They fit an `i64`.
@@ -26,29 +25,26 @@ pub enum Whole {
 /// A column of values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Column {
-    /// From the header; made from its place where the header has none, and unique.
+    /// From the header, or derived from its position if the header has none; unique.
     pub name: String,
     /// From brackets in the header or from a row of units.
     pub unit: Option<String>,
-    /// What its cells are.
     pub kind: Kind,
-    /// All are whole numbers, and some have more digits than a double keeps.
+    /// Set if all cells are integers, and some have more digits than a double keeps.
     pub whole: Option<Whole>,
-    /// Its place in a row of the file.
+    /// Its index in a row of the file.
     pub(crate) at: usize,
     pub(crate) decimal: char,
     /// No cell has a value.
     pub(crate) is_empty: bool,
-    /// What stands behind each number.
+    /// The unit suffix of each number.
     pub(crate) behind: Option<String>,
 }
 
-/// The value of a cell.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Cell {
     /// NaN: no value.
     Number(f64),
-    /// True or false.
     Flag(bool),
     /// Empty: no value.
     Text(String),
@@ -61,26 +57,26 @@ impl Column {
         }
         let text = self.plain(text);
         match sort(text, missing) {
-            Sort::Flag(flag) if self.kind == Kind::Flag => Cell::Flag(flag),
-            Sort::Flag(flag) => Cell::Number(f64::from(u8::from(flag))),
-            Sort::Number(_) => {
+            CellKind::Flag(flag) if self.kind == Kind::Flag => Cell::Flag(flag),
+            CellKind::Flag(flag) => Cell::Number(f64::from(u8::from(flag))),
+            CellKind::Number(_) => {
                 let value = number::value(text, self.decimal).or_else(|| text.trim().parse().ok());
                 Cell::Number(value.unwrap_or(f64::NAN))
             }
-            Sort::Empty | Sort::Missing | Sort::Text => Cell::Number(f64::NAN),
+            CellKind::Empty | CellKind::Missing | CellKind::Text => Cell::Number(f64::NAN),
         }
     }
 }
 
 impl Column {
-    /// A cell without the unit that stands behind all numbers of the column.
+    /// A cell without the column's unit suffix.
     pub(crate) fn plain<'t>(&self, text: &'t str) -> &'t str {
         let unit = self.behind.as_ref().filter(|_| self.kind != Kind::Text);
         unit.and_then(|unit| text.trim_end().strip_suffix(&**unit)).unwrap_or(text)
     }
 }
 
-/// Whether a double is another number than these digits.
+/// Whether these digits lose precision as a double.
 fn is_rounded(digits: &str) -> bool {
     digits.len() > 15
         && digits.parse::<i128>().is_ok_and(|number| (number as f64) as i128 != number)
@@ -90,47 +86,47 @@ fn is_padded(cell: &str) -> bool {
     cell.len() > 1 && cell.starts_with('0') && cell.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-type Seen = Option<(u64, String)>;
+type Example = Option<(u64, String)>;
 
-/// Counts the cells of a column.
+/// Statistics of a column's cells, for type inference.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Tally {
+pub(crate) struct ColumnStats {
     empty: u64,
     missing: u64,
     flags: u64,
     numbers: u64,
     texts: u64,
-    first_text: Seen,
+    first_text: Example,
     /// Numbers that fit an `i64`, and those that fit a `u64`.
     signed: u64,
     unsigned: u64,
-    /// The unit that all texts have behind a number, and these numbers.
-    measured: Option<Box<(String, Tally)>>,
+    /// The unit suffix that all non-numeric cells share, and the statistics of their numbers.
+    measured: Option<Box<(String, ColumnStats)>>,
     /// The first number with more digits than a double keeps.
-    long: Seen,
-    /// The first number with zeros before it, as codes have them.
-    padded: Seen,
-    /// The first cells that can have one decimal sign only, or either.
-    point: Seen,
-    comma: Seen,
-    either_comma: Seen,
-    either_point: Seen,
+    long: Example,
+    /// The first number with leading zeros, as in codes.
+    padded: Example,
+    /// The first cells that allow only one decimal sign, or either.
+    point: Example,
+    comma: Example,
+    either_comma: Example,
+    either_point: Example,
 }
 
-impl Tally {
+impl ColumnStats {
     pub fn take(&mut self, line: u64, text: &str, missing: &[String]) {
-        let note = |seen: &mut Seen| {
+        let note = |seen: &mut Example| {
             if seen.is_none() {
                 *seen = Some((line, text.trim().to_owned()));
             }
         };
         match sort(text, missing) {
-            Sort::Empty => self.empty += 1,
-            Sort::Missing => self.missing += 1,
-            Sort::Flag(_) => {
+            CellKind::Empty => self.empty += 1,
+            CellKind::Missing => self.missing += 1,
+            CellKind::Flag(_) => {
                 self.flags += 1;
             }
-            Sort::Number(shape) => {
+            CellKind::Number(shape) => {
                 self.numbers += 1;
                 if is_padded(text.trim()) {
                     note(&mut self.padded);
@@ -148,7 +144,7 @@ impl Tally {
                     Shape::EitherComma => note(&mut self.either_comma),
                 }
             }
-            Sort::Text => {
+            CellKind::Text => {
                 self.texts += 1;
                 note(&mut self.first_text);
                 self.measure(line, text);
@@ -168,8 +164,8 @@ impl Tally {
         }
     }
 
-    /// Takes cells such as `4.25 bar` for numbers if all have the same unit, and says which.
-    pub fn settle(&mut self) -> Option<String> {
+    /// Treats cells such as `4.25 bar` as numbers if all have the same unit, and returns that unit.
+    pub fn strip_unit(&mut self) -> Option<String> {
         let (unit, numbers) = *self.measured.take()?;
         if self.numbers + self.flags > 0 {
             return None;
@@ -178,7 +174,7 @@ impl Tally {
         Some(unit)
     }
 
-    /// Whether all cells are whole numbers, of which a double would change some.
+    /// The integer type, if all cells are integers and a double would round some.
     pub fn whole(&self) -> Option<Whole> {
         let all = self.numbers + self.flags + self.texts;
         self.long.as_ref()?;
@@ -187,7 +183,7 @@ impl Tally {
             .or((self.unsigned == all).then_some(Whole::Unsigned))
     }
 
-    /// A number that is not published as it stands.
+    /// A number that a double would round.
     pub fn rounded(&self) -> Option<&str> {
         self.long.as_ref().map(|(_, cell)| cell.as_str())
     }
@@ -197,28 +193,27 @@ impl Tally {
         self.padded.as_ref().map(|(_, cell)| cell.as_str())
     }
 
-    /// `1.234`, where no cell tells whether this is more than a thousand.
+    /// `1.234`, if no cell shows whether the point is a thousands separator.
     pub fn thousands(&self) -> Option<&str> {
-        let told = self.point.is_some() || self.comma.is_some();
-        self.either_point.as_ref().filter(|_| !told).map(|(_, cell)| cell.as_str())
+        let given = self.point.is_some() || self.comma.is_some();
+        self.either_point.as_ref().filter(|_| !given).map(|(_, cell)| cell.as_str())
     }
 
-    /// No cell has anything in it.
+    /// All cells are empty.
     pub fn is_empty(&self) -> bool {
         self.missing + self.flags + self.numbers + self.texts == 0
     }
 
-    /// No cell has a value.
     pub fn has_no_value(&self) -> bool {
         self.flags + self.numbers + self.texts == 0
     }
 
-    /// Nothing but true and false, and cells without a value.
+    /// Only booleans and missing values.
     pub fn is_flags(&self) -> bool {
         self.flags > 0 && self.numbers + self.texts == 0
     }
 
-    /// `Err` has the cell that does not fit, with its line.
+    /// The inferred type. `Err` has the cell that does not fit, with its line.
     pub fn kind(&self) -> Result<Kind, (u64, String)> {
         let gaps = self.empty + self.missing > 0;
         match (self.numbers, self.flags, self.texts) {
@@ -232,18 +227,23 @@ impl Tally {
         }
     }
 
-    /// Whether some cell can be read with a point, with a comma only.
+    /// Whether some cell can only be read with a decimal point, and with a decimal comma.
     pub fn signs(&self) -> (bool, bool) {
         (self.point.is_some(), self.comma.is_some())
     }
 
-    /// The decimal sign of a column of numbers: `told` by the user, or by its cells, or by those of `others`.
-    pub fn decimal(&self, told: Option<char>, others: (bool, bool)) -> Result<char, (u64, String)> {
-        match (told, &self.point, &self.comma) {
+    /// The decimal sign of a numeric column: `given` by the user, or shown by its cells, or by
+    /// those of `others`.
+    pub fn decimal(
+        &self,
+        given: Option<char>,
+        others: (bool, bool),
+    ) -> Result<char, (u64, String)> {
+        match (given, &self.point, &self.comma) {
             (Some('.'), _, Some((line, cell))) | (Some(','), Some((line, cell)), _) => {
                 return Err((*line, format!("`{cell}` has another decimal sign than you say")));
             }
-            (Some(told), ..) => return Ok(told),
+            (Some(given), ..) => return Ok(given),
             (None, Some((line, point)), Some((other, comma))) => {
                 let what = format!("`{point}` and `{comma}` have different decimal signs");
                 return Err((*line.max(other), what));
@@ -255,7 +255,7 @@ impl Tally {
         match (others, &self.either_comma) {
             ((true, false), _) => Ok('.'),
             ((false, true), _) => Ok(','),
-            // No cell of the file tells whether this is more than a thousand.
+            // No cell of the file shows whether this is a thousands separator.
             (_, Some((line, cell))) => Err((
                 *line,
                 format!("`{cell}` can have a decimal comma or a comma between thousands"),

@@ -1,27 +1,27 @@
 use crate::{CsvError, Reading, Row};
 
-/// Lines that may stand below a table.
-const BELOW: usize = 1000;
+/// The maximum length of a footer.
+const MAX_FOOTER_LINES: usize = 1000;
 
-/// What a line of a file is.
+/// A line of a file, as parsed.
 #[derive(Debug)]
 pub enum Line<'a> {
     /// A row, and its cells as they are written.
     Row(Row, &'a [&'a str]),
-    /// None, though it should be one.
+    /// A line that should be a row, but is invalid.
     Wrong {
-        /// Where it is, from 1.
+        /// Its line number, from 1.
         line: u64,
         /// What is wrong with it.
         what: String,
-        /// All of it.
+        /// The whole line.
         text: String,
     },
 }
 
 impl Reading {
-    /// Hands over the rows of the file one by one, and the lines between them that are none. What stands below the table is not wrong:
-    /// the answer tells of it.
+    /// Passes each row of the file to `take`, and each invalid line between rows. A footer below
+    /// the table is not an error: the result describes it.
     ///
     /// ```
     /// use tidewire_csv::{CsvError, Line, Options, Reading};
@@ -42,14 +42,14 @@ impl Reading {
     /// ```
     ///
     /// # Errors
-    /// The file cannot be read any more, or `take` wants no more.
+    /// The file cannot be read any more, or `take` fails.
     pub fn each<E: From<CsvError>>(
         &mut self,
         take: &mut dyn FnMut(Line<'_>) -> Result<(), E>,
     ) -> Result<Option<String>, E> {
         let mut lines = self.lines()?;
         let separator = char::from(self.separator()).to_string();
-        // Lines that are no rows are wrong only if rows come behind them.
+        // Invalid lines are errors only if rows follow them.
         let mut below = Vec::new();
         while let Some((line, cells)) = lines.read()? {
             match self.row(line, &cells) {
@@ -58,10 +58,10 @@ impl Reading {
                     take(Line::Row(row, &cells))?;
                 }
                 Ok(None) => {}
-                Err(misfit) => {
+                Err(row_error) => {
                     let text = cells.join(&separator);
-                    below.push(Line::Wrong { line, what: misfit.what, text });
-                    if !misfit.is_below || below.len() > BELOW {
+                    below.push(Line::Wrong { line, what: row_error.what, text });
+                    if !row_error.is_below || below.len() > MAX_FOOTER_LINES {
                         below.drain(..).try_for_each(&mut *take)?;
                     }
                 }

@@ -2,36 +2,31 @@ use std::path::{Path, PathBuf};
 
 use tidewire_text::TextError;
 
-/// Why a file gives no table.
+/// Why a file cannot be read as a table.
 #[derive(Debug, thiserror::Error)]
 pub enum CsvError {
     /// The system cannot read the file.
     #[error("{}: {source}", path.display())]
     File {
-        /// The file.
         path: PathBuf,
-        /// What the system says.
         #[source]
         source: std::io::Error,
     },
-    /// The file is not what was expected at this place.
+    /// The file is invalid at this line.
     #[error("{}:{line}: {what}", path.display())]
     Place {
-        /// The file.
         path: PathBuf,
         /// From 1.
         line: u64,
         /// What is wrong and what to do.
         what: String,
     },
-    /// An option has a value that makes no sense.
+    /// An option has an invalid value.
     #[error("option `{option}` is `{value}`: {remedy}")]
     Option {
         /// As launch files write it.
         option: &'static str,
-        /// The value given.
         value: String,
-        /// What would be right.
         remedy: String,
     },
 }
@@ -41,7 +36,7 @@ impl CsvError {
         Self::Place { path: path.to_owned(), line, what: what.into() }
     }
 
-    /// What went wrong while the text was read.
+    /// Converts an error of decoding the text.
     pub(crate) fn text(path: &Path, error: TextError) -> Self {
         let (line, what) = match error {
             TextError::Io(source) => return Self::File { path: path.to_owned(), source },

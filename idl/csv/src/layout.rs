@@ -1,14 +1,14 @@
-//! Where the table begins, what separates its cells, and what its columns are called.
+//! Detects a table's layout: its first row, its delimiter and its column names.
 
 use std::path::Path;
 
-use crate::cell::{Look, look};
+use crate::cell::{Appearance, look};
 use crate::source::{Dialect, Records};
 use crate::{CsvError, Options};
 
 const SEPARATORS: [u8; 4] = [b';', b',', b'\t', b'|'];
 
-/// What the beginning of a file tells.
+/// The layout, detected from the beginning of a file.
 #[derive(Debug)]
 pub(crate) struct Layout {
     pub dialect: Dialect,
@@ -25,7 +25,7 @@ pub(crate) struct Layout {
 struct Row {
     line: u64,
     cells: Vec<String>,
-    looks: Vec<Look>,
+    looks: Vec<Appearance>,
 }
 
 impl Row {
@@ -33,18 +33,18 @@ impl Row {
         self.cells.iter().filter(|cell| !cell.is_empty()).count()
     }
 
-    /// Cells up to the last one with anything in it.
+    /// The number of cells up to the last non-empty one.
     fn width(&self) -> usize {
         self.cells.iter().rposition(|cell| !cell.is_empty()).map_or(0, |at| at + 1)
     }
 
-    fn count(&self, wanted: &[Look]) -> usize {
+    fn count(&self, wanted: &[Appearance]) -> usize {
         self.looks.iter().filter(|look| wanted.contains(look)).count()
     }
 }
 
 impl Layout {
-    /// Whether a row is the header again, as in files that were put together.
+    /// Whether a row repeats the header, as in concatenated files.
     pub fn is_header(&self, row: &csv::StringRecord) -> bool {
         self.header.is_some() && is_header(&self.names, row)
     }
@@ -70,15 +70,15 @@ pub(crate) fn find(path: &Path, head: &str, options: &Options) -> Result<Layout,
 }
 
 fn read(path: &Path, head: &str, options: &Options, comments: bool) -> Result<Layout, CsvError> {
-    // A spreadsheet's own way to say it, in a line of its own.
-    let (told, above) = match head.lines().next().and_then(|line| line.trim().strip_prefix("sep="))
+    // A spreadsheet's `sep=` line names the delimiter.
+    let (given, above) = match head.lines().next().and_then(|line| line.trim().strip_prefix("sep="))
     {
         Some(separator) if separator.len() == 1 => (Some(separator.as_bytes()[0]), 1),
         Some("") if head.starts_with("sep=\t") => (Some(b'\t'), 1),
         _ => (None, 0),
     };
     let head = if above == 1 { &head[head.find('\n').map_or(0, |at| at + 1)..] } else { head };
-    let named = options.separator()?.or(told);
+    let named = options.separator()?.or(given);
     let mut best: Option<(f64, u8, Vec<Row>, usize)> = None;
     for separator in named.map_or(SEPARATORS.to_vec(), |one| vec![one]) {
         let dialect = Dialect { separator, comments, skip: above };
@@ -108,7 +108,7 @@ fn read(path: &Path, head: &str, options: &Options, comments: bool) -> Result<La
         return Err(CsvError::at(path, line, what));
     };
     // `#7` is data where the first column holds words; else it begins a comment.
-    let words = |row: &&Row| row.looks.first() == Some(&Look::Words);
+    let words = |row: &&Row| row.looks.first() == Some(&Appearance::Words);
     let comments = comments && rows[start..].iter().filter(words).count() * 2 < rows.len() - start;
     let mut layout = Layout {
         dialect: Dialect { skip: first.line - 1, comments, ..dialect },
@@ -117,7 +117,7 @@ fn read(path: &Path, head: &str, options: &Options, comments: bool) -> Result<La
         header: None,
         rows: Vec::new(),
     };
-    // What is narrow stands below the table.
+    // Narrow rows are a footer.
     let wide = rows[start..].iter().filter(|row| row.width() * 2 > width).take(500);
     layout.rows = wide.map(|row| row.cells.clone()).collect();
     // Titles fill a few cells, a header most of them.
@@ -127,9 +127,9 @@ fn read(path: &Path, head: &str, options: &Options, comments: bool) -> Result<La
     if let Some(units) = units {
         layout.units = above[units].cells.clone();
     }
-    let header = units
-        .map(|at| at - 1)
-        .or_else(|| above.iter().rposition(|row| is_full(row) && row.count(&[Look::Words]) > 0));
+    let header = units.map(|at| at - 1).or_else(|| {
+        above.iter().rposition(|row| is_full(row) && row.count(&[Appearance::Words]) > 0)
+    });
     if let Some(row) = header.map(|at| &above[at]) {
         layout.names = row.cells.clone();
         layout.names.truncate(row.width().max(width));
@@ -144,7 +144,7 @@ fn read(path: &Path, head: &str, options: &Options, comments: bool) -> Result<La
 fn rows(path: &Path, head: &str, dialect: &Dialect, options: &Options) -> Vec<Row> {
     let mut records = Records::new(path, head.as_bytes(), dialect);
     let mut rows = Vec::new();
-    // What is wrong below the first rows is told when all of it is read.
+    // Errors below the first rows are reported when the whole file is read.
     while let Ok(Some((line, record))) = records.next() {
         let cells: Vec<String> = record.iter().map(|cell| cell.trim().to_owned()).collect();
         let looks = cells.iter().map(|cell| look(cell, &options.missing)).collect();
@@ -153,7 +153,8 @@ fn rows(path: &Path, head: &str, dialect: &Dialect, options: &Options) -> Vec<Ro
     rows
 }
 
-/// How well a separator makes a table of the rows, and how wide that is. `None`: it separates nothing.
+/// Scores a delimiter by how regular the rows become, and returns their width. `None` if it
+/// separates nothing.
 fn score(rows: &[Row]) -> Option<(f64, usize)> {
     let mut widths = std::collections::BTreeMap::<usize, usize>::new();
     for row in rows.iter().filter(|row| row.width() > 1) {
@@ -163,8 +164,8 @@ fn score(rows: &[Row]) -> Option<(f64, usize)> {
     let table = rows.iter().filter(|row| row.width() == width);
     let (mut data, mut words) = (0, 0);
     for row in table {
-        data += row.count(&[Look::Number, Look::Time]);
-        words += row.count(&[Look::Words]);
+        data += row.count(&[Appearance::Number, Appearance::Time]);
+        words += row.count(&[Appearance::Words]);
     }
     let typed = (data + 1) as f64 / (data + words + 1) as f64;
     Some((typed * count as f64 / rows.len() as f64, width))
@@ -172,18 +173,20 @@ fn score(rows: &[Row]) -> Option<(f64, usize)> {
 
 /// The index of the first row of data.
 fn first_data(rows: &[Row], width: usize) -> usize {
-    // What stands in a column further down is data.
+    // The type of a column further down shows what is data.
     let lower: Vec<&Row> = rows.iter().filter(|row| row.cells.len() * 2 > width).collect();
     let lower = &lower[lower.len() / 2..];
-    let mostly = |column: usize, wanted: &[Look]| {
+    let mostly = |column: usize, wanted: &[Appearance]| {
         let looks = || lower.iter().filter_map(|row| row.looks.get(column));
-        let count = |any: &[Look]| looks().filter(|look| any.contains(look)).count();
-        count(wanted) > 0 && count(wanted) >= count(&[Look::Words])
+        let count = |any: &[Appearance]| looks().filter(|look| any.contains(look)).count();
+        count(wanted) > 0 && count(wanted) >= count(&[Appearance::Words])
     };
-    let times: Vec<usize> = (0..width).filter(|column| mostly(*column, &[Look::Time])).collect();
-    let data: Vec<usize> =
-        (0..width).filter(|column| mostly(*column, &[Look::Time, Look::Number])).collect();
-    let looks = |row: &Row, columns: &[usize], any: &[Look]| {
+    let times: Vec<usize> =
+        (0..width).filter(|column| mostly(*column, &[Appearance::Time])).collect();
+    let data: Vec<usize> = (0..width)
+        .filter(|column| mostly(*column, &[Appearance::Time, Appearance::Number]))
+        .collect();
+    let looks = |row: &Row, columns: &[usize], any: &[Appearance]| {
         columns
             .iter()
             .filter(|at| row.looks.get(**at).is_some_and(|look| any.contains(look)))
@@ -191,11 +194,12 @@ fn first_data(rows: &[Row], width: usize) -> usize {
     };
     let is_data = |row: &Row| {
         if !times.is_empty() {
-            return looks(row, &times, &[Look::Time]) > 0;
+            return looks(row, &times, &[Appearance::Time]) > 0;
         }
-        let typed = looks(row, &data, &[Look::Number, Look::Time]);
-        let words = looks(row, &data, &[Look::Words]);
-        typed > words || typed > 0 && typed == words && row.looks.first() == Some(&Look::Number)
+        let typed = looks(row, &data, &[Appearance::Number, Appearance::Time]);
+        let words = looks(row, &data, &[Appearance::Words]);
+        typed > words
+            || typed > 0 && typed == words && row.looks.first() == Some(&Appearance::Number)
     };
     let is_header = |row: &Row| !is_data(row) && row.filled() * 2 > width && row.cells.len() > 1;
     (0..rows.len())
@@ -208,7 +212,7 @@ fn first_data(rows: &[Row], width: usize) -> usize {
         .unwrap_or(rows.len())
 }
 
-/// Whether a row below the header tells units.
+/// Whether a row below the header holds units.
 fn is_units(row: &Row) -> bool {
     const UNITS: [&str; 44] = [
         "s", "ms", "us", "ns", "min", "h", "hz", "khz", "mhz", "v", "mv", "kv", "a", "ma", "w",

@@ -1,12 +1,13 @@
 //! Tables in CSV files as instruments, spreadsheets and loggers write them: columns with names, units and kinds, and
 //! rows with their times.
 //!
-//! [`Table::open`] reads the file once and tells from all its cells what separates them, where the header is, how
-//! times and numbers are written. Where a file allows two readings, it stops with an error that names the line, the
-//! value and the option that settles it. [`Table::rows`] reads the file again, row by row, so that its size does not
-//! matter. What publishes or stores the rows stands elsewhere.
+//! [`Table::open`] scans the file once, and infers from all its cells the delimiter, the header,
+//! and the formats of times and numbers. If a file is ambiguous, it stops with an error that names
+//! the line, the value and the option that resolves it. [`Table::rows`] reads the file again, row
+//! by row, so that its size does not matter.
 //!
-//! [`Sheet`] is for lists without times. [`Reading`] is for tables that come piece by piece: it tells from the beginning how the rows are read.
+//! [`Sheet`] is for lists without times. [`Reading`] is for streamed tables: it infers the format
+//! from their beginning.
 //!
 //! ```
 //! use tidewire_csv::{Cell, Kind, Options, Table};
@@ -21,7 +22,7 @@
 //! assert_eq!(rows[1].cells, [Cell::Number(998.25), Cell::Text("off".into())]);
 //! assert_eq!(rows[0].time_ns, 1_653_978_600_000_000_000);
 //!
-//! // Is this 5 June or 6 May? No row tells.
+//! // Is this 5 June or 6 May? No row shows it.
 //! let text = "time,level\n05/06/2022 06:30,1\n05/06/2022 06:40,2\n";
 //! let wrong = Table::parse("tank.csv".as_ref(), text.as_bytes(), &Options::default()).unwrap_err();
 //! assert!(wrong.to_string().contains("--time-format day-first"), "{wrong}");
@@ -30,29 +31,32 @@
 
 mod cell;
 mod column;
+mod deprecated;
 mod each;
 mod error;
+mod fast_path;
+mod inference;
 mod layout;
 mod number;
 mod options;
-mod ordinary;
 mod reading;
 mod rows;
 mod sheet;
 mod source;
-mod survey;
 mod table;
 mod time;
 
 pub use column::{Cell, Column, Kind, Whole};
+#[allow(deprecated)]
+pub use deprecated::*;
 pub use each::Line;
 pub use error::CsvError;
 pub use options::Options;
-pub use reading::{Lines, Misfit, Reading, Times, text};
+pub use reading::{Lines, Reading, RowError, Times, text};
 pub use rows::{Row, Rows};
 pub use sheet::Sheet;
 pub use source::no_text;
 pub use table::Table;
 
-/// Columns that tell what was wrong, as people noted it, not what was measured.
+/// Columns that hold labels of anomalies, not measurements.
 pub const LABELS: [&str; 2] = ["anomaly", "changepoint"];

@@ -1,6 +1,6 @@
 //! Numbers as people and spreadsheets write them: `1234.5`, `1.234,5`, `1 234,5`, `1'234.5`.
 
-/// What a cell allows to be its decimal sign.
+/// Which decimal signs a cell allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shape {
     /// No sign, or none that matters.
@@ -72,7 +72,7 @@ pub(crate) fn shape(cell: &str) -> Option<Shape> {
     }
 }
 
-/// Whether these are digits, in groups of three if `mark` or a space parts them.
+/// Whether these are digits, in groups of three if `mark` or a space separates them.
 fn grouped(digits: &str, mark: Option<char>) -> bool {
     let mark = mark.or_else(|| digits.chars().find(|c| is_space(*c)));
     let Some(mark) = mark else {
@@ -84,7 +84,8 @@ fn grouped(digits: &str, mark: Option<char>) -> bool {
     })
 }
 
-/// The number and the unit of `4.25 bar`, `45%` or `21°C`. Letters right behind a number make a code of it, such as `12A`.
+/// The number and the unit of `4.25 bar`, `45%` or `21°C`. Letters directly after a number make it
+/// a code, such as `12A`.
 pub(crate) fn measured(cell: &str) -> Option<(&str, &str)> {
     let cell = cell.trim();
     let at = cell.find(|c: char| c.is_alphabetic() || matches!(c, '%' | '‰' | '°'))?;
@@ -130,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_tells_its_decimal_sign_or_not() {
+    fn a_number_shows_its_decimal_sign_or_not() {
         for (cell, right) in [
             ("12", Some(Shape::Whole)),
             (" -3 ", Some(Shape::Whole)),

@@ -1,9 +1,9 @@
 use crate::CsvError;
 
-/// What to take for granted where a file does not tell it. All empty: everything is told from the file.
+/// Overrides of the detected format. An empty option is detected from the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Options {
-    /// What separates cells: one character, or `tab`.
+    /// The delimiter: one character, or `tab`.
     pub separator: String,
     /// The decimal sign, `.` or `,`; the other one then groups digits.
     pub decimal: String,

@@ -1,4 +1,4 @@
-//! Tables that come piece by piece: their beginning tells how each row is read.
+//! Streamed tables: the format is inferred from their beginning, and then applied row by row.
 
 use std::borrow::Cow;
 use std::io::{BufReader, Read};
@@ -6,15 +6,15 @@ use std::path::Path;
 
 use csv::StringRecord;
 
-use crate::cell::{Sort, sort};
+use crate::cell::{CellKind, sort};
+use crate::inference::{Inference, no_number};
 use crate::layout::Layout;
 use crate::options::normal;
 use crate::source::{Dialect, Records, Source, Text};
-use crate::survey::{Survey, no_number};
-use crate::time::{Clock, Format, Place, Walk};
-use crate::{Cell, Column, CsvError, Kind, Options, Row, Table, number, ordinary};
+use crate::time::{Format, TimeColumns, TimeParser, TimeSpec};
+use crate::{Cell, Column, CsvError, Kind, Options, Row, Table, fast_path, number};
 
-/// How the rows of a table are read, one by one.
+/// Parses the rows of a table, one by one.
 ///
 /// ```
 /// use tidewire_csv::{Cell, Options, Reading};
@@ -29,58 +29,61 @@ use crate::{Cell, Column, CsvError, Kind, Options, Row, Table, number, ordinary}
 #[derive(Clone, Debug)]
 pub struct Reading {
     table: Table,
-    walk: Walk,
+    time_parser: TimeParser,
 }
 
-/// Why a row is none.
+/// Why a row is invalid.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Misfit {
-    /// The place of the cell that is wrong, from 0.
+pub struct RowError {
+    /// The index of the invalid cell, from 0.
     pub cell: usize,
     /// What is wrong with it, and what to do.
     pub what: String,
-    /// Whether such lines stand below tables, such as `end of file`: it is wrong only if rows follow.
+    /// Whether the line could be a footer, such as `end of file`: it is an error only if rows
+    /// follow.
     pub is_below: bool,
 }
 
-/// How the times of a table are written.
+/// The time format of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Times {
-    /// As ISO 8601 has them. Those that name no zone are of UTC.
+    /// ISO 8601. Times without a zone are UTC.
     Iso,
-    /// Counts since 1970, in units of so many nanoseconds.
+    /// Counts since 1970, in units of this many nanoseconds.
     Since(i64),
     /// In another way, or in two cells.
     Other,
 }
 
 impl Reading {
-    /// Tells from the beginning of a table, which ends with a whole row, how it is read. Rows that do not fit
-    /// say nothing here.
+    /// Infers the format from the beginning of a table, which must end with a complete row. Invalid
+    /// rows are ignored here.
     ///
     /// # Errors
-    /// [`CsvError`] names the line, the value and the option that settles it. More rows may settle it, too.
+    /// [`CsvError`] names the line, the value and the option that resolves it. More rows may
+    /// resolve it, too.
     pub fn find(text: &[u8], options: &Options) -> Result<Self, CsvError> {
         let path = Path::new("table");
-        let mut table = match ordinary::read(path, text, options) {
+        let mut table = match fast_path::read(path, text, options) {
             Some(table) => table,
             None => Table::begin(Source::memory(path, text, options.encoding()), options)?,
         };
         table.source = Source::memory(path, b"", None);
-        Ok(Self { table, walk: Walk::default() })
+        Ok(Self { table, time_parser: TimeParser::default() })
     }
 
-    /// Tells from all rows of a file how it is read. Rows that do not fit say nothing here, and
-    /// [`Self::row`] tells why they do not.
+    /// Infers the format from all rows of a file. Invalid rows are ignored here; [`Self::row`]
+    /// reports them.
     ///
     /// # Errors
-    /// [`CsvError`] names the line, the value and the option that settles it.
+    /// [`CsvError`] names the line, the value and the option that resolves it.
     pub fn open(path: &Path, options: &Options) -> Result<Self, CsvError> {
         let table = Table::read(Source::file(path, options.encoding())?, options, true)?;
-        Ok(Self { table, walk: Walk::default() })
+        Ok(Self { table, time_parser: TimeParser::default() })
     }
 
-    /// Tells from rows that are no text file how their times are written. `path` is for messages only.
+    /// Infers the time format from rows that do not come from a text file. `path` is for messages
+    /// only.
     ///
     /// # Errors
     /// As [`Self::open`].
@@ -97,12 +100,12 @@ impl Reading {
             header: None,
             rows,
         };
-        let mut survey = Survey::new(path, &layout, options, true)?;
+        let mut inference = Inference::new(path, &layout, options, true)?;
         for (line, row) in (1..).zip(&layout.rows) {
-            survey.take(line, &StringRecord::from(row.clone()))?;
+            inference.take(line, &StringRecord::from(row.clone()))?;
         }
-        let table = survey.finish(Source::memory(path, b"", None))?;
-        Ok(Self { table, walk: Walk::default() })
+        let table = inference.finish(Source::memory(path, b"", None))?;
+        Ok(Self { table, time_parser: TimeParser::default() })
     }
 
     /// The lines of the file that may be rows, for [`Self::row`].
@@ -113,17 +116,17 @@ impl Reading {
         Ok(Lines(self.table.source.records(&self.table.dialect)?))
     }
 
-    /// How the file is read, for people: what it is, and how that is told.
+    /// The detected format, for people: each property, and the evidence for it.
     pub fn facts(&self) -> &[(&'static str, String)] {
         self.table.facts()
     }
 
-    /// What could be meant otherwise, and what is left out.
+    /// Ambiguities, and what is skipped.
     pub fn guesses(&self) -> &[String] {
         self.table.guesses()
     }
 
-    /// What the columns are called without their units, unless only these tell two of them apart.
+    /// The column names without their units, unless only the units distinguish two of them.
     pub fn names(&self) -> Vec<&str> {
         let names: Vec<&str> = self.columns().iter().map(Column::stem).collect();
         let is_unique = |name: &&str| names.iter().filter(|other| *other == name).count() == 1;
@@ -136,8 +139,8 @@ impl Reading {
         &self.table.columns
     }
 
-    /// The place among these columns of one that is called so, whatever its case and punctuation, or whose cell
-    /// has this number from 1.
+    /// The index among these columns of the one with this name, ignoring case and punctuation, or
+    /// with this cell number from 1.
     pub fn column(&self, name: &str) -> Option<usize> {
         let (name, plain) = (name.trim(), normal(name));
         let find = |is_it: &dyn Fn(&Column) -> bool| self.columns().iter().position(is_it);
@@ -151,12 +154,12 @@ impl Reading {
         self.table.take_as_text(column);
     }
 
-    /// What separates cells.
+    /// The delimiter.
     pub fn separator(&self) -> u8 {
         self.table.dialect.separator
     }
 
-    /// How many lines stand above the first row.
+    /// How many lines precede the first row.
     pub fn skip(&self) -> u64 {
         self.table.dialect.skip
     }
@@ -166,43 +169,43 @@ impl Reading {
         self.table.width
     }
 
-    /// The place of the cell with the time, and how times are written.
+    /// The index of the time cell, and the time format.
     pub fn times(&self) -> (usize, Times) {
         let clock = &self.table.clock;
         match (clock.place, &clock.format) {
-            (Place::One(at), Format::Since(unit)) => (at, Times::Since(*unit)),
-            (Place::One(at), Format::Iso) if clock.zone == jiff::tz::TimeZone::UTC => {
+            (TimeColumns::One(at), Format::Since(unit)) => (at, Times::Since(*unit)),
+            (TimeColumns::One(at), Format::Iso) if clock.zone == jiff::tz::TimeZone::UTC => {
                 (at, Times::Iso)
             }
             (place, _) => (place.columns()[0], Times::Other),
         }
     }
 
-    /// The decimal sign, if an option or a cell tells it.
+    /// The decimal sign, if an option or a cell determines it.
     pub fn decimal(&self) -> Option<char> {
         self.table.decimal
     }
 
-    /// The places of the cells that make up the time.
+    /// The indices of the cells that make up the time.
     pub fn time_cells(&self) -> Vec<usize> {
         self.table.clock.place.columns()
     }
 
-    /// Reads the time of the next row alone.
+    /// Parses only the time of the next row.
     ///
     /// # Errors
-    /// What is wrong with it.
-    pub fn time<'r>(&mut self, cell: impl Fn(usize) -> Option<&'r str>) -> Result<i64, Misfit> {
+    /// The time is invalid.
+    pub fn time<'r>(&mut self, cell: impl Fn(usize) -> Option<&'r str>) -> Result<i64, RowError> {
         let text = self.table.clock.place.text(cell);
-        moment(&self.table.clock, &mut self.walk, &text)
+        parse_time(&self.table.clock, &mut self.time_parser, &text)
     }
 
-    /// Reads the cells of a row, which begins at a line. `None` if it is a comment, or the header again.
+    /// Parses the cells of a row that starts at `line`. `None` for a comment or a repeated header.
     ///
     /// # Errors
-    /// What is wrong with the row. The next one may be right.
-    pub fn row(&mut self, line: u64, cells: &[&str]) -> Result<Option<Row>, Misfit> {
-        let Self { table, walk } = self;
+    /// The row is invalid. The next one may be valid.
+    pub fn row(&mut self, line: u64, cells: &[&str]) -> Result<Option<Row>, RowError> {
+        let Self { table, time_parser } = self;
         let is_comment =
             table.dialect.comments && cells.first().is_some_and(|c| c.starts_with('#'));
         if is_comment || cells.iter().all(|cell| cell.trim().is_empty()) {
@@ -222,10 +225,10 @@ impl Reading {
         let is_below = is_narrow || !has_digit || is_alone && table.named > 2;
         if is_narrow || filled > table.width {
             let what = format!("{} cells, where the table has {}", cells.len(), table.width);
-            return Err(Misfit { cell: filled.max(1) - 1, what, is_below });
+            return Err(RowError { cell: filled.max(1) - 1, what, is_below });
         }
-        let time_ns =
-            moment(&table.clock, walk, &time).map_err(|misfit| Misfit { is_below, ..misfit })?;
+        let time_ns = parse_time(&table.clock, time_parser, &time)
+            .map_err(|row_error| RowError { is_below, ..row_error })?;
         let cells = table.columns.iter().map(|column| {
             let text = cells.get(column.at).copied().unwrap_or_default();
             column.checked(text, &table.missing)
@@ -234,22 +237,22 @@ impl Reading {
     }
 }
 
-/// The time of a row whose cells say it so.
-fn moment(clock: &Clock, walk: &mut Walk, text: &str) -> Result<i64, Misfit> {
-    walk.step(&clock.format, text, clock.decimal, &clock.zone).map_err(|why| {
+/// Parses the text of a row's time cells.
+fn parse_time(clock: &TimeSpec, time_parser: &mut TimeParser, text: &str) -> Result<i64, RowError> {
+    time_parser.step(&clock.format, text, clock.decimal, &clock.zone).map_err(|why| {
         let what = match text.is_empty() {
             true => "no time in this row".to_owned(),
             false => format!("`{text}` {why}"),
         };
-        Misfit { cell: clock.place.columns()[0], what, is_below: false }
+        RowError { cell: clock.place.columns()[0], what, is_below: false }
     })
 }
 
-/// What stands in the lines of a file, one after the other.
+/// The lines of a file, split into cells.
 pub struct Lines(Records<BufReader<Text>>);
 
 impl Lines {
-    /// The number of the next line that has anything in it, from 1, and its cells.
+    /// The number of the next non-empty line, from 1, and its cells.
     ///
     /// # Errors
     /// What follows cannot be read.
@@ -261,7 +264,7 @@ impl Lines {
 /// The text of a table as UTF-8, in which every line ends in `\n`, whatever its encoding and its line ends.
 ///
 /// # Errors
-/// It is no text, or of another encoding than `options` say.
+/// It is not text, or has another encoding than `options` say.
 pub fn text(bytes: &[u8], options: &Options) -> Result<Vec<u8>, CsvError> {
     let path = Path::new("table");
     let mut text = Vec::new();
@@ -271,7 +274,7 @@ pub fn text(bytes: &[u8], options: &Options) -> Result<Vec<u8>, CsvError> {
 }
 
 impl Column {
-    /// The place of its cell in a row, from 0.
+    /// The index of its cell in a row, from 0.
     pub fn place(&self) -> usize {
         self.at
     }
@@ -287,39 +290,39 @@ impl Column {
         stem.filter(|stem| !stem.is_empty()).unwrap_or(name)
     }
 
-    /// Whether no cell had a value so far: then each cell says for itself what it is.
+    /// Whether no cell had a value so far: then each cell's type is inferred by itself.
     pub fn is_empty(&self) -> bool {
         self.is_empty
     }
 
-    /// Whether a unit stands behind each of its numbers.
+    /// Whether each of its numbers has a unit suffix.
     pub fn is_measured(&self) -> bool {
         self.behind.is_some()
     }
 
-    /// The value of a text that stands alone, if it is of the column's kind.
+    /// Parses a single text, if it is of the column's type.
     pub fn read(&self, text: &str) -> Option<Cell> {
         self.checked(text, &[]).ok()
     }
 
     /// The value of a cell, which must be of the column's kind.
-    fn checked(&self, text: &str, missing: &[String]) -> Result<Cell, Misfit> {
+    fn checked(&self, text: &str, missing: &[String]) -> Result<Cell, RowError> {
         let text = self.plain(text);
         let sort = match self.kind {
             Kind::Text => return Ok(self.cell(text, missing)),
             _ => sort(text, missing),
         };
         Ok(match (sort, self.kind) {
-            (Sort::Flag(flag), _) if self.is_empty => Cell::Flag(flag),
-            (Sort::Text, _) if self.is_empty => Cell::Text(text.trim().to_owned()),
-            (Sort::Text, _) | (Sort::Number(_), Kind::Flag) => {
+            (CellKind::Flag(flag), _) if self.is_empty => Cell::Flag(flag),
+            (CellKind::Text, _) if self.is_empty => Cell::Text(text.trim().to_owned()),
+            (CellKind::Text, _) | (CellKind::Number(_), Kind::Flag) => {
                 let what = match self.kind {
                     Kind::Flag => Cow::Borrowed("expected true or false"),
                     _ => no_number(text.trim(), &self.name).into(),
                 };
-                return Err(Misfit { cell: self.at, what: what.into(), is_below: false });
+                return Err(RowError { cell: self.at, what: what.into(), is_below: false });
             }
-            (Sort::Number(_), _)
+            (CellKind::Number(_), _)
                 if number::shape(text).is_some() && number::value(text, self.decimal).is_none() =>
             {
                 let what = format!(
@@ -327,7 +330,7 @@ impl Column {
                     text.trim(),
                     self.name
                 );
-                return Err(Misfit { cell: self.at, what, is_below: false });
+                return Err(RowError { cell: self.at, what, is_below: false });
             }
             _ => self.cell(text, missing),
         })

@@ -1,16 +1,15 @@
-//! The rows of a table, read one after the other.
+//! Iterates over the rows of a table.
 
 use std::io::BufReader;
 
 use crate::layout::is_header;
 use crate::source::{Records, Text};
-use crate::time::Walk;
+use crate::time::TimeParser;
 use crate::{Cell, CsvError, Table};
 
-/// Files in which time goes back are sorted in memory up to this size.
-const SORTABLE: u64 = 1 << 30;
+/// Files that are out of time order are sorted in memory up to this size.
+const MAX_SORTED_BYTES: u64 = 1 << 30;
 
-/// One row.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Row {
     /// Where it starts in the file, from 1.
@@ -25,7 +24,7 @@ pub struct Row {
 pub struct Rows<'t> {
     table: &'t Table,
     records: Records<BufReader<Text>>,
-    walk: Walk,
+    time_parser: TimeParser,
     /// How many are still to come.
     left: u64,
     sorted: Option<std::vec::IntoIter<Row>>,
@@ -34,10 +33,15 @@ pub struct Rows<'t> {
 impl<'t> Rows<'t> {
     pub(crate) fn new(table: &'t Table) -> Result<Self, CsvError> {
         let records = table.source.records(&table.dialect)?;
-        let mut rows =
-            Self { table, records, walk: Walk::default(), left: table.count, sorted: None };
+        let mut rows = Self {
+            table,
+            records,
+            time_parser: TimeParser::default(),
+            left: table.count,
+            sorted: None,
+        };
         if let Some(line) = table.back {
-            if table.source.size() > SORTABLE {
+            if table.source.size() > MAX_SORTED_BYTES {
                 let what = "time goes back here, and the file is too large to be sorted while it is read; sort it by \
                             its time first";
                 return Err(CsvError::at(&table.source.path, line, what));
@@ -54,7 +58,7 @@ impl<'t> Rows<'t> {
 
     fn read(&mut self) -> Result<Option<Row>, CsvError> {
         let table = self.table;
-        // What stands below the table is no row, nor is what a logger has added since the file was looked at.
+        // Neither the footer nor what a logger has appended since the scan is a row.
         if self.left == 0 {
             return Ok(None);
         }
@@ -64,10 +68,10 @@ impl<'t> Rows<'t> {
             }
             let clock = &table.clock;
             let text = clock.place.text(|at| row.get(at));
-            let time_ns = self
-                .walk
-                .step(&clock.format, &text, clock.decimal, &clock.zone)
-                .map_err(|why| CsvError::at(&table.source.path, line, format!("`{text}` {why}")))?;
+            let time_ns =
+                self.time_parser.step(&clock.format, &text, clock.decimal, &clock.zone).map_err(
+                    |why| CsvError::at(&table.source.path, line, format!("`{text}` {why}")),
+                )?;
             let cells = table
                 .columns
                 .iter()

@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::source::{Dialect, Source};
 use crate::{CsvError, Options, number};
 
-/// What may part cells, if nobody tells.
+/// The candidates if no delimiter is given.
 const SEPARATORS: [u8; 4] = [b';', b',', b'\t', b'|'];
 
 /// A small table: a header, and rows of cells as they are written.
@@ -65,7 +65,7 @@ impl Sheet {
             row.resize(names.len(), String::new());
             rows.push(row);
         }
-        // Where a semicolon parts cells, the comma is free for numbers, if some have one.
+        // With a semicolon as delimiter, the comma is the decimal sign if some number has one.
         let has = |shape| rows.iter().flatten().any(|cell| number::shape(cell) == Some(shape));
         let is_comma = has(number::Shape::Comma)
             || has(number::Shape::EitherComma) && !has(number::Shape::Point);
@@ -81,17 +81,17 @@ impl Sheet {
 }
 
 /// The separator that makes most cells of the header.
-fn dialect(source: &Source, told: Option<u8>) -> Result<Dialect, CsvError> {
+fn dialect(source: &Source, given: Option<u8>) -> Result<Dialect, CsvError> {
     let dialect = |separator, skip| Dialect { separator, comments: false, skip };
-    // A spreadsheet's own way to say it, in a line of its own.
+    // A spreadsheet's `sep=` line names the delimiter.
     let mut line = String::new();
     let read = BufReader::new(source.text()?).read_line(&mut line);
     read.map_err(|error| CsvError::io(&source.path, error))?;
     if let Some(separator) = line.trim_end_matches('\n').strip_prefix("sep=") {
-        return Ok(dialect(told.or(separator.bytes().next()).unwrap_or(b'\t'), 1));
+        return Ok(dialect(given.or(separator.bytes().next()).unwrap_or(b'\t'), 1));
     }
-    let mut best = (0, dialect(told.unwrap_or(b','), 0));
-    for separator in SEPARATORS.into_iter().filter(|_| told.is_none()) {
+    let mut best = (0, dialect(given.unwrap_or(b','), 0));
+    for separator in SEPARATORS.into_iter().filter(|_| given.is_none()) {
         let one = dialect(separator, 0);
         let width = source.records(&one)?.next()?.map_or(0, |(_, record)| record.len());
         if width > best.0 {

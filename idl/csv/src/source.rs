@@ -13,13 +13,13 @@ use crate::CsvError;
 pub(crate) struct Source {
     pub path: PathBuf,
     pub encoding: Option<String>,
-    /// All of it, where the file is a pipe.
+    /// The whole contents, if the file is a pipe.
     bytes: Option<Arc<[u8]>>,
 }
 
 pub(crate) type Text = Stream<Box<dyn Read + Send>>;
 
-/// What is wrong with a file that people take for a table in text, by its first bytes.
+/// Recognises binary formats by their first bytes, and returns the error message for them.
 pub fn no_text(first: &[u8]) -> Option<&'static str> {
     match first.get(..4)? {
         b"PK\x03\x04" | b"\xd0\xcf\x11\xe0" => {
@@ -68,7 +68,6 @@ impl Source {
         Stream::new(inner, self.encoding.as_deref()).map_err(|e| CsvError::text(&self.path, e))
     }
 
-    /// How large the file is.
     pub fn size(&self) -> u64 {
         match &self.bytes {
             Some(bytes) => bytes.len() as u64,
@@ -86,7 +85,7 @@ impl Source {
     }
 }
 
-/// How cells and rows are told apart.
+/// The delimiter, and which lines to skip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Dialect {
     pub separator: u8,
@@ -141,7 +140,8 @@ impl<R: Read> Records<R> {
                 break;
             }
         }
-        // The reader counts lines where a row ends, and its own place of a row is above the empty lines before it.
+        // The reader counts lines at the end of a row, and its own position of a row precedes the
+        // empty lines before it.
         let breaks = self.record.as_slice().bytes().filter(|byte| *byte == b'\n').count() as u64;
         let line = (self.skipped + self.reader.position().line()).saturating_sub(breaks + 1);
         let line = line.max(self.skipped + 1);

@@ -1,34 +1,34 @@
-//! A CSV file whose every cell has been looked at once.
+//! A CSV file that has been scanned once.
 
 use std::io::Read;
 use std::path::Path;
 
+use crate::inference::Inference;
 use crate::layout;
 use crate::rows::Rows;
 use crate::source::{Dialect, Source};
-use crate::survey::Survey;
-use crate::time::Clock;
+use crate::time::TimeSpec;
 use crate::{Column, CsvError, Kind, Options};
 
-/// As much of a file as its layout is told from.
-const HEAD: u64 = 256 * 1024;
+/// How much of a file its layout is detected from.
+const HEAD_BYTES: u64 = 256 * 1024;
 
-/// A table: its columns, and rows that are read from the file whenever they are asked for.
+/// A table: its columns, and rows that are read from the file on demand.
 #[derive(Clone, Debug)]
 pub struct Table {
     pub(crate) source: Source,
     pub(crate) dialect: Dialect,
-    pub(crate) clock: Clock,
+    pub(crate) clock: TimeSpec,
     pub(crate) missing: Vec<String>,
     pub(crate) columns: Vec<Column>,
-    /// The header's cells: files that were put together have it several times.
+    /// The header's cells, which concatenated files repeat.
     pub(crate) header: Vec<String>,
     /// How many cells a row has, and how many up to the last one with a name.
     pub(crate) width: usize,
     pub(crate) named: usize,
-    /// The decimal sign, if it is told.
+    /// The decimal sign, if it is known.
     pub(crate) decimal: Option<char>,
-    /// The line where time goes back.
+    /// The first line that is out of time order.
     pub(crate) back: Option<u64>,
     pub(crate) count: u64,
     pub(crate) span: (i64, i64),
@@ -37,10 +37,10 @@ pub struct Table {
 }
 
 impl Table {
-    /// Reads the file at `path` once, to tell its columns and its times.
+    /// Scans the file at `path` once, to infer its columns and its time format.
     ///
     /// # Errors
-    /// [`CsvError`] names the line, the value and the option that settles it.
+    /// [`CsvError`] names the line, the value and the option that resolves it.
     pub fn open(path: &Path, options: &Options) -> Result<Self, CsvError> {
         Self::read(Source::file(path, options.encoding())?, options, false)
     }
@@ -53,17 +53,17 @@ impl Table {
         Self::read(Source::memory(path, text, options.encoding()), options, false)
     }
 
-    /// `lenient` leaves out rows that do not fit.
+    /// `lenient` skips invalid rows.
     pub(crate) fn read(source: Source, options: &Options, lenient: bool) -> Result<Self, CsvError> {
-        Self::survey(source, options, lenient, false)
+        Self::inference(source, options, lenient, false)
     }
 
-    /// The same of a beginning: what cannot be read behind its rows may be right as a whole.
+    /// The same for the beginning of a table, whose unreadable end may be completed later.
     pub(crate) fn begin(source: Source, options: &Options) -> Result<Self, CsvError> {
-        Self::survey(source, options, true, true)
+        Self::inference(source, options, true, true)
     }
 
-    fn survey(
+    fn inference(
         source: Source,
         options: &Options,
         lenient: bool,
@@ -72,24 +72,24 @@ impl Table {
         let text = source.text()?;
         let encoding = text.encoding();
         let mut head = Vec::new();
-        text.take(HEAD).read_to_end(&mut head).map_err(|e| CsvError::io(&source.path, e))?;
-        if head.len() as u64 == HEAD {
+        text.take(HEAD_BYTES).read_to_end(&mut head).map_err(|e| CsvError::io(&source.path, e))?;
+        if head.len() as u64 == HEAD_BYTES {
             head.truncate(
                 head.iter().rposition(|byte| *byte == b'\n').map_or(head.len(), |at| at + 1),
             );
         }
         let layout = layout::find(&source.path, &String::from_utf8_lossy(&head), options)?;
         let mut records = source.records(&layout.dialect)?;
-        let mut survey = Survey::new(&source.path, &layout, options, lenient)?;
+        let mut inference = Inference::new(&source.path, &layout, options, lenient)?;
         loop {
             match records.next() {
-                Ok(Some((line, row))) => survey.take(line, row)?,
+                Ok(Some((line, row))) => inference.take(line, row)?,
                 Ok(None) => break,
-                Err(_) if is_cut && survey.has_rows() => break,
+                Err(_) if is_cut && inference.has_rows() => break,
                 Err(error) => return Err(error),
             }
         }
-        let mut table = survey.finish(source.clone())?;
+        let mut table = inference.finish(source.clone())?;
         table.facts.insert(0, ("encoding", encoding.to_owned()));
         Ok(table)
     }
@@ -116,12 +116,12 @@ impl Table {
         self.span
     }
 
-    /// How the file is read, for people: what it is, and how that is told.
+    /// The detected format, for people: each property, and the evidence for it.
     pub fn facts(&self) -> &[(&'static str, String)] {
         &self.facts
     }
 
-    /// What could be meant otherwise, and what is left out.
+    /// Ambiguities, and what is skipped.
     pub fn guesses(&self) -> &[String] {
         &self.guesses
     }

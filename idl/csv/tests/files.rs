@@ -1,4 +1,5 @@
-//! Files as people, loggers and spreadsheets save them: read right, or refused with the line and the option.
+//! Files as people, loggers and spreadsheets save them: read correctly, or refused with the line
+//! and the option.
 
 use tidewire_csv::{Cell, Kind, Options, Reading, Table};
 
@@ -39,7 +40,7 @@ fn names(table: &Table) -> Vec<&str> {
     table.columns().iter().map(|column| column.name.as_str()).collect()
 }
 
-fn told(field: impl FnOnce(&mut Options)) -> Options {
+fn fact(field: impl FnOnce(&mut Options)) -> Options {
     let mut options = Options::default();
     field(&mut options);
     options
@@ -49,7 +50,7 @@ fn told(field: impl FnOnce(&mut Options)) -> Options {
 const MORNING: f64 = 1_684_311_600.0;
 
 #[test]
-fn the_unit_of_a_count_is_told_by_its_size() {
+fn the_unit_of_a_count_is_inferred_from_its_size() {
     for (header, one, two) in [
         ("time", "1684311600", "1684311601"),
         ("time", "1684311600.0", "1684311601.0"),
@@ -76,7 +77,7 @@ fn a_count_that_can_have_two_units_asks_for_one() {
     let text = "t_ms,a\n1684311600,5\n1684311601,6\n";
     let error = refused(text);
     assert!(error.contains("--time-format") && error.contains("1684311600"), "{error}");
-    let table = read_with(text, &told(|o| o.time_format = "s".into()));
+    let table = read_with(text, &fact(|o| o.time_format = "s".into()));
     assert_eq!(rows(&table)[0].0, MORNING);
     let error = refused("time,a\n0,5\n90000000000,6\n");
     assert!(error.contains("--time-format"), "{error}");
@@ -98,7 +99,7 @@ fn digits_that_a_spreadsheet_dropped_are_missed() {
 }
 
 #[test]
-fn day_and_month_are_told_from_the_whole_column() {
+fn day_and_month_are_inferred_from_the_whole_column() {
     let text = "when,a\n05/06/2023 08:20,1\n17/05/2023 08:20,2\n";
     assert_eq!(rows(&read(text))[0].0, MORNING, "sorted by time");
     assert_eq!(rows(&read("when,a\n05/17/2023 08:20,1\n05/17/2023 08:21,2\n"))[0].0, MORNING);
@@ -107,8 +108,8 @@ fn day_and_month_are_told_from_the_whole_column() {
     let error = refused(text);
     assert!(error.starts_with("a.csv:2: `05/06/2023 08:20` in column `when`"), "{error}");
     assert!(error.contains("--time-format day-first"), "{error}");
-    let day = read_with(text, &told(|o| o.time_format = "day-first".into()));
-    let month = read_with(text, &told(|o| o.time_format = "month-first".into()));
+    let day = read_with(text, &fact(|o| o.time_format = "day-first".into()));
+    let month = read_with(text, &fact(|o| o.time_format = "month-first".into()));
     assert_eq!(rows(&month)[0].0 - rows(&day)[0].0, -30.0 * 86_400.0);
 
     // The same day either way.
@@ -122,17 +123,17 @@ fn day_and_month_are_told_from_the_whole_column() {
 }
 
 #[test]
-fn a_zone_is_told_or_named_or_utc() {
+fn a_zone_is_detected_or_named_or_utc() {
     let local = "time,a\n2023-05-17 10:20:00,5\n";
-    let vienna = read_with(local, &told(|o| o.zone = "Europe/Vienna".into()));
+    let vienna = read_with(local, &fact(|o| o.zone = "Europe/Vienna".into()));
     assert_eq!(rows(&vienna)[0].0, MORNING);
     assert!(vienna.guesses().is_empty(), "{:?}", vienna.guesses());
-    assert_eq!(rows(&read_with(local, &told(|o| o.zone = "+02:00".into())))[0].0, MORNING);
+    assert_eq!(rows(&read_with(local, &fact(|o| o.zone = "+02:00".into())))[0].0, MORNING);
     assert_eq!(rows(&read("time,a\n2023-05-17T10:20+0200,5\n"))[0].0, MORNING);
     let utc = read("time,a\n2023-05-17 08:20:00,5\n");
     assert_eq!(rows(&utc)[0].0, MORNING);
     assert!(utc.guesses()[0].contains("--zone"), "{:?}", utc.guesses());
-    let error = refused_with(local, &told(|o| o.zone = "Vienna".into()));
+    let error = refused_with(local, &fact(|o| o.zone = "Vienna".into()));
     assert!(error.contains("Europe/Berlin"), "{error}");
 }
 
@@ -153,7 +154,7 @@ fn date_and_time_of_day_stand_in_two_columns() {
 }
 
 #[test]
-fn separators_and_decimal_signs_are_told_from_the_cells() {
+fn separators_and_decimal_signs_are_inferred_from_the_cells() {
     for text in [
         "time;a;b\n2023-05-17 08:20:00;1,5;2\n",
         "time,a,b\n2023-05-17 08:20:00,1.5,2\n",
@@ -167,12 +168,12 @@ fn separators_and_decimal_signs_are_told_from_the_cells() {
     }
     let error = refused("time a\n1684311600 5\n");
     assert!(error.contains("--separator"), "{error}");
-    let spaces = read_with("time a\n1684311600 5\n", &told(|o| o.separator = " ".into()));
+    let spaces = read_with("time a\n1684311600 5\n", &fact(|o| o.separator = " ".into()));
     assert_eq!(rows(&spaces), [(MORNING, vec![5.0])]);
 }
 
 #[test]
-fn a_thousand_is_no_one_where_the_file_tells() {
+fn thousands_separators_are_inferred_from_the_file() {
     let rows_of = |text: &str| rows(&read(text))[0].1.clone();
     assert_eq!(rows_of("time;a;b\n2023-05-17;1.234;0,5\n"), [1234.0, 0.5]);
     assert_eq!(rows_of("time,a,b\n2023-05-17,\"1,234\",0.5\n"), [1234.0, 0.5]);
@@ -180,11 +181,11 @@ fn a_thousand_is_no_one_where_the_file_tells() {
     let text = "time;a\n2023-05-17;1,234\n2023-05-18;1,235\n";
     let error = refused(text);
     assert!(error.starts_with("a.csv:2: `1,234`") && error.contains("--decimal"), "{error}");
-    assert_eq!(rows(&read_with(text, &told(|o| o.decimal = ",".into())))[0].1, [1.234]);
-    assert_eq!(rows(&read_with(text, &told(|o| o.decimal = ".".into())))[0].1, [1234.0]);
+    assert_eq!(rows(&read_with(text, &fact(|o| o.decimal = ",".into())))[0].1, [1.234]);
+    assert_eq!(rows(&read_with(text, &fact(|o| o.decimal = ".".into())))[0].1, [1234.0]);
     let error = refused("time;a\n2023-05-17;1,5\n2023-05-18;1.5\n");
     assert!(error.starts_with("a.csv:3: "), "{error}");
-    let error = refused_with("time;a\n2023-05-17;1,5\n", &told(|o| o.decimal = ".".into()));
+    let error = refused_with("time;a\n2023-05-17;1,5\n", &fact(|o| o.decimal = ".".into()));
     assert!(error.starts_with("a.csv:2: `1,5`"), "{error}");
 }
 
@@ -241,8 +242,8 @@ fn cells_without_a_value_are_nan() {
     let error = refused(text);
     assert!(error.starts_with("a.csv:3: `OVL` in column `a` is no number"), "{error}");
     assert!(error.contains("--missing"), "{error}");
-    assert!(rows(&read_with(text, &told(|o| o.missing = vec!["OVL".into()])))[1].1[0].is_nan());
-    let table = read_with(text, &told(|o| o.text = vec!["a".into()]));
+    assert!(rows(&read_with(text, &fact(|o| o.missing = vec!["OVL".into()])))[1].1[0].is_nan());
+    let table = read_with(text, &fact(|o| o.text = vec!["a".into()]));
     let cells: Vec<_> = table.rows().unwrap().map(|row| row.unwrap().cells).collect();
     assert_eq!(cells, [[Cell::Text("1".into())], [Cell::Text("OVL".into())]]);
 }
@@ -272,7 +273,7 @@ fn errors_name_the_line_whatever_is_above_it() {
 }
 
 #[test]
-fn encodings_are_told_or_named() {
+fn encodings_are_detected_or_named() {
     let text = "time;Füllstand [°C]\r\n2023-05-17;1\r\n";
     let utf16: Vec<u8> =
         "\u{feff}".encode_utf16().chain(text.encode_utf16()).flat_map(u16::to_le_bytes).collect();
@@ -284,7 +285,7 @@ fn encodings_are_told_or_named() {
     }
     let error = parse(&latin, &auto).unwrap_err().to_string();
     assert!(error.starts_with("a.csv:1: byte 0xfc") && error.contains("--encoding"), "{error}");
-    let named = told(|o| o.encoding = "windows-1252".into());
+    let named = fact(|o| o.encoding = "windows-1252".into());
     assert_eq!(names(&parse(&latin, &named).unwrap()), ["Füllstand [°C]"]);
 }
 
@@ -352,12 +353,12 @@ fn what_is_added_to_a_file_later_is_no_row_of_the_table() {
 }
 
 #[test]
-fn what_could_be_meant_otherwise_is_told() {
-    let zone = told(|options| options.zone = "UTC".into());
+fn ambiguities_are_reported() {
+    let zone = fact(|options| options.zone = "UTC".into());
     let guesses = |text: &str| read_with(text, &zone).guesses().join("\n");
     let points = "time;v;w\n2023-05-17 08:20;1.234;2.500\n";
     assert!(guesses(points).contains("`1.234` in column `v` has a decimal point; `--decimal ,`"));
-    assert_eq!(guesses(&points.replace("2.500", "2.5")), "", "a cell tells");
+    assert_eq!(guesses(&points.replace("2.500", "2.5")), "", "a cell shows the sign");
     assert_eq!(guesses(&points.replace(';', ",")), "", "commas separate cells");
     let codes = guesses("time,code\n2023-05-17 08:20,00123\n");
     assert!(codes.contains("`--text 'code'` keeps its zeros"), "{codes}");
@@ -365,7 +366,8 @@ fn what_could_be_meant_otherwise_is_told() {
     assert!(guesses(two).contains("`--time 'measured_at'`"), "{}", guesses(two));
 }
 
-/// Rows one by one, as the table's beginning tells, are those of the whole file.
+/// Streamed rows, with the format inferred from the table's beginning, equal those of the whole
+/// file.
 #[test]
 fn rows_that_come_one_by_one_are_the_same() {
     for text in [

@@ -1,4 +1,5 @@
-//! InfluxDB line protocol as text: where a line ends ([`lines`], [`Search`]), and what it says ([`parse`]).
+//! InfluxDB line protocol: splitting a text into lines ([`lines`], [`Search`]), and parsing a line
+//! ([`parse`]).
 //!
 //! ```
 //! use tidewire_line::{FieldValue, lines, parse};
@@ -19,8 +20,6 @@
 //! The syntax is that of InfluxDB 2 (reference/syntax/line-protocol): `\,` `\=` `\ ` in names and
 //! tags, `\"` and `\\` in strings, any other backslash stands for itself. Strings may hold line feeds, as
 //! InfluxDB's own clients write them.
-//!
-//! This crate knows no socket, no table and no type of the bus.
 
 mod error;
 mod parse;
@@ -33,13 +32,14 @@ pub use error::{LineError, shown};
 pub use parse::parse;
 pub use search::{Found, Search, lines};
 
-/// The first line of a file in which times count nanoseconds, whatever their size: times in 1970 do not tell it.
+/// The first line of a file whose timestamps are nanoseconds, whatever their size: those near 1970
+/// would be ambiguous.
 pub const NANOSECONDS: &str = "# times count nanoseconds";
 
 /// Tags and fields a line may have.
 pub const MAX_COLUMNS: usize = 1024;
 
-/// A parsed line. As text it is the line again, without its end.
+/// A parsed line. `Display` writes it again, without its line feed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Line<'a> {
     /// Before the first comma or space.
@@ -52,7 +52,6 @@ pub struct Line<'a> {
     pub timestamp: Option<i64>,
 }
 
-/// A field's value.
 #[derive(Clone, Debug, PartialEq)]
 pub enum FieldValue<'a> {
     /// `1`, `1.5`, `-2e3`

@@ -1,12 +1,12 @@
-//! What a line says.
+//! Parses one line.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
 
 use crate::{FieldValue, Line, LineError, MAX_COLUMNS, shown};
 
-/// With more names than that, looking at each of them takes longer than a hash.
-const FEW: usize = 32;
+/// With more names than this, a hash set finds duplicates faster than a linear search.
+const MAX_LINEAR_SEARCH: usize = 32;
 
 /// Reads one line without its end; `None` for a comment or an empty line.
 ///
@@ -51,9 +51,8 @@ pub fn parse(line: &str) -> Result<Option<Line<'_>>, LineError> {
         }
         let start = at.at;
         let text = at.token();
-        let number = text
-            .parse()
-            .map_err(|_| at.wrong(start, "expected a timestamp: a whole number of 64 bits"))?;
+        let number =
+            text.parse().map_err(|_| at.wrong(start, "expected a timestamp: a 64-bit integer"))?;
         timestamp = Some(number);
         at.spaces();
         if at.peek().is_some() {
@@ -90,12 +89,12 @@ impl<'a> Cursor<'a> {
     }
 
     fn wrong(&self, at: usize, what: &str) -> LineError {
-        // What stops us is ASCII or the end, so this is a character boundary.
+        // Parsing stops at ASCII or the end, so this is a character boundary.
         let column = self.line.get(..at).map_or(at, |before| before.chars().count()) + 1;
         LineError { column, what: shown(what) }
     }
 
-    /// `names` holds those that are known once there are many.
+    /// Refuses duplicate and excess columns. `names` holds the known names once there are many.
     fn check_column<T>(
         &self,
         known: &[(Cow<'a, str>, T)],
@@ -105,7 +104,7 @@ impl<'a> Cursor<'a> {
         what: &str,
         count: usize,
     ) -> Result<(), LineError> {
-        let is_known = if known.len() < FEW {
+        let is_known = if known.len() < MAX_LINEAR_SEARCH {
             known.iter().any(|(name, _)| name == key)
         } else {
             names.extend(known[names.len()..].iter().map(|(name, _)| name.clone()));
@@ -120,8 +119,8 @@ impl<'a> Cursor<'a> {
         Ok(())
     }
 
-    /// Text up to an unescaped byte of `stop`, which is left; a backslash takes one of `escaped` as it
-    /// is.
+    /// Reads up to, not including, an unescaped byte of `stop`. A backslash escapes the bytes of
+    /// `escaped`.
     fn name(&mut self, stop: &[u8], escaped: &[u8], what: &str) -> Result<Cow<'a, str>, LineError> {
         let (start, bytes) = (self.at, self.line.as_bytes());
         let mut plain = true;

@@ -1,7 +1,7 @@
-//! Where a line of line protocol ends: at its line feed, but not at one inside a string.
+//! Finds the end of a line: its line feed, but not one inside a string.
 //!
-//! A quote too many or too few must cost its own line alone, and not what follows up to the next quote. So a
-//! string with line feeds counts only if what follows its closing quote may follow one.
+//! An unbalanced quote must invalidate only its own line, not everything up to the next quote. So a
+//! string with line feeds is accepted only if a valid byte follows its closing quote.
 
 /// The lines of a text, without their ends.
 ///
@@ -26,7 +26,7 @@ pub fn lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// Looks for the end of one line; goes on where it stopped when more bytes have come.
+/// Searches incrementally for the end of one line: it resumes when more bytes have arrived.
 ///
 /// ```
 /// use tidewire_line::{Found, Search};
@@ -37,26 +37,26 @@ pub fn lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
 /// ```
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Search {
-    /// Up to here everything was looked at.
+    /// The bytes scanned so far.
     at: usize,
-    place: Place,
+    state: State,
     /// The first line feed in the string that is open, or was just closed.
     inside: Option<usize>,
 }
 
-/// What is at the start of some bytes.
+/// The result of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Found {
-    /// A line that ends with the line feed at this place.
+    /// A line that ends with the line feed at this offset.
     Whole(usize),
-    /// One that is too long.
+    /// The line is too long.
     Long,
-    /// The beginning of one.
+    /// The line is incomplete.
     Open,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Place {
+enum State {
     /// Before the measurement.
     #[default]
     Start,
@@ -65,52 +65,53 @@ enum Place {
     Names,
     /// Names of fields, values without quotes, the timestamp.
     Fields,
-    /// Behind the `=` of a field.
+    /// After the `=` of a field.
     Value,
     String,
-    /// Behind a closing quote.
+    /// After a closing quote.
     Closed,
 }
 
 impl Search {
-    /// The place of the line feed that ends the line which `bytes` begin with; `None` while it may come.
+    /// The offset of the line feed that ends the first line of `bytes`; `None` if it has not
+    /// arrived yet.
     fn end(&mut self, bytes: &[u8]) -> Option<usize> {
         while let Some(&byte) = bytes.get(self.at) {
-            if byte == b'\\' && self.place != Place::Comment {
-                // It may belong to a byte that is still on its way.
+            if byte == b'\\' && self.state != State::Comment {
+                // The escaped byte may not have arrived yet.
                 let next = bytes.get(self.at + 1)?;
-                let escaped: &[u8] = if self.place == Place::String { b"\"\\" } else { b",= " };
+                let escaped: &[u8] = if self.state == State::String { b"\"\\" } else { b",= " };
                 self.at += usize::from(escaped.contains(next));
             }
-            self.place = match (self.place, byte) {
-                (Place::Closed, b',' | b' ' | b'\r') => {
+            self.state = match (self.state, byte) {
+                (State::Closed, b',' | b' ' | b'\r') => {
                     self.inside = None;
-                    Place::Fields
+                    State::Fields
                 }
                 // No string at all: the line ended at the first line feed since the quote.
-                (Place::Closed, _) if byte != b'\n' && self.inside.is_some() => return self.inside,
-                (Place::String, b'\n') => {
+                (State::Closed, _) if byte != b'\n' && self.inside.is_some() => return self.inside,
+                (State::String, b'\n') => {
                     self.inside.get_or_insert(self.at);
-                    Place::String
+                    State::String
                 }
                 (_, b'\n') => return Some(self.at),
-                (Place::String, b'"') => Place::Closed,
-                (Place::String, _) => Place::String,
-                (Place::Start, b' ' | b'\t') => Place::Start,
-                (Place::Start, b'#') | (Place::Comment, _) => Place::Comment,
-                (Place::Names, b' ') => Place::Fields,
-                (Place::Start | Place::Names, _) => Place::Names,
-                (Place::Value, b'"') => Place::String,
-                (_, b'=') => Place::Value,
-                _ => Place::Fields,
+                (State::String, b'"') => State::Closed,
+                (State::String, _) => State::String,
+                (State::Start, b' ' | b'\t') => State::Start,
+                (State::Start, b'#') | (State::Comment, _) => State::Comment,
+                (State::Names, b' ') => State::Fields,
+                (State::Start | State::Names, _) => State::Names,
+                (State::Value, b'"') => State::String,
+                (_, b'=') => State::Value,
+                _ => State::Fields,
             };
             self.at += 1;
         }
         None
     }
 
-    /// The line which `bytes` begin with, of at most `max` of them. These are the bytes of the call before, and
-    /// maybe more. When `hurried`, a string that is open with a line feed in it does not go on.
+    /// Finds the first line of `bytes`, of at most `max` bytes. `bytes` must extend those of the
+    /// previous call. If `hurried`, an open string ends at its first line feed.
     pub fn line(&mut self, bytes: &[u8], max: usize, hurried: bool) -> Found {
         let is_long = bytes.len() > max;
         let found = self.end(&bytes[..bytes.len().min(max.saturating_add(1))]);
@@ -122,19 +123,20 @@ impl Search {
         }
     }
 
-    /// How many bytes it has looked at.
+    /// How many bytes it has scanned.
     pub fn looked(&self) -> usize {
         self.at
     }
 
-    /// Whether a string has come up to a line feed in it, and not to its closing quote.
+    /// Whether a string has reached a line feed, but not its closing quote.
     pub fn is_string_open(&self) -> bool {
         self.end_of_open().is_some()
     }
 
-    /// Where the line ends if nothing more comes, or too much: a string without its closing quote is none.
+    /// Where the line ends at the end of input or at the size limit: an unclosed string does not
+    /// count as one.
     fn end_of_open(&self) -> Option<usize> {
-        self.inside.filter(|_| self.place == Place::String)
+        self.inside.filter(|_| self.state == State::String)
     }
 }
 

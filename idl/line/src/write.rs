@@ -1,10 +1,11 @@
-//! A line as text again.
+//! Formats a line.
 
 use std::fmt;
 
 use crate::{FieldValue, Line};
 
-/// Names and tags: what would end them has a backslash in front. They can hold no line feed, so that it becomes a blank.
+/// Writes a name or tag, and escapes its delimiters. It cannot hold a line feed, which becomes a
+/// space.
 fn name(f: &mut fmt::Formatter<'_>, text: &str, ends: &[char]) -> fmt::Result {
     text.chars().try_for_each(|c| {
         let c = if c == '\n' { ' ' } else { c };
@@ -13,7 +14,7 @@ fn name(f: &mut fmt::Formatter<'_>, text: &str, ends: &[char]) -> fmt::Result {
         }
         write!(f, "{c}")
     })?;
-    // A backslash at the end would hide what follows.
+    // A trailing backslash would escape what follows.
     if text.ends_with('\\') { f.write_str(" ") } else { Ok(()) }
 }
 

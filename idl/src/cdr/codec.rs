@@ -15,8 +15,8 @@ use super::write::Writer;
 use crate::descriptor::TypeDescriptor;
 use crate::value::Value;
 
-/// Encodes and decodes samples of one type. Making it walks the whole descriptor; keep it where
-/// many samples of a type pass. Cheap to clone.
+/// Encodes and decodes samples of one type. Creating it walks the whole descriptor, so keep it for
+/// many samples. Cheap to clone.
 ///
 /// ```
 /// use tidewire_idl::{cdr::{Codec, Encoding}, TypeRegistry, Value};
@@ -49,9 +49,9 @@ impl Codec {
         Ok(Self { plan: Arc::new(Plan::new(descriptor)?) })
     }
 
-    /// One for callers that have arrays of their own. It does not read sequences and arrays of integers and floats: what
-    /// stands for them tells their [`place`](Self::place). To encode them it also takes [`Value::Bytes`] of the numbers in little
-    /// endian.
+    /// A codec for callers with their own array type. It does not decode sequences and arrays of
+    /// integers and floats, but gives a placeholder with their [`place`](Self::place). To encode
+    /// them it also takes [`Value::Bytes`] of the numbers in little endian.
     ///
     /// ```
     /// use tidewire_idl::{Codec, Encoding, TypeRegistry, Value};
@@ -72,8 +72,9 @@ impl Codec {
         Ok(Self { plan: Arc::new(Plan { in_place: true, ..Plan::new(descriptor)? }) })
     }
 
-    /// Where in its payload a collection lies that [`in_place`](Self::in_place) has not read, in the payload's byte order. `None`
-    /// if the payload lacks it, and the value is the member's default.
+    /// The byte range in its payload of a collection that [`in_place`](Self::in_place) has skipped,
+    /// in the payload's byte order. `None` if the payload lacks it, and the value is the member's
+    /// default.
     pub fn place(value: &Value) -> Option<Range<usize>> {
         super::decode::place(value)
     }
@@ -110,7 +111,7 @@ impl Codec {
         Ok(out)
     }
 
-    /// The value a sample has before anybody set its members.
+    /// The type's default value.
     ///
     /// # Errors
     /// A `@default` that does not fit its member.

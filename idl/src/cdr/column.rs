@@ -11,16 +11,14 @@ use super::walk;
 use crate::descriptor::{Primitive, TypeDescriptor};
 
 /// Arrays of numbers up to this many elements become a column each.
-const SPREAD: usize = 16;
+const MAX_SPREAD_ELEMENTS: usize = 16;
 /// Types with more leaves, or structs, than this keep the rest of their structs as JSON.
 const MAX_COLUMNS: usize = 4096;
 
-/// One column.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Column {
     /// Member path: `accel.x`, `position[2]`.
     pub name: String,
-    /// Type of its values.
     pub ty: ColumnType,
     /// Part of the instance's key.
     pub key: bool,
@@ -28,7 +26,6 @@ pub struct Column {
     pub unit: Option<String>,
 }
 
-/// Types of columns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ColumnType {
     /// `boolean`.
@@ -177,7 +174,7 @@ fn lay_out(
     columns: &mut Vec<Column>,
     structs: &mut usize,
 ) -> Action {
-    let room = columns.len() < MAX_COLUMNS && *structs < MAX_COLUMNS;
+    let has_capacity = columns.len() < MAX_COLUMNS && *structs < MAX_COLUMNS;
     let first_free = columns.len();
     let mut column = |name: String, ty: ColumnType| {
         columns.push(Column { name, ty, key: key.is_some(), unit: unit.map(str::to_owned) });
@@ -206,7 +203,7 @@ fn lay_out(
         {
             Action::Octets(column(name_or_value(), ColumnType::Bytes))
         }
-        Kind::Array { element, dims, count } if *count <= SPREAD => {
+        Kind::Array { element, dims, count } if *count <= MAX_SPREAD_ELEMENTS => {
             match plan.node(*element).kind {
                 Kind::Primitive(primitive) if is_number(primitive) => {
                     let mut first = None;
@@ -221,7 +218,7 @@ fn lay_out(
                 _ => Action::Json(column(name_or_value(), ColumnType::Json)),
             }
         }
-        Kind::Struct(s) if room => {
+        Kind::Struct(s) if has_capacity => {
             let first = first_free;
             *structs += 1;
             let mut members = Vec::with_capacity(s.members.len());

@@ -24,7 +24,7 @@ pub(crate) type NodeId = usize;
 pub(crate) struct Plan {
     pub nodes: Vec<Node>,
     pub root: NodeId,
-    /// What it is written in.
+    /// The dialect that it is written in.
     pub dialect: Dialect,
     pub varies: Varies,
     /// As [`Codec::in_place`](super::Codec::in_place) says.
@@ -36,7 +36,7 @@ pub(crate) struct Node {
     pub kind: Kind,
     /// Fewest bytes a value takes on the wire.
     pub min_size: usize,
-    /// Rough memory of a default value, charged when one is made up.
+    /// Approximate memory of a default value, charged when one is created.
     pub default_cost: usize,
 }
 

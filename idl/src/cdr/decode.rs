@@ -31,7 +31,7 @@ impl Content {
         }
     }
 
-    /// Fewest bytes a value takes; of a key it may be anything.
+    /// The minimum size of a value on the wire; 0 for a key, which may omit any part.
     pub fn min_size(self, plan: &Plan, id: NodeId) -> usize {
         if self == Self::Sample { plan.node(id).min_size } else { 0 }
     }
@@ -47,8 +47,8 @@ pub(crate) fn decode_root(
     decide(plan.dialect, plan.varies, r, may_grow, |r| decode_node(plan, plan.root, r, content))
 }
 
-/// Opens a payload to read parts of it. Where vendors write the type differently, all is read once to see
-/// who wrote it.
+/// Opens a payload to read parts of it. If vendors encode the type differently, it is decoded once
+/// to detect the dialect.
 pub(crate) fn open<'a>(
     plan: &Plan,
     payload: &'a [u8],
@@ -58,7 +58,7 @@ pub(crate) fn open<'a>(
     if !plan.varies.here(&r) {
         return Ok(r);
     }
-    // What is wrong is found again, at its place, if it matters.
+    // An error is found again, at its offset, if it matters.
     let dialect = decode_root(plan, r, content).map_or(plan.dialect, |(_, dialect)| dialect);
     Ok(r.speaking(dialect))
 }
@@ -124,7 +124,7 @@ pub(crate) fn decode_node(
     }
 }
 
-/// Passes over numbers, and gives what [`place`] reads. No payload has 4 GiB.
+/// Skips numbers, and returns the placeholder that [`place`] reads. No payload has 4 GiB.
 fn pass(r: &mut Reader<'_>, size: usize, count: usize) -> Result<Value, CdrError> {
     r.skip(size, count)?;
     let end = r.offset();

@@ -1,4 +1,4 @@
-//! Values of members nobody sent (XTypes 1.3, table 9).
+//! Default values of members that were not sent (XTypes 1.3, table 9).
 
 use super::compile::{Kind, MemberPlan, NodeId, Plan};
 use super::decode::{bitmask_value, enum_value};

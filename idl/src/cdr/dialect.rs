@@ -1,10 +1,10 @@
-//! What vendors put differently in the same encoding, and how a sample tells who wrote it.
+//! Vendors' differences within one encoding, and how to detect a sample's dialect.
 
 use super::encoding::Representation;
 use super::error::CdrError;
 use super::read::Reader;
 
-/// How wide strings, and collections of enumerations and bitmasks, stand in a payload.
+/// How wide strings, and collections of enumerations and bitmasks, are encoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 pub enum Dialect {
     /// DDS-XTypes 1.3, which Cyclone DDS follows: a `wstring` is a count of bytes and UTF-16, and a
@@ -16,17 +16,17 @@ pub enum Dialect {
     FastDds,
     /// ROS 2, and Fast DDS 2: a `wstring` is a count of UTF-16 units and 4 bytes for each.
     Ros2,
-    /// ROS 2 on Cyclone DDS: before a request or response of a service stands who asked, in
+    /// ROS 2 on Cyclone DDS: a service's request or response starts with the caller's id, in
     /// [`Self::CALLER`] bytes. Read, never written.
     Ros2Call,
 }
 
 impl Dialect {
-    /// Bytes that tell whose call it is.
+    /// The length of the caller's id.
     pub const CALLER: usize = 16;
 
-    /// What a type is written in: ROS 2 has its own rule for its messages, which their names on the wire tell
-    /// (`std_msgs::msg::dds_::WString_`).
+    /// The dialect that a type is written in. ROS 2 has its own for its messages, which are
+    /// recognised by their names on the wire (`std_msgs::msg::dds_::WString_`).
     pub const fn of(type_name: &str) -> Self {
         const MARK: &[u8] = b"::dds_::";
         let name = type_name.as_bytes();
@@ -51,7 +51,7 @@ impl Dialect {
     }
 }
 
-/// What of a type stands differently in different dialects.
+/// The parts of a type that dialects encode differently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Varies {
     /// Wide strings.
@@ -63,7 +63,7 @@ pub struct Varies {
 }
 
 impl Varies {
-    /// Whether it does in the encoding of this payload.
+    /// Whether the type varies in the encoding of this payload.
     #[inline]
     pub fn here(self, r: &Reader<'_>) -> bool {
         self.wide || self.call || self.has_bare_enums(r)
@@ -73,8 +73,8 @@ impl Varies {
         self.enums && r.encoding().representation == Representation::Xcdr2
     }
 
-    /// The dialects in which a payload may be as well. ROS 2's comes before that of Fast DDS 3: read with 4
-    /// bytes for each unit, other text is hardly ever text.
+    /// The other dialects that a payload may be in. ROS 2's comes before that of Fast DDS 3: read
+    /// with 4 bytes for each unit, other text is hardly ever valid.
     fn others(self, own: Dialect, r: &Reader<'_>) -> impl Iterator<Item = Dialect> {
         let enums = self.has_bare_enums(r);
         let all = [
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_on_the_wire_tell_ros_messages() {
+    fn ros_messages_are_recognised_by_their_wire_names() {
         const MESSAGE: Dialect = Dialect::of("std_msgs::msg::dds_::WString_");
         assert_eq!(MESSAGE, Dialect::Ros2);
         assert_eq!(Dialect::of("std_msgs::msg::WString"), Dialect::Standard);

@@ -3,7 +3,7 @@
 use super::error::{CdrError, CdrErrorKind};
 use crate::descriptor::Extensibility;
 
-/// Which generation of CDR.
+/// The XCDR version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 pub enum Representation {
     /// XCDR version 1: plain CDR with 8-byte alignment, parameter lists for mutable types.
@@ -27,9 +27,7 @@ pub enum Endian {
 /// endian.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 pub struct Encoding {
-    /// Generation.
     pub representation: Representation,
-    /// Byte order.
     pub endian: Endian,
 }
 
@@ -39,7 +37,7 @@ impl Encoding {
     /// XCDR2 little endian.
     pub const XCDR2: Self = Self { representation: Representation::Xcdr2, endian: Endian::Little };
 
-    /// The same generation, the other byte order.
+    /// The same XCDR version, big endian.
     pub const fn big_endian(self) -> Self {
         Self { endian: Endian::Big, ..self }
     }

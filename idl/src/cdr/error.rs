@@ -1,4 +1,4 @@
-//! What can be wrong with bytes, or with a value that should become bytes.
+//! Errors of decoding and encoding.
 
 use std::fmt;
 
@@ -23,33 +23,19 @@ pub enum CdrErrorKind {
     #[error(
         "{needed} bytes needed, {left} left: the payload is cut, or was written with another type"
     )]
-    TooShort {
-        /// Bytes the value takes.
-        needed: usize,
-        /// Bytes there are.
-        left: usize,
-    },
+    TooShort { needed: usize, left: usize },
     /// Bytes remain after the last member.
     #[error("{left} bytes left after the last member: the payload was written with another type")]
-    Trailing {
-        /// Bytes not read.
-        left: usize,
-    },
+    Trailing { left: usize },
     /// An encapsulation identifier that is not (X)CDR.
     #[error(
         "encapsulation 0x{id:04x} is not CDR, PL_CDR, CDR2, D_CDR2 or PL_CDR2: \
          the writer uses another data representation (XML?), or this is not a CDR payload"
     )]
-    Encapsulation {
-        /// As in the header.
-        id: u16,
-    },
+    Encapsulation { id: u16 },
     /// A boolean that is neither 0 nor 1.
     #[error("a boolean is 0 or 1, found {byte}")]
-    Boolean {
-        /// As found.
-        byte: u8,
-    },
+    Boolean { byte: u8 },
     /// A string without its terminating NUL.
     #[error("a string of {length} bytes does not end with NUL")]
     Unterminated {
@@ -64,39 +50,20 @@ pub enum CdrErrorKind {
     Bound {
         /// Elements (bytes of a string).
         length: usize,
-        /// As the type says.
         bound: usize,
     },
     /// A count no payload of this size can hold.
     #[error("{count} elements announced where {left} bytes are left")]
-    Count {
-        /// Elements announced.
-        count: usize,
-        /// Bytes there are.
-        left: usize,
-    },
+    Count { count: usize, left: usize },
     /// A delimiter or parameter that does not fit what surrounds it, or whose content is longer.
     #[error("a header announces {length} bytes where {left} fit")]
-    Delimiter {
-        /// As announced.
-        length: usize,
-        /// Bytes there are.
-        left: usize,
-    },
+    Delimiter { length: usize, left: usize },
     /// A number that is no literal of the enumeration.
     #[error("{value} is not a literal of {name}: the writer may use a newer version of it")]
-    Enumerator {
-        /// The enumeration.
-        name: String,
-        /// As found.
-        value: i64,
-    },
+    Enumerator { name: String, value: i64 },
     /// An unknown member that its writer marked `@must_understand`.
     #[error("member id {id} is marked @must_understand and not part of this type: update the IDL")]
-    MustUnderstand {
-        /// Member id.
-        id: u32,
-    },
+    MustUnderstand { id: u32 },
     /// A key member is missing from a mutable sample.
     #[error("key member missing")]
     KeyMissing,
@@ -105,34 +72,16 @@ pub enum CdrErrorKind {
     Defaults,
     /// A value of the wrong shape for its member.
     #[error("expected {expected}, found {found}")]
-    Mismatch {
-        /// Type of the member.
-        expected: String,
-        /// Kind of the value.
-        found: String,
-    },
+    Mismatch { expected: String, found: String },
     /// A number outside its type's range.
     #[error("{value} is outside the range of {ty}")]
-    Range {
-        /// As given.
-        value: String,
-        /// Type of the member.
-        ty: &'static str,
-    },
+    Range { value: String, ty: &'static str },
     /// A member the type does not have.
     #[error("no member `{name}`{}", suggestion(.nearest))]
-    UnknownMember {
-        /// As given.
-        name: String,
-        /// The most similar member.
-        nearest: Option<String>,
-    },
+    UnknownMember { name: String, nearest: Option<String> },
     /// The descriptor refers to a type it does not contain, to itself, or nests too deeply.
     #[error("unusable type description: {reason}")]
-    Descriptor {
-        /// What is wrong with it.
-        reason: String,
-    },
+    Descriptor { reason: String },
 }
 
 fn suggestion(nearest: &Option<String>) -> String {

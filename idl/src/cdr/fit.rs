@@ -5,8 +5,7 @@ use std::collections::HashMap;
 use super::compile::{Kind, NodeId, Plan};
 use super::decode::Content;
 
-/// Bytes of a key hash.
-const ROOM: usize = 16;
+const KEY_HASH_BYTES: usize = 16;
 
 /// Whether no key of the type exceeds a hash where alignment ends at `max_align`: 8 under XCDR1,
 /// 4 under XCDR2.
@@ -18,8 +17,8 @@ pub(super) fn fits(plan: &Plan, max_align: usize) -> bool {
 struct Fit<'a> {
     plan: &'a Plan,
     max_align: usize,
-    /// Where structs end: anybody on the network may announce types of types that double at every
-    /// level, which must not be walked each time they occur.
+    /// Memoised ends of structs: a remote participant may announce nested types that double at
+    /// every level, which must not be walked each time they occur.
     ends: HashMap<(NodeId, Content, usize), Option<usize>>,
 }
 
@@ -38,7 +37,7 @@ impl Fit<'_> {
                 let at = self.add(at, 4, 1)?;
                 self.add(at, 2, *bound)
             }
-            Kind::Sequence { bound, .. } if *bound > ROOM => None,
+            Kind::Sequence { bound, .. } if *bound > KEY_HASH_BYTES => None,
             Kind::Sequence { element, bound } => {
                 let at = self.delimiter(*element, at)?;
                 let at = self.add(at, 4, 1)?;
@@ -74,7 +73,7 @@ impl Fit<'_> {
         for _ in 0..count {
             let end = self.end(element, wanted, at)?;
             if end == at {
-                // Neither does any other add bytes.
+                // The other elements add no bytes either.
                 break;
             }
             at = end;
@@ -94,6 +93,6 @@ impl Fit<'_> {
     fn add(&self, at: usize, bytes: usize, count: usize) -> Option<usize> {
         let align = bytes.min(self.max_align).max(1);
         let end = at.next_multiple_of(align).saturating_add(bytes.saturating_mul(count));
-        (end <= ROOM).then_some(end)
+        (end <= KEY_HASH_BYTES).then_some(end)
     }
 }

@@ -41,11 +41,11 @@ pub struct KeyReader {
     point: Option<usize>,
 }
 
-/// Bytes of a key that a thread keeps room for.
-const KEPT: usize = 4 << 10;
+/// The capacity that a thread's key buffer keeps between uses.
+const KEY_BUFFER_BYTES: usize = 4 << 10;
 
 thread_local! {
-    /// Where a key is put together to be hashed.
+    /// The buffer in which a key is assembled for hashing.
     static KEY: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -122,7 +122,7 @@ impl KeyReader {
             let copied = self.copy_root(&mut r, content, Purpose::Hash, &mut w);
             let hash = copied.map(|()| finish_key_hash(key, fits));
             key.clear();
-            key.shrink_to(KEPT);
+            key.shrink_to(KEY_BUFFER_BYTES);
             hash
         })
     }

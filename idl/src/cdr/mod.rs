@@ -1,4 +1,4 @@
-//! CDR, both generations: XCDR1 (plain CDR, PL_CDR) and XCDR2 (DDS-XTypes 1.3, 7.4), in both byte
+//! CDR in both versions: XCDR1 (plain CDR, PL_CDR) and XCDR2 (DDS-XTypes 1.3, 7.4), in both byte
 //! orders, read and written, by descriptor ([`decode`], [`encode`]) or by generated code
 //! ([`Reader`], [`Writer`]).
 //!
@@ -16,7 +16,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! # Choices where the standard leaves room
+//! # Choices that the standard leaves open
 //!
 //! All follow Cyclone DDS 11, whose bytes are the golden ones in `tests/golden`:
 //!
@@ -30,7 +30,7 @@
 //! - `wstring` is a byte count and UTF-16 units without terminator; in ROS 2 messages a count of units
 //!   and 4 bytes for each, as all its middlewares write it. See [`Dialect`] for who writes otherwise.
 //!
-//! # What the reader forgives, and what not
+//! # What the reader tolerates
 //!
 //! A string of length 0 (no terminator) is read as empty, bytes that are not UTF-8 are read as
 //! ISO 8859-1, up to 3 bytes of padding may follow the sample. A `boolean` other than 0 and 1, a
@@ -57,7 +57,7 @@ mod write;
 pub use codec::{Codec, decode, encode};
 pub use column::{Column, ColumnSink, ColumnType, Columns};
 
-/// What values need of the codec's insides.
+/// The codec's internals that `value` needs.
 pub(crate) mod plan {
     pub(crate) use super::compile::{Kind, MAX_DEPTH, MemberPlan, NodeId, Plan};
     pub(crate) use super::compile::{bitmask_bytes, enum_bytes, length_code};

@@ -1,4 +1,4 @@
-//! The cursor every decoder stands on.
+//! The CDR reader: the cursor under every decoder.
 
 use super::dialect::{Dialect, wide_text};
 use super::encoding::{Encoding, Endian, Representation};
@@ -26,7 +26,7 @@ pub struct Reader<'a> {
     dialect: Dialect,
     /// Whether a delimited value had more than was read.
     skipped: bool,
-    /// Bytes of default values that may still be made up for missing members.
+    /// Bytes of default values that may still be created for missing members.
     budget: usize,
 }
 
@@ -44,12 +44,12 @@ pub struct Parameters<'a> {
     origin: usize,
 }
 
-/// One parameter of a list; what is open until the next one is asked for.
+/// One parameter of a list. It stays open until the next one is requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Parameter {
     /// Member id.
     pub id: u32,
-    /// The writer wants the sample refused by those who do not know this member.
+    /// A reader that does not know this member must refuse the sample.
     pub must_understand: bool,
     end: usize,
 }
@@ -130,7 +130,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// The same, reading what vendors put differently as `dialect` has it.
+    /// The same reader for another [`Dialect`].
     #[inline]
     pub fn speaking(self, dialect: Dialect) -> Self {
         let before = if dialect == Dialect::Ros2Call { Dialect::CALLER } else { 0 };
@@ -350,7 +350,7 @@ impl<'a> Reader<'a> {
         if length > bound {
             return Err(CdrError::new(start, CdrErrorKind::Bound { length, bound }));
         }
-        // Fast DDS writes no zeros into a text: where one is read, it belongs to members behind it.
+        // Fast DDS writes no zeros into a string: one that is read belongs to later members.
         let is_text = |text: &String| self.dialect != Dialect::FastDds || !text.contains('\0');
         let text = wide_text(bytes, unit, self.swap).filter(is_text);
         text.ok_or_else(|| CdrError::new(start, CdrErrorKind::Utf16))
@@ -475,7 +475,7 @@ impl<'a> Reader<'a> {
         self.origin = open.origin;
     }
 
-    /// Closes a mutable value, skipping what was not asked for.
+    /// Closes a mutable value, skipping the unread members.
     pub fn end_parameters(&mut self, open: Parameters<'a>) {
         if self.v2 {
             self.pos = self.data.len();
@@ -517,7 +517,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Takes `bytes` from what may be made up for missing members.
+    /// Charges `bytes` to the budget for defaults of missing members.
     pub fn charge(&mut self, bytes: usize) -> Result<(), CdrError> {
         match self.budget.checked_sub(bytes) {
             Some(left) => {

@@ -1,4 +1,4 @@
-//! Going through a sample without making values of it.
+//! Traverses a sample without creating values.
 
 use super::compile::{Kind, MemberPlan, NodeId, Plan, StructPlan, UnionPlan};
 use super::decode::{Content, bits, enum_number};
@@ -7,13 +7,14 @@ use super::error::{CdrError, Within};
 use super::read::{Delimited, Reader};
 use crate::descriptor::{Extensibility, Primitive};
 
-/// Gets a member's index, its plan, what of it is on the wire, and the cursor; says whether to go on.
+/// Gets a member's index, its plan, what of it is on the wire, and the cursor; returns whether to
+/// continue.
 pub(crate) type Visit<'v, 'a> =
     dyn FnMut(usize, &MemberPlan, Content, &mut Reader<'a>) -> Result<bool, CdrError> + 'v;
 
 /// Calls `visit` for the members on the wire, the cursor at their value, in wire order. `visit`
-/// must consume the value of a final or appendable type's member and says whether to go on. Members
-/// that are absent (optional, or unknown to an older writer) are not visited.
+/// must consume the value of a final or appendable type's member, and returns whether to continue.
+/// Members that are absent (optional, or unknown to an older writer) are not visited.
 pub(crate) fn members<'a>(
     s: &StructPlan,
     r: &mut Reader<'a>,

@@ -1,4 +1,4 @@
-//! The pen every encoder writes with.
+//! The CDR writer, which every encoder uses.
 
 use md5::{Digest, Md5};
 
@@ -95,7 +95,7 @@ macro_rules! slices {
 }
 
 impl<'a> Writer<'a> {
-    /// Appends an encapsulation header to `out` and goes on from there.
+    /// Appends an encapsulation header to `out`, and writes after it.
     #[inline]
     pub fn new(out: &'a mut Vec<u8>, encoding: Encoding, extensibility: Extensibility) -> Self {
         out.extend_from_slice(&encoding.header(extensibility));
@@ -123,7 +123,7 @@ impl<'a> Writer<'a> {
         Self { out, origin, max_mask, swap, v2, dialect, bare }
     }
 
-    /// The same, writing wide strings as `dialect` has them.
+    /// The same writer for another [`Dialect`] of wide strings.
     #[inline]
     pub fn speaking(self, dialect: Dialect) -> Self {
         Self { dialect, ..self }

@@ -88,8 +88,7 @@ impl Builder {
         self
     }
 
-    /// Parses all files, writes one Rust file, and tells cargo (on standard output) which files it
-    /// depends on.
+    /// Parses all files, writes one Rust file, and prints `cargo:rerun-if-changed` for its inputs.
     ///
     /// # Errors
     /// Files that cannot be read or are wrong, a directory that cannot be written.
@@ -120,7 +119,7 @@ impl Builder {
             let parsed = all.parse(file, &self.include_dirs)?;
             all.add(parsed, file)?;
         }
-        all.settle();
+        all.resolve_ros_names();
         let files = all.files.iter().cloned().collect();
         Ok((tree::render(&all)?, files))
     }
@@ -150,13 +149,13 @@ impl Types {
         parse::idl(file, text, &Context { include_dirs: dirs, known: &self.types })
     }
 
-    /// Ends adding: a `Header` without its package is somebody's, and what ROS 2 makes of services and
-    /// actions is left out where the messages it needs are not among the files.
-    fn settle(&mut self) {
+    /// Resolves each `Header` without a package, and drops the types that ROS 2 derives from
+    /// services and actions if the messages they need are not among the files.
+    fn resolve_ros_names(&mut self) {
         let names: BTreeSet<String> = self.types.keys().cloned().collect();
         for (name, definition) in &mut self.types {
             let bare = self.bare_headers.contains(name);
-            parse::settle(definition, bare, &|name| names.contains(name));
+            parse::resolve_ros_names(definition, bare, &|name| names.contains(name));
         }
         let nothing = BTreeMap::new();
         let lacks =

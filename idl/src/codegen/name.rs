@@ -35,7 +35,7 @@ pub(crate) fn camel(name: &str) -> String {
             out.extend(c.to_lowercase());
         } else {
             out.push(c);
-            // `X1Y` stays readable: a letter after a digit starts a word when shouting.
+            // `X1Y` stays readable: in an upper-case name a letter after a digit starts a word.
             upper = false;
         }
     }
@@ -45,8 +45,8 @@ pub(crate) fn camel(name: &str) -> String {
     ident(&out)
 }
 
-/// Variant names of literals or members: camel case, or the names as they are where two would fall
-/// together.
+/// Variant names of literals or members: camel case, or the names as they are where two would
+/// collide.
 pub(crate) fn variants<'a>(names: impl Iterator<Item = &'a str> + Clone) -> Vec<String> {
     let made: Vec<String> = names.clone().map(camel).collect();
     let mut sorted = made.clone();
@@ -100,7 +100,7 @@ mod tests {
         assert_eq!((camel("_2D"), camel("self")), ("V2d".into(), "Self_".into()));
         assert_eq!((camel("GRÜN"), camel("über_lauf")), ("Grün".into(), "ÜberLauf".into()));
         assert_eq!(ident("type"), "r#type");
-        // Shouted `A_B` is `AB`, and so is `a_b`: both stay as they are.
+        // Upper-case `A_B` is `AB`, and so is `a_b`: both stay as they are.
         assert_eq!(variants(["A_B", "a_b"].into_iter()), ["A_B", "a_b"]);
     }
 

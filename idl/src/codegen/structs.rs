@@ -76,7 +76,7 @@ impl Scope<'_> {
         }
     }
 
-    /// Whether serde's own implementation does not do.
+    /// Whether an array is too long for serde's own implementation.
     pub fn is_big(ty: &TypeRef) -> bool {
         match ty {
             TypeRef::Array { element, dims } => {

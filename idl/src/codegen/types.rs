@@ -386,15 +386,15 @@ impl<'a> Scope<'a> {
             }
             TypeRef::Named(name) => match self.definition(name)? {
                 Definition::Struct { extensibility: Extensibility::Final, .. } => {
-                    let (mut at, mut most) = (0u64, 1);
+                    let (mut at, mut max_align) = (0u64, 1);
                     for member in self.all_members(name) {
                         let (size, align) = self.plain(&member.ty).filter(|_| !member.optional)?;
                         if at % align != 0 {
                             return None;
                         }
-                        (at, most) = (at.checked_add(size)?, align.max(most));
+                        (at, max_align) = (at.checked_add(size)?, align.max(max_align));
                     }
-                    (at > 0 && at % most == 0).then_some((at, most))
+                    (at > 0 && at % max_align == 0).then_some((at, max_align))
                 }
                 _ => None,
             },

@@ -12,7 +12,7 @@ use crate::error::IdlError;
 struct Variant<'a> {
     name: String,
     case: &'a Case,
-    /// One label and no `default`: the variant alone tells the discriminator.
+    /// One label and no `default`: the variant alone determines the discriminator.
     alone: bool,
 }
 

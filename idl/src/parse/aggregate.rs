@@ -6,13 +6,13 @@ use md5::{Digest, Md5};
 
 use super::Constant;
 use super::annotate::{Annotations, AutoId};
-use super::cursor::{Parser, Reported, Step};
+use super::cursor::{ParseResult, Parser, Reported};
 use super::scope::Symbol;
 use super::source::Span;
 use crate::descriptor::{Case, Definition, Extensibility, Member, Primitive, TypeRef};
 
 impl Parser<'_> {
-    pub fn structure(&mut self, annotations: Annotations, doc: Option<Rc<str>>) -> Step<()> {
+    pub fn structure(&mut self, annotations: Annotations, doc: Option<Rc<str>>) -> ParseResult<()> {
         self.step();
         let (name, span) = self.identifier("the struct's name")?;
         if self.is(";") {
@@ -115,7 +115,7 @@ impl Parser<'_> {
         next_id: &mut u32,
         ids: &mut Vec<(u32, String)>,
         out: &mut Vec<Member>,
-    ) -> Step<()> {
+    ) -> ParseResult<()> {
         let doc = self.doc();
         let annotations = self.annotations()?;
         let ty = self.type_spec()?;
@@ -166,7 +166,7 @@ impl Parser<'_> {
         auto_id: AutoId,
         next: u32,
         taken: &[(u32, String)],
-    ) -> Step<u32> {
+    ) -> ParseResult<u32> {
         let hashed = annotations.hash_id.as_deref().map(|text| match text {
             "" => name,
             text => text,
@@ -187,7 +187,7 @@ impl Parser<'_> {
         }
     }
 
-    pub fn union(&mut self, annotations: Annotations, doc: Option<Rc<str>>) -> Step<()> {
+    pub fn union(&mut self, annotations: Annotations, doc: Option<Rc<str>>) -> ParseResult<()> {
         self.step();
         let (name, span) = self.identifier("the union's name")?;
         if self.is(";") {
@@ -262,7 +262,13 @@ impl Parser<'_> {
         }
     }
 
-    fn case(&mut self, owner: &str, on: &TypeRef, first: u32, cases: &mut Vec<Case>) -> Step<()> {
+    fn case(
+        &mut self,
+        owner: &str,
+        on: &TypeRef,
+        first: u32,
+        cases: &mut Vec<Case>,
+    ) -> ParseResult<()> {
         let mut labels = Vec::new();
         let mut is_default = false;
         let doc = self.doc();
@@ -319,13 +325,13 @@ impl Parser<'_> {
         Ok(())
     }
 
-    fn label(&mut self, on: &TypeRef) -> Step<i64> {
+    fn label(&mut self, on: &TypeRef) -> ParseResult<i64> {
         let at = self.span();
         // Literals of the discriminator's enumeration need no scope, wherever it is defined.
-        if let (super::lex::Tok::Ident(word), TypeRef::Named(name)) = (self.tok().clone(), on)
+        if let (super::lexer::Tok::Ident(word), TypeRef::Named(name)) = (self.tok().clone(), on)
             && let Some(Definition::Enum { literals, .. }) = self.definition_of(name)
             && let Some((_, value)) = literals.iter().find(|(n, _)| **n == *word)
-            && *self.tok_after(1) == super::lex::Tok::Punct(":")
+            && *self.tok_after(1) == super::lexer::Tok::Punct(":")
         {
             let value = i64::from(*value);
             self.step();

@@ -4,8 +4,8 @@
 //! way not supported here are refused.
 
 use super::Constant;
-use super::cursor::{Parser, Step};
-use super::lex::Tok;
+use super::cursor::{ParseResult, Parser};
+use super::lexer::Tok;
 use super::ros;
 use super::source::Span;
 use crate::descriptor::{Definition, Extensibility, Primitive, TypeRef};
@@ -18,7 +18,7 @@ pub(crate) enum AutoId {
     Hash,
 }
 
-/// What the annotations before something say.
+/// The annotations that precede a declaration.
 #[derive(Debug, Default)]
 pub(crate) struct Annotations {
     pub key: bool,
@@ -40,7 +40,7 @@ pub(crate) struct Annotations {
 
 impl Parser<'_> {
     /// Reads all annotations here.
-    pub fn annotations(&mut self) -> Step<Annotations> {
+    pub fn annotations(&mut self) -> ParseResult<Annotations> {
         let mut out = Annotations::default();
         while self.is("@") {
             let start = self.span();
@@ -75,7 +75,7 @@ impl Parser<'_> {
         Ok(out)
     }
 
-    fn annotation(&mut self, name: &str, start: Span, out: &mut Annotations) -> Step<()> {
+    fn annotation(&mut self, name: &str, start: Span, out: &mut Annotations) -> ParseResult<()> {
         let has_arguments = self.is("(");
         match name {
             "key" | "Key" => out.key = self.flag()?,
@@ -86,7 +86,7 @@ impl Parser<'_> {
             "must_understand" | "must_Understand" => out.must_understand = self.flag()?,
             "nested" | "Nested" => out.nested = self.flag()?,
             "topic" => self.skip_arguments(),
-            // These change what stands for a type when endpoints are matched.
+            // These change a type's hash, which is compared when endpoints are matched.
             "default_nested" => {
                 self.loose = true;
                 self.skip_arguments();
@@ -179,7 +179,7 @@ impl Parser<'_> {
     }
 
     /// `@key`, `@key(TRUE)`, `@key(value=FALSE)`.
-    fn flag(&mut self) -> Step<bool> {
+    fn flag(&mut self) -> ParseResult<bool> {
         if !self.is("(") {
             return Ok(true);
         }
@@ -192,7 +192,7 @@ impl Parser<'_> {
     }
 
     /// The one argument in brackets: a constant, or `value=` and a constant.
-    fn argument(&mut self, name: &str, start: Span) -> Step<(Constant, Span)> {
+    fn argument(&mut self, name: &str, start: Span) -> ParseResult<(Constant, Span)> {
         if !self.eat("(") {
             let help = Some(format!("write `@{name}(…)`"));
             return self.fail(start.to(self.last_span()), format!("`@{name}` needs a value"), help);
@@ -231,14 +231,14 @@ impl Parser<'_> {
         Ok((value, span))
     }
 
-    fn number_argument(&mut self, name: &str, start: Span) -> Step<(i128, Span)> {
+    fn number_argument(&mut self, name: &str, start: Span) -> ParseResult<(i128, Span)> {
         match self.argument(name, start)? {
             (Constant::Int(value), span) => Ok((value, span)),
             (_, span) => self.fail(span, format!("`@{name}` takes a number"), None),
         }
     }
 
-    fn word_argument(&mut self, name: &str, start: Span) -> Step<(String, Span)> {
+    fn word_argument(&mut self, name: &str, start: Span) -> ParseResult<(String, Span)> {
         self.expect("(")?;
         let span = self.span();
         let (word, _) = self.scoped_name(&format!("the value of `@{name}`"))?;
@@ -273,7 +273,7 @@ impl Parser<'_> {
         &mut self,
         annotations: &Annotations,
         ty: &TypeRef,
-    ) -> Step<Option<serde_json::Value>> {
+    ) -> ParseResult<Option<serde_json::Value>> {
         let Some((value, span)) = annotations.default.clone() else { return Ok(None) };
         let value = match (value, ty) {
             (Constant::Literal { of, name, .. }, TypeRef::Named(ty)) if of.is_empty() => {

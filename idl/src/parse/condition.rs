@@ -1,8 +1,8 @@
 //! The expressions of `#if`.
 
-use super::lex::{Tok, Token};
+use super::lexer::{Tok, Token};
 
-/// Brackets and signs in each other.
+/// Nesting of parentheses and unary operators.
 const MAX_DEPTH: usize = 64;
 
 /// Whether a line's expression holds; else the token that does not fit.

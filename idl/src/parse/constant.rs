@@ -1,15 +1,15 @@
 //! Constant expressions (IDL 4.2, 7.4.1.4.3).
 
 use super::Constant;
-use super::cursor::{Parser, Step};
-use super::lex::Tok;
+use super::cursor::{ParseResult, Parser};
+use super::lexer::Tok;
 use super::scope::Symbol;
 use super::source::Span;
 use crate::descriptor::{Definition, Primitive, TypeRef};
 
 impl Parser<'_> {
     /// Evaluates the expression that starts here.
-    pub fn expression(&mut self) -> Step<Constant> {
+    pub fn expression(&mut self) -> ParseResult<Constant> {
         self.binary(0)
     }
 
@@ -28,7 +28,7 @@ impl Parser<'_> {
         Some(op)
     }
 
-    fn binary(&mut self, level: usize) -> Step<Constant> {
+    fn binary(&mut self, level: usize) -> ParseResult<Constant> {
         if level == 6 {
             return self.nested(Self::unary);
         }
@@ -53,7 +53,7 @@ impl Parser<'_> {
             && matches!(self.tok_after(2), Tok::Int(_) | Tok::Punct("(" | "-" | "+" | "~"))
     }
 
-    fn unary(&mut self) -> Step<Constant> {
+    fn unary(&mut self) -> ParseResult<Constant> {
         let start = self.span();
         for op in ["-", "+", "~"] {
             if !self.eat(op) {
@@ -76,7 +76,7 @@ impl Parser<'_> {
         self.primary()
     }
 
-    fn primary(&mut self) -> Step<Constant> {
+    fn primary(&mut self) -> ParseResult<Constant> {
         let span = self.span();
         let value = match self.tok().clone() {
             Tok::Int(v) => Constant::Int(v),
@@ -109,7 +109,7 @@ impl Parser<'_> {
         Ok(value)
     }
 
-    fn named_constant(&mut self) -> Step<Constant> {
+    fn named_constant(&mut self) -> ParseResult<Constant> {
         let (name, span) = self.scoped_name("a constant")?;
         match self.lookup(&name) {
             Some((_, Symbol::Constant(value))) => return Ok(value),
@@ -139,8 +139,8 @@ impl Parser<'_> {
         self.fail(span, format!("unknown constant `{name}`"), help)
     }
 
-    /// Checks and converts a value to a type; `span` is where it stands.
-    pub fn convert(&mut self, value: Constant, ty: &TypeRef, span: Span) -> Step<Constant> {
+    /// Checks and converts a value to a type; `span` is its position.
+    pub fn convert(&mut self, value: Constant, ty: &TypeRef, span: Span) -> ParseResult<Constant> {
         let found = describe(&value);
         let expected = match (ty, &value) {
             (TypeRef::Primitive(Primitive::F32 | Primitive::F64), Constant::Int(v)) => {

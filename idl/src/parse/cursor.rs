@@ -1,10 +1,10 @@
-//! The parser's state and its steps over tokens.
+//! The parser's state, and its operations on the token stream.
 
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
 use super::Parsed;
-use super::lex::{Tok, Token};
+use super::lexer::{Tok, Token};
 use super::scope::Symbol;
 use super::source::{Problems, Span};
 use crate::descriptor::Definition;
@@ -13,11 +13,11 @@ use crate::nearest;
 /// Nesting of modules, sequences, expressions.
 pub(crate) const MAX_NESTING: usize = 48;
 
-/// A problem was reported; the caller recovers.
+/// A diagnostic was reported; the caller recovers.
 #[derive(Debug)]
 pub(crate) struct Reported;
 
-pub(crate) type Step<T> = Result<T, Reported>;
+pub(crate) type ParseResult<T> = Result<T, Reported>;
 
 pub(crate) struct Parser<'a> {
     tokens: Vec<Token>,
@@ -129,7 +129,7 @@ impl<'a> Parser<'a> {
         found
     }
 
-    /// What stands here, for messages.
+    /// Describes the current token, for messages.
     pub fn describe(&self) -> String {
         match self.tok() {
             Tok::Ident(word) => format!("`{word}`"),
@@ -139,7 +139,7 @@ impl<'a> Parser<'a> {
             Tok::Char(_) => "a character".into(),
             Tok::Punct(p) => format!("`{p}`"),
             Tok::KeyList(_) => "`#pragma keylist`".into(),
-            Tok::Wrong(wrong) => wrong.message.clone(),
+            Tok::LexError(wrong) => wrong.message.clone(),
             Tok::End => "the end of the file".into(),
         }
     }
@@ -149,18 +149,18 @@ impl<'a> Parser<'a> {
         span: Span,
         message: impl Into<String>,
         help: Option<String>,
-    ) -> Step<T> {
+    ) -> ParseResult<T> {
         self.problems.add(span, message, help);
         Err(Reported)
     }
 
-    pub fn expect(&mut self, punct: &'static str) -> Step<()> {
+    pub fn expect(&mut self, punct: &'static str) -> ParseResult<()> {
         if self.eat(punct) {
             return Ok(());
         }
         let found = self.describe();
         let new_line = self.token(self.at).is_none_or(|t| t.first);
-        // What is missing is missing behind the last token, not at the start of the next line.
+        // Report a missing token after the previous one, not at the start of the next line.
         if new_line && matches!(punct, ";" | "}" | ")" | "]" | ">") {
             let span = self.last_span().after();
             let help = Some(format!("add `{punct}` here"));
@@ -170,14 +170,14 @@ impl<'a> Parser<'a> {
         self.fail(span, format!("expected `{punct}`, found {found}"), None)
     }
 
-    /// `;` at the end of a definition. Where only it is missing, parsing goes on.
+    /// `;` at the end of a definition. If only that is missing, parsing continues.
     pub fn semicolon(&mut self) {
         if self.expect(";").is_err() && !self.token(self.at).is_none_or(|t| t.first) {
             self.recover();
         }
     }
 
-    pub fn identifier(&mut self, what: &str) -> Step<(Rc<str>, Span)> {
+    pub fn identifier(&mut self, what: &str) -> ParseResult<(Rc<str>, Span)> {
         let span = self.span();
         let Tok::Ident(name) = self.tok().clone() else {
             let found = self.describe();
@@ -196,9 +196,9 @@ impl<'a> Parser<'a> {
         Ok((name, span))
     }
 
-    /// The name of a member, a literal or the like. No type may be meant here, so that any word is one,
-    /// keywords too, if `ends` follow; only a type without a name is told apart by it.
-    pub fn member_name(&mut self, what: &str, ends: &[&str]) -> Step<(Rc<str>, Span)> {
+    /// The name of a member, a literal or the like. No type can occur here, so any word is a name,
+    /// even a keyword, if one of `ends` follows. That check only catches a type without a name.
+    pub fn member_name(&mut self, what: &str, ends: &[&str]) -> ParseResult<(Rc<str>, Span)> {
         let span = self.span();
         match (self.tok().clone(), self.tok_after(1)) {
             (Tok::Ident(name), Tok::Punct(next))
@@ -211,8 +211,8 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Steps to the end of a broken definition: past its `;` or block, before a `}` of what
-    /// surrounds it.
+    /// Error recovery: skips to the end of a broken definition, past its `;` or block, but not past
+    /// an enclosing `}`.
     pub fn recover(&mut self) {
         let mut depth = 0usize;
         while !self.at_end() {
@@ -238,7 +238,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Runs `f` one level deeper, or refuses.
-    pub fn nested<T>(&mut self, f: impl FnOnce(&mut Self) -> Step<T>) -> Step<T> {
+    pub fn nested<T>(&mut self, f: impl FnOnce(&mut Self) -> ParseResult<T>) -> ParseResult<T> {
         if self.nesting >= MAX_NESTING {
             let span = self.span();
             let help = Some("split it with typedefs or constants".to_owned());

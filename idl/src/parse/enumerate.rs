@@ -4,13 +4,17 @@ use std::rc::Rc;
 
 use super::Constant;
 use super::annotate::Annotations;
-use super::cursor::{Parser, Step};
+use super::cursor::{ParseResult, Parser};
 use super::scope::Symbol;
 use super::source::Span;
 use crate::descriptor::{Definition, Extensibility};
 
 impl Parser<'_> {
-    pub fn enumeration(&mut self, annotations: Annotations, doc: Option<Rc<str>>) -> Step<()> {
+    pub fn enumeration(
+        &mut self,
+        annotations: Annotations,
+        doc: Option<Rc<str>>,
+    ) -> ParseResult<()> {
         self.step();
         let (name, span) = self.identifier("the enumeration's name")?;
         let full = self.define(&name, span, Symbol::Type)?;
@@ -20,7 +24,7 @@ impl Parser<'_> {
             let message = format!("an enumeration has at most 32 bits, not {bits}");
             return self.fail(place, message, None);
         }
-        let most = (1i128 << (bit_bound - 1)) - 1;
+        let max_value = (1i128 << (bit_bound - 1)) - 1;
         let mut literals: Vec<(String, i32)> = Vec::new();
         let mut default = None;
         let mut next = 0i128;
@@ -44,7 +48,7 @@ impl Parser<'_> {
                     _ => return self.fail(place, "a literal's value is a number", None),
                 }
             }
-            let value = self.literal_value(next, most, place)?;
+            let value = self.literal_value(next, max_value, place)?;
             next += 1;
             if let Some((other, _)) = literals.iter().find(|(_, v)| *v == value) {
                 let message = format!("`{literal}` has the value of `{other}`, {value}");
@@ -68,17 +72,17 @@ impl Parser<'_> {
         Ok(())
     }
 
-    fn literal_value(&mut self, value: i128, most: i128, place: Span) -> Step<i32> {
+    fn literal_value(&mut self, value: i128, max_value: i128, place: Span) -> ParseResult<i32> {
         match i32::try_from(value) {
-            Ok(v) if value <= most && value >= -most - 1 => Ok(v),
+            Ok(v) if value <= max_value && value >= -max_value - 1 => Ok(v),
             _ => {
                 let help = Some("raise `@bit_bound`, or lower the value".to_owned());
-                self.fail(place, format!("the literal's value {value} exceeds {most}"), help)
+                self.fail(place, format!("the literal's value {value} exceeds {max_value}"), help)
             }
         }
     }
 
-    pub fn bitmask(&mut self, annotations: Annotations, doc: Option<Rc<str>>) -> Step<()> {
+    pub fn bitmask(&mut self, annotations: Annotations, doc: Option<Rc<str>>) -> ParseResult<()> {
         self.step();
         let (name, span) = self.identifier("the bitmask's name")?;
         let full = self.define(&name, span, Symbol::Type)?;
@@ -116,7 +120,7 @@ impl Parser<'_> {
         Ok(())
     }
 
-    /// That of enumerations and bitmasks is not kept.
+    /// The extensibility of enumerations and bitmasks is not kept.
     fn note_extensibility(&mut self, annotations: &Annotations, full: &str) {
         if self.loose || annotations.extensibility.is_some_and(|kind| kind != Extensibility::Final)
         {

@@ -1,4 +1,4 @@
-//! Checks that need the whole text.
+//! Semantic checks that need the whole text.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -118,9 +118,9 @@ pub(crate) fn parts(definition: &Definition) -> Vec<&str> {
     }
 }
 
-/// Gives parts of a ROS 2 type that are not here another name if it has one by which they are: a `Header`
-/// without its package is that of `std_msgs`, and a package may have IDL only.
-pub(crate) fn settle(
+/// Renames the missing parts of a ROS 2 type to alternative names that exist: a `Header` without
+/// its package is that of `std_msgs`, and a package may have only IDL.
+pub(crate) fn resolve_ros_names(
     definition: &mut Definition,
     bare_header: bool,
     is_here: &dyn Fn(&str) -> bool,
@@ -147,10 +147,10 @@ pub(crate) fn settle(
 }
 
 impl Parsed {
-    /// See [`settle`].
-    pub fn settle(&mut self, is_here: &dyn Fn(&str) -> bool) {
+    /// See [`resolve_ros_names`].
+    pub fn resolve_ros_names(&mut self, is_here: &dyn Fn(&str) -> bool) {
         for (name, definition) in &mut self.types {
-            settle(definition, self.bare_headers.contains(name), is_here);
+            resolve_ros_names(definition, self.bare_headers.contains(name), is_here);
         }
     }
 }

@@ -1,7 +1,7 @@
-//! Definitions: modules, typedefs, constants, and the way to the others.
+//! Definitions: modules, typedefs and constants, and the dispatch to the other kinds.
 
-use super::cursor::{Parser, Reported, Step};
-use super::lex::Tok;
+use super::cursor::{ParseResult, Parser, Reported};
+use super::lexer::Tok;
 use super::scope::Symbol;
 use crate::descriptor::TypeRef;
 
@@ -33,7 +33,7 @@ impl Parser<'_> {
         }
     }
 
-    fn definition(&mut self) -> Step<()> {
+    fn definition(&mut self) -> ParseResult<()> {
         if let Tok::KeyList(text) = self.tok().clone() {
             let span = self.span();
             self.step();
@@ -94,7 +94,7 @@ impl Parser<'_> {
         Ok(())
     }
 
-    fn module(&mut self) -> Step<()> {
+    fn module(&mut self) -> ParseResult<()> {
         self.step();
         let (name, span) = self.identifier("the module's name")?;
         self.define(&name, span, Symbol::Module)?;
@@ -111,7 +111,7 @@ impl Parser<'_> {
         self.expect("}")
     }
 
-    fn typedef(&mut self) -> Step<()> {
+    fn typedef(&mut self) -> ParseResult<()> {
         self.step();
         let ty = self.type_spec()?;
         loop {
@@ -123,7 +123,7 @@ impl Parser<'_> {
         }
     }
 
-    fn constant(&mut self) -> Step<()> {
+    fn constant(&mut self) -> ParseResult<()> {
         self.step();
         let at = self.span();
         let ty = self.type_spec()?;

@@ -11,7 +11,7 @@ use crate::descriptor::{Definition, Member, TypeRef};
 type Use = (BTreeSet<String>, Span);
 
 impl Parser<'_> {
-    /// Marks the members that the lists name, and those on the way to them.
+    /// Marks the members that the lists name, and those on their paths.
     pub fn key_lists(&mut self) {
         let mut uses: BTreeMap<String, Vec<Use>> = BTreeMap::new();
         for (name, scope, keys, span) in std::mem::take(&mut self.key_lists) {
@@ -28,11 +28,11 @@ impl Parser<'_> {
                 self.problems.add(span, format!("`{name}` is not a struct of this text"), None);
                 continue;
             };
-            // By the way to each struct: it may be used twice.
+            // Keyed by the path to each struct, since it may be used twice.
             let mut here: BTreeMap<&str, (String, BTreeSet<String>)> = BTreeMap::new();
             for key in &keys {
                 let mut at = owner.clone();
-                let mut way = 0;
+                let mut prefix_len = 0;
                 for part in key.split('.') {
                     let Some((holder, next)) = self.mark(&at, part) else {
                         let message = format!("`{at}` has no member `{part}` that can be a key");
@@ -41,9 +41,9 @@ impl Parser<'_> {
                         self.problems.add(span, message, Some(help.into()));
                         break;
                     };
-                    let place = here.entry(&key[..way]).or_insert((holder, BTreeSet::new()));
+                    let place = here.entry(&key[..prefix_len]).or_insert((holder, BTreeSet::new()));
                     place.1.insert(part.to_owned());
-                    way = (way + part.len() + 1).min(key.len());
+                    prefix_len = (prefix_len + part.len() + 1).min(key.len());
                     at = next;
                 }
             }
@@ -82,7 +82,7 @@ impl Parser<'_> {
     }
 }
 
-/// One definition of two that differ at most in what key lists chose.
+/// Merges two definitions that differ at most in the keys from key lists.
 pub(crate) fn join(one: &Definition, other: &Definition) -> Option<Definition> {
     let (
         Definition::Struct { extensibility, base, members },

@@ -1,9 +1,9 @@
-//! OMG IDL 4.2 and ROS 2's own type files to definitions.
+//! Parses OMG IDL 4.2 and ROS 2's interface files into definitions.
 //!
-//! The way of an IDL text: [`read`] decodes the file, [`lex`] makes tokens, [`preprocess`] follows
+//! The stages for IDL: [`read`] decodes the file, [`lexer`] makes tokens, [`preprocess`] follows
 //! includes and expands macros, [`grammar`] and its neighbours make [`Definition`]s with all names
-//! resolved, [`finish`] checks what needs the whole (recursion, forward declarations, sizes). [`ros`]
-//! reads `.msg`, `.srv` and `.action` files line by line.
+//! resolved, [`finish`] checks what needs the whole text (recursion, forward declarations, sizes).
+//! [`ros`] reads `.msg`, `.srv` and `.action` files line by line.
 
 mod aggregate;
 mod annotate;
@@ -14,7 +14,7 @@ mod enumerate;
 mod finish;
 mod grammar;
 mod keylist;
-mod lex;
+mod lexer;
 mod paste;
 mod preprocess;
 mod read;
@@ -23,7 +23,7 @@ mod scope;
 mod source;
 mod typespec;
 
-pub(crate) use finish::{parts, reachable, settle};
+pub(crate) use finish::{parts, reachable, resolve_ros_names};
 pub(crate) use keylist::join;
 pub(crate) use read::{Text, read};
 
@@ -51,7 +51,7 @@ pub(crate) struct Parsed {
     pub types: BTreeMap<String, Definition>,
     /// Types not meant as topics.
     pub nested: BTreeSet<String>,
-    /// Types of which not all is kept that others announce.
+    /// Types of which other vendors announce more than is kept.
     pub inexact: BTreeSet<String>,
     /// Constants with their type, in order.
     pub constants: Vec<(String, TypeRef, Constant)>,
@@ -63,7 +63,7 @@ pub(crate) struct Parsed {
     pub listed: BTreeSet<String>,
     /// ROS 2 types with a `Header` that has no package: its own package's, else that of `std_msgs`.
     pub bare_headers: BTreeSet<String>,
-    /// ROS 2 types that no file has, made of others.
+    /// ROS 2 types that are derived from others, and have no file.
     pub derived: BTreeSet<String>,
 }
 

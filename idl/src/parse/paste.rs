@@ -1,8 +1,8 @@
-//! A macro's body with the arguments of a call, `#` and `##`.
+//! Macro substitution, with stringification (`#`) and token pasting (`##`).
 
 use std::rc::Rc;
 
-use super::lex::{Tok, Token, lex, spell};
+use super::lexer::{Tok, Token, lex, spell};
 
 /// The arguments of a call.
 pub(crate) struct Call<'a> {
@@ -28,18 +28,18 @@ impl Call<'_> {
     }
 }
 
-/// Puts the arguments in. Letters that are put together count in `made`; past `most` nothing more is.
+/// Substitutes the arguments. Pasted characters count in `made`; beyond `limit` substitution stops.
 pub(crate) fn substitute(
     body: &[Token],
     call: &Call<'_>,
-    most: usize,
+    limit: usize,
     made: &mut usize,
 ) -> Vec<Token> {
     let is = |at: usize, punct| body.get(at).is_some_and(|t| t.tok == Tok::Punct(punct));
     let mut out: Vec<Token> = Vec::with_capacity(body.len());
     let mut i = 0;
     while let Some(token) = body.get(i) {
-        if out.len() > most || *made > most {
+        if out.len() > limit || *made > limit {
             break;
         }
         if is(i, "#")
@@ -53,7 +53,7 @@ pub(crate) fn substitute(
             let mut joined = call.written(token);
             while is(i + 1, "##")
                 && let Some(next) = body.get(i + 2)
-                && *made <= most
+                && *made <= limit
             {
                 join(&mut joined, call.written(next), made);
                 i += 2;
@@ -71,7 +71,7 @@ pub(crate) fn substitute(
     out
 }
 
-/// Makes one token of the last on the left and the first on the right.
+/// Pastes the last token on the left to the first on the right.
 fn join(left: &mut Vec<Token>, mut right: Vec<Token>, made: &mut usize) {
     if right.is_empty() {
         return;
@@ -86,7 +86,7 @@ fn join(left: &mut Vec<Token>, mut right: Vec<Token>, made: &mut usize) {
     left.append(&mut right);
 }
 
-/// What `#` makes of an argument: its text, with a space where there was any.
+/// Stringifies an argument: its text, with a space where there was any.
 fn text(tokens: &[Token]) -> String {
     let mut out = String::new();
     for (i, token) in tokens.iter().enumerate() {

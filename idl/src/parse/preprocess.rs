@@ -1,4 +1,4 @@
-//! Includes, macros and conditions.
+//! The preprocessor: includes, macros and conditionals.
 //!
 //! Every file is read once, with or without include guards. `#pragma keylist` and `#pragma DCPS_DATA_KEY` mark
 //! keys, as older IDL does; other pragmas are ignored.
@@ -8,18 +8,17 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use super::condition;
-use super::lex::{Tok, Token, lex};
+use super::lexer::{Tok, Token, lex};
 use super::paste::{Call, substitute};
 use super::read::read;
 use super::ros;
 use super::source::{Problems, Sources, Span};
 
-/// Files including files including files.
 const MAX_INCLUDE_DEPTH: usize = 64;
-/// Macros in macros, and calls in arguments.
+/// Nesting of macros, and of calls in arguments.
 const MAX_MACRO_DEPTH: usize = 64;
-/// Tokens, and letters of names put together, that macros may make in one run: a few lines can
-/// otherwise ask for billions.
+/// Tokens and pasted characters that macros may produce in one run: a few lines could otherwise
+/// expand to billions.
 const MAX_EXPANDED: usize = 1 << 20;
 /// What a macro calls the arguments that `...` takes.
 const VARIADIC: &str = "__VA_ARGS__";
@@ -44,7 +43,7 @@ struct Preprocessor<'a, 's> {
 /// State of one `#if`.
 struct Condition {
     span: Span,
-    /// Its tokens count now.
+    /// Its tokens are emitted now.
     active: bool,
     /// One of its branches was taken.
     taken: bool,
@@ -93,7 +92,7 @@ impl Preprocessor<'_, '_> {
         }
     }
 
-    /// Copies or expands the token at `i`; returns where to go on.
+    /// Copies or expands the token at `i`; returns the index at which to continue.
     fn text_token(&mut self, tokens: &[Token], i: usize) -> usize {
         let mut out = std::mem::take(&mut self.out);
         let next = self.expand_one(tokens, i, &mut Vec::new(), &mut out, 0);
@@ -110,7 +109,7 @@ impl Preprocessor<'_, '_> {
         depth: usize,
     ) -> usize {
         let token = &tokens[i];
-        if let Tok::Wrong(wrong) = &token.tok {
+        if let Tok::LexError(wrong) = &token.tok {
             self.problems.add(token.span, wrong.message.clone(), wrong.help.clone());
             return i + 1;
         }
@@ -130,8 +129,8 @@ impl Preprocessor<'_, '_> {
                 return next;
             }
             let variadic = parameters.last().is_some_and(|last| &**last == VARIADIC);
-            let most = if variadic { parameters.len() } else { usize::MAX };
-            let Some((mut arguments, after)) = arguments(tokens, next, most) else {
+            let max_count = if variadic { parameters.len() } else { usize::MAX };
+            let Some((mut arguments, after)) = arguments(tokens, next, max_count) else {
                 self.problems.add(token.span, format!("`{name}(` is not closed"), None);
                 return tokens.len();
             };
@@ -344,7 +343,7 @@ impl Preprocessor<'_, '_> {
 
     fn include(&mut self, rest: &[Token], text: &str, span: Span, depth: usize) {
         let mut made = Vec::new();
-        if let Some(Tok::Ident(_) | Tok::Wrong(_)) = rest.first().map(|t| &t.tok) {
+        if let Some(Tok::Ident(_) | Tok::LexError(_)) = rest.first().map(|t| &t.tok) {
             // A macro may name the file.
             self.expand_all(rest, &mut Vec::new(), &mut made, 0);
         }
@@ -456,9 +455,9 @@ fn line_text(text: &str, span: Span) -> Option<&str> {
     text.get(span.start as usize..)?.lines().next()
 }
 
-/// The arguments of a macro call whose bracket is at `open`, and what follows it. The last one of `most`
-/// may have commas.
-fn arguments(tokens: &[Token], open: usize, most: usize) -> Option<(Vec<&[Token]>, usize)> {
+/// The arguments of a macro call whose bracket is at `open`, and what follows it. The last of
+/// `max_count` may have commas.
+fn arguments(tokens: &[Token], open: usize, max_count: usize) -> Option<(Vec<&[Token]>, usize)> {
     let mut depth = 0usize;
     let mut start = open + 1;
     let mut out = Vec::new();
@@ -472,7 +471,7 @@ fn arguments(tokens: &[Token], open: usize, most: usize) -> Option<(Vec<&[Token]
                     return Some((out, i + 1));
                 }
             }
-            Tok::Punct(",") if depth == 1 && out.len() + 1 < most => {
+            Tok::Punct(",") if depth == 1 && out.len() + 1 < max_count => {
                 out.push(&tokens[start..i]);
                 start = i + 1;
             }

@@ -1,4 +1,4 @@
-//! Files to text: the encodings type files are saved in.
+//! Reads and decodes type files.
 
 use std::borrow::Cow;
 use std::path::Path;
@@ -11,8 +11,8 @@ use crate::error::IdlError;
 #[derive(Clone, Debug)]
 pub(crate) struct Text<'a> {
     pub text: Cow<'a, str>,
-    /// It was in a legacy code page that nobody named: characters beyond ASCII are a guess, good enough
-    /// for comments and texts, not for names.
+    /// It was in an unnamed legacy code page: characters beyond ASCII are a guess, good enough for
+    /// comments and strings, not for names.
     pub guessed: bool,
 }
 
@@ -29,7 +29,7 @@ pub(crate) fn read(path: &Path) -> Result<Text<'static>, IdlError> {
     decode(&bytes).map_err(|reason| IdlError::NoText { path: path.to_owned(), reason })
 }
 
-/// Decodes UTF-8, UTF-16, or else the code page most editors in the West took before them.
+/// Decodes UTF-8, UTF-16, or else Windows-1252.
 fn decode(bytes: &[u8]) -> Result<Text<'static>, String> {
     let (text, guessed) = match tidewire_text::decode(bytes, None) {
         Ok(text) => (text, false),
@@ -42,7 +42,7 @@ fn decode(bytes: &[u8]) -> Result<Text<'static>, String> {
     if text.contains('\0') {
         return Err("it has zero bytes, as programs and documents have".to_owned());
     }
-    // Some editors end a file as DOS did, and lines as the first Macs did.
+    // Some editors end a file with DOS's Ctrl-Z, and lines with a lone CR.
     let text = text.strip_suffix('\u{1a}').unwrap_or(&text);
     let text = match text.contains('\r') && !text.contains('\n') {
         true => text.replace('\r', "\n"),

@@ -1,8 +1,8 @@
-//! Names and what they stand for.
+//! The symbol table, and name lookup.
 
 use super::Constant;
-use super::cursor::{Parser, Step};
-use super::lex::Tok;
+use super::cursor::{ParseResult, Parser};
+use super::lexer::Tok;
 use super::ros;
 use super::source::Span;
 use crate::descriptor::{Definition, TypeRef};
@@ -13,7 +13,7 @@ pub(crate) enum Symbol {
     Module,
     /// A struct, union, enum or bitmask.
     Type,
-    /// Announced, not yet defined.
+    /// Forward-declared, not yet defined.
     Forward(Span),
     Typedef(TypeRef),
     Constant(Constant),
@@ -28,8 +28,8 @@ impl Parser<'_> {
         }
     }
 
-    /// Enters a name; what it stood for may only be completed, not replaced.
-    pub fn define(&mut self, name: &str, span: Span, symbol: Symbol) -> Step<String> {
+    /// Defines a name. An earlier declaration may only be completed, not replaced.
+    pub fn define(&mut self, name: &str, span: Span, symbol: Symbol) -> ParseResult<String> {
         let full = self.qualify(name);
         let fits = match (self.symbols.get(&full), &symbol) {
             (None, _) => true,
@@ -53,8 +53,8 @@ impl Parser<'_> {
         Ok(full)
     }
 
-    /// `a::b::C` or `::a::b::C` as written, with its place.
-    pub fn scoped_name(&mut self, what: &str) -> Step<(String, Span)> {
+    /// `a::b::C` or `::a::b::C` as written, with its span.
+    pub fn scoped_name(&mut self, what: &str) -> ParseResult<(String, Span)> {
         let start = self.span();
         let mut name = String::new();
         if self.eat("::") {
@@ -96,7 +96,7 @@ impl Parser<'_> {
         self.out.types.get(name).or_else(|| self.known.get(name))
     }
 
-    /// Names an unknown one may have meant: those of the language and those in sight.
+    /// A suggestion for an unknown type, among the built-in names and those in scope.
     pub fn suggest_type(&self, name: &str) -> Option<String> {
         const BASIC: &[&str] = &[
             "boolean", "char", "wchar", "octet", "short", "long", "float", "double", "string",

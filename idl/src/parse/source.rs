@@ -1,4 +1,4 @@
-//! Texts, places in them, and what is wrong there.
+//! Source texts, spans and diagnostics.
 
 use std::path::{Path, PathBuf};
 
@@ -14,12 +14,12 @@ pub(crate) struct Span {
 }
 
 impl Span {
-    /// The place right behind.
+    /// The empty span right after it.
     pub fn after(self) -> Self {
         Self { start: self.end, ..self }
     }
 
-    /// The place right before.
+    /// The empty span right before it.
     pub fn before(self) -> Self {
         Self { end: self.start, ..self }
     }
@@ -93,19 +93,19 @@ impl<'a> Sources<'a> {
     }
 }
 
-/// What was found wrong so far.
+/// The diagnostics so far.
 #[derive(Debug, Default)]
 pub(crate) struct Problems(Vec<(Span, String, Option<String>)>);
 
 impl Problems {
     pub fn add(&mut self, span: Span, message: impl Into<String>, help: Option<String>) {
-        // The same place twice says nothing new.
+        // A second error at the same span adds nothing.
         if self.0.len() < Diagnostics::MAX && self.0.iter().all(|(s, ..)| *s != span) {
             self.0.push((span, message.into(), help));
         }
     }
 
-    /// Nothing more will be reported: going on is a waste.
+    /// The limit is reached, so parsing can stop.
     pub fn full(&self) -> bool {
         self.0.len() >= Diagnostics::MAX
     }

@@ -1,12 +1,12 @@
 //! Uses of types: `sequence<double, 3>`, `string<63>`, `geometry::Point`.
 
-use super::cursor::{Parser, Step};
-use super::lex::Tok;
+use super::cursor::{ParseResult, Parser};
+use super::lexer::Tok;
 use super::scope::Symbol;
 use super::source::Span;
 use crate::descriptor::{Primitive, TypeRef};
 
-/// What no data type may use here, and what to use instead.
+/// The remedy for an unsupported type.
 fn unsupported(word: &str) -> Option<&'static str> {
     Some(match word {
         "fixed" => "use `double`, or an integer and a scale",
@@ -20,11 +20,11 @@ fn unsupported(word: &str) -> Option<&'static str> {
 
 impl Parser<'_> {
     /// Any type; typedefs are resolved.
-    pub fn type_spec(&mut self) -> Step<TypeRef> {
+    pub fn type_spec(&mut self) -> ParseResult<TypeRef> {
         self.nested(Self::type_spec_inner)
     }
 
-    fn type_spec_inner(&mut self) -> Step<TypeRef> {
+    fn type_spec_inner(&mut self) -> ParseResult<TypeRef> {
         // Annotations on element types (`@external`) change nothing on the wire.
         if self.is("@") {
             self.annotations()?;
@@ -119,7 +119,7 @@ impl Parser<'_> {
         Ok(TypeRef::Primitive(primitive))
     }
 
-    fn named_type(&mut self) -> Step<TypeRef> {
+    fn named_type(&mut self) -> ParseResult<TypeRef> {
         let (name, span) = self.scoped_name("a type")?;
         match self.lookup(&name) {
             Some((full, Symbol::Type | Symbol::Forward(_))) => Ok(TypeRef::Named(full)),
@@ -142,7 +142,7 @@ impl Parser<'_> {
     }
 
     /// A constant expression that must be a positive 32-bit number.
-    pub fn positive(&mut self, what: &str) -> Step<u32> {
+    pub fn positive(&mut self, what: &str) -> ParseResult<u32> {
         let start = self.span();
         let value = self.expression()?;
         let span = start.to(self.last_span());
@@ -156,7 +156,7 @@ impl Parser<'_> {
     }
 
     /// A name and its array dimensions.
-    pub fn declarator(&mut self, what: &str, ty: TypeRef) -> Step<(String, Span, TypeRef)> {
+    pub fn declarator(&mut self, what: &str, ty: TypeRef) -> ParseResult<(String, Span, TypeRef)> {
         let (name, span) = self.member_name(what, &[";", ",", "["])?;
         let mut dims = Vec::new();
         while self.eat("[") {

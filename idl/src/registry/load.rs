@@ -1,4 +1,4 @@
-//! Files and folders of types, of which some may be wrong.
+//! Loads files and folders of types, some of which may be invalid.
 
 use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 use super::TypeRegistry;
 use crate::cdr::Codec;
 use crate::error::{Diagnostic, Diagnostics, IdlError};
-use crate::parse::ros::{self, Packages, Place};
+use crate::parse::ros::{self, InterfaceFile, Packages};
 use crate::parse::{self, read};
 
 /// Directories nested deeper than this are not searched for types.
 const MAX_DIR_DEPTH: usize = 32;
 
-/// What reading files gave.
+/// The result of loading files.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Loaded {
@@ -26,15 +26,16 @@ pub struct Loaded {
 struct Read {
     file: PathBuf,
     names: Vec<String>,
-    /// Those of its types that are made of others, and may lack what few installations have.
+    /// Its derived types, which may refer to types that few installations have.
     derived: BTreeSet<String>,
 }
 
 impl TypeRegistry {
-    /// Adds all type files of a folder and those below it: `*.idl`, `*.msg`, `*.srv` and `*.action`. A file
-    /// that cannot be used costs only itself. The folder is also searched for includes, and messages may
-    /// refer to each other in any order; the `share` folder of a ROS 2 installation is such a folder. Of a
-    /// single file, the messages of its package that it needs are read as well.
+    /// Adds all type files of a folder and those below it: `*.idl`, `*.msg`, `*.srv` and
+    /// `*.action`. An unusable file does not affect the others. The folder is also searched for
+    /// includes, and messages may refer to each other in any order; the `share` folder of a ROS 2
+    /// installation is such a folder. Of a single file, the messages of its package that it needs
+    /// are read as well.
     ///
     /// ```
     /// # let dir = tempfile::tempdir()?;
@@ -77,21 +78,21 @@ impl TypeRegistry {
         let known: BTreeSet<String> = self.types.keys().cloned().collect();
         for name in read.iter().flat_map(|read| &read.names) {
             if let Some(definition) = self.types.get_mut(name) {
-                parse::settle(definition, false, &|name| known.contains(name));
+                parse::resolve_ros_names(definition, false, &|name| known.contains(name));
             }
         }
         self.complete();
         unusable.extend(read.iter().filter_map(|read| self.broken(read)));
-        // What is wrong in an included file is wrong once.
-        let mut told = HashSet::new();
+        // Report an error in an included file only once.
+        let mut reported = HashSet::new();
         unusable.retain(|error| {
-            let mistakes = error.diagnostics();
-            let mut news = mistakes.iter().filter(|mistake| {
-                let file = Path::new(&mistake.file);
+            let diagnostics = error.diagnostics();
+            let mut unreported = diagnostics.iter().filter(|diagnostic| {
+                let file = Path::new(&diagnostic.file);
                 let file = file.canonicalize().unwrap_or_else(|_| file.to_owned());
-                told.insert((file, mistake.line, mistake.column))
+                reported.insert((file, diagnostic.line, diagnostic.column))
             });
-            mistakes.is_empty() || news.by_ref().count() > 0
+            diagnostics.is_empty() || unreported.by_ref().count() > 0
         });
         let names = read.into_iter().flat_map(|read| read.names);
         let types: BTreeSet<String> = names.filter(|name| self.is_topic(name)).collect();
@@ -127,7 +128,7 @@ impl TypeRegistry {
         }
         let mut out = Vec::with_capacity(parsed.len());
         for (file, mut new) in parsed {
-            new.settle(&|name| names.contains(name) || self.types.contains_key(name));
+            new.resolve_ros_names(&|name| names.contains(name) || self.types.contains_key(name));
             let (names, derived) = (new.types.keys().cloned().collect(), new.derived.clone());
             match self.merge(new, &file) {
                 Ok(()) => out.push(Read { file, names, derived }),
@@ -153,7 +154,7 @@ impl TypeRegistry {
             {
                 continue;
             }
-            let place = Place::of(&file);
+            let place = InterfaceFile::of(&file);
             let parsed = parse::read(&file).and_then(|text| self.parse(&file, &place, text));
             let merged = parsed.and_then(|parsed| {
                 let names = parsed.types.keys().cloned().collect();
@@ -170,12 +171,12 @@ impl TypeRegistry {
         }
     }
 
-    /// Why types of a file cannot be used though the file is right.
+    /// Why the types of a syntactically valid file cannot be used.
     fn broken(&mut self, read: &Read) -> Option<IdlError> {
         let file = &read.file;
         let mut problems: Vec<(String, String, Option<String>)> = Vec::new();
         for name in read.names.iter().filter(|name| !read.derived.contains(*name)) {
-            // What holds itself; the parser tells it of IDL.
+            // Detects recursive types; for IDL the parser reports them.
             let handle = self.handles.get(name).filter(|_| ros::is_ros(file));
             if let Some(error) = handle.and_then(|handle| Codec::new(handle).err()) {
                 problems.push((name.clone(), error.to_string(), None));
@@ -203,8 +204,8 @@ impl TypeRegistry {
             return None;
         }
         // The parts of a service or an action may lack the same.
-        let mut told = HashSet::new();
-        problems.retain(|(_, message, _)| told.insert(message.clone()));
+        let mut reported = HashSet::new();
+        problems.retain(|(_, message, _)| reported.insert(message.clone()));
         let text = parse::read(file).map_or(String::new(), |text| text.text.into_owned());
         let place = |(word, message, help): (String, String, Option<String>)| {
             let word = word.rsplit(['/', ':']).next().unwrap_or_default();
@@ -230,7 +231,7 @@ impl TypeRegistry {
 }
 
 /// The file of the same package that defines a message, if there is one.
-fn neighbour(file: &Path, place: &Place, name: &str) -> Option<PathBuf> {
+fn neighbour(file: &Path, place: &InterfaceFile, name: &str) -> Option<PathBuf> {
     let name = ros::short(name);
     let name = name.strip_prefix(&place.package)?.strip_prefix('/')?;
     let beside = file.with_file_name(format!("{name}.msg"));
@@ -242,7 +243,7 @@ fn neighbour(file: &Path, place: &Place, name: &str) -> Option<PathBuf> {
 #[derive(Default)]
 struct Files {
     found: Vec<PathBuf>,
-    /// Folders that were looked into: links may lead back.
+    /// Visited folders, since links may form cycles.
     seen: HashSet<PathBuf>,
     unusable: Vec<IdlError>,
 }

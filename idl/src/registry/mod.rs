@@ -28,7 +28,7 @@ pub use load::Loaded;
 
 use crate::descriptor::{Definition, TypeHandle};
 use crate::error::IdlError;
-use crate::parse::ros::{self, Place};
+use crate::parse::ros::{self, InterfaceFile};
 use crate::parse::{self, Context, Parsed, Text, read};
 
 /// A set of types that may refer to each other.
@@ -68,7 +68,7 @@ impl TypeRegistry {
     /// registry is then as before.
     pub fn add_str(&mut self, name: &str, text: &str) -> Result<(), IdlError> {
         let path = Path::new(name);
-        let parsed = self.parse(path, &Place::of(path), text.into())?;
+        let parsed = self.parse(path, &InterfaceFile::of(path), text.into())?;
         self.merge(parsed, path)?;
         self.complete();
         Ok(())
@@ -88,11 +88,12 @@ impl TypeRegistry {
         Ok(())
     }
 
-    /// Adds all type files of a directory and those below it, see [`Self::load`], and wants all of them
-    /// right.
+    /// Adds all type files of a directory and those below it, see [`Self::load`], and requires all
+    /// of them to be valid.
     ///
     /// # Errors
-    /// As [`Self::add_file`]; messages that refer to messages not found. What is right was added.
+    /// As [`Self::add_file`]; messages that refer to messages not found. The valid types were
+    /// added.
     pub fn add_dir(&mut self, dir: impl AsRef<Path>) -> Result<(), IdlError> {
         let loaded = self.load(dir)?;
         loaded.unusable.into_iter().reduce(IdlError::and).map_or(Ok(()), Err)
@@ -135,8 +136,8 @@ impl TypeRegistry {
         self.handles.contains_key(name) && !self.nested.contains(name) && !twice()
     }
 
-    /// Lets later definitions replace those that are here now, instead of being a conflict: shipped
-    /// types step back before a user's own of the same name.
+    /// Lets later definitions replace the current ones instead of conflicting with them, so that a
+    /// user's own type overrides a shipped one of the same name.
     ///
     /// ```
     /// use tidewire_idl::TypeRegistry;
@@ -152,14 +153,19 @@ impl TypeRegistry {
         self.shipped = self.types.keys().cloned().collect();
     }
 
-    fn parse(&self, path: &Path, place: &Place, text: Text<'_>) -> Result<Parsed, IdlError> {
+    fn parse(
+        &self,
+        path: &Path,
+        place: &InterfaceFile,
+        text: Text<'_>,
+    ) -> Result<Parsed, IdlError> {
         if !ros::is_ros(path) {
             let context = Context { include_dirs: &self.include_dirs, known: &self.types };
             return parse::idl(path, text, &context);
         }
         let mut parsed = ros::parse(path, place, text)?;
         let own: BTreeSet<String> = parsed.types.keys().cloned().collect();
-        parsed.settle(&|name| own.contains(name) || self.types.contains_key(name));
+        parsed.resolve_ros_names(&|name| own.contains(name) || self.types.contains_key(name));
         Ok(parsed)
     }
 
@@ -199,7 +205,7 @@ impl TypeRegistry {
         Ok(())
     }
 
-    /// Forgets all handles: what is defined differently now may be part of anything.
+    /// Drops all handles: a redefined type may be part of any other.
     fn renew(&mut self) {
         self.handles.clear();
         self.incomplete = self.types.keys().cloned().collect();

@@ -18,7 +18,7 @@ use serde::de::{Deserializer, Error as _, SeqAccess, Visitor};
 use serde::ser::{SerializeSeq, Serializer};
 use serde::{Deserialize, Serialize};
 
-/// What may stand in a large array: everything serde knows, and arrays of it.
+/// An element of a large array: any type that serde supports, and arrays of it.
 pub trait Element: Sized {
     /// As [`Serialize::serialize`].
     fn save<S: Serializer>(&self, s: S) -> Result<S::Ok, S::Error>;
@@ -64,7 +64,7 @@ impl<T: Element, const N: usize> Element for [T; N] {
     }
 }
 
-/// An element on its way out.
+/// Serialises an element.
 struct Out<'a, T>(&'a T);
 
 impl<T: Element> Serialize for Out<'_, T> {
@@ -73,7 +73,7 @@ impl<T: Element> Serialize for Out<'_, T> {
     }
 }
 
-/// An element on its way in.
+/// Deserialises an element.
 struct In<T>(T);
 
 impl<'de, T: Element> Deserialize<'de> for In<T> {

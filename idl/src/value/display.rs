@@ -93,7 +93,7 @@ fn scalar(value: &Value, f: &mut Formatter<'_>) -> fmt::Result {
         Value::U32(v) => v.fmt(f),
         Value::I64(v) => v.fmt(f),
         Value::U64(v) => v.fmt(f),
-        // `Debug` keeps the `.0` that tells a float from an integer.
+        // `Debug` keeps the `.0` that distinguishes a float from an integer.
         Value::F32(v) => write!(f, "{v:?}"),
         Value::F64(v) => write!(f, "{v:?}"),
         Value::Char(c) => text(c.encode_utf8(&mut [0; 4]), f),

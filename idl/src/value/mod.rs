@@ -55,7 +55,6 @@ pub enum Value {
         /// Literal.
         name: String,
     },
-    /// A bitmask.
     Bitmask {
         /// All bits.
         value: u64,

@@ -5,11 +5,11 @@ use super::wire::Out;
 use super::{Known, Relation};
 use crate::descriptor::{Primitive, TypeRef};
 
-/// Of a collection whose elements say everything themselves.
+/// The equivalence kind of a collection whose elements are fully descriptive.
 const EK_BOTH: u8 = 0xf3;
-/// Elements that do not fit are discarded: what is assumed without an annotation.
+/// TryConstruct: elements that do not fit are discarded, the default without an annotation.
 pub(super) const DISCARD: u16 = 1;
-/// There is none.
+/// TK_NONE: no type.
 pub(super) const NONE: u8 = 0;
 
 fn primitive(primitive: Primitive) -> u8 {

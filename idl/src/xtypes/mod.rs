@@ -25,11 +25,11 @@ use crate::descriptor::{Definition, TypeDescriptor, TypeRef};
 use wire::Out;
 
 /// The longest name of a type or member in a TypeObject, in bytes.
-const LONGEST_NAME: usize = 255;
+const MAX_NAME_BYTES: usize = 255;
 /// Deepest nesting of types in one another.
 const MAX_DEPTH: usize = 64;
 
-/// What two types must agree in to be the same (7.3.4.1).
+/// The equivalence relation under which two types are compared (7.3.4.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Relation {
     /// What assignability depends on.
@@ -64,16 +64,18 @@ pub enum TypeObjectError {
     /// A type it refers to is missing.
     #[error("`{0}` is not described; load the IDL that defines it")]
     Unknown(String),
-    /// Its hash would be another one than others have for the same IDL.
+    /// Its hash would differ from other vendors' for the same IDL.
     #[error(
         "`{0}` has typedefs, @nested, @autoid(HASH) or others of which the description keeps nothing; types \
          that contain it are matched by name"
     )]
     Inexact(String),
-    /// TypeObjects have room for 255 bytes.
-    #[error("the name `{0}` is longer than {LONGEST_NAME} bytes; DDS does not announce such types")]
+    /// TypeObjects limit names to 255 bytes.
+    #[error(
+        "the name `{0}` is longer than {MAX_NAME_BYTES} bytes; DDS does not announce such types"
+    )]
     Name(String),
-    /// TypeObjects have room for 32 bits.
+    /// TypeObjects limit labels to 32 bits.
     #[error("the case label {0} does not fit 32 bits; DDS does not announce such unions")]
     Label(i64),
     /// It contains itself, or nearly so.
@@ -181,8 +183,8 @@ impl TypeObjects {
                             let root = all.next().expect("the type itself is known");
                             with_size(out, relation, root);
                             // Minimal ones of different types may be the same.
-                            let mut told = BTreeSet::new();
-                            let others: Vec<_> = all.filter(|it| told.insert(it.0)).collect();
+                            let mut listed = BTreeSet::new();
+                            let others: Vec<_> = all.filter(|it| listed.insert(it.0)).collect();
                             out.i32(others.len() as i32);
                             out.each(others.into_iter(), |out, it| with_size(out, relation, it));
                         });
@@ -246,10 +248,10 @@ impl TypeObjects {
     }
 }
 
-/// That TypeObjects have room for what the type is called and its labels.
+/// Checks that the type's names and labels fit a TypeObject.
 fn check(name: &str, definition: &Definition) -> Result<(), TypeObjectError> {
     let fits = |name: &str| match name.len() {
-        0..=LONGEST_NAME => Ok(()),
+        0..=MAX_NAME_BYTES => Ok(()),
         _ => Err(TypeObjectError::Name(name.to_owned())),
     };
     fits(name)?;

@@ -192,7 +192,7 @@ impl Object<'_> {
         out.u16(DISCARD | when(case.is_default, IS_DEFAULT));
         self.identifier(out, &member.ty);
         out.u32(case.labels.len() as u32);
-        // `TypeObjects::of` has seen that they fit.
+        // `TypeObjects::of` has checked that they fit.
         case.labels.iter().for_each(|label| out.i32(*label as i32));
         self.member_detail(out, &member.name, member.unit.as_deref());
     }

@@ -1,6 +1,6 @@
 //! XCDR2, little endian: the one encoding of TypeObjects (DDS-XTypes 1.3, 7.3.4.5).
 
-/// Bytes under way; alignment counts from the first one.
+/// An output buffer; alignment counts from its first byte.
 #[derive(Default)]
 pub(super) struct Out(Vec<u8>);
 

@@ -14,7 +14,7 @@
 //! # Ok::<(), tidewire_text::TextError>(())
 //! ```
 //!
-//! Bytes that the encoding does not have are an error with their place, never replaced. Line ends stay as they are.
+//! Invalid bytes are an error with their position, never replaced. Line ends stay as they are.
 
 pub mod duration;
 pub mod pattern;
@@ -31,7 +31,7 @@ use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 pub use stream::Stream;
 pub use unpack::unpack;
 
-/// Why bytes are no text.
+/// Why bytes cannot be decoded as text.
 #[derive(Debug, thiserror::Error)]
 pub enum TextError {
     /// The file could not be read.
@@ -41,10 +41,7 @@ pub enum TextError {
     #[error(
         "`{label}` is no encoding; take a name such as utf-8, utf-16le, windows-1252 or shift_jis"
     )]
-    UnknownEncoding {
-        /// What was asked for.
-        label: String,
-    },
+    UnknownEncoding { label: String },
     /// The bytes are not UTF-8, and no encoding was named.
     #[error("line {line}, column {column}: byte 0x{byte:02x} is not UTF-8; save the file as UTF-8")]
     NotUtf8 {
@@ -55,12 +52,9 @@ pub enum TextError {
         /// The first byte that is not UTF-8.
         byte: u8,
     },
-    /// The bytes are not of the encoding that was named, or that the file's first bytes tell.
+    /// The bytes are invalid in the encoding that was named or detected.
     #[error("the text is not {encoding}, though its first bytes or an option say so")]
-    Malformed {
-        /// The encoding's name.
-        encoding: &'static str,
-    },
+    Malformed { encoding: &'static str },
 }
 
 /// Reads a whole text file; see [`decode`].
@@ -78,7 +72,7 @@ pub fn read(path: &Path, encoding: Option<&str>) -> Result<String, TextError> {
 /// Decodes text: by its byte-order mark if it has one, else by `encoding` (a label of the WHATWG Encoding Standard), else
 /// as UTF-16 where every other one of the first bytes is zero, else as UTF-8.
 pub fn decode<'a>(bytes: &'a [u8], encoding: Option<&str>) -> Result<Cow<'a, str>, TextError> {
-    let (encoding, mark) = tell(bytes, encoding)?;
+    let (encoding, mark) = detect(bytes, encoding)?;
     let text = &bytes[mark..];
     if encoding == UTF_8 {
         return std::str::from_utf8(text).map(Cow::Borrowed).map_err(|_| not_utf8(text));
@@ -88,8 +82,8 @@ pub fn decode<'a>(bytes: &'a [u8], encoding: Option<&str>) -> Result<Cow<'a, str
         .ok_or(TextError::Malformed { encoding: encoding.name() })
 }
 
-/// The encoding of a text that begins with `bytes`, and the length of its mark.
-fn tell(bytes: &[u8], named: Option<&str>) -> Result<(&'static Encoding, usize), TextError> {
+/// Detects the encoding of a text that begins with `bytes`, and the length of its byte-order mark.
+fn detect(bytes: &[u8], named: Option<&str>) -> Result<(&'static Encoding, usize), TextError> {
     let named = named.map(self::encoding).transpose()?;
     Ok(match Encoding::for_bom(bytes) {
         Some(found) => found,
@@ -128,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mark_tells_the_encoding_whatever_was_named() {
+    fn a_mark_decides_the_encoding_whatever_was_named() {
         let text = "Öl: 3 °C\r\n";
         let mut utf8 = b"\xef\xbb\xbf".to_vec();
         utf8.extend(text.as_bytes());

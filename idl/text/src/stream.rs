@@ -2,14 +2,14 @@ use std::io::{self, Read};
 
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
 
-use super::{TextError, tell};
+use super::{TextError, detect};
 
-const CHUNK: u64 = 64 * 1024;
+const CHUNK_BYTES: u64 = 64 * 1024;
 
 /// Text of any size, decoded while it is read, by the rules of [`decode`](super::decode). Reading gives UTF-8 in which
 /// every line ends in `\n`, the last one too, whatever the file has (CR LF, a lone CR).
 ///
-/// What is no text is an [`io::Error`] that holds a [`TextError`].
+/// Invalid text is an [`io::Error`] that holds a [`TextError`].
 ///
 /// ```
 /// use std::io::Read;
@@ -23,29 +23,29 @@ pub struct Stream<R> {
     inner: R,
     encoding: &'static Encoding,
     decoder: Decoder,
-    /// Bytes that were read to tell the encoding.
+    /// Bytes that were read to detect the encoding.
     first: Vec<u8>,
     /// The last bytes that the decoder took: a broken character may begin there.
     tail: [u8; 4],
     text: Vec<u8>,
     given: usize,
-    lines: Lines,
+    lines: Position,
     ended: bool,
 }
 
-/// Where the text has got to.
-struct Lines {
+/// The current position in the text.
+struct Position {
     line: usize,
     column: usize,
     after_cr: bool,
 }
 
 impl<R: Read> Stream<R> {
-    /// `encoding` is what to take where no mark at the beginning tells it.
+    /// `encoding` applies if the text has no byte-order mark.
     pub fn new(mut inner: R, encoding: Option<&str>) -> Result<Self, TextError> {
         let mut first = Vec::new();
         inner.by_ref().take(4).read_to_end(&mut first)?;
-        let (encoding, mark) = tell(&first, encoding)?;
+        let (encoding, mark) = detect(&first, encoding)?;
         first.drain(..mark);
         Ok(Self {
             inner,
@@ -55,7 +55,7 @@ impl<R: Read> Stream<R> {
             tail: [0; 4],
             text: Vec::new(),
             given: 0,
-            lines: Lines { line: 1, column: 1, after_cr: false },
+            lines: Position { line: 1, column: 1, after_cr: false },
             ended: false,
         })
     }
@@ -68,7 +68,7 @@ impl<R: Read> Stream<R> {
     /// Decodes the next bytes into `text`.
     fn refill(&mut self) -> Result<(), TextError> {
         let mut bytes = std::mem::take(&mut self.first);
-        self.inner.by_ref().take(CHUNK).read_to_end(&mut bytes)?;
+        self.inner.by_ref().take(CHUNK_BYTES).read_to_end(&mut bytes)?;
         self.ended = bytes.is_empty();
         // Three bytes of UTF-8 for one byte is the most that any encoding gives.
         let mut text = vec![0; bytes.len() * 3 + 16];
@@ -104,8 +104,8 @@ impl<R: Read> Stream<R> {
     }
 }
 
-impl Lines {
-    /// Puts `\n` for every end of a line, and counts on.
+impl Position {
+    /// Normalises line ends to `\n`, and advances the position.
     fn end_in_lf(&mut self, text: &mut Vec<u8>) {
         if self.after_cr || text.contains(&b'\r') {
             text.retain_mut(|byte| {
@@ -144,10 +144,10 @@ impl<R: Read> Read for Stream<R> {
 mod tests {
     use super::*;
 
-    /// Gives one byte at a time: characters and line ends fall apart.
-    struct Drops<'a>(&'a [u8]);
+    /// Yields one byte at a time, which splits characters and line ends.
+    struct ByteByByte<'a>(&'a [u8]);
 
-    impl Read for Drops<'_> {
+    impl Read for ByteByByte<'_> {
         fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
             let length = self.0.len().min(1).min(out.len());
             out[..length].copy_from_slice(&self.0[..length]);
@@ -158,7 +158,7 @@ mod tests {
 
     fn read(bytes: &[u8], encoding: Option<&str>) -> io::Result<String> {
         let mut text = String::new();
-        Stream::new(Drops(bytes), encoding).unwrap().read_to_string(&mut text)?;
+        Stream::new(ByteByByte(bytes), encoding).unwrap().read_to_string(&mut text)?;
         Ok(text)
     }
 
@@ -187,7 +187,7 @@ mod tests {
     fn a_broken_character_is_named_by_its_place() {
         let before = "Öl\r\n".repeat(70_000);
         let error = read(&[before.as_bytes(), b"ab\xe2\x82"].concat(), None).unwrap_err();
-        let told = error.to_string();
-        assert!(told.starts_with("line 70001, column 3: byte 0xe2 is not UTF-8"), "{told}");
+        let message = error.to_string();
+        assert!(message.starts_with("line 70001, column 3: byte 0xe2 is not UTF-8"), "{message}");
     }
 }

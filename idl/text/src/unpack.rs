@@ -2,10 +2,9 @@ use std::io::{self, Cursor, Read};
 
 use flate2::read::MultiGzDecoder;
 
-/// First bytes of what gzip has compressed.
 const GZIP: [u8; 2] = [0x1f, 0x8b];
 
-/// What a file holds, also if gzip has compressed it, as that of `tank.csv.gz`.
+/// Reads a file's contents, and decompresses them if they are gzip, as in `tank.csv.gz`.
 ///
 /// ```
 /// use std::io::Read;

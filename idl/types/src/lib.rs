@@ -1,11 +1,12 @@
-//! The types Tidewire ships: sensors, market data, events, benchmark blocks, and what steers a replay.
+//! The types that Tidewire ships: sensors, market data, events, benchmark blocks, and replay
+//! control.
 //!
-//! This room holds seven IDL files and what the build makes of them, and the common messages of ROS 2
-//! (`ros2/*.idl`), which are known at run time only. It may use `tidewire-idl` only.
-//! Start with the `*.idl` files beside `Cargo.toml`; every type has its run-time description in
-//! [`registry`], so that the command line, the recorder and SQL know it as well as Rust does.
-//! All are `@final`, and keyed by their collection point except the benchmark blocks. [`line`] reads and
-//! writes rows of line protocol without copying their texts.
+//! This crate holds seven IDL files and the code generated from them, and the common messages of
+//! ROS 2 (`ros2/*.idl`), which are known at run time only. Start with the `*.idl` files beside
+//! `Cargo.toml`; every type has its run-time description in [`registry`], so that the command line,
+//! the recorder and SQL know it as well as Rust does. All are `@final`, and keyed by their
+//! collection point except the benchmark blocks. [`line`] reads and writes rows of line protocol
+//! without copying their strings.
 //!
 //! ```
 //! use tidewire_types::{registry, sensor::Vibration};
@@ -85,19 +86,21 @@ pub fn registry() -> TypeRegistry {
         .get_or_init(|| {
             let mut types = TypeRegistry::new();
             for (name, text) in ROS2_IDL.iter().chain(ROS2_COMMON_IDL) {
-                types.add_str(name, &alone(text)).expect("tested with every build");
+                types.add_str(name, &without_includes(text)).expect("tested with every build");
             }
             types.may_be_replaced();
             for (name, text) in IDL {
-                types.add_str(name, &alone(text)).expect("the build made code of the same text");
+                types
+                    .add_str(name, &without_includes(text))
+                    .expect("the build made code of the same text");
             }
             types
         })
         .clone()
 }
 
-/// A text without its includes: what they have is there already.
-fn alone(text: &str) -> String {
+/// Strips a text's includes, whose types are already registered.
+fn without_includes(text: &str) -> String {
     let lines = text.lines().map(|line| if line.starts_with("#include") { "" } else { line });
     lines.flat_map(|line| [line, "\n"]).collect()
 }

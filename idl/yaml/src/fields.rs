@@ -1,11 +1,11 @@
-//! Maps with known keys, and what is wrong with them.
+//! Maps with known keys, and the diagnostics of a file.
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use crate::parse_duration;
-use crate::place::{Problem, Span};
 use crate::scalar::is_null;
+use crate::span::{Problem, Span};
 use crate::suggest;
 use crate::tree::{Key, Node, Scalar, Value};
 
@@ -18,30 +18,28 @@ pub struct Fields {
 }
 
 impl Fields {
-    /// The value of a key.
     pub fn get(&self, name: &str) -> Option<&Rc<Node>> {
         self.entry(name).map(|(_, node)| node)
     }
 
-    /// A key and its value.
     pub fn entry(&self, name: &str) -> Option<&(Key, Rc<Node>)> {
         self.entries.iter().find(|(key, _)| key.text == name)
     }
 }
 
-/// Nobody mends more at once.
-const MOST: usize = 50;
+/// More diagnostics at once are of no use.
+const MAX_PROBLEMS: usize = 50;
 
-/// What was found to be wrong. Reading goes on, so that people see all of it at once.
+/// Collects diagnostics. Reading continues after an error, so that all are shown at once.
 #[derive(Debug, Default)]
 pub struct Problems(Vec<Problem>);
 
 impl Problems {
-    /// Adds a problem, unless it is there, or there are many already.
+    /// Adds a problem, unless it is a duplicate or the limit is reached.
     pub fn add(&mut self, span: &Span, what: impl Into<String>, remedy: impl Into<String>) {
         let problem = Problem { span: span.clone(), what: what.into(), remedy: remedy.into() };
-        // An alias brings the same text, and so the same mistake, to several places.
-        if self.0.len() < MOST && !self.0.contains(&problem) {
+        // An alias repeats the same text, and so the same error, in several places.
+        if self.0.len() < MAX_PROBLEMS && !self.0.contains(&problem) {
             self.0.push(problem);
         }
     }
@@ -91,7 +89,7 @@ impl Problems {
         Some(fields)
     }
 
-    /// Puts in what `<<` brings; keys beside it go first.
+    /// Applies the merge key `<<`; explicit keys take precedence.
     fn merge(&mut self, entries: &[(Key, Rc<Node>)]) -> Vec<(Key, Rc<Node>)> {
         let mut merged: Vec<(Key, Rc<Node>)> =
             entries.iter().filter(|(key, _)| key.text != "<<").cloned().collect();
@@ -116,7 +114,7 @@ impl Problems {
         merged
     }
 
-    /// A scalar as it stands.
+    /// Requires a scalar.
     pub fn scalar<'n>(&mut self, node: &'n Node, what: &str) -> Option<&'n Scalar> {
         match &node.value {
             Value::Scalar(scalar) if !is_null(scalar) => Some(scalar),
@@ -128,7 +126,6 @@ impl Problems {
         }
     }
 
-    /// A text as a duration.
     pub fn duration(&mut self, text: &str, span: &Span, what: &str) -> Option<Duration> {
         let parsed = parse_duration(text);
         if parsed.is_none() {
@@ -141,7 +138,7 @@ impl Problems {
         parsed
     }
 
-    /// A text as one of a few words.
+    /// Parses one of a few words.
     pub fn choice<T: Copy>(
         &mut self,
         text: &str,

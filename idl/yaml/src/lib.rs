@@ -1,8 +1,8 @@
-//! YAML files that people write by hand: every value with its place, every mistake with a remedy.
+//! Hand-written YAML files: every value with its span, every error with a remedy.
 //!
-//! Launch files and alert rules are read with it. It knows YAML and no keys of any file. It may use `tidewire-text`
-//! only. Start at [`Source`] and [`read()`], which give a tree of [`Node`]s; [`Problems`] takes the tree apart and
-//! keeps what is wrong with it.
+//! Launch files and alert rules are read with it, but it knows none of their keys. Start at
+//! [`Source`] and [`read()`], which give a tree of [`Node`]s; [`Problems`] takes the tree apart and
+//! collects diagnostics.
 //!
 //! ```
 //! use tidewire_yaml::{Content, Problems, Source, read};
@@ -21,16 +21,16 @@
 //! ```
 
 mod fields;
-mod place;
 mod read;
 mod scalar;
+mod span;
 mod tree;
 mod typography;
 
 pub use fields::{Fields, Problems};
-pub use place::{Problem, Source, Span, Unreadable};
 pub use read::{Content, read};
 pub use scalar::{is_null, typed};
+pub use span::{Problem, Source, Span, Unreadable};
 pub use tidewire_text::duration::parse_duration;
 pub use tidewire_text::size::parse_size;
 pub use tidewire_text::suggest;

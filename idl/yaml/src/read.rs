@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, Tag};
 
-use crate::place::{Problem, Source, Span};
+use crate::span::{Problem, Source, Span};
 use crate::tree::{Key, Node, Scalar, Value};
 use crate::typography;
 
@@ -14,20 +14,20 @@ const MAX_DEPTH: usize = 64;
 /// Nodes with every alias counted as what it stands for.
 const MAX_NODES: usize = 100_000;
 
-/// What a text is.
+/// What a text holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Content {
-    /// A file of settings, and what to do if it is empty. Quotes and blanks of word processors are
-    /// mistakes in it.
+    /// A file of settings, with the remedy if it is empty. Typographic quotes and spaces are errors
+    /// in it.
     Settings(&'static str),
-    /// A value, in which typography may be meant.
+    /// A value, in which typographic characters may be intended.
     Value,
 }
 
 /// Reads one document.
 ///
 /// # Errors
-/// Everything that is wrong, up to where the text cannot be understood any more.
+/// All diagnostics up to the point where parsing cannot continue.
 pub fn read(source: &Arc<Source>, content: Content) -> Result<Rc<Node>, Vec<Problem>> {
     // Inside brackets, and so all through JSON, a tab is a blank like others.
     if !source.text.trim_start().starts_with(['{', '['])
@@ -43,7 +43,7 @@ pub fn read(source: &Arc<Source>, content: Content) -> Result<Rc<Node>, Vec<Prob
         root: None,
         nodes: 0,
         problems: Vec::new(),
-        at: At::default(),
+        at: Position::default(),
     };
     for event in Parser::new_from_str(&source.text) {
         let step = match event {
@@ -94,18 +94,18 @@ struct Reader<'s> {
     root: Option<Rc<Node>>,
     nodes: usize,
     problems: Vec<Problem>,
-    /// The last place that was looked at.
-    at: At,
+    /// The last position that was looked up.
+    at: Position,
 }
 
-/// A place in the text, by line and column from 1, and by bytes.
-struct At {
+/// A position in the text, by line and column from 1, and by byte offset.
+struct Position {
     line: usize,
     column: usize,
     byte: usize,
 }
 
-impl Default for At {
+impl Default for Position {
     fn default() -> Self {
         Self { line: 1, column: 1, byte: 0 }
     }
@@ -132,7 +132,7 @@ fn too_deep(span: Span) -> Problem {
     }
 }
 
-/// What to do about the mistakes people make most.
+/// The remedies for the most common errors.
 fn remedy(info: &str, span: &Span) -> &'static str {
     let before: String = span.text().chars().take(span.column).collect();
     let braces = before.ends_with('$') || before.ends_with("${");
@@ -164,7 +164,7 @@ fn no_tags(tag: Option<&Tag>, span: &Span) -> Result<(), Problem> {
 }
 
 impl Reader<'_> {
-    /// The parser's own complaint, with a remedy.
+    /// The parser's own error, with a remedy.
     fn malformed(&self, error: &ScanError) -> Problem {
         let mark = error.marker();
         let span = Span::new(self.source, mark.line().max(1), mark.col() + 1, 1);
@@ -192,7 +192,7 @@ impl Reader<'_> {
             Event::Scalar(text, style, anchor, tag) => {
                 no_tags(tag.as_deref(), &span)?;
                 let plain = style == ScalarStyle::Plain;
-                // Text for people may have what it likes, too.
+                // Prose may hold any characters.
                 if plain && !self.value && !self.is_prose() {
                     let problem = typography::in_scalar(&text, self.is_key(), &span);
                     problem.map_or(Ok(()), Err)?;
@@ -229,7 +229,7 @@ impl Reader<'_> {
         self.open.last().is_some_and(|open| open.is_map && open.key.is_none())
     }
 
-    /// Whether what comes next is a text for people.
+    /// Whether the next value is prose.
     fn is_prose(&self) -> bool {
         let key = self.open.last().and_then(|open| open.key.as_ref());
         key.is_some_and(|key| ["help", "text"].contains(&key.text.as_str()))
@@ -238,19 +238,20 @@ impl Reader<'_> {
     /// Where the scalar's text starts, if it stands there as it is.
     fn verbatim(&mut self, text: &str, plain: bool, span: &Span) -> Option<Span> {
         let quote = usize::from(!plain);
-        let stands = self.from(span.line, span.column + quote).starts_with(text);
-        (stands && !text.contains('\n')).then(|| span.part(quote, text.chars().count()))
+        let is_verbatim = self.from(span.line, span.column + quote).starts_with(text);
+        (is_verbatim && !text.contains('\n')).then(|| span.part(quote, text.chars().count()))
     }
 
-    /// The text from a place on. Places mostly ascend, so that each part of a long line is passed over once.
+    /// The text from a position on. Positions mostly ascend, so that each part of a long line is
+    /// scanned once.
     fn from(&mut self, line: usize, column: usize) -> &str {
         if (line, column) < (self.at.line, self.at.column) {
-            self.at = At::default();
+            self.at = Position::default();
         }
         let (text, at) = (&self.source.text, &mut self.at);
         while at.line < line {
             let Some(end) = text[at.byte..].find('\n') else { return "" };
-            *at = At { line: at.line + 1, column: 1, byte: at.byte + end + 1 };
+            *at = Position { line: at.line + 1, column: 1, byte: at.byte + end + 1 };
         }
         for letter in text[at.byte..].chars().take_while(|letter| *letter != '\n') {
             if at.column == column {

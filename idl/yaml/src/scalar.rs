@@ -4,7 +4,6 @@ use serde_json::{Number, Value};
 
 use crate::tree::Scalar;
 
-/// Whether nothing stands there.
 pub fn is_null(scalar: &Scalar) -> bool {
     scalar.plain && matches!(scalar.text.as_str(), "" | "~" | "null" | "Null" | "NULL")
 }

@@ -2,15 +2,13 @@
 
 use std::rc::Rc;
 
-use crate::place::Span;
 use crate::scalar::is_null;
+use crate::span::Span;
 
-/// A value and its place. An alias shares its anchor's node, place included.
+/// A value and its span. An alias shares its anchor's node, span included.
 #[derive(Debug)]
 pub struct Node {
-    /// What stands there.
     pub value: Value,
-    /// Where.
     pub span: Span,
 }
 
@@ -39,9 +37,7 @@ pub struct Scalar {
 /// A key of a map.
 #[derive(Clone, Debug)]
 pub struct Key {
-    /// Its name.
     pub text: String,
-    /// Where it stands.
     pub span: Span,
 }
 
@@ -61,7 +57,8 @@ impl Node {
         self.follow(line, column, width).unwrap_or_else(|| self.span.clone())
     }
 
-    /// YAML changes blanks, and no letters: so they are counted.
+    /// Maps a position in the value to the file by counting non-blank characters, which YAML does
+    /// not change.
     fn follow(&self, line: usize, column: usize, width: usize) -> Option<Span> {
         let Value::Scalar(Scalar { text, .. }) = &self.value else { return None };
         let start: usize = text.split_inclusive('\n').take(line - 1).map(str::len).sum();

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use crate::place::{Problem, Source, Span};
+use crate::span::{Problem, Source, Span};
 
 /// Blanks that do not part words in YAML.
 const BLANKS: [char; 8] =

@@ -1,16 +1,16 @@
-//! The ways to read a time, and one moment after the other.
+//! Time formats, and the conversion of successive cells to timestamps.
 
 use jiff::civil::{Date, DateTime};
 use jiff::fmt::strtime;
 use jiff::tz::{AmbiguousOffset, TimeZone};
 
-use super::spell::{self, Day, Order, Spelled};
+use super::parse::{self, DateTimeParts, Day, Order};
 use crate::number;
 
-/// How cells say a time.
+/// The format of a time column.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Format {
-    /// A count since 1970, and the nanoseconds of one.
+    /// A count since 1970, with its unit in nanoseconds.
     Since(i64),
     /// Days since 30 December 1899, as spreadsheets count.
     Serial,
@@ -20,18 +20,18 @@ pub(crate) enum Format {
     Iso,
     /// Numbers in this order.
     Numbers(Order),
-    /// A pattern of the user's.
+    /// A `strptime` pattern given by the user.
     Pattern(String),
 }
 
-/// What a cell says, before its zone is looked at.
+/// A parsed cell, before its zone is applied.
 enum Reading {
     Instant(i128),
     Civil(DateTime),
 }
 
 impl Format {
-    /// As people name it.
+    /// Its name in messages.
     pub fn name(&self) -> String {
         match self {
             Self::Since(1_000_000_000) => "seconds since 1970".into(),
@@ -49,7 +49,7 @@ impl Format {
     }
 
     fn read(&self, cell: &str, decimal: char) -> Option<Reading> {
-        let civil = |spelled: Spelled, order| {
+        let civil = |spelled: DateTimeParts, order| {
             let civil = spelled.civil(order)?;
             Some(match spelled.offset.map(|offset| offset.to_timestamp(civil)) {
                 Some(instant) => Reading::Instant(instant.ok()?.as_nanosecond()),
@@ -71,13 +71,13 @@ impl Format {
             }
             Self::Digits => digits(cell.trim()).map(Reading::Civil),
             Self::Iso => {
-                if let Some(spelled) = spell::read(cell) {
+                if let Some(spelled) = parse::read(cell) {
                     let known = matches!(spelled.day, Some(Day::Known(_)));
                     return known.then(|| civil(spelled, Order::Day)).flatten();
                 }
                 iso(cell.trim())
             }
-            Self::Numbers(order) => civil(spell::read(cell)?, *order),
+            Self::Numbers(order) => civil(parse::read(cell)?, *order),
             Self::Pattern(pattern) => {
                 let parsed = strtime::parse(pattern, cell.trim()).ok()?;
                 if let Ok(instant) = parsed.to_timestamp() {
@@ -90,7 +90,7 @@ impl Format {
     }
 }
 
-/// What only a standard's own reader knows, such as `2020-03-09T12:14:36+01[Europe/Berlin]`.
+/// Forms that only a full ISO 8601 parser reads, such as `2020-03-09T12:14:36+01[Europe/Berlin]`.
 fn iso(cell: &str) -> Option<Reading> {
     if let Ok(instant) = cell.parse::<jiff::Timestamp>() {
         return Some(Reading::Instant(instant.as_nanosecond()));
@@ -108,7 +108,7 @@ fn digits(cell: &str) -> Option<DateTime> {
     }
     let part = |at: usize| cell.get(at..at + 2).map_or(Some(0), |part| part.parse::<i8>().ok());
     let time = jiff::civil::Time::new(part(8)?, part(10)?, part(12)?, 0).ok()?;
-    Some(spell::compact(cell)?.to_datetime(time))
+    Some(parse::compact(cell)?.to_datetime(time))
 }
 
 /// A count as nanoseconds, exact where it has no exponent.
@@ -132,9 +132,10 @@ pub(crate) fn count(cell: &str, unit: i64, decimal: char) -> Option<i128> {
     Some(value.trunc() as i128 * i128::from(unit) + part)
 }
 
-/// Rows in the order of the file: what came before tells the two passes of an hour apart that summer time repeats.
+/// Converts rows in file order, so that earlier rows disambiguate the hour that repeats when summer
+/// time ends.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Walk {
+pub(crate) struct TimeParser {
     pub last: Option<i64>,
     /// Several rows may share one time.
     repeats: bool,
@@ -142,8 +143,8 @@ pub(crate) struct Walk {
     pub zoneless: bool,
 }
 
-impl Walk {
-    /// The moment of the next row; why there is none.
+impl TimeParser {
+    /// The timestamp of the next row, or why it has none.
     pub fn step(
         &mut self,
         format: &Format,
@@ -164,22 +165,22 @@ impl Walk {
     }
 
     fn place(&self, civil: DateTime, zone: &TimeZone) -> Result<i128, &'static str> {
-        const FAR: &str = "is outside the years 1677 to 2262";
+        const OUT_OF_RANGE: &str = "is outside the years 1677 to 2262";
         let ambiguous = zone.to_ambiguous_timestamp(civil);
         let instant = match ambiguous.offset() {
             AmbiguousOffset::Unambiguous { offset } => {
-                offset.to_timestamp(civil).map_err(|_| FAR)?
+                offset.to_timestamp(civil).map_err(|_| OUT_OF_RANGE)?
             }
             AmbiguousOffset::Gap { .. } => {
                 return Err("does not exist in its zone, where summer time begins; see `--zone`");
             }
             AmbiguousOffset::Fold { before, after } => {
-                let first = before.to_timestamp(civil).map_err(|_| FAR)?;
+                let first = before.to_timestamp(civil).map_err(|_| OUT_OF_RANGE)?;
                 let passed = self.last.is_some_and(|last| {
                     let (first, last) = (first.as_nanosecond(), i128::from(last));
                     first < last || first == last && !self.repeats
                 });
-                if passed { after.to_timestamp(civil).map_err(|_| FAR)? } else { first }
+                if passed { after.to_timestamp(civil).map_err(|_| OUT_OF_RANGE)? } else { first }
             }
         };
         Ok(instant.as_nanosecond())
@@ -190,12 +191,12 @@ impl Walk {
 mod tests {
     use super::*;
 
-    fn walk(cells: &[&str], format: &Format, zone: &str) -> Vec<i64> {
+    fn time_parser(cells: &[&str], format: &Format, zone: &str) -> Vec<i64> {
         let zone = TimeZone::get(zone).unwrap();
-        let mut walk = Walk::default();
+        let mut time_parser = TimeParser::default();
         cells
             .iter()
-            .map(|cell| walk.step(format, cell, '.', &zone).unwrap() / 1_000_000_000)
+            .map(|cell| time_parser.step(format, cell, '.', &zone).unwrap() / 1_000_000_000)
             .collect()
     }
 
@@ -205,23 +206,24 @@ mod tests {
         let quarters =
             ["02:00", "02:30", "02:00", "02:30", "03:00"].map(|t| format!("2022-10-30 {t}"));
         let quarters: Vec<&str> = quarters.iter().map(String::as_str).collect();
-        let seconds = walk(&quarters, &Format::Iso, "Europe/Vienna");
+        let seconds = time_parser(&quarters, &Format::Iso, "Europe/Vienna");
         assert!(seconds.windows(2).all(|pair| pair[1] - pair[0] == 1800), "{seconds:?}");
         let hours =
             ["2022-10-30 01:00", "2022-10-30 02:00", "2022-10-30 02:00", "2022-10-30 03:00"];
-        let seconds = walk(&hours, &Format::Iso, "Europe/Vienna");
+        let seconds = time_parser(&hours, &Format::Iso, "Europe/Vienna");
         assert!(seconds.windows(2).all(|pair| pair[1] - pair[0] == 3600), "{seconds:?}");
         // Where rows share times anyway, the same time twice is no other hour.
         let pairs =
             ["2022-10-30 01:00", "2022-10-30 01:00", "2022-10-30 02:00", "2022-10-30 02:00"];
-        let seconds = walk(&pairs, &Format::Iso, "Europe/Vienna");
+        let seconds = time_parser(&pairs, &Format::Iso, "Europe/Vienna");
         assert_eq!(seconds[2], seconds[3]);
     }
 
     #[test]
     fn a_time_that_its_zone_skips_is_refused() {
         let zone = TimeZone::get("Europe/Vienna").unwrap();
-        let wrong = Walk::default().step(&Format::Iso, "2022-03-27 02:30", '.', &zone).unwrap_err();
+        let wrong =
+            TimeParser::default().step(&Format::Iso, "2022-03-27 02:30", '.', &zone).unwrap_err();
         assert!(wrong.contains("--zone"), "{wrong}");
     }
 
@@ -242,15 +244,15 @@ mod tests {
     #[test]
     fn days_of_a_spreadsheet_come_out_in_whole_seconds() {
         // 44658.5 is noon of 7 April 2022.
-        let at = walk(&["44658.5", "44658.5000115741"], &Format::Serial, "UTC");
+        let at = time_parser(&["44658.5", "44658.5000115741"], &Format::Serial, "UTC");
         assert_eq!(at, [1_649_332_800, 1_649_332_801]);
     }
 
     #[test]
     fn patterns_and_standards_with_names_of_zones() {
         let format = Format::Pattern("%d|%m|%Y %Hh%M".into());
-        assert_eq!(walk(&["07|04|2022 12h00"], &format, "UTC"), [1_649_332_800]);
+        assert_eq!(time_parser(&["07|04|2022 12h00"], &format, "UTC"), [1_649_332_800]);
         let zoned = ["2022-04-07T14:00:00+02:00[Europe/Vienna]"];
-        assert_eq!(walk(&zoned, &Format::Iso, "UTC"), [1_649_332_800]);
+        assert_eq!(time_parser(&zoned, &Format::Iso, "UTC"), [1_649_332_800]);
     }
 }

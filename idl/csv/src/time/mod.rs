@@ -1,10 +1,10 @@
-//! The time of a row: which columns hold it, and how they spell it.
+//! The time of a row: which columns hold it, and in which format.
 
+pub(crate) mod columns;
+mod detect;
 mod format;
-pub(crate) mod place;
-pub(crate) mod spell;
-mod trial;
+pub(crate) mod parse;
 
-pub(crate) use format::{Format, Walk};
-pub(crate) use place::Place;
-pub(crate) use trial::{Clock, Trial, zone};
+pub(crate) use columns::TimeColumns;
+pub(crate) use detect::{FormatDetector, TimeSpec, zone};
+pub(crate) use format::{Format, TimeParser};

@@ -1,4 +1,4 @@
-//! Single values of a type by path, read without decoding the rest: what filters compare.
+//! Reads single values by path without decoding the rest, for content filters.
 
 mod path;
 mod read;
@@ -38,13 +38,11 @@ pub struct FieldError {
 /// What a path leads to.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Field {
-    /// Type of its values.
     pub ty: FieldType,
     /// Whether a serialised key holds it.
     pub key: bool,
 }
 
-/// Types of fields.
 #[derive(Clone, Debug, PartialEq)]
 pub enum FieldType {
     /// `boolean`.
@@ -117,8 +115,8 @@ pub enum FieldValue<'payload> {
 #[derive(Clone)]
 pub struct Fields {
     plan: Arc<Plan>,
-    /// What is wanted of the root; nothing before the first field.
-    want: Option<Want>,
+    /// The projection of the root; `None` before the first field.
+    projection: Option<Projection>,
     fields: Vec<(Vec<Step>, Field)>,
 }
 
@@ -138,10 +136,10 @@ enum Step {
     Element(usize),
 }
 
-/// What is wanted of a value.
+/// The parts of a value to read.
 #[derive(Clone)]
-enum Want {
-    /// Itself: the slot it goes to.
+enum Projection {
+    /// The value itself, and its output slot.
     Value(usize),
     /// Members of a struct, or elements; by index.
     Parts(Vec<Part>),
@@ -154,21 +152,21 @@ enum Want {
 #[derive(Clone)]
 struct Part {
     index: usize,
-    want: Want,
-    /// The slots of `want`, with what they hold where the writer does not know this member.
+    projection: Projection,
+    /// The slots of `projection`, with their defaults for a writer that does not know this member.
     missing: Vec<(usize, FieldValue<'static>)>,
 }
 
 impl Fields {
-    /// None yet.
+    /// Starts without fields.
     ///
     /// # Errors
     /// A description that refers to types it lacks, to itself, or nests too deeply.
     pub fn new(descriptor: &TypeDescriptor) -> Result<Self, CdrError> {
-        Ok(Self { plan: Arc::new(Plan::new(descriptor)?), want: None, fields: Vec::new() })
+        Ok(Self { plan: Arc::new(Plan::new(descriptor)?), projection: None, fields: Vec::new() })
     }
 
-    /// Adds a field and says which it is; the same path again is the same field.
+    /// Adds a field and returns its index; the same path again gives the same index.
     ///
     /// # Errors
     /// A path that leads to no single value.
@@ -178,7 +176,7 @@ impl Fields {
             return Ok(known);
         }
         let slot = self.fields.len();
-        path::insert(&self.plan, self.plan.root, &mut self.want, &steps, slot);
+        path::insert(&self.plan, self.plan.root, &mut self.projection, &steps, slot);
         self.fields.push((steps, field));
         Ok(slot)
     }
@@ -188,18 +186,16 @@ impl Fields {
         self.fields.get(field).map(|(_, field)| field)
     }
 
-    /// How many fields there are.
     pub fn len(&self) -> usize {
         self.fields.len()
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.fields.is_empty()
     }
 
-    /// Reads the fields of a payload into `out`, which has a place for each. What follows the last
-    /// field is not looked at.
+    /// Reads the fields of a payload into `out`, which has a slot for each. What follows the last
+    /// field is not read.
     ///
     /// # Errors
     /// Bytes that are no sample of this type.
@@ -231,9 +227,9 @@ impl Fields {
                 *place = FieldValue::Null;
             }
         }
-        let Some(want) = &self.want else { return Reader::new(payload).map(drop) };
+        let Some(projection) = &self.projection else { return Reader::new(payload).map(drop) };
         let mut r = open(&self.plan, payload, content)?;
-        read::value(&self.plan, self.plan.root, want, &mut r, content, true, out)
+        read::value(&self.plan, self.plan.root, projection, &mut r, content, true, out)
     }
 }
 

@@ -1,6 +1,8 @@
-//! From names to places.
+//! Resolves member paths against a type.
 
-use super::{Field, FieldError, FieldStep, FieldType, FieldValue, Part, Step, Want, of_value};
+use super::{
+    Field, FieldError, FieldStep, FieldType, FieldValue, Part, Projection, Step, of_value,
+};
 use crate::cdr::compile::{Kind, MemberPlan, NodeId, Plan};
 use crate::cdr::decode::Content;
 use crate::cdr::default::{default_node, default_value, discriminator_value};
@@ -9,13 +11,13 @@ use crate::nearest;
 
 /// A union's discriminator in paths.
 const DISCRIMINATOR: &str = "$discriminator";
-/// Members that are named in an error.
+/// The maximum number of members that an error lists.
 const MAX_NAMED: usize = 12;
 
 pub(super) fn resolve(plan: &Plan, path: &[FieldStep]) -> Result<(Vec<Step>, Field), FieldError> {
     let mut resolver = Resolver { plan, path, at: 0, steps: Vec::new() };
     let mut id = plan.root;
-    // As far as the key goes, what of it is in a serialised key.
+    // Which part of the value is in a serialised key, as long as the path stays within the key.
     let mut key =
         matches!(&plan.node(id).kind, Kind::Struct(s) if s.keyed).then_some(Content::TopicKey);
     while resolver.at < path.len() {
@@ -35,7 +37,7 @@ struct Resolver<'a> {
 }
 
 impl Resolver<'_> {
-    /// Goes on from a value to the part of it that the next step names.
+    /// Descends from a value to the part that the next step names.
     fn step(&mut self, id: NodeId, key: &mut Option<Content>) -> Result<NodeId, FieldError> {
         let plan = self.plan;
         let next = match (&plan.node(id).kind, &self.path[self.at]) {
@@ -205,16 +207,16 @@ fn type_of(plan: &Plan, id: NodeId) -> Option<FieldType> {
     })
 }
 
-/// Puts a field's way into what is wanted of the value `id`.
+/// Adds a field's path to the projection of the value `id`.
 pub(super) fn insert(
     plan: &Plan,
     id: NodeId,
-    want: &mut Option<Want>,
+    projection: &mut Option<Projection>,
     steps: &[Step],
     slot: usize,
 ) {
     let Some((step, rest)) = steps.split_first() else {
-        *want = Some(Want::Value(slot));
+        *projection = Some(Projection::Value(slot));
         return;
     };
     match (&plan.node(id).kind, step) {
@@ -222,14 +224,16 @@ pub(super) fn insert(
             let member = &s.members[*i];
             let known = s.extensibility == Extensibility::Final;
             let missing = if known { FieldValue::Null } else { default_of(plan, member, rest) };
-            part(plan, member.node, parts(want), *i, rest, (slot, missing));
+            part(plan, member.node, parts(projection), *i, rest, (slot, missing));
         }
         (Kind::Sequence { element, .. } | Kind::Array { element, .. }, Step::Element(i)) => {
-            part(plan, *element, parts(want), *i, rest, (slot, FieldValue::Null));
+            part(plan, *element, parts(projection), *i, rest, (slot, FieldValue::Null));
         }
         (Kind::Union(u), step) => {
-            let empty = Want::Union { discriminator: None, cases: Vec::new() };
-            let Want::Union { discriminator, cases } = want.get_or_insert(empty) else { return };
+            let empty = Projection::Union { discriminator: None, cases: Vec::new() };
+            let Projection::Union { discriminator, cases } = projection.get_or_insert(empty) else {
+                return;
+            };
             match step {
                 Step::Case(i) => {
                     let member = &u.cases[*i].member;
@@ -243,12 +247,12 @@ pub(super) fn insert(
     }
 }
 
-fn parts(want: &mut Option<Want>) -> &mut Vec<Part> {
-    if !matches!(want, Some(Want::Parts(_))) {
-        *want = Some(Want::Parts(Vec::new()));
+fn parts(projection: &mut Option<Projection>) -> &mut Vec<Part> {
+    if !matches!(projection, Some(Projection::Parts(_))) {
+        *projection = Some(Projection::Parts(Vec::new()));
     }
-    match want {
-        Some(Want::Parts(parts)) => parts,
+    match projection {
+        Some(Projection::Parts(parts)) => parts,
         _ => unreachable!("just made"),
     }
 }
@@ -264,24 +268,25 @@ fn part(
     let slot = missing.0;
     match parts.binary_search_by_key(&index, |part| part.index) {
         Ok(at) => {
-            let mut want = Some(std::mem::replace(&mut parts[at].want, Want::Value(slot)));
-            insert(plan, id, &mut want, rest, slot);
-            if let Some(want) = want {
-                parts[at].want = want;
+            let mut projection =
+                Some(std::mem::replace(&mut parts[at].projection, Projection::Value(slot)));
+            insert(plan, id, &mut projection, rest, slot);
+            if let Some(projection) = projection {
+                parts[at].projection = projection;
             }
             parts[at].missing.push(missing);
         }
         Err(at) => {
-            let mut want = None;
-            insert(plan, id, &mut want, rest, slot);
-            if let Some(want) = want {
-                parts.insert(at, Part { index, want, missing: vec![missing] });
+            let mut projection = None;
+            insert(plan, id, &mut projection, rest, slot);
+            if let Some(projection) = projection {
+                parts.insert(at, Part { index, projection, missing: vec![missing] });
             }
         }
     }
 }
 
-/// What a field holds if nobody sent the member its path goes through.
+/// A field's value if a member on its path was not sent.
 fn default_of(plan: &Plan, member: &MemberPlan, rest: &[Step]) -> FieldValue<'static> {
     match rest {
         _ if member.optional => FieldValue::Null,

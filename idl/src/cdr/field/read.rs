@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::{FieldValue, Part, Want};
+use super::{FieldValue, Part, Projection};
 use crate::cdr::compile::{Kind, NodeId, Plan, StructPlan, UnionPlan};
 use crate::cdr::decode::{Content, DISCRIMINATOR_ID, bits, enum_number};
 use crate::cdr::error::{CdrError, Within};
@@ -10,32 +10,34 @@ use crate::cdr::read::Reader;
 use crate::cdr::walk;
 use crate::descriptor::{Extensibility, Primitive};
 
-/// Reads what is wanted of the value at the cursor. The cursor is then behind the value; or
-/// anywhere, if nothing after it is wanted (`last`).
+/// Reads the projection of the value at the cursor. The cursor is then after the value; or
+/// anywhere, if nothing after it is needed (`last`).
 pub(super) fn value<'p>(
     plan: &Plan,
     id: NodeId,
-    want: &Want,
+    projection: &Projection,
     r: &mut Reader<'p>,
     content: Content,
     last: bool,
     out: &mut [FieldValue<'p>],
 ) -> Result<(), CdrError> {
-    match (&plan.node(id).kind, want) {
-        (kind, Want::Value(slot)) => {
+    match (&plan.node(id).kind, projection) {
+        (kind, Projection::Value(slot)) => {
             if let Some(place) = out.get_mut(*slot) {
                 *place = single(kind, r)?;
             }
             Ok(())
         }
-        (Kind::Struct(s), Want::Parts(parts)) => structure(plan, s, parts, r, content, last, out),
-        (Kind::Sequence { element, .. }, Want::Parts(parts)) => {
+        (Kind::Struct(s), Projection::Parts(parts)) => {
+            structure(plan, s, parts, r, content, last, out)
+        }
+        (Kind::Sequence { element, .. }, Projection::Parts(parts)) => {
             elements(plan, *element, None, parts, r, content, last, out)
         }
-        (Kind::Array { element, count, .. }, Want::Parts(parts)) => {
+        (Kind::Array { element, count, .. }, Projection::Parts(parts)) => {
             elements(plan, *element, Some(*count), parts, r, content, last, out)
         }
-        (Kind::Union(u), Want::Union { discriminator, cases }) => {
+        (Kind::Union(u), Projection::Union { discriminator, cases }) => {
             union(plan, u, *discriminator, cases, r, content, out)
         }
         _ => walk::skip(plan, id, r, content),
@@ -74,7 +76,7 @@ fn single<'p>(kind: &Kind, r: &mut Reader<'p>) -> Result<FieldValue<'p>, CdrErro
     })
 }
 
-/// The fields of a part that turns out to be there, or not.
+/// Resets the fields of a part, according to whether it is present.
 fn reset(part: &Part, there: bool, out: &mut [FieldValue<'_>]) {
     for (slot, missing) in &part.missing {
         if let Some(place) = out.get_mut(*slot) {
@@ -107,7 +109,7 @@ fn structure<'p>(
         if !ordered {
             if let Ok(at) = parts.binary_search_by_key(&i, |part| part.index) {
                 reset(&parts[at], true, out);
-                value(plan, member.node, &parts[at].want, r, content, false, out)?;
+                value(plan, member.node, &parts[at].projection, r, content, false, out)?;
             }
             return Ok(true);
         }
@@ -122,7 +124,7 @@ fn structure<'p>(
                 if may_lack {
                     reset(part, true, out);
                 }
-                value(plan, member.node, &part.want, r, content, ends, out)?;
+                value(plan, member.node, &part.projection, r, content, ends, out)?;
                 Ok(!ends)
             }
             None if last => Ok(false),
@@ -134,7 +136,7 @@ fn structure<'p>(
     })
 }
 
-/// The common case, without a detour.
+/// The fast path for the common case.
 fn final_structure<'p>(
     plan: &Plan,
     s: &StructPlan,
@@ -152,7 +154,7 @@ fn final_structure<'p>(
         }
         let ends = last && next.is_none();
         let mut go = |r: &mut Reader<'p>| match part {
-            Some(part) => value(plan, member.node, &part.want, r, Content::Sample, ends, out),
+            Some(part) => value(plan, member.node, &part.projection, r, Content::Sample, ends, out),
             None => walk::skip(plan, member.node, r, Content::Sample),
         };
         if member.optional {
@@ -189,7 +191,7 @@ fn elements<'p>(
         for part in parts.iter().take_while(|part| part.index < count) {
             let mut at = *r;
             at.skip(p.size(), part.index)?;
-            value(plan, element, &part.want, &mut at, content, true, out)?;
+            value(plan, element, &part.projection, &mut at, content, true, out)?;
         }
         return if last { Ok(()) } else { r.skip(p.size(), count) };
     }
@@ -198,7 +200,7 @@ fn elements<'p>(
         Some(count) => count,
         None => r.count(content.min_size(plan, element), usize::MAX)?,
     };
-    // Where its length stands in front, what follows the last element wanted need not be walked.
+    // If its length precedes it, the elements after the last needed one are skipped at once.
     let delimited = walk::is_skipped(&open, r);
     let mut wanted = parts.iter();
     let mut next = wanted.next();
@@ -207,7 +209,7 @@ fn elements<'p>(
             Some(part) if part.index == i => {
                 next = wanted.next();
                 let ends = last && next.is_none();
-                value(plan, element, &part.want, r, content, ends, out)?;
+                value(plan, element, &part.projection, r, content, ends, out)?;
                 if ends {
                     return Ok(());
                 }
@@ -241,7 +243,8 @@ fn union<'p>(
     }
 }
 
-/// Reads the discriminator and chooses: whether the union has the member, and its part if wanted.
+/// Reads the discriminator. Returns whether the union has a member, and its part if that is
+/// projected.
 fn choose<'w, 'p>(
     plan: &Plan,
     u: &UnionPlan,
@@ -278,7 +281,7 @@ fn plain_union<'p>(
             reset(part, false, out);
             Ok(())
         }
-        Some(part) => value(plan, node, &part.want, r, Content::Sample, false, out),
+        Some(part) => value(plan, node, &part.projection, r, Content::Sample, false, out),
         None if missing => Ok(()),
         None => walk::skip(plan, node, r, Content::Sample),
     }
@@ -307,7 +310,7 @@ fn mutable_union<'p>(
         {
             reset(part, true, out);
             let node = u.cases[index].member.node;
-            value(plan, node, &part.want, r, Content::Sample, false, out)?;
+            value(plan, node, &part.projection, r, Content::Sample, false, out)?;
         }
         r.end_parameter(&open, parameter);
     }

@@ -1,7 +1,7 @@
 //! A line of a ROS 2 type file: a field or a constant.
 
 use super::literal;
-use super::name::{KINDS, Place, wire};
+use super::name::{InterfaceFile, KINDS, wire};
 use crate::descriptor::{Member, Primitive, TypeRef};
 use crate::nearest;
 use crate::parse::Constant;
@@ -13,7 +13,7 @@ const BASIC: &[&str] = &[
     "uint64", "float32", "float64", "string", "wstring",
 ];
 
-/// What is between the `---`.
+/// One section between `---` lines.
 #[derive(Debug, Default)]
 pub(super) struct Part {
     pub members: Vec<Member>,
@@ -21,7 +21,7 @@ pub(super) struct Part {
 }
 
 pub(super) struct Reader<'a> {
-    pub place: &'a Place,
+    pub place: &'a InterfaceFile,
     pub file: u32,
     pub text: &'a Text<'a>,
     /// Whether a `Header` without its package was used.
@@ -30,7 +30,7 @@ pub(super) struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Where a part of the text is.
+    /// The span of a slice of the text.
     pub fn span(&self, part: &str) -> Span {
         let at = part.as_ptr() as usize - self.text.text.as_ptr() as usize;
         let end = u32::try_from(at + part.len()).unwrap_or(u32::MAX);
@@ -190,7 +190,7 @@ impl Reader<'_> {
     }
 }
 
-/// Without the comment; a `#` in quotes is none, and neither is an apostrophe a quote.
+/// Strips the comment. A `#` in quotes starts none, and an apostrophe is not a quote.
 fn strip_comment(line: &str) -> &str {
     let (mut quote, mut before) = (None, ' ');
     for (i, c) in line.char_indices() {

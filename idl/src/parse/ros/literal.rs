@@ -1,4 +1,4 @@
-//! Values as ROS 2 writes them, in `.msg` files and in IDL made of them: Python's.
+//! ROS 2's literals, in `.msg` files and in IDL generated from them: Python's syntax.
 
 use serde_json::Value as Json;
 
@@ -36,8 +36,8 @@ pub(crate) fn value(text: &str, ty: &TypeRef) -> Option<Json> {
             _ => None,
         },
         TypeRef::Sequence { element, bound } => {
-            let most = bound.map_or(usize::MAX, |bound| bound as usize);
-            list(text, element).filter(|items| items.len() <= most).map(Into::into)
+            let max_len = bound.map_or(usize::MAX, |bound| bound as usize);
+            list(text, element).filter(|items| items.len() <= max_len).map(Into::into)
         }
         TypeRef::Named(_) => None,
     }

@@ -1,8 +1,8 @@
 //! ROS 2's own type files: `.msg`, `.srv` and `.action`.
 //!
 //! A message is one struct, a service has a request and a response, an action a goal, a result and
-//! feedback; each is named as ROS 2 names it on the wire. What travels for an action are the types that
-//! rosidl makes of these three; they are made here as well.
+//! feedback; each is named as ROS 2 names it on the wire. An action is sent as the types that
+//! rosidl derives from these three; they are derived here as well.
 
 mod line;
 mod literal;
@@ -10,7 +10,9 @@ mod name;
 mod package;
 
 pub(crate) use literal::{float, value as literal};
-pub(crate) use name::{Place, holder, included, is_ros, on_wire, other, packages, short, wire};
+pub(crate) use name::{
+    InterfaceFile, holder, included, is_ros, on_wire, other, packages, short, wire,
+};
 pub(crate) use package::Packages;
 
 use std::path::Path;
@@ -22,7 +24,11 @@ use crate::descriptor::{Definition, Member, Primitive, TypeRef};
 use crate::error::{Diagnostics, IdlError};
 
 /// Parses one file, which belongs to `place`.
-pub(crate) fn parse(path: &Path, place: &Place, text: Text<'_>) -> Result<Parsed, IdlError> {
+pub(crate) fn parse(
+    path: &Path,
+    place: &InterfaceFile,
+    text: Text<'_>,
+) -> Result<Parsed, IdlError> {
     let mut sources = Sources::default();
     let file = sources.add(path.to_owned(), text.clone());
     let mut problems = Problems::default();
@@ -74,7 +80,7 @@ pub(crate) fn parse(path: &Path, place: &Place, text: Text<'_>) -> Result<Parsed
     Ok(parsed)
 }
 
-fn add(parsed: &mut Parsed, place: &Place, suffix: &str, part: line::Part) {
+fn add(parsed: &mut Parsed, place: &InterfaceFile, suffix: &str, part: line::Part) {
     let name = place.wire(suffix);
     let constants = format!("{}_Constants", name.trim_end_matches('_'));
     for (name, ty, value) in part.constants {
@@ -89,7 +95,7 @@ fn add(parsed: &mut Parsed, place: &Place, suffix: &str, part: line::Part) {
     parsed.types.insert(name, Definition::structure(members));
 }
 
-/// Adds a type that no file has, made of others.
+/// Adds a type that is derived from others, and has no file.
 fn derive(parsed: &mut Parsed, name: String, members: Vec<(&str, TypeRef)>) {
     let members = members.into_iter().enumerate();
     let members = members.map(|(id, (name, ty))| Member::new(id, name, ty)).collect();
@@ -98,7 +104,7 @@ fn derive(parsed: &mut Parsed, name: String, members: Vec<(&str, TypeRef)>) {
 }
 
 /// What is published about each call of a service where introspection is on.
-fn event(parsed: &mut Parsed, place: &Place, service: &str) {
+fn event(parsed: &mut Parsed, place: &InterfaceFile, service: &str) {
     let part = |suffix: &str| TypeRef::Sequence {
         element: Box::new(TypeRef::Named(place.wire(&format!("{service}{suffix}")))),
         bound: Some(1),
@@ -109,7 +115,7 @@ fn event(parsed: &mut Parsed, place: &Place, service: &str) {
     derive(parsed, place.wire(&format!("{service}_Event")), members);
 }
 
-fn action(parsed: &mut Parsed, place: &Place) {
+fn action(parsed: &mut Parsed, place: &InterfaceFile) {
     let id = || TypeRef::Named(wire("unique_identifier_msgs", "msg", "UUID"));
     let own = |suffix: &str| TypeRef::Named(place.wire(suffix));
     let time = TypeRef::Named(wire("builtin_interfaces", "msg", "Time"));

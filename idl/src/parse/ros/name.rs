@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-/// Kinds of interfaces: the folder they lie in, the end of their files, and part of their names.
+/// Kinds of interfaces: their folder, their file extension, and part of their names.
 pub(crate) const KINDS: [&str; 3] = ["msg", "srv", "action"];
 
 /// The name on the wire: `std_msgs::msg::dds_::Header_`.
@@ -47,17 +47,17 @@ pub(crate) fn included(file: &str) -> Option<String> {
     }
 }
 
-/// Where a ROS 2 file belongs.
+/// The package, kind and name of a ROS 2 interface file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct InterfaceFile {
     pub package: String,
     /// One of [`KINDS`].
     pub kind: &'static str,
-    /// Its name without the end.
+    /// Its name without the extension.
     pub name: String,
 }
 
-impl Place {
+impl InterfaceFile {
     /// By the path alone: `package/msg/Name.msg` or `package/Name.msg`, with any folders below `msg`.
     pub fn of(path: &Path) -> Self {
         let ends = path.extension().and_then(|end| kind(&end.to_string_lossy()));
@@ -113,9 +113,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_tell_package_kind_and_name() {
+    fn paths_give_package_kind_and_name() {
         let of = |path: &str| {
-            let place = Place::of(Path::new(path));
+            let place = InterfaceFile::of(Path::new(path));
             format!("{} {} {}", place.package, place.kind, place.name)
         };
         assert_eq!(of("share/crane/msg/Hook.msg"), "crane msg Hook");

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-use super::name::{Place, holder};
+use super::name::{InterfaceFile, holder};
 use crate::parse::read::read;
 
 /// Packages of the files below one folder.
@@ -11,7 +11,7 @@ use crate::parse::read::read;
 pub(crate) struct Packages {
     /// As the paths of the files begin.
     top: PathBuf,
-    /// The same without links and dots.
+    /// The same, canonicalised.
     real: PathBuf,
     /// What the `package.xml` of a folder says, if it has one.
     known: HashMap<PathBuf, Option<String>>,
@@ -27,10 +27,10 @@ impl Packages {
     /// Where a file belongs. The nearest `package.xml` upward has the package's name. One above the top
     /// folder counts only if that is, or lies in, the package's own folder: a folder of packages may lie
     /// anywhere.
-    pub fn place(&mut self, file: &Path) -> Place {
+    pub fn place(&mut self, file: &Path) -> InterfaceFile {
         let inner = file.strip_prefix(&self.top).unwrap_or(file);
         let path = self.real.join(inner);
-        let mut place = Place::of(&path);
+        let mut place = InterfaceFile::of(&path);
         let real = self.real.clone();
         let below = holder(&path).is_some_and(|dir| dir != real && dir.starts_with(&real));
         for dir in path.ancestors().skip(1) {

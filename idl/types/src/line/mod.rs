@@ -1,7 +1,7 @@
 //! Lines on the bus: a [`Row`] is one line of line protocol, a [`Field`] one field of it.
 //!
-//! [`RowRef`] is a row that borrows its texts, for those who carry many; [`read_tags`] and [`write_tags`]
-//! know the text in which a row has its tags.
+//! [`RowRef`] is a row that borrows its strings, for high rates; [`read_tags`] and [`write_tags`]
+//! parse and format the string that holds a row's tags.
 //!
 //! ```
 //! use std::borrow::Cow;

@@ -1,4 +1,4 @@
-//! Rows that borrow their texts.
+//! Rows that borrow their strings.
 
 use std::borrow::Cow;
 
@@ -8,39 +8,34 @@ use tidewire_idl::{CdrError, CdrType, Encoding, KeyHash, Representation, TypeSup
 
 use super::{Cell, Field, Kind, Row};
 
-/// Lengths of texts, as `line.idl` has them.
-const POINT: usize = 63;
-const TAGS: usize = 1023;
-const NAME: usize = 255;
+/// The bounds of the strings in `line.idl`.
+const MAX_POINT_BYTES: usize = 63;
+const MAX_TAGS_BYTES: usize = 1023;
+const MAX_NAME_BYTES: usize = 255;
 
-/// A [`Row`] that borrows its texts where it can.
+/// A [`Row`] that borrows its strings where it can.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RowRef<'a> {
     /// The collection point.
     pub point: Cow<'a, str>,
-    /// The tags as one text: see [`read_tags`](super::read_tags).
+    /// The tags as one string: see [`read_tags`](super::read_tags).
     pub tags: Cow<'a, str>,
     /// The fields by name.
     pub fields: Vec<(Cow<'a, str>, ScalarRef<'a>)>,
 }
 
-/// A [`Scalar`](super::Scalar) that borrows its text where it can.
+/// A [`Scalar`](super::Scalar) that borrows its string where it can.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ScalarRef<'a> {
-    /// Floating point.
     Number(f64),
-    /// Signed.
     Integer(i64),
-    /// Unsigned.
     UnsignedInteger(u64),
-    /// True or false.
     Flag(bool),
-    /// Any text without NUL.
+    /// Any string without NUL.
     Text(Cow<'a, str>),
 }
 
 impl ScalarRef<'_> {
-    /// What it is.
     pub fn kind(&self) -> Kind {
         match self {
             Self::Number(_) => Kind::Float,
@@ -59,15 +54,15 @@ impl<'a> RowRef<'a> {
     /// Bytes that are no row; the error names byte and member.
     pub fn decode(payload: &'a [u8]) -> Result<Self, CdrError> {
         let r = &mut Reader::new(payload)?;
-        let point = text(r, POINT).within("point")?;
-        let tags = text(r, TAGS).within("tags")?;
+        let point = text(r, MAX_POINT_BYTES).within("point")?;
+        let tags = text(r, MAX_TAGS_BYTES).within("tags")?;
         let fields = fields(r).within("fields")?;
         r.finish(false)?;
         Ok(Self { point, tags, fields })
     }
 
-    /// Appends an encapsulation header and the row. Check it with [`validate`](Self::validate) where its
-    /// texts may be too long.
+    /// Appends an encapsulation header and the row. Check it with [`validate`](Self::validate) if
+    /// its strings may be too long.
     pub fn encode(&self, encoding: Encoding, out: &mut Vec<u8>) {
         let w = &mut Writer::new(out, encoding, Row::EXTENSIBILITY);
         w.string(&self.point);
@@ -88,14 +83,15 @@ impl<'a> RowRef<'a> {
         w.end_collection(all);
     }
 
-    /// Checks the lengths of its texts.
+    /// Checks the lengths of its strings.
     ///
     /// # Errors
     /// The member that is too long.
     pub fn validate(&self) -> Result<(), CdrError> {
-        check_bound(self.point.len(), POINT).within("point")?;
-        check_bound(self.tags.len(), TAGS).within("tags")?;
-        let long = |(name, _): &(Cow<'_, str>, _)| check_bound(name.len(), NAME).within("name");
+        check_bound(self.point.len(), MAX_POINT_BYTES).within("point")?;
+        check_bound(self.tags.len(), MAX_TAGS_BYTES).within("tags")?;
+        let long =
+            |(name, _): &(Cow<'_, str>, _)| check_bound(name.len(), MAX_NAME_BYTES).within("name");
         self.fields.iter().try_for_each(long).within("fields")
     }
 
@@ -146,7 +142,7 @@ fn fields<'a>(r: &mut Reader<'a>) -> Result<Vec<(Cow<'a, str>, ScalarRef<'a>)>, 
 }
 
 fn field<'a>(r: &mut Reader<'a>) -> Result<(Cow<'a, str>, ScalarRef<'a>), CdrError> {
-    let name = text(r, NAME).within("name")?;
+    let name = text(r, MAX_NAME_BYTES).within("name")?;
     let value = match Kind::read(r).within("value")? {
         Kind::Float => r.f64().map(ScalarRef::Number),
         Kind::Integer => r.i64().map(ScalarRef::Integer),

@@ -1,11 +1,11 @@
-//! Tags as one text, as a line has them: `host=a,region=b`.
+//! Tags as one string, as in line protocol: `host=a,region=b`.
 
 use std::borrow::Cow;
 
-/// Characters with a backslash before them.
+/// Characters that are escaped with a backslash.
 const ESCAPED: [char; 3] = [',', '=', ' '];
 
-/// Why tags and their text do not go together.
+/// Why tags cannot be parsed or formatted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TagsError {
     /// The text is no list of tags.
@@ -21,7 +21,7 @@ pub enum TagsError {
     Backslash(String),
 }
 
-/// The text of some tags. A row has them in the order of their names: then a series has one text.
+/// Formats tags. A row has them sorted by name, so that a series has exactly one string.
 ///
 /// # Errors
 /// A name or value that ends with a backslash: line protocol has no form for it.
@@ -58,7 +58,7 @@ fn escape(text: &str, out: &mut String) {
 /// Names and values.
 type Tags<'a> = Vec<(Cow<'a, str>, Cow<'a, str>)>;
 
-/// The tags that a text names, in its order.
+/// Parses tags, in their order.
 ///
 /// # Errors
 /// A part without `=`, or without a name; a name that comes twice.
@@ -84,7 +84,7 @@ pub fn read_tags(text: &str) -> Result<Tags<'_>, TagsError> {
     Ok(tags)
 }
 
-/// What stands before the first of some characters that has no backslash; that one, and the rest.
+/// Splits at the first unescaped byte of `ends`: the part before it, that byte, and the rest.
 fn part<'a>(text: &'a str, ends: &[u8]) -> (Cow<'a, str>, Option<(u8, &'a str)>) {
     let bytes = text.as_bytes();
     let (mut at, mut plain) = (0, true);

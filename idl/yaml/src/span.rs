@@ -1,4 +1,4 @@
-//! Places in files, and problems that point at them.
+//! Source texts, spans, and the diagnostics that point at them.
 
 use std::fmt;
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde::{Serialize, Serializer};
 use tidewire_text::TextError;
 
-/// A text that places are in: a file, or one argument of the command line.
+/// A source text: a file, or one argument of the command line.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Source {
     /// What it is called in errors: a file's path.
@@ -16,15 +16,15 @@ pub struct Source {
     pub text: String,
 }
 
-/// Characters of a line that a problem shows on each side of its place.
-const AROUND: usize = 80;
+/// Characters of context that a problem shows on each side of its span.
+const CONTEXT_CHARS: usize = 80;
 
-/// Why a file gives no source.
+/// Why a file cannot be read as a source.
 #[derive(Debug)]
 pub enum Unreadable {
-    /// The system does not give it.
+    /// An I/O error.
     System(std::io::Error),
-    /// It is no text, at this place.
+    /// It is not valid text, at this position.
     Text(Box<Problem>),
 }
 
@@ -65,7 +65,7 @@ impl Source {
     }
 }
 
-/// A place: file, line and column from 1, and how many characters it covers.
+/// A position: file, line and column from 1, and how many characters it covers.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Span {
     pub(crate) source: Arc<Source>,
@@ -78,7 +78,7 @@ pub struct Span {
 }
 
 impl Span {
-    /// A place in a text; what has no width gets 1.
+    /// A span in a text; a width of 0 becomes 1.
     pub fn new(source: &Arc<Source>, line: usize, column: usize, width: usize) -> Self {
         Self { source: source.clone(), line, column, width: width.max(1) }
     }
@@ -128,10 +128,9 @@ impl Serialize for Span {
     }
 }
 
-/// One thing wrong in a file: where, what, and what to do.
+/// A diagnostic: position, error and remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// Where.
     pub span: Span,
     /// What is wrong there.
     pub what: String,
@@ -145,10 +144,10 @@ impl fmt::Display for Problem {
         let number = self.span.line.to_string();
         let indent = " ".repeat(number.len());
         let before = self.span.column - 1;
-        let cut = before.saturating_sub(AROUND);
-        let width = self.span.width.min(AROUND);
+        let cut = before.saturating_sub(CONTEXT_CHARS);
+        let width = self.span.width.min(CONTEXT_CHARS);
         let mut rest = self.span.text().chars().skip(cut);
-        let text: String = rest.by_ref().take(before - cut + width + AROUND).collect();
+        let text: String = rest.by_ref().take(before - cut + width + CONTEXT_CHARS).collect();
         let (start, end) =
             (if cut > 0 { "… " } else { "" }, if rest.next().is_some() { " …" } else { "" });
         // Tabs stay tabs before the caret, so that it stands under its character anywhere.

@@ -1,9 +1,9 @@
-//! Which columns hold the time of a row.
+//! Finds the columns that hold the time of a row.
 
 use std::borrow::Cow;
 
-use super::spell::{self, Spelled};
-use crate::cell::{Look, look};
+use super::parse::{self, DateTimeParts};
+use crate::cell::{Appearance, look};
 use crate::layout::Layout;
 use crate::number;
 use crate::options::normal;
@@ -27,17 +27,16 @@ const FRACTIONS: [(&str, usize); 10] = [
     ("millis", 3),
 ];
 
-/// The columns of the time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum TimeColumns {
     One(usize),
     /// A date and a time of day.
     Day(usize, usize),
-    /// Seconds, and a count of so many decimal places.
+    /// Seconds, and a fraction with this many decimal places.
     Parts(usize, usize, usize),
 }
 
-impl Place {
+impl TimeColumns {
     pub fn columns(self) -> Vec<usize> {
         match self {
             Self::One(one) => vec![one],
@@ -45,7 +44,7 @@ impl Place {
         }
     }
 
-    /// What a row says about its time; empty where a part is missing. `cell` has its cells by place.
+    /// The text of a row's time; empty if a part is missing. `cell` returns its cells by index.
     pub fn text<'r>(self, cell: impl Fn(usize) -> Option<&'r str>) -> Cow<'r, str> {
         let cell = |at: usize| cell(at).unwrap_or_default().trim();
         let join = |one: usize, between: &str, two: String| match (cell(one), two.as_str()) {
@@ -65,7 +64,7 @@ impl Place {
 
 /// What most cells of a column are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Sort {
+enum CellKind {
     Number,
     /// A date, perhaps with a time of day.
     Date {
@@ -75,35 +74,35 @@ enum Sort {
     Other,
 }
 
-fn sort(layout: &Layout, column: usize) -> Sort {
+fn sort(layout: &Layout, column: usize) -> CellKind {
     let (mut numbers, mut days, mut moments, mut hours, mut all) = (0, 0, 0, 0, 0);
     for cell in layout.rows.iter().filter_map(|row| row.get(column)) {
         match look(cell, &[]) {
-            Look::Nothing => continue,
-            Look::Number => numbers += 1,
-            Look::Time => match spell::read(cell) {
-                Some(Spelled { day: None, .. }) => hours += 1,
-                Some(Spelled { time: None, .. }) => days += 1,
+            Appearance::Nothing => continue,
+            Appearance::Number => numbers += 1,
+            Appearance::Time => match parse::read(cell) {
+                Some(DateTimeParts { day: None, .. }) => hours += 1,
+                Some(DateTimeParts { time: None, .. }) => days += 1,
                 _ => moments += 1,
             },
-            Look::Words => {}
+            Appearance::Words => {}
         }
         all += 1;
     }
     // Half is enough: a word below the table may stand beside its only row.
     let is_half = |count: usize| count > 0 && count * 2 >= all;
     if is_half(days + moments) {
-        Sort::Date { only: moments == 0 }
+        CellKind::Date { only: moments == 0 }
     } else if is_half(hours) {
-        Sort::TimeOfDay
+        CellKind::TimeOfDay
     } else if is_half(numbers) {
-        Sort::Number
+        CellKind::Number
     } else {
-        Sort::Other
+        CellKind::Other
     }
 }
 
-/// The name without a unit in brackets or behind an underscore, in small letters.
+/// The name without a unit in brackets or after an underscore, in lower case.
 fn stem(name: &str) -> String {
     let name = name.split(['(', '[']).next().unwrap_or_default();
     let name = match name.rsplit_once(['_', ' ']) {
@@ -113,14 +112,14 @@ fn stem(name: &str) -> String {
     normal(name)
 }
 
-/// Whether a name says that this is the time, and nothing of when: `_time`, `Zeit`, `Timestamp (UTC)`, but not `start time`.
+/// Whether a name means just "time": `_time`, `Zeit`, `Timestamp (UTC)`, but not `start time`.
 fn is_time(name: &str) -> bool {
     let name = stem(name);
     let name = name.strip_suffix("utc").or(name.strip_prefix("utc")).unwrap_or(&name);
     NAMES.contains(&name) || ["ts", "zeit", "zeitstempel", "datum"].contains(&name)
 }
 
-/// The nanoseconds of one, where the name of a column ends in a unit of time.
+/// The unit in nanoseconds, if the name of a column ends in a unit of time.
 pub(crate) fn unit(name: &str) -> Option<i64> {
     let words: Vec<&str> =
         name.split(|c: char| !c.is_alphanumeric()).filter(|w| !w.is_empty()).collect();
@@ -138,16 +137,16 @@ fn unit_of(word: &str) -> Option<i64> {
 }
 
 /// The columns that `wanted` names; `Err` has the one that is not there.
-pub(crate) fn named(layout: &Layout, wanted: &[String]) -> Result<Place, String> {
+pub(crate) fn named(layout: &Layout, wanted: &[String]) -> Result<TimeColumns, String> {
     let at = |name: &String| column(&layout.names, name).ok_or_else(|| name.clone());
     match wanted {
-        [one] => Ok(Place::One(at(one)?)),
+        [one] => Ok(TimeColumns::One(at(one)?)),
         [one, two] => {
             let (one, two) = (at(one)?, at(two)?);
-            if sort(layout, two) == Sort::Number {
-                Ok(fraction(layout, one, two).unwrap_or(Place::Day(one, two)))
+            if sort(layout, two) == CellKind::Number {
+                Ok(fraction(layout, one, two).unwrap_or(TimeColumns::Day(one, two)))
             } else {
-                Ok(Place::Day(one, two))
+                Ok(TimeColumns::Day(one, two))
             }
         }
         _ => Err(wanted.join(",")),
@@ -165,90 +164,90 @@ pub(crate) fn column(names: &[String], wanted: &str) -> Option<usize> {
 }
 
 /// Seconds in one column and their fraction in the other, if the names say so.
-fn fraction(layout: &Layout, one: usize, two: usize) -> Option<Place> {
+fn fraction(layout: &Layout, one: usize, two: usize) -> Option<TimeColumns> {
     let (one_name, two_name) = (normal(&layout.names[one]), normal(&layout.names[two]));
     let (stem, places) =
         FRACTIONS.iter().find_map(|(end, places)| Some((two_name.strip_suffix(end)?, *places)))?;
-    // A whole count of its own has more digits than a second has parts.
+    // A separate timestamp has more digits than a fraction of a second.
     let mut parts = layout.rows.iter().filter_map(|row| row.get(two));
     if parts.any(|part| part.len() > places) {
         return None;
     }
     let fits = SECONDS.iter().any(|end| one_name.strip_suffix(end) == Some(stem));
-    (fits && one != two).then_some(Place::Parts(one, two, places))
+    (fits && one != two).then_some(TimeColumns::Parts(one, two, places))
 }
 
 /// A column of times of day.
 pub(crate) fn hours(layout: &Layout) -> Option<usize> {
-    (0..layout.names.len()).find(|at| sort(layout, *at) == Sort::TimeOfDay)
+    (0..layout.names.len()).find(|at| sort(layout, *at) == CellKind::TimeOfDay)
 }
 
-/// The columns that hold the time, if the file tells.
-pub(crate) fn find(layout: &Layout) -> Option<Place> {
+/// Detects the time columns.
+pub(crate) fn find(layout: &Layout) -> Option<TimeColumns> {
     let width = layout.names.len();
-    let sorts: Vec<Sort> = (0..width).map(|column| sort(layout, column)).collect();
-    let numbers = || (0..width).filter(|at| sorts[*at] == Sort::Number);
+    let sorts: Vec<CellKind> = (0..width).map(|column| sort(layout, column)).collect();
+    let numbers = || (0..width).filter(|at| sorts[*at] == CellKind::Number);
     let first = |column: usize| {
         let mut cells = layout.rows.iter().filter_map(|row| row.get(column));
         cells.find(|cell| !cell.is_empty()).map_or("", String::as_str)
     };
     let is_day =
-        |column: usize| first(column).len() == 8 && spell::compact(first(column)).is_some();
+        |column: usize| first(column).len() == 8 && parse::compact(first(column)).is_some();
     let is_of_this_century = |column: usize| {
         let value = |sign| number::value(first(column), sign);
         is_day(column) || value('.').or(value(',')).is_some_and(|value| value >= 9e8)
     };
     let is_named = |column: &usize| NAMES.contains(&normal(&layout.names[*column]).as_str());
     let with_fraction = |one: usize| {
-        numbers().find_map(|two| fraction(layout, one, two)).unwrap_or(Place::One(one))
+        numbers().find_map(|two| fraction(layout, one, two)).unwrap_or(TimeColumns::One(one))
     };
-    // Dates in words, and numbers that can be nothing but times. If there are several, such as when something began and
-    // ended, their names tell.
+    // Dates in words, and numbers that can only be times. If there are several, such as a start and
+    // an end, their names decide.
     let is_spelled = |at: &usize| match sorts[*at] {
-        Sort::Date { .. } => true,
-        Sort::Number => is_named(at) && is_of_this_century(*at),
+        CellKind::Date { .. } => true,
+        CellKind::Number => is_named(at) && is_of_this_century(*at),
         _ => false,
     };
     let spelled = || (0..width).filter(is_spelled);
     if let Some(at) = spelled().find(|at| is_time(&layout.names[*at])).or_else(|| spelled().next())
     {
-        if sorts[at] != (Sort::Date { only: true }) && !is_day(at) {
-            return Some(if sorts[at] == Sort::Number {
+        if sorts[at] != (CellKind::Date { only: true }) && !is_day(at) {
+            return Some(if sorts[at] == CellKind::Number {
                 with_fraction(at)
             } else {
-                Place::One(at)
+                TimeColumns::One(at)
             });
         }
         // A date alone: the time of day stands beside it, or elsewhere, or another column has both.
         let beside = [at + 1, at.wrapping_sub(1)];
-        let hours = |at: &usize| sorts.get(*at) == Some(&Sort::TimeOfDay);
+        let hours = |at: &usize| sorts.get(*at) == Some(&CellKind::TimeOfDay);
         let hours = beside.into_iter().find(hours).or_else(|| (0..width).find(hours));
-        let both = || sorts.iter().position(|sort| *sort == Sort::Date { only: false });
-        let place = hours.map(|hours| Place::Day(at, hours));
-        return place.or_else(|| both().map(Place::One)).or(Some(Place::One(at)));
+        let both = || sorts.iter().position(|sort| *sort == CellKind::Date { only: false });
+        let place = hours.map(|hours| TimeColumns::Day(at, hours));
+        return place.or_else(|| both().map(TimeColumns::One)).or(Some(TimeColumns::One(at)));
     }
     if let Some(at) = numbers().find(is_named) {
         return Some(with_fraction(at));
     }
-    let says_time = |at: &usize| {
+    let is_named_time = |at: &usize| {
         let name = normal(&layout.names[*at]);
         name == "ts"
             || PARTS.iter().any(|part| name.contains(part))
-            || with_fraction(*at) != Place::One(*at)
+            || with_fraction(*at) != TimeColumns::One(*at)
     };
-    if let Some(at) = numbers().find(|at| says_time(at) && is_of_this_century(*at)) {
+    if let Some(at) = numbers().find(|at| is_named_time(at) && is_of_this_century(*at)) {
         return Some(with_fraction(at));
     }
     if let Some(at) = numbers().find(|at| NAMES.contains(&stem(&layout.names[*at]).as_str())) {
-        return Some(Place::One(at));
+        return Some(TimeColumns::One(at));
     }
     // Without any names, a first column of times is one.
-    (layout.header.is_none() && sorts.first() == Some(&Sort::Number) && is_of_this_century(0))
-        .then_some(Place::One(0))
+    (layout.header.is_none() && sorts.first() == Some(&CellKind::Number) && is_of_this_century(0))
+        .then_some(TimeColumns::One(0))
 }
 
 /// The decimal sign of times that are numbers.
-pub(crate) fn decimal(layout: &Layout, place: Place) -> char {
+pub(crate) fn decimal(layout: &Layout, place: TimeColumns) -> char {
     use number::Shape;
     let column = place.columns()[0];
     let cells = layout.rows.iter().filter_map(|row| row.get(column));

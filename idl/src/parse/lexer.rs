@@ -1,4 +1,4 @@
-//! Text to tokens.
+//! The lexer: text to tokens.
 
 use std::rc::Rc;
 
@@ -18,15 +18,15 @@ pub(crate) enum Tok {
     Punct(&'static str),
     /// A `#pragma keylist` line: type and keys.
     KeyList(Rc<str>),
-    /// What is wrong here. It counts only where the preprocessor does not leave the text out.
-    Wrong(Rc<Wrong>),
-    /// Only ever the last.
+    /// A lexical error. It is reported only if the preprocessor does not skip the text.
+    LexError(Rc<LexError>),
+    /// The end of input.
     End,
 }
 
-/// A message and what to do.
+/// A lexical error and its remedy.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Wrong {
+pub(crate) struct LexError {
     pub message: String,
     pub help: Option<String>,
 }
@@ -49,22 +49,22 @@ const PUNCTUATION: &[&str] = &[
     ":", "=", "@", "#", "+", "-", "*", "/", "%", "|", "^", "&", "~", "!", "?", ".",
 ];
 
-/// Makes tokens of a whole text; what is none is [`Tok::Wrong`].
+/// Tokenises a whole text; invalid input becomes [`Tok::LexError`].
 pub(crate) fn lex(file: u32, source: &Text<'_>) -> Vec<Token> {
     let (text, guessed) = (&*source.text, source.guessed);
-    let wrong = Vec::new();
+    let errors = Vec::new();
     let (doc, keyed) = (String::new(), false);
-    let mut lexer = Lexer { file, text, guessed, at: 0, first: true, doc, keyed, wrong };
+    let mut lexer = Lexer { file, text, guessed, at: 0, first: true, doc, keyed, errors };
     if text.len() > u32::MAX as usize {
-        lexer.wrong(0, "the file is larger than 4 GiB", None);
-        return lexer.wrong;
+        lexer.error(0, "the file is larger than 4 GiB", None);
+        return lexer.errors;
     }
     let mut tokens = Vec::new();
     while let Some(token) = lexer.next() {
         tokens.push(token);
-        tokens.append(&mut lexer.wrong);
+        tokens.append(&mut lexer.errors);
     }
-    tokens.append(&mut lexer.wrong);
+    tokens.append(&mut lexer.errors);
     tokens
 }
 
@@ -76,17 +76,17 @@ struct Lexer<'a> {
     first: bool,
     doc: String,
     keyed: bool,
-    /// What is wrong with the token that is being made.
-    wrong: Vec<Token>,
+    /// The errors in the current token.
+    errors: Vec<Token>,
 }
 
 impl<'a> Lexer<'a> {
-    /// Notes what is wrong from `start` to here.
-    fn wrong(&mut self, start: usize, message: impl Into<String>, help: Option<&str>) {
-        let wrong = Wrong { message: message.into(), help: help.map(str::to_owned) };
-        let tok = Tok::Wrong(wrong.into());
+    /// Records an error from `start` to here.
+    fn error(&mut self, start: usize, message: impl Into<String>, help: Option<&str>) {
+        let errors = LexError { message: message.into(), help: help.map(str::to_owned) };
+        let tok = Tok::LexError(errors.into());
         let span = self.span(start);
-        self.wrong.push(Token { tok, span, first: false, doc: None, keyed: false });
+        self.errors.push(Token { tok, span, first: false, doc: None, keyed: false });
     }
 
     fn rest(&self) -> &'a str {
@@ -184,9 +184,9 @@ impl<'a> Lexer<'a> {
         let Some(end) = rest[2..].find("*/") else {
             self.at += 2;
             let help = "add `*/`; everything up to the end of the file is in this comment";
-            self.wrong(start, "unterminated comment", Some(help));
-            // Not part of the directive on whose line it may begin, which would pass over it.
-            if let Some(token) = self.wrong.last_mut() {
+            self.error(start, "unterminated comment", Some(help));
+            // Not part of the directive on whose line it may begin, which would skip it.
+            if let Some(token) = self.errors.last_mut() {
                 token.first = true;
             }
             self.at = self.text.len();
@@ -209,8 +209,8 @@ impl<'a> Lexer<'a> {
     fn word(&mut self, start: usize) -> Tok {
         let word = self.eat(is_xid_continue);
         if self.guessed && !word.is_ascii() {
-            let message = format!("`{word}` has letters of a code page that nobody named");
-            self.wrong(start, message, Some("save the file as UTF-8"));
+            let message = format!("`{word}` has letters of an unknown code page");
+            self.error(start, message, Some("save the file as UTF-8"));
         }
         match (word, self.peek()) {
             ("L", Some('"')) => Tok::Text(self.quoted(start, '"').into()),
@@ -249,7 +249,7 @@ impl<'a> Lexer<'a> {
         let suffix = self.eat(|c| c.is_ascii_alphanumeric() || c == '_');
         if matches!(suffix, "d" | "D") {
             let help = "use a floating point number: `fixed` is not supported";
-            self.wrong(start, "fixed-point number", Some(help));
+            self.error(start, "fixed-point number", Some(help));
             return Tok::Float(0.0);
         }
         let known = suffix.is_empty()
@@ -274,7 +274,7 @@ impl<'a> Lexer<'a> {
 
     fn bad_number(&mut self, start: usize, what: &str) -> Tok {
         let text: String = self.text[start..self.at].chars().take(40).collect();
-        self.wrong(start, format!("`{text}` is not {what}"), None);
+        self.error(start, format!("`{text}` is not {what}"), None);
         Tok::Int(0)
     }
 
@@ -285,7 +285,7 @@ impl<'a> Lexer<'a> {
             (Some(c), None) => Tok::Char(c),
             _ => {
                 let message = "a character literal holds one character";
-                self.wrong(start, message, Some("write a string in double quotes"));
+                self.error(start, message, Some("write a string in double quotes"));
                 Tok::Char('\0')
             }
         }
@@ -299,7 +299,7 @@ impl<'a> Lexer<'a> {
             match self.peek() {
                 None | Some('\n') => {
                     let message = format!("unterminated literal: `{quote}` missing");
-                    self.wrong(start, message, Some(&format!("add `{quote}`")));
+                    self.error(start, message, Some(&format!("add `{quote}`")));
                     return out;
                 }
                 Some(c) if c == quote => {
@@ -318,7 +318,7 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    /// What no escape is stays as it is: rosidl copies comments with backslashes into its IDL.
+    /// An unknown escape stays as it is: rosidl copies comments with backslashes into its IDL.
     fn escape(&mut self, out: &mut String) {
         let rest = self.rest();
         let Some(c) = rest.chars().next() else { return };
@@ -328,9 +328,9 @@ impl<'a> Lexer<'a> {
             return;
         }
         self.at += c.len_utf8();
-        let mut code = |radix: u32, most: usize, skip: usize| {
+        let mut code = |radix: u32, max_digits: usize, skip: usize| {
             let digits: String =
-                rest[skip..].chars().take(most).take_while(|c| c.is_digit(radix)).collect();
+                rest[skip..].chars().take(max_digits).take_while(|c| c.is_digit(radix)).collect();
             match u32::from_str_radix(&digits, radix).ok().and_then(char::from_u32) {
                 Some(c) => {
                     self.at += skip + digits.len() - 1;
@@ -363,11 +363,11 @@ impl<'a> Lexer<'a> {
         }
         self.at += c.len_utf8();
         let message = format!("`{}` is not part of IDL", c.escape_debug());
-        Tok::Wrong(Wrong { message, help: None }.into())
+        Tok::LexError(LexError { message, help: None }.into())
     }
 }
 
-/// A token as it may stand in a text.
+/// The source text of a token.
 pub(crate) fn spell(tok: &Tok) -> String {
     match tok {
         Tok::Ident(word) | Tok::KeyList(word) => word.to_string(),
@@ -376,6 +376,6 @@ pub(crate) fn spell(tok: &Tok) -> String {
         Tok::Text(text) => format!("{text:?}"),
         Tok::Char(c) => format!("{c:?}"),
         Tok::Punct(p) => (*p).to_owned(),
-        Tok::Wrong(_) | Tok::End => String::new(),
+        Tok::LexError(_) | Tok::End => String::new(),
     }
 }

@@ -1,4 +1,4 @@
-//! Dates and times in words and digits: ISO 8601 and what people write instead.
+//! Parses dates and times: ISO 8601 and common informal formats.
 
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::Offset;
@@ -19,7 +19,7 @@ impl Order {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Day {
     Known(Date),
-    /// Three numbers, and whether points part them; the last has two digits or is a whole year.
+    /// Three numbers, and whether points separate them; the last has two digits or is a full year.
     Numbers([i16; 3], bool),
 }
 
@@ -46,9 +46,9 @@ impl Day {
     }
 }
 
-/// What a cell says about a time.
+/// The parsed parts of a date and time.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Spelled {
+pub(crate) struct DateTimeParts {
     pub day: Option<Day>,
     pub time: Option<Time>,
     /// `24:00`: the time is of the next day.
@@ -56,8 +56,8 @@ pub(crate) struct Spelled {
     pub offset: Option<Offset>,
 }
 
-impl Spelled {
-    /// The moment on a clock on the wall.
+impl DateTimeParts {
+    /// The civil (wall-clock) time.
     pub fn civil(&self, order: Order) -> Option<DateTime> {
         let date = self.day?.read(order)?;
         let date = if self.next_day { date.tomorrow().ok()? } else { date };
@@ -66,14 +66,14 @@ impl Spelled {
 }
 
 /// Reads a cell that is a date, a time of day or both.
-pub(crate) fn read(text: &str) -> Option<Spelled> {
+pub(crate) fn read(text: &str) -> Option<DateTimeParts> {
     let text = text.trim();
     // Most cells are numbers or words: a time has digits and something between them.
     if text.len() < 4 || !text.bytes().any(|b| b.is_ascii_digit()) {
         return None;
     }
     let mut rest = Cursor(text);
-    let mut out = Spelled::default();
+    let mut out = DateTimeParts::default();
     if let Some(time) = rest.attempt(|rest| rest.clock(false)) {
         (out.time, out.next_day) = (Some(time.0), time.1);
     } else {
@@ -117,7 +117,7 @@ const DAYS: [&str; 7] =
 struct Cursor<'a>(&'a str);
 
 impl<'a> Cursor<'a> {
-    /// Stays where it was if `read` finds nothing.
+    /// Backtracks if `read` finds nothing.
     fn attempt<T>(&mut self, read: impl FnOnce(&mut Self) -> Option<T>) -> Option<T> {
         let before = self.0;
         let found = read(self);
@@ -144,13 +144,13 @@ impl<'a> Cursor<'a> {
         taken
     }
 
-    /// A number of so many digits.
+    /// A number with a digit count in `lengths`.
     fn number(&mut self, lengths: std::ops::RangeInclusive<usize>) -> Option<i16> {
         let digits = self.take(|c| c.is_ascii_digit());
         lengths.contains(&digits.len()).then(|| digits.parse().ok()).flatten()
     }
 
-    /// A name of at least three letters; its place among `names`.
+    /// A name of at least three letters; returns its index in `names`.
     fn name(&mut self, names: &[&str]) -> Option<usize> {
         let word = self.take(char::is_alphabetic).to_lowercase();
         let at = names.iter().position(|name| word.len() >= 3 && name.starts_with(&word))?;
@@ -162,7 +162,7 @@ impl<'a> Cursor<'a> {
         i8::try_from(self.name(&MONTHS)? + 1).ok()
     }
 
-    fn date(&mut self, out: &mut Spelled) -> Option<()> {
+    fn date(&mut self, out: &mut DateTimeParts) -> Option<()> {
         const BETWEEN: [char; 4] = [' ', '-', '/', ','];
         // A day of the week says nothing new.
         if self.attempt(|rest| rest.name(&DAYS)).is_some() {
@@ -268,7 +268,7 @@ impl<'a> Cursor<'a> {
         if (hour, minute, second, nanoseconds) == (24, 0, 0, 0) {
             return Some((Time::midnight(), true));
         }
-        // A leap second has no number of its own since 1970.
+        // Unix time has no leap seconds.
         second = if second == 60 { 59 } else { second };
         Some((Time::new(hour, minute, second, nanoseconds).ok()?, false))
     }

@@ -1,36 +1,36 @@
-//! Looks at every row of a file once, and tells what its columns and times are.
+//! Schema inference: scans every row of a file once, to find its column types and time format.
 
 use std::collections::HashSet;
 use std::path::Path;
 
 use csv::StringRecord;
 
-use crate::cell::{Look, look};
-use crate::column::Tally;
+use crate::cell::{Appearance, look};
+use crate::column::ColumnStats;
 use crate::layout::Layout;
 use crate::options::normal;
 use crate::source::Source;
-use crate::time::{Place, Trial, place};
+use crate::time::{FormatDetector, TimeColumns, columns};
 use crate::{Column, CsvError, Kind, Options, Table};
 
-pub(crate) struct Survey<'a> {
+pub(crate) struct Inference<'a> {
     path: &'a Path,
     layout: &'a Layout,
     options: &'a Options,
-    place: Place,
-    trial: Trial,
-    tallies: Vec<Tally>,
+    place: TimeColumns,
+    detector: FormatDetector,
+    column_stats: Vec<ColumnStats>,
     count: u64,
-    /// A header that comes again, in files that were put together.
+    /// Repeated headers, in concatenated files.
     headers: u64,
-    /// What is no row. An error, unless nothing but such lines comes after it.
+    /// The first invalid line. It is an error, unless only such lines follow it (a footer).
     below: Option<(u64, String)>,
     left_out: u64,
-    /// What does not fit is left to those who read the rows.
+    /// Invalid rows are left to the caller that reads the rows.
     lenient: bool,
 }
 
-impl<'a> Survey<'a> {
+impl<'a> Inference<'a> {
     pub fn new(
         path: &'a Path,
         layout: &'a Layout,
@@ -38,15 +38,15 @@ impl<'a> Survey<'a> {
         lenient: bool,
     ) -> Result<Self, CsvError> {
         let line = layout.dialect.skip + 1;
-        let there = || {
+        let column_list = || {
             let names = layout.names.iter().enumerate();
             let names = names
                 .map(|(i, name)| if name.is_empty() { format!("{}", i + 1) } else { name.clone() });
             names.collect::<Vec<_>>().join("`, `")
         };
         let place = if options.time.is_empty() {
-            place::find(layout).ok_or_else(|| {
-                if let Some(at) = place::hours(layout) {
+            columns::find(layout).ok_or_else(|| {
+                if let Some(at) = columns::hours(layout) {
                     let name = &layout.names[at];
                     let what = format!("column `{name}` has times of day, and no column has a date; add one");
                     return CsvError::at(path, line, what);
@@ -55,23 +55,23 @@ impl<'a> Survey<'a> {
                     "no column holds a time such as `2020-03-09 12:14:36`, an RFC 3339 time, or a count under a header \
                      called time; name it with `--time` and say how it is written with `--time-format`, or name the separator with `--separator` if these are not the \
                      columns: `{}`",
-                    there()
+                    column_list()
                 );
                 CsvError::at(path, line, what)
             })?
         } else {
-            place::named(layout, &options.time).map_err(|name| CsvError::Option {
+            columns::named(layout, &options.time).map_err(|name| CsvError::Option {
                 option: "time",
                 value: name,
                 remedy: format!(
                     "give one column, or two for date and time; there are `{}`",
-                    there()
+                    column_list()
                 ),
             })?
         };
         for name in &options.text {
-            if place::column(&layout.names, name).is_none() {
-                let remedy = format!("there are `{}`", there());
+            if columns::column(&layout.names, name).is_none() {
+                let remedy = format!("there are `{}`", column_list());
                 return Err(CsvError::Option { option: "text", value: name.clone(), remedy });
             }
         }
@@ -80,8 +80,8 @@ impl<'a> Survey<'a> {
             layout,
             options,
             place,
-            trial: Trial::new(layout, place, options)?,
-            tallies: vec![Tally::default(); layout.names.len()],
+            detector: FormatDetector::new(layout, place, options)?,
+            column_stats: vec![ColumnStats::default(); layout.names.len()],
             count: 0,
             headers: 0,
             below: None,
@@ -112,7 +112,7 @@ impl<'a> Survey<'a> {
             Some(format!("{} cells, where {has} {}", row.len(), names.len()))
         } else {
             let column = &names[self.place.columns()[0]];
-            match self.trial.take(line, &text) {
+            match self.detector.take(line, &text) {
                 Ok(()) => None,
                 Err(_) if text.is_empty() => Some(format!("no time in column `{column}`")),
                 Err(why) => Some(format!("`{text}` in column `{column}` {why}")),
@@ -140,8 +140,8 @@ impl<'a> Survey<'a> {
             }
         }
         self.count += 1;
-        for (tally, cell) in self.tallies.iter_mut().zip(row) {
-            tally.take(line, cell, &self.options.missing);
+        for (stats, cell) in self.column_stats.iter_mut().zip(row) {
+            stats.take(line, cell, &self.options.missing);
         }
         Ok(())
     }
@@ -151,12 +151,13 @@ impl<'a> Survey<'a> {
         if self.count == 0 {
             return Err(at(self.below.unwrap_or((1, "no rows below the header".into()))));
         }
-        let units: Vec<Option<String>> = self.tallies.iter_mut().map(Tally::settle).collect();
+        let units: Vec<Option<String>> =
+            self.column_stats.iter_mut().map(ColumnStats::strip_unit).collect();
         let columns = self.columns(units)?;
-        let verdict = self.trial.finish(!self.options.zone.is_empty()).map_err(at)?;
-        let mut guesses = verdict.guesses;
-        if let Some(line) = verdict.back {
-            let summer = match &verdict.zone {
+        let detected = self.detector.finish(!self.options.zone.is_empty()).map_err(at)?;
+        let mut guesses = detected.guesses;
+        if let Some(line) = detected.back {
+            let summer = match &detected.zone {
                 Some(_) if self.options.zone.is_empty() => {
                     "; if summer time ends there, name the zone with `--zone`"
                 }
@@ -167,31 +168,32 @@ impl<'a> Survey<'a> {
             ));
         }
         for column in columns.iter().filter(|column| column.kind == Kind::Number) {
-            let (name, tally) = (&column.name, &self.tallies[column.at]);
+            let (name, stats) = (&column.name, &self.column_stats[column.at]);
             if let Some(unit) = &column.behind {
                 guesses.push(format!(
                     "column `{name}` holds numbers in `{unit}`; `--text '{name}'` keeps them as they are written"
                 ));
             }
-            // Who reads rows one by one keeps whole numbers.
-            if let Some(cell) = tally.rounded().filter(|_| !self.lenient || column.whole.is_none())
+            // A lenient reader keeps integers exact.
+            if let Some(cell) = stats.rounded().filter(|_| !self.lenient || column.whole.is_none())
             {
                 guesses.push(format!(
                     "`{cell}` in column `{name}` has more digits than a double keeps; `--text '{name}'` keeps them"
                 ));
-            } else if let Some(cell) = tally.padded() {
+            } else if let Some(cell) = stats.padded() {
                 guesses.push(format!(
                     "`{cell}` in column `{name}` counts as a number; `--text '{name}'` keeps its zeros"
                 ));
             }
         }
-        // Where commas could be decimal signs, points can stand between thousands.
+        // Where commas could be decimal signs, points can be thousands separators.
         let semicolons = self.layout.dialect.separator == b';' && self.options.decimal.is_empty();
         let numbers = columns.iter().filter(|column| column.kind == Kind::Number);
-        let told = numbers.clone().any(|column| self.tallies[column.at].signs() != (false, false));
-        let thousands = |column: &&Column| self.tallies[column.at].thousands().is_some();
-        if let Some(column) = numbers.clone().find(thousands).filter(|_| semicolons && !told) {
-            let cell = self.tallies[column.at].thousands().unwrap_or_default();
+        let given =
+            numbers.clone().any(|column| self.column_stats[column.at].signs() != (false, false));
+        let thousands = |column: &&Column| self.column_stats[column.at].thousands().is_some();
+        if let Some(column) = numbers.clone().find(thousands).filter(|_| semicolons && !given) {
+            let cell = self.column_stats[column.at].thousands().unwrap_or_default();
             guesses.push(format!(
                 "`{cell}` in column `{}` has a decimal point; `--decimal ,` reads it as more than a thousand",
                 column.name
@@ -199,7 +201,8 @@ impl<'a> Survey<'a> {
         }
         let is_time = |at: usize| {
             let cells = || self.layout.rows.iter().filter_map(|row| row.get(at));
-            let times = cells().filter(|cell| look(cell, &self.options.missing) == Look::Time);
+            let times =
+                cells().filter(|cell| look(cell, &self.options.missing) == Appearance::Time);
             times.count() * 2 > cells().count()
         };
         let texts = columns.iter().filter(|column| column.kind == Kind::Text);
@@ -216,7 +219,7 @@ impl<'a> Survey<'a> {
         if self.headers > 0 {
             guesses.push(format!("left out: {} that repeat the header", lines(self.headers)));
         }
-        let names = |place: Place| {
+        let names = |place: TimeColumns| {
             let names =
                 place.columns().into_iter().map(|at| format!("`{}`", self.layout.names[at]));
             names.collect::<Vec<_>>().join(" and ")
@@ -229,18 +232,18 @@ impl<'a> Survey<'a> {
         let mut facts = vec![
             ("separator", separator),
             ("header", header),
-            ("time", format!("{}, {}", names(verdict.clock.place), verdict.clock.format.name())),
+            ("time", format!("{}, {}", names(detected.clock.place), detected.clock.format.name())),
         ];
-        if let Some(zone) = verdict.zone {
+        if let Some(zone) = detected.zone {
             facts.push(("zone", zone));
         }
-        let signs = self.tallies.iter().map(Tally::signs);
+        let signs = self.column_stats.iter().map(ColumnStats::signs);
         let decimal = match signs.fold((false, false), |all, one| (all.0 | one.0, all.1 | one.1)) {
             (true, false) => Some('.'),
             (false, true) => Some(','),
             _ => None,
         };
-        let has_comma = |c: &&Column| c.decimal == ',' && self.tallies[c.at].signs().1;
+        let has_comma = |c: &&Column| c.decimal == ',' && self.column_stats[c.at].signs().1;
         let any = || columns.iter().find(|column| column.decimal == ',');
         if let Some(column) = columns.iter().find(has_comma).or_else(any) {
             facts.push(("decimal sign", format!("comma, as in `{}`", column.name)));
@@ -248,7 +251,7 @@ impl<'a> Survey<'a> {
         Ok(Table {
             source,
             dialect: self.layout.dialect,
-            clock: verdict.clock,
+            clock: detected.clock,
             missing: self.options.missing.clone(),
             columns,
             header: if self.layout.header.is_some() {
@@ -259,24 +262,24 @@ impl<'a> Survey<'a> {
             width: self.layout.names.len(),
             named: named(&self.layout.names),
             decimal: self.options.decimal()?.or(decimal),
-            back: verdict.back,
+            back: detected.back,
             count: self.count,
-            span: (verdict.smallest, verdict.largest),
+            span: (detected.smallest, detected.largest),
             facts,
             guesses,
         })
     }
 
-    /// The columns that are no times. A column without name and values is none.
+    /// The value columns. A column without name and values is dropped.
     fn columns(&self, mut behind: Vec<Option<String>>) -> Result<Vec<Column>, CsvError> {
-        let Self { path, layout, options, place, tallies, .. } = self;
+        let Self { path, layout, options, place, column_stats, .. } = self;
         let text: Vec<usize> =
-            options.text.iter().filter_map(|name| place::column(&layout.names, name)).collect();
+            options.text.iter().filter_map(|name| columns::column(&layout.names, name)).collect();
         let mut columns: Vec<Column> = Vec::new();
         let mut taken = HashSet::new();
-        for (at, tally) in tallies.iter().enumerate() {
+        for (at, stats) in column_stats.iter().enumerate() {
             let header = layout.names[at].split_whitespace().collect::<Vec<_>>().join(" ");
-            if place.columns().contains(&at) || header.is_empty() && tally.is_empty() {
+            if place.columns().contains(&at) || header.is_empty() && stats.is_empty() {
                 continue;
             }
             let plain =
@@ -287,9 +290,9 @@ impl<'a> Survey<'a> {
                 name = format!("{plain} {again}");
                 again += 1;
             }
-            let kind = match tally.kind() {
+            let kind = match stats.kind() {
                 _ if text.contains(&at) => Kind::Text,
-                _ if self.lenient && tally.is_flags() => Kind::Flag,
+                _ if self.lenient && stats.is_flags() => Kind::Flag,
                 Ok(kind) => kind,
                 Err(_) if self.lenient => Kind::Number,
                 Err((line, cell)) => return Err(CsvError::at(path, line, no_number(&cell, &name))),
@@ -301,19 +304,19 @@ impl<'a> Survey<'a> {
                 name,
                 unit: unit.or_else(|| unit_in(&header)).or_else(|| behind.clone()),
                 kind,
-                whole: tally.whole().filter(|_| kind == Kind::Number),
+                whole: stats.whole().filter(|_| kind == Kind::Number),
                 at,
                 decimal: '.',
-                is_empty: tally.has_no_value(),
+                is_empty: stats.has_no_value(),
                 behind,
             });
         }
-        let told = options.decimal()?;
+        let given = options.decimal()?;
         let numbers = || columns.iter().filter(|column| column.kind == Kind::Number);
-        let others = numbers().map(|column| tallies[column.at].signs());
+        let others = numbers().map(|column| column_stats[column.at].signs());
         let others = others.fold((false, false), |all, one| (all.0 | one.0, all.1 | one.1));
         for column in columns.iter_mut().filter(|column| column.kind == Kind::Number) {
-            column.decimal = tallies[column.at].decimal(told, others).map_err(|(line, what)| {
+            column.decimal = column_stats[column.at].decimal(given, others).map_err(|(line, what)| {
                 let what = format!(
                     "{what} in column `{}`; say `--decimal ,` or `--decimal .`, or `--text '{}'` if it is no number",
                     column.name, column.name
@@ -330,7 +333,7 @@ fn named(names: &[String]) -> usize {
     names.iter().rposition(|name| !name.is_empty()).map_or(names.len(), |at| at + 1)
 }
 
-/// What to do about a text among numbers.
+/// The error message for a text among numbers.
 pub(crate) fn no_number(cell: &str, column: &str) -> String {
     format!(
         "`{cell}` in column `{column}` is no number; say `--missing '{cell}'` if it stands for no value, or \
