@@ -8,8 +8,7 @@ use crate::descriptor::{Definition, Member, TypeDescriptor, TypeRef};
 /// The assumed length of a key's string without a smaller bound: it is a name.
 const KEY_STRING_BYTES: usize = 256;
 
-/// Bounded members up to this size are counted in full. A larger bound is a limit, not a typical
-/// size.
+/// Bounded members up to this size count in full. A larger bound is a limit, not a typical size.
 const MAX_BOUNDED_BYTES: usize = 4 << 10;
 
 impl TypeDescriptor {

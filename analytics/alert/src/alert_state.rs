@@ -51,8 +51,7 @@ impl Entry {
 }
 
 impl ActiveAlerts {
-    /// Applies all findings of one origin at `now`. Appends to `out` the alerts that start firing
-    /// or are resolved.
+    /// Applies all findings of one origin at `now`. Alerts that fire or resolve go into `out`.
     pub fn step(
         &mut self,
         origin: &Origin,

@@ -16,7 +16,7 @@ use crate::result::{Column, Kind, ResultSet};
 /// Tracks the open anomalies of a topic.
 pub(crate) struct Anomalies {
     reader: Reader<Anomaly>,
-    open: Open,
+    open: OpenAnomalies,
     /// Earlier samples are history: they update the open set, but raise no alert of their own.
     since: i64,
 }
@@ -24,7 +24,7 @@ pub(crate) struct Anomalies {
 impl Anomalies {
     pub fn new(participant: &Participant, topic: &str, qos: &Qos) -> Result<Self, AlertError> {
         let reader = participant.reader(topic, qos)?;
-        Ok(Self { reader, open: Open::default(), since: now_ns() })
+        Ok(Self { reader, open: OpenAnomalies::default(), since: now_ns() })
     }
 
     pub fn topic(&self) -> &str {
@@ -61,9 +61,9 @@ impl Anomalies {
 
 /// Anomalies that have opened and not closed.
 #[derive(Debug, Default)]
-struct Open(BTreeMap<(String, String, Guid, String), Anomaly>);
+struct OpenAnomalies(BTreeMap<(String, String, Guid, String), Anomaly>);
 
-impl Open {
+impl OpenAnomalies {
     /// Applies a sample. If it closes an anomaly, returns the open set just before, with that
     /// anomaly's final values.
     fn apply(&mut self, writer: Guid, anomaly: Anomaly) -> Option<ResultSet> {
@@ -128,13 +128,13 @@ mod tests {
         Anomaly { point, topic: "vibration".into(), start_ns, score, model, ..Anomaly::default() }
     }
 
-    fn points(open: &Open) -> Vec<String> {
+    fn points(open: &OpenAnomalies) -> Vec<String> {
         open.result().rows.iter().map(|row| row[0].as_str().unwrap().to_owned()).collect()
     }
 
     #[test]
     fn an_anomaly_goes_on_until_its_second_sample() {
-        let (mut open, detector) = (Open::default(), Guid::default());
+        let (mut open, detector) = (OpenAnomalies::default(), Guid::default());
         assert!(open.apply(detector, anomaly("p1", 10, 2.0, "pump/pca")).is_none());
         assert!(open.apply(detector, anomaly("p2", 11, 2.0, "pump/pca")).is_none());
         assert_eq!(points(&open), ["p1", "p2"]);

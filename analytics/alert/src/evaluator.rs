@@ -37,7 +37,7 @@ struct State {
     /// The last rows of a topic of anomalies.
     rows: ResultSet,
     /// Why it cannot be evaluated.
-    trouble: Option<String>,
+    error: Option<String>,
     /// An unknown placeholder in its templates has been logged.
     warned: bool,
 }
@@ -85,7 +85,7 @@ impl Evaluator {
     /// Each rule that cannot be evaluated, and why.
     pub fn failures(&self) -> impl Iterator<Item = (&str, &str)> {
         let states = self.rules.rules.iter().zip(&self.states);
-        states.filter_map(|(rule, state)| Some((rule.name.as_str(), state.trouble.as_deref()?)))
+        states.filter_map(|(rule, state)| Some((rule.name.as_str(), state.error.as_deref()?)))
     }
 
     fn step(
@@ -112,7 +112,7 @@ impl Evaluator {
             Ok(found)
         });
         let origin = |failure| Origin { rule: rule.name.clone(), failure };
-        let (trouble, failure) = match found {
+        let (error, failure) = match found {
             Ok(found) => {
                 let timing = Timing { pending_for: ns(rule.pending_for), keep: ns(rule.keep) };
                 self.alert_state.step(&origin(false), timing, found, now, out);
@@ -123,8 +123,8 @@ impl Evaluator {
         };
         let timing = Timing { pending_for: ns(FAILURE_PENDING_PERIOD), keep: 0 };
         self.alert_state.step(&origin(true), timing, failure, now, out);
-        let before = std::mem::replace(&mut self.states[at].trouble, trouble.clone());
-        match (before, trouble) {
+        let before = std::mem::replace(&mut self.states[at].error, error.clone());
+        match (before, error) {
             (before, Some(why)) if before.as_ref() != Some(&why) => {
                 tracing::warn!("the alert {} cannot be evaluated: {why}", rule.name);
             }

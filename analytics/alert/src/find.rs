@@ -33,7 +33,8 @@ pub(crate) fn find(rule: &Rule, result: &ResultSet) -> Result<Vec<Finding>, Stri
     }
     let by = label_columns(rule, result)?;
     let condition = rule.when.as_deref().map(|when| {
-        Condition::new(when, "result", &result.columns).map_err(|error| refused(&error, result))
+        Condition::new(when, "result", &result.columns)
+            .map_err(|error| filter_error(&error, result))
     });
     let condition = condition.transpose()?;
     let mut found = BTreeMap::new();
@@ -70,7 +71,7 @@ fn label_columns(rule: &Rule, result: &ResultSet) -> Result<Vec<usize>, String> 
     named.collect()
 }
 
-fn refused(error: &tidewire_filter::FilterError, result: &ResultSet) -> String {
+fn filter_error(error: &tidewire_filter::FilterError, result: &ResultSet) -> String {
     let what = match error.diagnostic() {
         Some(wrong) => match &wrong.help {
             Some(help) => format!("{}; {help}", wrong.message),

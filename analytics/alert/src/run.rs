@@ -46,8 +46,7 @@ impl Options {
     }
 }
 
-/// Evaluates the rules until `stop` is set. Calls `notify` when an alert fires and when it is
-/// resolved.
+/// Evaluates the rules until `stop` is set. Calls `notify` when an alert fires or resolves.
 ///
 /// # Errors
 /// When rules lack a recording or the bus, when the bus refuses an endpoint, or when the state file

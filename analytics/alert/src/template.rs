@@ -78,8 +78,7 @@ impl Template {
         })
     }
 
-    /// Renders the template. Values are not expanded again; a placeholder without a value stays as
-    /// written.
+    /// Renders the template. Values are not expanded again; unknown placeholders stay.
     pub fn fill(&self, value: impl Fn(&str) -> Option<Value>) -> String {
         let part = |part: &Part| match part {
             Part::Literal(words) => words.clone(),

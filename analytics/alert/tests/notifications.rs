@@ -1,5 +1,4 @@
-//! Running rules: on a recording that is being written, on detectors' anomalies, and with
-//! receivers.
+//! Running rules: on a recording that is being written, on anomalies, and with receivers.
 
 use std::cell::Cell;
 use std::io::{BufRead, BufReader, Read, Write};

@@ -106,8 +106,7 @@ impl Engine {
         Ok(Self { lanes, fresh: Vec::new(), watched: 0, points, stats })
     }
 
-    /// Reloads models whose files have changed. If a new model does not fit, the old one stays in
-    /// use.
+    /// Reloads models whose files have changed. If a new model does not fit, the old one stays.
     pub fn refresh(&mut self) {
         for lane in &mut self.lanes {
             let changed = stamp(&lane.file);
@@ -138,8 +137,7 @@ impl Engine {
         &self.fresh
     }
 
-    /// The most anomalous subsequence of an open or just closed event, and its nearest earlier
-    /// neighbour.
+    /// The most anomalous subsequence of an open or just closed event, and its nearest neighbour.
     pub fn near(&self, anomaly: &Anomaly) -> Option<Near> {
         let fresh = self.fresh.iter().filter(|topic| topic.topic() == anomaly.topic);
         let lanes = self.lanes.iter().filter(|lane| *lane.topic == *anomaly.topic);

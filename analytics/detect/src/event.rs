@@ -69,7 +69,7 @@ pub struct Events {
 #[derive(Debug, Default)]
 struct Point {
     series: HashMap<Arc<str>, Series>,
-    open: Option<Open>,
+    open: Option<OpenEvent>,
 }
 
 #[derive(Debug, Default)]
@@ -84,7 +84,7 @@ struct Series {
 }
 
 #[derive(Debug)]
-struct Open {
+struct OpenEvent {
     topic: Arc<str>,
     start: i64,
     end: i64,
@@ -147,7 +147,7 @@ impl Events {
             let fields = self.names(key, score);
             self.note(key, (since, end), score, fields, now, out);
         }
-        self.settle(&key.point, end, now, out);
+        self.close_if_calm(&key.point, end, now, out);
     }
 
     /// Takes the score of a silence since `start` that lasts at `end` (event time).
@@ -189,7 +189,7 @@ impl Events {
         let open: Vec<Arc<str>> =
             self.points.iter().filter(|(_, p)| p.open.is_some()).map(|(k, _)| k.clone()).collect();
         for point in open {
-            self.settle(&point, time, now, out);
+            self.close_if_calm(&point, time, now, out);
         }
     }
 
@@ -223,7 +223,7 @@ impl Events {
         out: &mut Vec<Detection>,
     ) {
         let Some(point) = self.points.get_mut(&key.point) else { return };
-        let open = point.open.get_or_insert_with(|| Open {
+        let open = point.open.get_or_insert_with(|| OpenEvent {
             topic: key.topic.clone(),
             start,
             end,
@@ -247,17 +247,17 @@ impl Events {
         }
     }
 
-    fn settle(&mut self, name: &Arc<str>, time: i64, now: i64, out: &mut Vec<Detection>) {
+    fn close_if_calm(&mut self, name: &Arc<str>, time: i64, now: i64, out: &mut Vec<Detection>) {
         let Some(point) = self.points.get_mut(name) else { return };
         let anomalous = point.series.values().any(|s| s.anomalous);
         let cool_down = self.options.cool_down_ms * 1_000_000;
-        let over = |o: &mut Open| !anomalous && time.saturating_sub(o.end) >= cool_down;
+        let over = |o: &mut OpenEvent| !anomalous && time.saturating_sub(o.end) >= cool_down;
         if let Some(open) = point.open.take_if(over) {
             out.extend(self.close(name, open, now));
         }
     }
 
-    fn close(&self, point: &str, open: Open, now: i64) -> Option<Detection> {
+    fn close(&self, point: &str, open: OpenEvent, now: i64) -> Option<Detection> {
         // An event too short to be reported as opened is not reported as closed either.
         open.reported.then(|| Detection {
             phase: Phase::Closed,
@@ -280,7 +280,7 @@ impl Events {
     }
 }
 
-fn anomaly(model: &str, point: &str, open: &Open) -> Anomaly {
+fn anomaly(model: &str, point: &str, open: &OpenEvent) -> Anomaly {
     let mut fields: Vec<(&String, &f64)> = open.fields.iter().collect();
     fields.sort_by(|a, b| b.1.total_cmp(a.1));
     Anomaly {

@@ -21,7 +21,7 @@ use crate::recording::Recording;
 use crate::{DetectError, DetectStats};
 
 /// How often the stop flag is checked and new topics are looked for.
-const TICK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Samples taken from one reader before the next reader is served.
 const MAX_SAMPLES_PER_TURN: usize = 1024;
@@ -214,8 +214,7 @@ impl Series {
     }
 }
 
-/// Forecasts live topics until `stop` is set: publishes [`Forecast`] samples, and passes them to
-/// the callback.
+/// Forecasts live topics until `stop` is set. Each [`Forecast`] goes to the callback and the bus.
 ///
 /// # Errors
 /// A topic that was named cannot be read, or the bus refuses an endpoint.
@@ -233,7 +232,7 @@ pub fn forecast(
     let mut samples = Vec::with_capacity(MAX_SAMPLES_PER_TURN);
     let (mut last_discovery, mut watched): (Option<Instant>, usize) = (None, 0);
     while !stop.load(Relaxed) {
-        if last_discovery.is_none_or(|at| at.elapsed() >= TICK) {
+        if last_discovery.is_none_or(|at| at.elapsed() >= POLL_INTERVAL) {
             last_discovery = Some(Instant::now());
             topics.extend(
                 search.poll(participant, |topic, ty| TopicForecaster::new(topic, &ty, options))?,
@@ -258,7 +257,7 @@ pub fn forecast(
             }
         }
         if taken == 0 {
-            participant.wait_since(epoch, TICK);
+            participant.wait_since(epoch, POLL_INTERVAL);
         }
     }
     Ok(())

@@ -17,7 +17,7 @@ use crate::online::{Near, OnlineDetector};
 use crate::{DetectError, DetectOptions, DetectStats};
 
 /// How often staleness and the stop flag are checked.
-const TICK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Ticks between two checks for changed model files.
 const RELOAD_TICKS: u64 = 10;
@@ -80,7 +80,7 @@ pub fn run_explained(
     let mut fresh: Vec<RawReader> = Vec::new();
     let mut samples: Vec<Sample> = Vec::with_capacity(MAX_SAMPLES_PER_TURN);
     let mut out: Vec<Detection> = Vec::new();
-    let (mut next_tick, mut ticks) = (Instant::now() + TICK, 0u64);
+    let (mut next_tick, mut ticks) = (Instant::now() + POLL_INTERVAL, 0u64);
     let stopwatch = Stopwatch::new(Stage::Work, "");
     while !stop.load(Relaxed) {
         let (epoch, begun) = (participant.epoch(), now_ns());
@@ -104,7 +104,7 @@ pub fn run_explained(
             stopwatch.note(now_ns() - begun, taken as u64);
         }
         if Instant::now() >= next_tick {
-            next_tick = Instant::now() + TICK;
+            next_tick = Instant::now() + POLL_INTERVAL;
             let all = readers.iter().chain(&fresh);
             let matched: Vec<bool> = all.map(|r| r.matched_writers() > 0).collect();
             engine.tick(now_ns(), &|lane| matched[lane], &mut out)?;
@@ -123,7 +123,7 @@ pub fn run_explained(
         out.iter().for_each(|found| on_detection(found, engine.near(&found.anomaly).as_ref()));
         publish(&writer, &mut out, stats);
         if taken == 0 {
-            let wait = next_tick.saturating_duration_since(Instant::now()).min(TICK);
+            let wait = next_tick.saturating_duration_since(Instant::now()).min(POLL_INTERVAL);
             participant.wait_since(epoch, wait);
         }
     }

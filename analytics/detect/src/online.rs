@@ -13,8 +13,7 @@ use tidewire_types::line::Row;
 use crate::event::{Detection, Phase};
 use crate::{DetectError, DetectOptions, DetectStats};
 
-/// Events per series whose nearest neighbour is kept. A burst may hold many before the first is
-/// reported.
+/// Events per series whose nearest neighbour is kept: a burst may hold many unreported ones.
 const MAX_RECENT_EVENTS: usize = 64;
 
 /// Less history is kept than for a file, since the cost per sample grows with it.

@@ -30,8 +30,7 @@ impl<'a> Recording<'a> {
         Ok(Self { reader, damage: Damage::default(), types, sources })
     }
 
-    /// Finds a topic or table by name. If both exist, the topic wins unless the type is that of
-    /// rows.
+    /// Finds a topic or table by name. A topic wins, unless the type is that of rows.
     pub fn find(&self, name: &str, type_name: Option<&str>) -> Result<&Source, DetectError> {
         let rows_first = type_name == Some(Row::TYPE_NAME);
         let mut found = self.sources.iter().filter(|source| is_called(source, name));
@@ -159,8 +158,7 @@ impl<'a> Recording<'a> {
     }
 }
 
-/// A table of the default database may be qualified with it, as in SQL, if a topic has the same
-/// name.
+/// A table of the default database may be qualified, as in SQL, if a topic has the same name.
 fn is_called(source: &Source, name: &str) -> bool {
     let short = name.strip_prefix(DATABASE).and_then(|rest| rest.strip_prefix('.'));
     let is_table = matches!(source, Source::Table(table) if table.database == DATABASE);

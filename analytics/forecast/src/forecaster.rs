@@ -129,8 +129,7 @@ pub struct Forecaster {
     open: VecDeque<PendingBacktest>,
     /// For each finished backtest: its position, and the errors by method and step.
     errors: VecDeque<(usize, [Vec<f64>; 4])>,
-    /// For each finished backtest: its position, and the predicted and the actual move over the
-    /// horizon.
+    /// For each finished backtest: its position, and the predicted and the actual move.
     moves: VecDeque<(usize, f64, f64)>,
     /// The mean error of each method.
     costs: [f64; 4],
@@ -186,8 +185,7 @@ impl Forecaster {
         (self.other, self.tried, self.costs[3]) = (Some(other), 0, 0.0);
     }
 
-    /// Takes the next value. A missing one (NaN) repeats the one before, and is left out of
-    /// backtests.
+    /// Takes the next value. A missing one (NaN) repeats the last, and is left out of backtests.
     pub fn push(&mut self, value: f64) {
         self.missing = if value.is_finite() { 0 } else { self.missing + 1 };
         self.present.push(value.is_finite());
@@ -231,8 +229,7 @@ impl Forecaster {
         Forecast { values, widths: self.widths(best), method: METHODS[best], beside_last }
     }
 
-    /// The forecast at the end of the horizon, and its interval if known. Cheaper than the whole
-    /// forecast.
+    /// The last step of the forecast, and its interval if known. Cheaper than the whole forecast.
     pub fn farthest(&self) -> (f64, Option<f64>) {
         let (best, steps) = (self.best(), self.options.steps);
         let last = self.past.last().copied().unwrap_or(0.0);

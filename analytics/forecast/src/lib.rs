@@ -1,7 +1,6 @@
 //! Time-series forecasts with prediction intervals.
 //!
-//! [`Forecaster`] continuously backtests several methods, and uses the one with the lowest recent
-//! error.
+//! [`Forecaster`] backtests several methods, and uses the one with the lowest recent error.
 
 mod deprecated;
 mod forecaster;

@@ -12,8 +12,7 @@ pub struct Ridge {
 }
 
 impl Ridge {
-    /// Fits to all sliding windows of `values`. `None` if there are too few, or they are
-    /// degenerate.
+    /// Fits to all sliding windows of `values`. `None` if they are too few or degenerate.
     pub fn learn(values: &[f64], inputs: usize, steps: usize) -> Option<Self> {
         let sums = NormalEquations::of(values, inputs, steps).filter(|sums| sums.rows >= inputs)?;
         let trace: f64 = (0..inputs).map(|at| sums.square[at * inputs + at]).sum();

@@ -55,8 +55,7 @@ const PRIOR_WINDOWS: f64 = 12.0;
 /// The baseline follows a calm series no faster than over this many windows,
 const MIN_BASELINE_WINDOWS: usize = 200;
 
-/// and no further than this many limits from its trained position: it follows slow seasons, but not
-/// wear.
+/// and at most this many limits from its trained position: it follows seasons, but not wear.
 const MAX_BASELINE_SHIFT: f64 = 2.0;
 
 /// Below this share of its limit a series is calm.
@@ -240,8 +239,7 @@ impl Chart {
         Base(base.collect())
     }
 
-    /// Takes the statistics of a series' next window, and scores the fields together and
-    /// separately.
+    /// Scores the statistics of a series' next window: all fields together, and each alone.
     pub fn update(&self, base: &Base, window: &[f64], track: &mut Track) -> Reading {
         self.smooth(base, window, track);
         let per_field = self.watches.len();

@@ -157,8 +157,7 @@ impl Field {
         let oldest = |window: usize| past.get(window - 1).copied().unwrap_or_default();
         let (short, long) =
             ((full(SHORT_WINDOW), oldest(SHORT_WINDOW)), (full(LONG_WINDOW), oldest(LONG_WINDOW)));
-        // The previous row's neighbours are usually still the nearest, which prunes almost all
-        // other lags.
+        // The previous row's neighbours are usually still the nearest, which prunes most lags.
         let mut alike = self.short_nearest;
         alike.offer(&self.short[..(SHORT_WINDOW - 1).min(short.0)], 0);
         let next = |of: &Nearest, sums: &[f64], window: usize, (full, oldest): (usize, f64)| {
@@ -179,10 +178,10 @@ impl Field {
         let mut single = Nearest::within(
             alike.places().map(|places| places.map(|at| (past[at] - value).powi(2))),
         );
-        let mut squares = [0.0; BLOCK];
+        let mut squares = [0.0; BLOCK_LAGS];
         // Do all work on a block of lags while it is in the cache.
-        for start in (0..known).step_by(BLOCK) {
-            let block = start..known.min(start + BLOCK);
+        for start in (0..known).step_by(BLOCK_LAGS) {
+            let block = start..known.min(start + BLOCK_LAGS);
             let squares = &mut squares[..block.len()];
             for (square, old) in squares.iter_mut().zip(&past[block.clone()]) {
                 *square = (old - value) * (old - value);
@@ -269,7 +268,7 @@ fn middle(mut values: [f64; NEIGHBOURS], far: f64) -> f64 {
 }
 
 /// Lags that are processed together.
-const BLOCK: usize = 128;
+const BLOCK_LAGS: usize = 128;
 
 /// Slides the window sums of a block of lags: adds the newest squares and subtracts those that
 /// leave. `full` gives the lag below which the window is full, and the value that leaves.

@@ -28,8 +28,7 @@ impl Silence {
         self.last = None;
     }
 
-    /// Takes the time of a row. If it ends a silence, returns the previous row's time and the
-    /// score.
+    /// Takes the time of a row. If it ends a silence, returns that one's start and score.
     pub fn push(&mut self, time: i64) -> Option<(i64, f64)> {
         let last = self.last.replace(time)?;
         let pause = time.saturating_sub(last).max(0);

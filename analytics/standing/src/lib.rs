@@ -1,5 +1,4 @@
-//! Continuous SQL queries: emits the windows of a recording that is being written, as they become
-//! complete.
+//! Continuous SQL queries: emits the windows of a growing recording as they become complete.
 //!
 //! [`run`] queries the recording periodically for the new windows. A late row changes the result of
 //! its window, which is then emitted again. The final rows equal those of the same statement over

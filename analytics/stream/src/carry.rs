@@ -20,8 +20,7 @@ pub struct Carry {
 }
 
 impl Carry {
-    /// Fills in the missing fields of the next rows, which are in time order. Rows of one time are
-    /// merged.
+    /// Fills in the missing fields of the next rows, given in time order. Equal times are merged.
     ///
     /// Returns how many were left out because a field had no value yet, or an infinite one.
     pub fn fill(&mut self, rows: &mut Vec<Row>) -> u64 {

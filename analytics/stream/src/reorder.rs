@@ -74,8 +74,7 @@ impl Reorder {
         Ok(())
     }
 
-    /// Advances event time to `seen` without a row of this series: an idle series must not hold
-    /// back its rows.
+    /// Advances event time to `seen` without a row: an idle series must not hold back its rows.
     pub fn advance(&mut self, seen: i64, out: &mut Vec<Row>) {
         self.watermark = self.watermark.max(seen.saturating_sub(self.lateness));
         while self.heap.peek().is_some_and(|r| r.0.0.time <= self.watermark) {

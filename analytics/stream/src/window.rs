@@ -81,8 +81,7 @@ pub struct Window {
     pub fields: usize,
     /// `length x fields` values, row by row.
     pub values: Vec<f64>,
-    /// For each field: rows since its value last changed, counted before thinning and across
-    /// windows.
+    /// For each field: rows since its value changed, before downsampling and across windows.
     pub unchanged: Vec<u32>,
 }
 

@@ -13,8 +13,7 @@ use crate::{Options, Table};
 
 const SAMPLED_ROWS: usize = 100;
 
-/// Infers the table from its first rows, if it is that simple and no later row can change the time
-/// format.
+/// Infers a simple table from its first rows, unless a later row could change the time format.
 pub(crate) fn read(path: &Path, text: &[u8], options: &Options) -> Option<Table> {
     let (layout, rows) = find(text, options)?;
     let mut inference = Inference::new(path, &layout, options, true).ok()?;

@@ -6,7 +6,8 @@ use crate::cell::{Appearance, look};
 use crate::source::{Dialect, Records};
 use crate::{CsvError, Options};
 
-const SEPARATORS: [u8; 4] = [b';', b',', b'\t', b'|'];
+/// The candidates if no delimiter is given.
+pub(crate) const SEPARATORS: [u8; 4] = [b';', b',', b'\t', b'|'];
 
 /// The layout, detected from the beginning of a file.
 #[derive(Debug)]

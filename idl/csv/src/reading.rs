@@ -39,8 +39,7 @@ pub struct RowError {
     pub cell: usize,
     /// What is wrong with it, and what to do.
     pub what: String,
-    /// Whether the line could be a footer, such as `end of file`: it is an error only if rows
-    /// follow.
+    /// Whether the line could be a footer, such as `end of file`: an error only if rows follow.
     pub is_below: bool,
 }
 
@@ -72,8 +71,7 @@ impl Reading {
         Ok(Self { table, time_parser: TimeParser::default() })
     }
 
-    /// Infers the format from all rows of a file. Invalid rows are ignored here; [`Self::row`]
-    /// reports them.
+    /// Infers the format from all valid rows of a file; [`Self::row`] reports the invalid ones.
     ///
     /// # Errors
     /// [`CsvError`] names the line, the value and the option that resolves it.
@@ -82,8 +80,7 @@ impl Reading {
         Ok(Self { table, time_parser: TimeParser::default() })
     }
 
-    /// Infers the time format from rows that do not come from a text file. `path` is for messages
-    /// only.
+    /// Infers the time format from rows that are not from a text file. `path` is for messages.
     ///
     /// # Errors
     /// As [`Self::open`].

@@ -3,11 +3,9 @@
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 
+use crate::layout::SEPARATORS;
 use crate::source::{Dialect, Source};
 use crate::{CsvError, Options, number};
-
-/// The candidates if no delimiter is given.
-const SEPARATORS: [u8; 4] = [b';', b',', b'\t', b'|'];
 
 /// A small table: a header, and rows of cells as they are written.
 ///

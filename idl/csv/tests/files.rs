@@ -1,5 +1,4 @@
-//! Files as people, loggers and spreadsheets save them: read correctly, or refused with the line
-//! and the option.
+//! Files of people, loggers and spreadsheets: read correctly, or refused with line and option.
 
 use tidewire_csv::{Cell, Kind, Options, Reading, Table};
 
@@ -366,8 +365,7 @@ fn ambiguities_are_reported() {
     assert!(guesses(two).contains("`--time 'measured_at'`"), "{}", guesses(two));
 }
 
-/// Streamed rows, with the format inferred from the table's beginning, equal those of the whole
-/// file.
+/// Streamed rows, whose format is inferred from the beginning, equal those of the whole file.
 #[test]
 fn rows_that_come_one_by_one_are_the_same() {
     for text in [

@@ -13,8 +13,7 @@ pub struct LineError {
     pub what: String,
 }
 
-/// Makes a client's text safe for a terminal: at most 1,000 bytes, with control characters escaped
-/// as in Rust.
+/// Makes a client's text safe for a terminal: at most 1,000 bytes, control characters escaped.
 ///
 /// ```
 /// assert_eq!(tidewire_line::shown("a\x1b[2Jb\n"), r"a\u{1b}[2Jb\n");

@@ -1,5 +1,4 @@
-//! InfluxDB line protocol: splitting a text into lines ([`lines`], [`Search`]), and parsing a line
-//! ([`parse`]).
+//! InfluxDB line protocol: splitting into lines ([`lines`], [`Search`]), and parsing ([`parse`]).
 //!
 //! ```
 //! use tidewire_line::{FieldValue, lines, parse};

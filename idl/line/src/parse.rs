@@ -119,8 +119,7 @@ impl<'a> Cursor<'a> {
         Ok(())
     }
 
-    /// Reads up to, not including, an unescaped byte of `stop`. A backslash escapes the bytes of
-    /// `escaped`.
+    /// Reads until an unescaped byte of `stop`. A backslash escapes the bytes of `escaped`.
     fn name(&mut self, stop: &[u8], escaped: &[u8], what: &str) -> Result<Cow<'a, str>, LineError> {
         let (start, bytes) = (self.at, self.line.as_bytes());
         let mut plain = true;

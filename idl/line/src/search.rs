@@ -73,8 +73,7 @@ enum State {
 }
 
 impl Search {
-    /// The offset of the line feed that ends the first line of `bytes`; `None` if it has not
-    /// arrived yet.
+    /// The offset of the line feed that ends the first line; `None` if it has not arrived yet.
     fn end(&mut self, bytes: &[u8]) -> Option<usize> {
         while let Some(&byte) = bytes.get(self.at) {
             if byte == b'\\' && self.state != State::Comment {
@@ -133,8 +132,7 @@ impl Search {
         self.end_of_open().is_some()
     }
 
-    /// Where the line ends at the end of input or at the size limit: an unclosed string does not
-    /// count as one.
+    /// Where the line ends at the end of input or the size limit: an unclosed string is ignored.
     fn end_of_open(&self) -> Option<usize> {
         self.inside.filter(|_| self.state == State::String)
     }

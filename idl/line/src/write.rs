@@ -4,8 +4,7 @@ use std::fmt;
 
 use crate::{FieldValue, Line};
 
-/// Writes a name or tag, and escapes its delimiters. It cannot hold a line feed, which becomes a
-/// space.
+/// Writes a name or tag, and escapes its delimiters. A line feed becomes a space.
 fn name(f: &mut fmt::Formatter<'_>, text: &str, ends: &[char]) -> fmt::Result {
     text.chars().try_for_each(|c| {
         let c = if c == '\n' { ' ' } else { c };

@@ -23,8 +23,7 @@ pub enum Endian {
     Big,
 }
 
-/// How a payload is (to be) encoded. The default is what every DDS vendor reads: XCDR1, little
-/// endian.
+/// How a payload is encoded. The default is what every DDS vendor reads: XCDR1, little endian.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 pub struct Encoding {
     pub representation: Representation,

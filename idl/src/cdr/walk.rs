@@ -7,8 +7,7 @@ use super::error::{CdrError, Within};
 use super::read::{Delimited, Reader};
 use crate::descriptor::{Extensibility, Primitive};
 
-/// Gets a member's index, its plan, what of it is on the wire, and the cursor; returns whether to
-/// continue.
+/// Gets a member's index, plan and content on the wire, and the cursor; `false` stops the walk.
 pub(crate) type Visit<'v, 'a> =
     dyn FnMut(usize, &MemberPlan, Content, &mut Reader<'a>) -> Result<bool, CdrError> + 'v;
 

@@ -1,5 +1,4 @@
-//! The types that Tidewire ships: sensors, market data, events, benchmark blocks, and replay
-//! control.
+//! The shipped types: sensors, market data, events, benchmark blocks, and replay control.
 //!
 //! This crate holds seven IDL files and the code generated from them, and the common messages of
 //! ROS 2 (`ros2/*.idl`), which are known at run time only. Start with the `*.idl` files beside

@@ -17,8 +17,7 @@ const MAX_NODES: usize = 100_000;
 /// What a text holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Content {
-    /// A file of settings, with the remedy if it is empty. Typographic quotes and spaces are errors
-    /// in it.
+    /// Settings, with the remedy for an empty file. Typographic quotes and spaces are errors.
     Settings(&'static str),
     /// A value, in which typographic characters may be intended.
     Value,
@@ -242,8 +241,7 @@ impl Reader<'_> {
         (is_verbatim && !text.contains('\n')).then(|| span.part(quote, text.chars().count()))
     }
 
-    /// The text from a position on. Positions mostly ascend, so that each part of a long line is
-    /// scanned once.
+    /// The text from a position on. Positions mostly ascend, so a long line is scanned once.
     fn from(&mut self, line: usize, column: usize) -> &str {
         if (line, column) < (self.at.line, self.at.column) {
             self.at = Position::default();

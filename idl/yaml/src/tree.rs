@@ -57,8 +57,7 @@ impl Node {
         self.follow(line, column, width).unwrap_or_else(|| self.span.clone())
     }
 
-    /// Maps a position in the value to the file by counting non-blank characters, which YAML does
-    /// not change.
+    /// Maps a position in the value to the file by counting non-blanks, which YAML preserves.
     fn follow(&self, line: usize, column: usize, width: usize) -> Option<Span> {
         let Value::Scalar(Scalar { text, .. }) = &self.value else { return None };
         let start: usize = text.split_inclusive('\n').take(line - 1).map(str::len).sum();

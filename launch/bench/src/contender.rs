@@ -101,8 +101,7 @@ impl Measure {
         }
     }
 
-    /// The far side's part. Returns samples per second for a throughput; otherwise the result is
-    /// unused.
+    /// The far side's part. Returns samples per second, which only a throughput uses.
     ///
     /// # Errors
     /// Nothing arrives for 10 s. At a paced rate, a lost sample makes the result 0 instead.

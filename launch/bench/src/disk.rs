@@ -3,8 +3,7 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// A file: its path, its length and its allocated bytes. Those are fewer for a sparse file, such as
-/// LMDB's.
+/// A file's path, length and allocated bytes, which are fewer for a sparse file such as LMDB's.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct File {
     pub path: PathBuf,

@@ -10,8 +10,7 @@ pub enum Side {
     Far,
 }
 
-/// Until it is dropped, the calling thread and the threads and processes it starts are pinned to
-/// their half.
+/// Pins the calling thread, and the threads and processes it starts, until it is dropped.
 pub struct Pinned(Option<CpuSet>);
 
 impl Side {

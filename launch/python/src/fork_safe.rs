@@ -22,8 +22,7 @@ pub fn forked() {
     FORKS.fetch_add(1, Ordering::Relaxed);
 }
 
-/// A value that can be closed while other threads use it, and that a forked child neither uses nor
-/// drops.
+/// A value that can be closed while threads use it. A forked child neither uses nor drops it.
 pub struct ForkSafe<T> {
     what: &'static str,
     forks: u32,
@@ -51,8 +50,7 @@ impl<T> ForkSafe<T> {
         open.ok_or_else(|| Closed::new_err(format!("this {what} is closed: make another one")))
     }
 
-    /// Closes the handle. The value is dropped once the result is dropped and its current users are
-    /// done.
+    /// Closes the handle. The value lives until the result is dropped and its users are done.
     pub fn close(&self) -> Option<Arc<T>> {
         self.is_ours().then(|| self.it.lock().take()).flatten()
     }

@@ -11,8 +11,7 @@ use pyo3::prelude::*;
 
 pub const SIGNAL_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Repeats an attempt, passing it a time limit, until it returns a value or `timeout` seconds have
-/// passed.
+/// Repeats a time-limited attempt until it returns a value or `timeout` seconds have passed.
 pub fn until<T: Send>(
     py: Python<'_>,
     timeout: Option<f64>,

@@ -21,9 +21,9 @@ class Types:
     `tidewire.load` and `tidewire.parse` make it. Going through it gives the names.
     """
 
-    def __init__(self, catalog: Json, within: tuple[str, ...] = ()) -> None:
-        self._catalog, self._within = catalog, within
-        paths = ((tuple(_schema.path(name)), name) for name in catalog["types"])
+    def __init__(self, told: Json, within: tuple[str, ...] = ()) -> None:
+        self._catalog, self._within = told, within
+        paths = ((tuple(_schema.path(name)), name) for name in told["types"])
         self._names = {path[len(within) :]: name for path, name in paths if path[: len(within)] == within}
         self._parts = sorted({path[0] for path in self._names if path})
 

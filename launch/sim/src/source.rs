@@ -31,8 +31,7 @@ const MAX_BLOCKING_TIME: tidewire_qos::Duration = tidewire_qos::Duration::from_m
 /// How long other readers get to match once all awaited ones are discovered.
 const MATCH_GRACE: Duration = Duration::from_secs(1);
 
-/// How a source's topics map to the bus: names, QoS, and the readers to wait for before the first
-/// sample.
+/// How a source's topics map to the bus: names, QoS, and the readers to await before writing.
 #[derive(Clone, Debug, Default)]
 pub struct Wiring {
     /// Topic name in code → topic name on the bus.

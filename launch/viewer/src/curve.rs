@@ -49,9 +49,9 @@ impl Curve {
         });
     }
 
-    fn settle(&mut self) {
+    fn close_interval(&mut self) {
         let Self { downsampler, times, values, .. } = self;
-        downsampler.settle(|time, value| {
+        downsampler.close_interval(|time, value| {
             times.push(time);
             values.push(value);
         });
@@ -64,7 +64,7 @@ impl Curve {
     /// Rerun refused them.
     pub fn send(&mut self, stream: &RecordingStream, at_once: bool) -> Result<(), ViewError> {
         if !std::mem::take(&mut self.moves) || at_once {
-            self.settle();
+            self.close_interval();
         }
         if self.times.is_empty() {
             return Ok(());
@@ -122,7 +122,7 @@ impl Downsampler {
             }
             return;
         }
-        self.settle(&mut out);
+        self.close_interval(&mut out);
         self.until = time.saturating_add(self.interval);
         self.low = (time, value);
         self.high = (time, value);
@@ -130,7 +130,7 @@ impl Downsampler {
     }
 
     /// Closes the interval without a later point, and hands out its points.
-    pub fn settle(&mut self, mut out: impl FnMut(i64, f64)) {
+    pub fn close_interval(&mut self, mut out: impl FnMut(i64, f64)) {
         if !std::mem::take(&mut self.any) {
             return;
         }

@@ -20,8 +20,7 @@ use crate::{ViewError, sink};
 const FLUSH_SAMPLES: usize = 100_000;
 const FLUSH_BYTES: usize = 32 << 20;
 
-/// If points are limited, samples of at least this size are downsampled to this many bytes per
-/// topic.
+/// If points are limited, samples from this size on are downsampled to this many bytes per topic.
 const LARGE_BYTES: usize = 16 << 10;
 const MAX_TOPIC_BYTES: f64 = 64e6;
 

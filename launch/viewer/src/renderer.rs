@@ -1,5 +1,4 @@
-//! How the samples of a topic are shown: as curves, as parts of a robot, or, for events, as lines
-//! of text.
+//! Renders the samples of a topic: as curves, as parts of a robot, or events as lines of text.
 
 use rerun::{RecordingStream, Scalars, TextLog, TextLogLevel};
 use tidewire_idl::{Sample, TypeHandle, TypeSupport};

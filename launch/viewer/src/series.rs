@@ -12,8 +12,7 @@ use crate::curve::Curve;
 use crate::plots::plots;
 use crate::scene::{Scene, field_path, topic_path};
 
-/// How long values are observed before a point's plots are laid out, since the layout depends on
-/// their magnitude.
+/// How long values are observed before a point's plots are laid out by their magnitude.
 const LAYOUT_DELAY: Duration = Duration::from_secs(1);
 
 /// All curves of one topic at one site: a set per point and instance.

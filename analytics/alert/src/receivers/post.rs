@@ -19,7 +19,7 @@ pub(super) struct Post {
     url: String,
     headers: Vec<(HeaderName, HeaderValue)>,
     /// The receiver's name in messages.
-    pub place: String,
+    pub receiver: String,
 }
 
 pub(super) enum Reply {
@@ -48,7 +48,7 @@ impl Post {
             false => url.trim_end_matches('/').to_owned() + path,
         };
         let headers = endpoint.headers.clone();
-        Self { agent: config.build().into(), url, headers, place: endpoint.place() }
+        Self { agent: config.build().into(), url, headers, receiver: endpoint.origin() }
     }
 
     pub fn send(&self, body: &[u8]) -> Reply {

@@ -1,5 +1,4 @@
-//! A thread that sends the notifications of an outbox to one receiver, and retries with exponential
-//! backoff.
+//! A thread that sends an outbox to one receiver, and retries with exponential backoff.
 
 use std::sync::Arc;
 use std::thread;
@@ -42,7 +41,7 @@ pub(super) trait Outbox: Send + 'static {
 pub(super) struct Sender<O>(Arc<Shared<O>>);
 
 struct Shared<O> {
-    place: String,
+    receiver: String,
     state: Mutex<State<O>>,
     wakeup: Condvar,
 }
@@ -58,7 +57,7 @@ impl<O: Outbox> Sender<O> {
     pub fn start(outbox: O, post: Post, pauses: Pauses) -> Result<Self, AlertError> {
         let state = State { outbox, stopping: false, ended: false, trouble: None };
         let shared =
-            Shared { place: post.place.clone(), state: state.into(), wakeup: Condvar::new() };
+            Shared { receiver: post.receiver.clone(), state: state.into(), wakeup: Condvar::new() };
         let shared = Arc::new(shared);
         let work = shared.clone();
         let send_loop = move || {
@@ -87,7 +86,7 @@ impl<O: Outbox> Sender<O> {
         let state = self.0.state.lock();
         let (waiting, dropped) = state.outbox.counts();
         ReceiverStatus {
-            to: self.0.place.clone(),
+            to: self.0.receiver.clone(),
             waiting,
             dropped,
             trouble: state.trouble.clone(),
@@ -148,7 +147,7 @@ impl<O: Outbox> Shared<O> {
 
     /// Logs once when a receiver starts failing, and once when it recovers.
     fn log_health(&self, state: &mut State<O>, trouble: Option<String>) {
-        let (to, (waiting, dropped)) = (&self.place, state.outbox.counts());
+        let (to, (waiting, dropped)) = (&self.receiver, state.outbox.counts());
         match (&state.trouble, &trouble) {
             (None, Some(why)) => {
                 tracing::warn!(waiting, dropped, "{to} takes no alerts: {why}")

@@ -7,8 +7,7 @@ use tidewire_yaml::{Node, Problems, Span, suggest};
 use crate::anomalies;
 use crate::condition::Condition;
 
-/// Checks a filter expression: its syntax, its column names where known, and for anomalies its
-/// types.
+/// Checks a filter expression: its syntax, known column names, and for anomalies its types.
 pub(super) fn condition(
     node: &Node,
     text: &str,
@@ -25,10 +24,10 @@ pub(super) fn condition(
     let Err(error) = checked else { return };
     let usual = "write a condition such as `celsius > 90 AND point LIKE 'pump%'`";
     match error.diagnostic() {
-        Some(wrong) => {
-            let span = node.place(wrong.line, wrong.column, wrong.length);
-            let remedy = wrong.help.clone().unwrap_or_else(|| usual.to_owned());
-            problems.add(&span, wrong.message.clone(), remedy);
+        Some(report) => {
+            let span = node.place(report.line, report.column, report.length);
+            let remedy = report.help.clone().unwrap_or_else(|| usual.to_owned());
+            problems.add(&span, report.message.clone(), remedy);
         }
         None if matches!(error, FilterError::Parameters { .. }) => {
             problems.add(&node.span, "`when` takes no parameters such as `%0`", usual);
@@ -43,7 +42,7 @@ pub(super) fn sql(node: &Node, text: &str, problems: &mut Problems) -> Option<Ve
         Ok(columns) => columns,
         Err(error) => {
             let remedy = "`tidewire query -d DIR 'SELECT …'` tries a statement";
-            wrong(node, text, &error, remedy, problems);
+            report(node, text, &error, remedy, problems);
             None
         }
     }
@@ -63,11 +62,11 @@ pub(super) fn column(span: &Span, name: &str, known: Option<&[String]>, problems
 pub(super) fn influxql(node: &Node, text: &str, problems: &mut Problems) {
     if let Err(error) = check_influxql(text) {
         let remedy = "`tidewire query -d DIR --influxql 'SELECT …'` tries a statement";
-        wrong(node, text, &error, remedy, problems);
+        report(node, text, &error, remedy, problems);
     }
 }
 
-fn wrong(node: &Node, text: &str, error: &QueryError, remedy: &str, problems: &mut Problems) {
+fn report(node: &Node, text: &str, error: &QueryError, remedy: &str, problems: &mut Problems) {
     let (line, column, what, hint) = match error {
         // Unexpected end of input.
         QueryError::Syntax { message, line: 0, hint, .. } => {

@@ -13,7 +13,7 @@ pub(crate) struct Endpoint {
 
 impl Endpoint {
     /// Scheme, host and port. The rest of a URL may be a secret.
-    pub fn place(&self) -> String {
+    pub fn origin(&self) -> String {
         let scheme = self.url.scheme_str().unwrap_or_default();
         let port = self.url.port_u16().map(|port| format!(":{port}")).unwrap_or_default();
         format!("{scheme}://{}{port}", self.url.host().unwrap_or_default())

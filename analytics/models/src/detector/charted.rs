@@ -62,7 +62,7 @@ struct Trained {
 
 /// The state of one series in a detector.
 #[derive(Debug)]
-pub(crate) enum Seen {
+pub(crate) enum SeriesState {
     Calibrating(Vec<Window>),
     Known {
         normaliser: Arc<Normaliser>,
@@ -81,8 +81,7 @@ pub(crate) struct StartupCheck {
     above: usize,
 }
 
-/// The windows and the time needed to decide that a known series has changed: a transient is no
-/// change.
+/// Windows and time needed to decide that a known series has changed: a transient is no change.
 const STARTUP_WINDOWS: usize = 8;
 const STARTUP_NS: i64 = 3_000_000_000;
 
@@ -124,16 +123,16 @@ impl<S: Statistic> Charted<S> {
         let seen = memory.series.entry(window.series.clone()).or_insert_with(|| {
             let name = window.series.name();
             match (trained.normalisers.get(&name), trained.chart.known(&name)) {
-                (Some(normaliser), Some(base)) => Seen::Known {
+                (Some(normaliser), Some(base)) => SeriesState::Known {
                     normaliser: Arc::new(normaliser.clone()),
                     base: Arc::new(base),
                     track: Track::default(),
                     first: Some(StartupCheck::default()),
                 },
-                _ => Seen::Calibrating(Vec::new()),
+                _ => SeriesState::Calibrating(Vec::new()),
             }
         });
-        let Seen::Calibrating(windows) = seen else { return Ok(true) };
+        let SeriesState::Calibrating(windows) = seen else { return Ok(true) };
         windows.push(window.clone());
         if windows.len() >= CALIBRATION_WINDOWS {
             let rows: Vec<f64> = windows.iter().flat_map(|w| w.values.iter().copied()).collect();
@@ -143,7 +142,7 @@ impl<S: Statistic> Charted<S> {
             }
             let pairs: Vec<_> = windows.iter().map(|w| (w, &normaliser)).collect();
             let base = trained.chart.calibrate(&self.statistic.measure(&pairs)?);
-            *seen = Seen::Known {
+            *seen = SeriesState::Known {
                 normaliser: Arc::new(normaliser),
                 base: Arc::new(base),
                 track: Track::default(),
@@ -213,7 +212,8 @@ impl<S: Statistic> Detector for Charted<S> {
         let mut chosen = Vec::new();
         for (i, window) in windows.iter().enumerate() {
             if self.ensure_calibrated(window, memory)?
-                && let Some(Seen::Known { normaliser, .. }) = memory.series.get(&window.series)
+                && let Some(SeriesState::Known { normaliser, .. }) =
+                    memory.series.get(&window.series)
             {
                 chosen.push((i, normaliser.clone()));
             }
@@ -223,7 +223,7 @@ impl<S: Statistic> Detector for Charted<S> {
         let (mut scores, mut changed) = (vec![None; windows.len()], Vec::new());
         for ((i, _), values) in chosen.iter().zip(measured) {
             let Some(seen) = memory.series.get_mut(&windows[*i].series) else { continue };
-            let Seen::Known { base, track, first, .. } = seen else {
+            let SeriesState::Known { base, track, first, .. } = seen else {
                 changed.push(*i);
                 continue;
             };
@@ -232,7 +232,7 @@ impl<S: Statistic> Detector for Charted<S> {
             match first.as_mut().and_then(|own| own.push(windows[*i].end, above)) {
                 Some(true) => {
                     tracing::warn!(series = %windows[*i].series, "it differs from the training data from the start: its current behaviour becomes the baseline");
-                    *seen = Seen::Calibrating(Vec::new());
+                    *seen = SeriesState::Calibrating(Vec::new());
                 }
                 Some(false) => *first = None,
                 None => {}
@@ -273,8 +273,7 @@ impl<S: Statistic> Detector for Charted<S> {
 /// Consecutive windows that are learned or held out together, since neighbours overlap.
 const HOLDOUT_BLOCK_WINDOWS: usize = 32;
 
-/// Every fourth block is held out, so that the limits also cover windows that the statistic has not
-/// learned.
+/// Every fourth block is held out, so that the limits also cover unlearned windows.
 fn is_learned(window: usize) -> bool {
     window / HOLDOUT_BLOCK_WINDOWS % 4 != 3
 }

@@ -163,7 +163,7 @@ impl Score {
 /// A detector's state for each series, kept between windows.
 #[derive(Debug, Default)]
 pub struct Memory {
-    pub(crate) series: HashMap<SeriesKey, charted::Seen>,
+    pub(crate) series: HashMap<SeriesKey, charted::SeriesState>,
 }
 
 impl Memory {

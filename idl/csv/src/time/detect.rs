@@ -1,5 +1,4 @@
-//! Detects the time format: tries every candidate on each row, and chooses among those left at the
-//! end of the file.
+//! Detects the time format: tries every candidate on each row, and chooses among those left.
 
 use jiff::tz::TimeZone;
 

@@ -132,8 +132,7 @@ pub(crate) fn count(cell: &str, unit: i64, decimal: char) -> Option<i128> {
     Some(value.trunc() as i128 * i128::from(unit) + part)
 }
 
-/// Converts rows in file order, so that earlier rows disambiguate the hour that repeats when summer
-/// time ends.
+/// Converts rows in file order: earlier rows disambiguate the hour that summer time repeats.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct TimeParser {
     pub last: Option<i64>,

@@ -243,8 +243,7 @@ fn union<'p>(
     }
 }
 
-/// Reads the discriminator. Returns whether the union has a member, and its part if that is
-/// projected.
+/// Reads the discriminator. Returns whether the union has a member, and its part if projected.
 fn choose<'w, 'p>(
     plan: &Plan,
     u: &UnionPlan,

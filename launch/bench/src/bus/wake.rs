@@ -15,8 +15,7 @@ use super::iceoryx::Raw;
 use crate::BenchError;
 use crate::contender::{Contender, Endpoint, Role};
 
-/// Two words in a shared file: the cheapest possible wake-up between two processes. It carries no
-/// data.
+/// Two words in a shared file: the cheapest wake-up between two processes. It carries no data.
 pub struct Futex {
     /// Distinguishes runs.
     pub run: u32,

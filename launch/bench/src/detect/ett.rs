@@ -7,12 +7,10 @@ use tidewire_forecast::{ForecastOptions, Forecaster, Ridge};
 use super::{fail, read};
 use crate::{BenchError, Figure};
 
-/// The ends of the training, validation and test sets in hours: 12, 4 and 4 months, the usual
-/// split.
+/// The ends of the training, validation and test sets in hours: the usual 12, 4 and 4 months.
 const SPLIT: [usize; 3] = [8640, 11_520, 14_400];
 
-/// The input window and the horizon (four days) in hours, and the penalty chosen on the validation
-/// set.
+/// Input window and horizon (four days) in hours, and the penalty chosen on the validation set.
 const INPUTS: usize = 504;
 const STEPS: usize = 96;
 const PENALTY: f64 = 0.03;

@@ -22,8 +22,7 @@ fn fail(what: impl ToString) -> BenchError {
     BenchError { bench: "detect", what: what.to_string() }
 }
 
-/// Runs the measurements whose name contains `only`, on those of NAB, SKAB and ETT that a folder
-/// has.
+/// Runs the measurements whose name contains `only`, on NAB, SKAB and ETT as found in a folder.
 ///
 /// # Errors
 /// It has none of them, or a file is not in its published format.

@@ -21,8 +21,7 @@ const BASELINE_INTERVAL: usize = 300;
 /// False alarms a day, the default of `tidewire detect`.
 const FALSE_ALARMS_PER_DAY: f64 = 0.3;
 
-/// The probationary period, in which alarms do not count: its share of a series, and its maximum in
-/// rows.
+/// The probationary period, whose alarms do not count: its share of a series, and its maximum rows.
 const PROBATION: (f64, f64) = (0.15, 750.0);
 
 /// A series: its values with their times, and the rows of its windows, both ends included.

@@ -30,8 +30,7 @@ use subscribers::Subscribers;
 const CLIENTS: usize = 2;
 const ROWS_PER_REQUEST: usize = 5000;
 const ROWS_PER_RUN: usize = 200_000;
-/// Runs with subscribers have this many times the rows, so that each includes the store's periodic
-/// work.
+/// Runs with subscribers are this many times longer, to include the store's periodic work.
 const SUBSCRIBER_RUN_FACTOR: usize = 10;
 /// How long files must be unchanged between these runs.
 const SETTLE_TIME: Duration = Duration::from_secs(1);

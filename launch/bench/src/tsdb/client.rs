@@ -95,8 +95,7 @@ impl Client {
         );
         if let Some(stream) = self.stream.take() {
             match self.attempt(stream, &head, body) {
-                // The server closed an idle connection. If the rows arrive twice, they overwrite
-                // each other.
+                // The server closed an idle connection. Rows sent twice overwrite each other.
                 Err(error) if is_gone(&error) => {}
                 other => return other,
             }

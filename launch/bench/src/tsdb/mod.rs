@@ -1,5 +1,4 @@
-//! `tidewire serve` beside VictoriaMetrics and InfluxDB: the devops load of TSBS, written and
-//! queried.
+//! `tidewire serve` beside VictoriaMetrics and InfluxDB, on the devops load of TSBS.
 //!
 //! Each database runs on loopback in a folder of its own, with its defaults. One after the other
 //! ingests the same rows and settles. Then all run the same queries in turn, each in its own

@@ -1,5 +1,4 @@
-//! The ingest benchmark: write rates, and the cost in CPU, disk and memory until the database has
-//! settled.
+//! The ingest benchmark: write rates, and CPU, disk and memory until the database has settled.
 
 use std::time::Instant;
 

@@ -38,8 +38,7 @@ impl QosOverrides {
         ty: &TypeDescriptor,
     ) -> PyResult<Qos> {
         let usual = if self.durable == Some(true) { Qos::event() } else { Qos::reliable() };
-        // Other vendors' readers accept only XCDR2 for types that are extensible or have optional
-        // members.
+        // Other vendors' readers need XCDR2 for extensible types and optional members.
         let representation = if ty.types.values().any(varies) { Xcdr2 } else { Xcdr1 };
         self.apply(profile, usual, |profile| profile.writer_qos(topic), &[representation])
     }

@@ -12,25 +12,25 @@ use crate::error::SampleError;
 /// A conversion error, and the member that caused it.
 pub struct EncodeError {
     error: PyErr,
-    place: String,
+    path: String,
 }
 
 impl From<PyErr> for EncodeError {
     fn from(error: PyErr) -> Self {
-        Self { error, place: String::new() }
+        Self { error, path: String::new() }
     }
 }
 
 impl EncodeError {
     fn within(self, part: &str) -> Self {
-        Self { place: format!("{part}{}", self.place), ..self }
+        Self { path: format!("{part}{}", self.path), ..self }
     }
 
     pub fn raised(self, py: Python<'_>, type_name: &str) -> PyErr {
         if !self.error.is_instance_of::<PyException>(py) {
             return self.error;
         }
-        SampleError::new_err(format!("{type_name}{}: {}", self.place, self.error.value(py)))
+        SampleError::new_err(format!("{type_name}{}: {}", self.path, self.error.value(py)))
     }
 }
 

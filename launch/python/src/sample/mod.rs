@@ -1,5 +1,4 @@
-//! Samples as Python objects. `tidewire._classes` makes a dataclass of each type; `shape` maps its
-//! members.
+//! Samples as Python objects. `tidewire._classes` makes the dataclasses; `shape` maps members.
 
 mod decode;
 mod encode;

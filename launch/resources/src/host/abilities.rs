@@ -11,8 +11,7 @@ use super::read;
 use super::sched::{self, Policy};
 use crate::{Demand, mib};
 
-/// The real-time priority of the class control: below the kernel's interrupt threads, which have
-/// 50.
+/// The real-time priority of the class control: below the kernel's interrupt threads at 50.
 const REALTIME_PRIORITY: u8 = 20;
 
 const DELEGATE_REMEDY: &str = "start it in a control group of its own: `systemd-run --user --scope -p Delegate=yes tidewire up …`, \

@@ -7,8 +7,7 @@ use std::path::{Path, PathBuf};
 
 use super::{counter, read};
 
-/// In v2 a cgroup has either processes or child cgroups with limits, so our processes move into
-/// this leaf.
+/// In v2 a cgroup has either processes or children with limits, so ours move into this leaf.
 const LEAF: &str = "tidewire-launcher";
 
 /// Precedes the pid of the process that created a cgroup.
@@ -94,8 +93,7 @@ impl Hierarchy {
         }
     }
 
-    /// Root may write to every cgroup, but systemd undoes changes to those that it has not
-    /// delegated.
+    /// Root may write to every cgroup, but systemd undoes changes to undelegated ones.
     fn is_withheld_by_systemd(&self) -> bool {
         let unit = self.dir.file_name().and_then(|name| name.to_str());
         let Some(unit) = unit.filter(|it| it.ends_with(".service") || it.ends_with(".scope"))
@@ -260,8 +258,7 @@ impl Cgroup {
         write(self.dir.join(if self.is_v2 { "memory.swap.max" } else { "memory.swappiness" }), 0)
     }
 
-    /// Bytes that the kernel cannot reclaim, including shared memory that this cgroup touched
-    /// first.
+    /// Bytes that the kernel cannot reclaim, including shared memory charged to this cgroup.
     pub fn unreclaimable(&self) -> u64 {
         let stat = read(self.dir.join("memory.stat"));
         [if self.is_v2 { "anon" } else { "rss" }, "shmem"]

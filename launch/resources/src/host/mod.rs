@@ -11,8 +11,7 @@ use std::path::Path;
 
 pub use abilities::{Abilities, Finding, Groups, Means};
 
-/// Lets child processes create cgroups. Under cgroup v2 this process must move into a leaf cgroup
-/// for that.
+/// Lets child processes create cgroups. Under cgroup v2 this moves the process into a leaf.
 pub fn delegate_cgroups() {
     for tree in ["cpu", "memory"].into_iter().filter_map(cgroup::Hierarchy::of) {
         // The children detect for themselves what is unavailable.

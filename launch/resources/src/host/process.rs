@@ -60,8 +60,7 @@ pub(crate) fn memory(pid: u32) -> u64 {
     resident.saturating_sub(shared) * unsafe { libc::sysconf(libc::_SC_PAGESIZE) }.max(0) as u64
 }
 
-/// The same with pages shared with a parent or child counted proportionally (PSS). That takes
-/// milliseconds.
+/// The same with pages shared after a fork counted proportionally (PSS). It takes milliseconds.
 pub(crate) fn own_memory(pid: u32) -> u64 {
     counter(&read(format!("/proc/{pid}/smaps_rollup")), "Pss_Anon:")
         .map_or_else(|| memory(pid), |kib| kib << 10)

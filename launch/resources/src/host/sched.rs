@@ -10,8 +10,7 @@ use rustix::thread::{CpuSet, sched_setaffinity};
 pub(crate) enum Policy {
     /// SCHED_FIFO with this priority.
     Realtime(u8),
-    /// Short time slices, which from Linux 6.12 on are scheduled sooner. Its CPU share stays the
-    /// same.
+    /// Short time slices, which Linux 6.12 and later schedule sooner. The CPU share is unchanged.
     ShortSlice,
     Normal,
     /// SCHED_BATCH: it preempts no other thread when it wakes.

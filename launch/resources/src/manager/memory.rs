@@ -31,7 +31,7 @@ fn reserve(total: u64) -> u64 {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum MemoryAction {
     Tidy,
     /// A trim has finished: the bytes held before it, and its reason.
     Freed(u64, &'static str),
@@ -72,7 +72,7 @@ impl MemoryUsage {
         self.stopped.as_ref().map(|(reason, _)| reason.as_str())
     }
 
-    pub fn see(&mut self, bytes: u64) {
+    pub fn record(&mut self, bytes: u64) {
         (self.before, self.bytes, self.need) = (self.bytes, bytes, self.need.min(bytes));
         self.steady = self.steady.saturating_add(1);
         if bytes >= self.peak + (1 << 20) {
@@ -81,13 +81,13 @@ impl MemoryUsage {
     }
 
     /// Decides what to do on a host with `total` and `available` bytes.
-    pub fn judge(
+    pub fn check(
         &mut self,
         demand: &Demand,
         (total, available): (u64, u64),
         is_culprit: bool,
         rests: bool,
-    ) -> Option<Verdict> {
+    ) -> Option<MemoryAction> {
         let (limit, grown) = (demand.resources.memory, self.grown());
         if let Some((_, checks)) = &mut self.stopped {
             *checks += 1;
@@ -98,7 +98,7 @@ impl MemoryUsage {
             };
             let is_urgent = limit.is_some_and(|it| self.bytes > bounds(it)[0])
                 || available < reserve(total) / 2 + 2 * grown;
-            return (*checks >= grace || is_urgent).then_some(Verdict::Kill);
+            return (*checks >= grace || is_urgent).then_some(MemoryAction::Kill);
         }
         self.idle_checks = if rests { self.idle_checks.saturating_add(1) } else { 0 };
         self.since_trim = self.since_trim.saturating_add(1);
@@ -113,16 +113,16 @@ impl MemoryUsage {
             None => return self.trim(demand, available < 2 * reserve(total)),
         };
         self.stopped = Some((reason.clone(), 0));
-        Some(Verdict::Stop(reason))
+        Some(MemoryAction::Stop(reason))
     }
 
-    fn trim(&mut self, demand: &Demand, is_short: bool) -> Option<Verdict> {
+    fn trim(&mut self, demand: &Demand, is_short: bool) -> Option<MemoryAction> {
         if self.since_trim >= GRACE_CHECKS
             && let Some((before, reason)) = self.trimming.take()
         {
             self.need = self.bytes;
             return (before >= self.bytes + MIN_TRIM_BYTES)
-                .then_some(Verdict::Freed(before, reason));
+                .then_some(MemoryAction::Freed(before, reason));
         }
         // Released pages must be faulted in again, for which a deadline leaves no time.
         let may = demand.knobs.tidies && demand.resources.deadline.is_none();
@@ -137,7 +137,7 @@ impl MemoryUsage {
             _ => return None,
         };
         (self.trimming, self.since_trim) = (Some((self.bytes, reason)), 0);
-        Some(Verdict::Tidy)
+        Some(MemoryAction::Tidy)
     }
 }
 
@@ -181,7 +181,7 @@ mod tests {
 
     fn memory_usage(mib: u64, checks: u32) -> MemoryUsage {
         let mut memory_usage = MemoryUsage::default();
-        (0..checks).for_each(|_| memory_usage.see(mib * MIB));
+        (0..checks).for_each(|_| memory_usage.record(mib * MIB));
         memory_usage
     }
 
@@ -189,15 +189,15 @@ mod tests {
     fn a_node_past_its_limit_is_asked_to_stop_and_killed_if_it_goes_on() {
         let demand = demand(Class::Compute, Some(100 * MIB));
         let mut it = memory_usage(100, 2);
-        assert_eq!(it.judge(&demand, AMPLE, false, false), None);
-        it.see(101 * MIB);
-        assert_eq!(it.judge(&demand, AMPLE, false, false), None);
-        it.see(101 * MIB);
-        let stop = Verdict::Stop("it holds more than its 100 MiB".into());
-        assert_eq!(it.judge(&demand, AMPLE, false, false), Some(stop));
-        assert_eq!(it.judge(&demand, AMPLE, false, false), None);
-        it.see(150 * MIB);
-        assert_eq!(it.judge(&demand, AMPLE, false, false), Some(Verdict::Kill));
+        assert_eq!(it.check(&demand, AMPLE, false, false), None);
+        it.record(101 * MIB);
+        assert_eq!(it.check(&demand, AMPLE, false, false), None);
+        it.record(101 * MIB);
+        let stop = MemoryAction::Stop("it holds more than its 100 MiB".into());
+        assert_eq!(it.check(&demand, AMPLE, false, false), Some(stop));
+        assert_eq!(it.check(&demand, AMPLE, false, false), None);
+        it.record(150 * MIB);
+        assert_eq!(it.check(&demand, AMPLE, false, false), Some(MemoryAction::Kill));
     }
 
     #[test]
@@ -226,16 +226,19 @@ mod tests {
     #[test]
     fn a_node_trims_when_idle_and_never_with_a_deadline() {
         let run = |demand: &Demand, rests| {
-            let (mut it, mut bytes, mut verdicts) = (MemoryUsage::default(), 90 * MIB, Vec::new());
+            let (mut it, mut bytes, mut actions) = (MemoryUsage::default(), 90 * MIB, Vec::new());
             for _ in 0..200 {
-                it.see(bytes);
-                verdicts.extend(it.judge(demand, AMPLE, false, rests));
-                bytes = if verdicts.is_empty() { bytes } else { 20 * MIB };
+                it.record(bytes);
+                actions.extend(it.check(demand, AMPLE, false, rests));
+                bytes = if actions.is_empty() { bytes } else { 20 * MIB };
             }
-            verdicts
+            actions
         };
         let mut demand = demand(Class::Record, None);
-        assert_eq!(run(&demand, true), [Verdict::Tidy, Verdict::Freed(90 * MIB, "it rests")]);
+        assert_eq!(
+            run(&demand, true),
+            [MemoryAction::Tidy, MemoryAction::Freed(90 * MIB, "it rests")]
+        );
         assert_eq!(run(&demand, false), []);
         demand.resources.deadline = Some(std::time::Duration::from_millis(5));
         assert_eq!(run(&demand, true), []);

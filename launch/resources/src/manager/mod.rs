@@ -1,5 +1,4 @@
-//! Measures the nodes of a host, and applies the settings that follow from their classes and from
-//! the active moves.
+//! Measures the nodes of a host, and applies the settings of their classes and the active moves.
 
 mod memory;
 mod share;
@@ -9,7 +8,7 @@ use std::time::Instant;
 
 use tidewire_transport::latency::{Histogram, Measured, Stage};
 
-use self::memory::{MemoryUsage, Verdict};
+use self::memory::{MemoryAction, MemoryUsage};
 use self::share::Share;
 use crate::host::cgroup::{Cgroup, Hierarchy};
 use crate::host::cpu_latency::Awake;
@@ -251,14 +250,13 @@ impl Manager {
             if matters && processes.len() > 1 {
                 own = processes.into_iter().map(process::own_memory).sum();
             }
-            // Shared memory counts only where the kernel would throttle the node for it
-            // indefinitely.
+            // Shared memory counts only if the kernel would throttle the node for it for ever.
             let stalls =
                 node.demand.resources.memory.map(|limit| memory::bounds(limit)[0] - (8 << 20));
             let all = stalls.and_then(|max| {
                 node.memory.as_ref().map(Cgroup::unreclaimable).filter(|all| *all > max)
             });
-            node.memory_usage.see(all.unwrap_or(0).max(own));
+            node.memory_usage.record(all.unwrap_or(0).max(own));
         }
         let culprit = memory::culprit(
             self.nodes.iter().map(|(name, it)| (name, &it.memory_usage, &it.demand)),
@@ -271,15 +269,15 @@ impl Manager {
             let mut step =
                 |sizes, reason: &str| self.steps.push(Step::now(name, "memory", sizes, reason));
             let act =
-                match node.memory_usage.judge(&node.demand, memory_headroom, is_culprit, rests) {
+                match node.memory_usage.check(&node.demand, memory_headroom, is_culprit, rests) {
                     None => continue,
-                    Some(Verdict::Tidy) => Act::Tidy,
-                    Some(Verdict::Kill) => Act::Kill(self.process_trees.of(node.pid)),
-                    Some(Verdict::Stop(reason)) => {
+                    Some(MemoryAction::Tidy) => Act::Tidy,
+                    Some(MemoryAction::Kill) => Act::Kill(self.process_trees.of(node.pid)),
+                    Some(MemoryAction::Stop(reason)) => {
                         step([mib(node.memory_usage.bytes()), "stopped".to_owned()], &reason);
                         Act::Restart
                     }
-                    Some(Verdict::Freed(before, reason)) => {
+                    Some(MemoryAction::Freed(before, reason)) => {
                         step([mib(before), mib(node.memory_usage.bytes())], reason);
                         continue;
                     }
@@ -301,7 +299,8 @@ impl Manager {
                 continue;
             }
             let spins = node.tuning.waiting == tidewire_transport::Waiting::Spin;
-            changed.push((name.clone(), node.share.judge(&node.demand, usage.urgent, spins)));
+            changed
+                .push((name.clone(), node.share.enforce_budget(&node.demand, usage.urgent, spins)));
             nodes.push(NodeReading {
                 name: name.clone(),
                 demand: node.demand.clone(),
@@ -337,8 +336,7 @@ impl Manager {
         }
     }
 
-    /// Records that the controller has ended. A move that it has not confirmed is reverted; all
-    /// others stay.
+    /// Records that the controller has ended. An unconfirmed move is reverted; all others stay.
     pub fn fall_back(&mut self) {
         let both = ["runs".to_owned(), "ended".to_owned()];
         self.steps.push(Step::now(

@@ -11,8 +11,7 @@ use crate::host::sched::{self, Policy};
 use crate::setting::Setting;
 use crate::{Demand, Urgent};
 
-/// The CPU budget of a node's real-time threads, unless it has a `cpu`. Quotas do not apply to
-/// them.
+/// The CPU budget of a node's real-time threads, unless it has a `cpu`. They bypass quotas.
 const DEFAULT_REALTIME_BUDGET: f64 = 0.5;
 
 /// The highest such budget, which one runaway thread exceeds.
@@ -125,8 +124,7 @@ impl Share {
         }
     }
 
-    /// Sets the priority of its class or a higher one for shutdown, during which it is busy and
-    /// never real-time.
+    /// For shutdown, when it is busy: the priority of its class or higher, but never real-time.
     pub fn end(&mut self, demand: &Demand) {
         self.apply_weight(demand, Setting::of(&self.name, demand, &[], false).nice.min(0));
         self.schedule(demand, None);
@@ -169,9 +167,9 @@ impl Share {
         usage
     }
 
-    /// Revokes real-time priority from a node that would starve all others, or restores it. Returns
-    /// the reason.
-    pub fn judge(&mut self, demand: &Demand, used: f64, spins: bool) -> Option<String> {
+    /// Revokes real-time priority from a node that would starve others, or restores it. Returns
+    /// why.
+    pub fn enforce_budget(&mut self, demand: &Demand, used: f64, spins: bool) -> Option<String> {
         self.realtime.filter(|_| !spins)?;
         let budget =
             demand.resources.cpu.unwrap_or(DEFAULT_REALTIME_BUDGET).min(MAX_REALTIME_BUDGET);

@@ -70,8 +70,7 @@ impl Move {
     }
 }
 
-/// Endless seeded moves. Keeps the current and the previous one, so that the recent past can be
-/// evaluated.
+/// Endless seeded moves. Keeps the previous move too, so that the recent past can be evaluated.
 #[derive(Clone, Debug)]
 pub struct Trajectory {
     rng: StdRng,
