@@ -198,11 +198,11 @@ def test_a_child_of_fork_leaves_what_its_parent_has_alone():
 
 def test_what_does_not_come_says_why(bus):
     writer = bus.writer("temperature", Temperature, reliable=False)
-    with pytest.raises(tidewire.Timeout, match="nobody writes `temprature`.*did you mean `temperature`"):
+    with pytest.raises(tidewire.Timeout, match="no participant writes `temprature`.*did you mean `temperature`"):
         bus.reader("temprature", timeout=0.1)
     with pytest.raises(TimeoutError, match="(?i)reliability: offered BEST_EFFORT"):
         bus.reader("temperature", reliable=True).recv(0.1)
-    with pytest.raises(tidewire.Timeout, match="nobody reads|does not match"):
+    with pytest.raises(tidewire.Timeout, match="no participant reads|does not match"):
         writer.wait_for_readers(1, 0.1)
     with pytest.raises(tidewire.BusError, match="celsius"):
         bus.reader("temperature", where="celsus > 1")

@@ -91,7 +91,7 @@ def test_the_examples_run_beside_the_demo_of_the_wheel(start, monkeypatch):
     demo = start("tidewire", "demo", "--for", "0", "--json", "-o", "demo", "view:=false")
     monkeypatch.setenv("TIDEWIRE_DOMAIN", "42")
     assert re.fullmatch(r"plant/pump\d [\d.]+", start(EXAMPLES / "subscribe/subscribe.py").line())
-    assert run(EXAMPLES / "publish/publish.py", 5).stdout == "5 samples written, 0 of them to nobody\n"
+    assert run(EXAMPLES / "publish/publish.py", 5).stdout == "5 samples written, 0 of them without a reader\n"
     until(lambda: "oven: 24.0 at most, in 5 samples" in run(EXAMPLES / "query/query.py", "demo/plant", code=None).stdout)
     with tidewire.Participant(43) as exchange:
         assert exchange.reader("quotes", timeout=PATIENCE).recv(PATIENCE).data.ask > 0

@@ -86,7 +86,7 @@ def test_messages_of_ros_2_use_the_shipped_ones():
     [
         ({"name": "far too long"}, "name"),
         ({"name": 5}, "Pump.name: it takes a str, not int"),
-        ({"from_": 1.5}, "Pump.from_: it takes a whole number"),
+        ({"from_": 1.5}, "Pump.from_: it takes an integer"),
         ({"from_": 40000}, "40000"),
         ({"mode": "RUNING"}, "RUNNING"),
         ({"image": [256]}, "256 is no uint8"),

@@ -3,7 +3,7 @@
 use super::error::{CdrError, CdrErrorKind};
 use crate::descriptor::Extensibility;
 
-/// Which generation of CDR.
+/// The XCDR version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 pub enum Representation {
     /// XCDR version 1: plain CDR with 8-byte alignment, parameter lists for mutable types.
@@ -23,13 +23,10 @@ pub enum Endian {
     Big,
 }
 
-/// How a payload is (to be) encoded. The default is what every DDS vendor reads: XCDR1, little
-/// endian.
+/// How a payload is encoded. The default is what every DDS vendor reads: XCDR1, little endian.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 pub struct Encoding {
-    /// Generation.
     pub representation: Representation,
-    /// Byte order.
     pub endian: Endian,
 }
 
@@ -39,7 +36,7 @@ impl Encoding {
     /// XCDR2 little endian.
     pub const XCDR2: Self = Self { representation: Representation::Xcdr2, endian: Endian::Little };
 
-    /// The same generation, the other byte order.
+    /// The same XCDR version, big endian.
     pub const fn big_endian(self) -> Self {
         Self { endian: Endian::Big, ..self }
     }

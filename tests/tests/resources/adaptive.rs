@@ -56,7 +56,7 @@ fn the_viewer_gives_way_first_nothing_recorded_does_and_all_is_taken_back() {
         &mut scene.command(&format!("topic echo _tidewire/resources --json --domain {domain}")),
     );
     let line = echo.line_where(PATIENCE, |line| line.contains("1 of 8 samples"));
-    assert!(line.contains(r#""node":"viewer""#) && line.contains("processor"), "{line}");
+    assert!(line.contains(r#""node":"viewer""#) && line.contains("CPU"), "{line}");
     let page = read(&run.err)
         .lines()
         .find_map(|line| Some(line.strip_prefix("look at it: ")?.to_owned()))

@@ -1,4 +1,4 @@
-//! What can be said of queries and conditions before there is a recording.
+//! Static checks of queries and conditions, made before a recording exists.
 
 use tidewire_filter::{Filter, FilterError};
 use tidewire_query::{QueryError, check_influxql, check_sql};
@@ -7,7 +7,7 @@ use tidewire_yaml::{Node, Problems, Span, suggest};
 use crate::anomalies;
 use crate::condition::Condition;
 
-/// Checks a filter expression: its grammar and, as far as they are known, its names; of anomalies the types, too.
+/// Checks a filter expression: its syntax, known column names, and for anomalies its types.
 pub(super) fn condition(
     node: &Node,
     text: &str,
@@ -24,10 +24,10 @@ pub(super) fn condition(
     let Err(error) = checked else { return };
     let usual = "write a condition such as `celsius > 90 AND point LIKE 'pump%'`";
     match error.diagnostic() {
-        Some(wrong) => {
-            let span = node.place(wrong.line, wrong.column, wrong.length);
-            let remedy = wrong.help.clone().unwrap_or_else(|| usual.to_owned());
-            problems.add(&span, wrong.message.clone(), remedy);
+        Some(report) => {
+            let span = node.place(report.line, report.column, report.length);
+            let remedy = report.help.clone().unwrap_or_else(|| usual.to_owned());
+            problems.add(&span, report.message.clone(), remedy);
         }
         None if matches!(error, FilterError::Parameters { .. }) => {
             problems.add(&node.span, "`when` takes no parameters such as `%0`", usual);
@@ -36,19 +36,19 @@ pub(super) fn condition(
     }
 }
 
-/// Checks the grammar of a statement in SQL. Gives back the answer's columns if they are known.
+/// Checks the syntax of a SQL statement. Returns the result's columns if they are known.
 pub(super) fn sql(node: &Node, text: &str, problems: &mut Problems) -> Option<Vec<String>> {
     match check_sql(text) {
         Ok(columns) => columns,
         Err(error) => {
             let remedy = "`tidewire query -d DIR 'SELECT …'` tries a statement";
-            wrong(node, text, &error, remedy, problems);
+            report(node, text, &error, remedy, problems);
             None
         }
     }
 }
 
-/// Checks that a name is a column of the answer, where these are known.
+/// Checks that a name is a column of the result, if the columns are known.
 pub(super) fn column(span: &Span, name: &str, known: Option<&[String]>, problems: &mut Problems) {
     let Some(known) = known.filter(|known| known.iter().all(|column| column != name)) else {
         return;
@@ -58,17 +58,17 @@ pub(super) fn column(span: &Span, name: &str, known: Option<&[String]>, problems
     problems.add(span, what, suggest::remedy(name, &known));
 }
 
-/// Checks the grammar of a statement in InfluxQL.
+/// Checks the syntax of an InfluxQL statement.
 pub(super) fn influxql(node: &Node, text: &str, problems: &mut Problems) {
     if let Err(error) = check_influxql(text) {
         let remedy = "`tidewire query -d DIR --influxql 'SELECT …'` tries a statement";
-        wrong(node, text, &error, remedy, problems);
+        report(node, text, &error, remedy, problems);
     }
 }
 
-fn wrong(node: &Node, text: &str, error: &QueryError, remedy: &str, problems: &mut Problems) {
+fn report(node: &Node, text: &str, error: &QueryError, remedy: &str, problems: &mut Problems) {
     let (line, column, what, hint) = match error {
-        // It ended too early.
+        // Unexpected end of input.
         QueryError::Syntax { message, line: 0, hint, .. } => {
             let last = text.trim_end().lines().last().unwrap_or_default().chars().count();
             (text.trim_end().lines().count().max(1), last + 1, message, hint)
