@@ -1,13 +1,13 @@
-//! The wall clock, asked twice for every sample.
+//! A fast wall clock, since it is read twice per sample.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The wall clock: ns since the Unix epoch, UTC.
 ///
-/// Where the kernel itself keeps time by the processor's counter (TSC), this reads that counter and
-/// asks the kernel only once a millisecond, which takes a third of the time; it stays within a
-/// microsecond of the kernel's answer and follows its steps within that millisecond. It does not run
-/// backwards on one thread unless the kernel's clock is set back.
+/// If the kernel's clock source is the CPU's time stamp counter (TSC), this reads the counter and
+/// calls the kernel only once a millisecond, which takes a third of the time. It stays within a
+/// microsecond of the kernel's clock and follows its steps within a millisecond. On one thread it
+/// never runs backwards, unless the kernel's clock is set back.
 ///
 /// ```
 /// assert!(tidewire_transport::now_ns() > 1_700_000_000_000_000_000);
@@ -37,22 +37,22 @@ mod tsc {
 
     use super::system;
 
-    /// How long the counter is believed, and the least span its rate is measured over, in ns.
-    const HORIZON: u128 = 1_000_000;
-    const BASELINE: u128 = 20_000_000;
-    /// A step back by less than this is our own inaccuracy and is not shown.
-    const JITTER: i64 = 10_000;
+    /// How long the counter is extrapolated, and the shortest span for measuring its rate, in ns.
+    const HORIZON_NS: u128 = 1_000_000;
+    const BASELINE_NS: u128 = 20_000_000;
+    /// A smaller step back is extrapolation error, and is hidden.
+    const JITTER_NS: i64 = 10_000;
 
-    /// What this thread last heard from the kernel.
+    /// This thread's last reading of the kernel's clock.
     #[derive(Clone, Copy)]
     struct Anchor {
         ticks: u64,
         nanos: i64,
-        /// Ticks after which to ask again; 0 while the rate is unknown.
+        /// Ticks until the next reading; 0 while the rate is unknown.
         horizon: u64,
         /// ns per tick, in 2^-32.
         rate: u64,
-        /// The last answer before the kernel was asked.
+        /// The last time returned before that reading.
         floor: i64,
     }
 
@@ -69,12 +69,12 @@ mod tsc {
             let now = anchor.nanos + scale(passed, anchor.rate);
             return Some(now.max(anchor.floor));
         }
-        ask(anchor, passed)
+        resync(anchor, passed)
     }
 
     #[inline]
     fn ticks() -> u64 {
-        // SAFETY: every x86-64 processor has the instruction.
+        // SAFETY: every x86-64 CPU has the instruction.
         unsafe { core::arch::x86_64::_rdtsc() }
     }
 
@@ -84,24 +84,24 @@ mod tsc {
     }
 
     #[cold]
-    fn ask(old: Anchor, passed: u64) -> Option<i64> {
+    fn resync(old: Anchor, passed: u64) -> Option<i64> {
         if !trusted() {
             return None;
         }
         let (ticks, nanos) = undisturbed(system)?;
         let Some(rate) = rate() else { return Some(nanos) };
-        let horizon = (HORIZON << 32) / u128::from(rate.max(1));
+        let horizon = (HORIZON_NS << 32) / u128::from(rate.max(1));
         let last = if old.rate == 0 {
             i64::MIN
         } else {
             old.nanos.saturating_add(scale(passed.min(old.horizon), old.rate))
         };
-        let floor = if last > nanos && last - nanos < JITTER { last } else { i64::MIN };
+        let floor = if last > nanos && last - nanos < JITTER_NS { last } else { i64::MIN };
         ANCHOR.set(Anchor { ticks, nanos, horizon: horizon as u64, rate, floor });
         Some(nanos.max(floor))
     }
 
-    /// Whether the kernel has found the counters of all processors steady and in step.
+    /// Whether the kernel found the counters of all CPUs constant and synchronised.
     fn trusted() -> bool {
         static TRUSTED: OnceLock<bool> = OnceLock::new();
         *TRUSTED.get_or_init(|| {
@@ -110,7 +110,7 @@ mod tsc {
         })
     }
 
-    /// Counter and a clock of the same moment; `None` if this thread is interrupted again and again.
+    /// Reads the counter and a clock at the same moment. `None` if this thread keeps being interrupted.
     fn undisturbed<T>(read: impl Fn() -> T) -> Option<(u64, T)> {
         for _ in 0..4 {
             let before = ticks();
@@ -123,8 +123,8 @@ mod tsc {
         None
     }
 
-    /// The counter's rate in 2^-32 ns per tick, measured since the first call of this process against
-    /// the clock that knows no steps.
+    /// The counter's rate in 2^-32 ns per tick, measured against the monotonic clock since this
+    /// process's first call.
     fn rate() -> Option<u64> {
         static FIRST: OnceLock<(u64, Instant)> = OnceLock::new();
         static RATE: AtomicU64 = AtomicU64::new(0);
@@ -138,7 +138,7 @@ mod tsc {
         };
         let (now, nanos) = undisturbed(|| from.1.elapsed().as_nanos())?;
         let ticks = now.wrapping_sub(from.0);
-        if nanos < BASELINE || ticks == 0 {
+        if nanos < BASELINE_NS || ticks == 0 {
             return None;
         }
         let rate = (nanos << 32) / u128::from(ticks);

@@ -28,8 +28,7 @@ impl Counter {
     }
 }
 
-/// Finds samples that never came by the gaps in each writer's sequence numbers, and samples that
-/// came twice.
+/// Detects lost and duplicate samples from each writer's sequence numbers.
 ///
 /// ```
 /// use tidewire_transport::{Arrival, SequenceGaps};
@@ -50,18 +49,18 @@ pub struct SequenceGaps {
 /// What [`SequenceGaps::observe`] makes of one sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Arrival {
-    /// Later than everything seen of this writer, `missed` numbers were skipped.
+    /// Newer than everything seen from this writer. `missed` numbers were skipped.
     New {
         /// How many sequence numbers lie between this one and the last.
         missed: u64,
     },
-    /// Not later than what was already seen: a repetition, or history.
+    /// Not newer than the last one: a duplicate, or history.
     Seen,
 }
 
 impl SequenceGaps {
-    /// Notes `sequence` of `writer`. The first number of a writer never counts as a gap: what came
-    /// before it was written before this reader was matched.
+    /// Records `sequence` of `writer`. A writer's first number is never a gap, because earlier
+    /// samples preceded the match.
     #[inline]
     pub fn observe(&mut self, writer: Guid, sequence: u64) -> Arrival {
         let last = match &mut self.current {
@@ -85,8 +84,8 @@ impl SequenceGaps {
         Arrival::New { missed }
     }
 
-    /// Notes `sequence` of `writer` if it is the very next of the writer seen last, as nearly all are;
-    /// says whether it is.
+    /// The fast path: records `sequence` if it directly follows the previous sample, from the same
+    /// writer. Returns whether it did.
     #[inline]
     pub fn follows(&mut self, writer: Guid, sequence: u64) -> bool {
         match &mut self.current {

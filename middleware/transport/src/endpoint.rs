@@ -1,9 +1,9 @@
-//! What a transport must know to make one side of a topic.
+//! The description from which a transport creates an endpoint.
 
 use tidewire_idl::TypeHandle;
 use tidewire_qos::Qos;
 
-/// One writer or reader, as a transport is asked to make it.
+/// A writer or reader to be created.
 #[derive(Clone, Debug)]
 pub struct EndpointSpec {
     /// Topic name, unmangled, as DDS discovery shows it.

@@ -1,4 +1,4 @@
-//! What a durability service sends: some samples as they were, and whether they are the last.
+//! The message format of durability services: a batch of samples, and whether it is the last.
 //!
 //! ```
 //! use tidewire_transport::history::{Message, read};
@@ -19,14 +19,14 @@ use crate::dds::DdsSample;
 
 const ENCAPSULATION: [u8; 4] = [0, 1, 0, 0];
 const VERSION: u8 = 1;
-const HEAD: usize = 12;
-const SAMPLE_HEAD: usize = 64;
+const HEADER_BYTES: usize = 12;
+const SAMPLE_HEADER_BYTES: usize = 64;
 
-/// Bytes after which a message is full. RustDDS keeps 8,192 messages for a reader that has not come
-/// yet: many samples share one.
-const FULL: usize = 60_000;
+/// A message is full at this size. RustDDS keeps only 8,192 messages for a reader that is not
+/// matched yet, so many samples share one.
+const FULL_BYTES: usize = 60_000;
 
-/// A sample of history, and when it is no longer to be delivered (0: never).
+/// A history sample and its expiry time (0 for never).
 pub type Kept = (DdsSample, i64);
 
 /// A message under construction.
@@ -42,14 +42,14 @@ impl Default for Message {
 }
 
 impl Message {
-    /// Without samples.
+    /// An empty message.
     pub fn new() -> Self {
         let mut bytes = ENCAPSULATION.to_vec();
         bytes.extend_from_slice(&[VERSION, 0, 0, 0, 0, 0, 0, 0]);
         Self { bytes, count: 0 }
     }
 
-    /// Adds a sample, and when it is no longer to be delivered (ns since the Unix epoch, 0: never).
+    /// Adds a sample with its expiry time (ns since the Unix epoch, 0 for never).
     pub fn push(&mut self, sample: &Sample, expires: i64) {
         let (info, bytes) = (&sample.info, &mut self.bytes);
         bytes.extend_from_slice(&info.writer.0);
@@ -58,7 +58,7 @@ impl Message {
         bytes.extend_from_slice(&info.source_time.to_le_bytes());
         bytes.extend_from_slice(&expires.to_le_bytes());
         bytes.extend_from_slice(&[info.state as u8, 0, 0, 0]);
-        // Nothing longer comes from the bus.
+        // The bus carries no payload beyond `u32::MAX` bytes.
         bytes.extend_from_slice(&(sample.payload.len() as u32).to_le_bytes());
         bytes.extend_from_slice(&sample.payload);
         bytes.resize(bytes.len().next_multiple_of(4), 0);
@@ -67,7 +67,7 @@ impl Message {
 
     /// Whether the next sample is to go into another message.
     pub fn is_full(&self) -> bool {
-        self.bytes.len() >= FULL
+        self.bytes.len() >= FULL_BYTES
     }
 
     /// The message, encapsulation header included; `last` if no more follow.
@@ -78,21 +78,21 @@ impl Message {
     }
 }
 
-/// Whether the message is the last, and its samples; `None` if it is no message of ours.
+/// Returns whether the message is the last, and its samples. `None` if it is invalid.
 pub fn read(message: &Bytes) -> Option<(bool, Vec<Kept>)> {
-    let head = message.get(..HEAD)?;
+    let head = message.get(..HEADER_BYTES)?;
     if head[4] != VERSION {
         return None;
     }
     let count = u32::from_le_bytes(head[8..12].try_into().ok()?) as usize;
-    let mut at = HEAD;
-    // What the message claims is no reason to reserve memory.
-    let mut samples = Vec::with_capacity(count.min(message.len() / SAMPLE_HEAD));
+    let mut at = HEADER_BYTES;
+    // Do not trust the count when reserving memory.
+    let mut samples = Vec::with_capacity(count.min(message.len() / SAMPLE_HEADER_BYTES));
     for _ in 0..count {
-        let head = message.get(at..at.checked_add(SAMPLE_HEAD)?)?;
+        let head = message.get(at..at.checked_add(SAMPLE_HEADER_BYTES)?)?;
         let number = |from: usize| Some(i64::from_le_bytes(head[from..from + 8].try_into().ok()?));
         let length = u32::from_le_bytes(head[60..64].try_into().ok()?) as usize;
-        let start = at + SAMPLE_HEAD;
+        let start = at + SAMPLE_HEADER_BYTES;
         let end = start.checked_add(length).filter(|end| *end <= message.len())?;
         let sample = DdsSample {
             writer: Guid(head[..16].try_into().ok()?),

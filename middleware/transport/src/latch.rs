@@ -7,10 +7,10 @@ use parking_lot::lock_api;
 
 /// A mutex whose release is a plain store.
 ///
-/// A sample's way ends with stores to cache lines that another processor holds. The locked
-/// instruction with which other mutexes are released waits for all of them to arrive; a plain store
-/// queues up behind them, and the thread goes on. In exchange nobody is woken: a thread that finds
-/// it taken spins, yields and at last naps, so it is for short sections that hardly ever meet.
+/// Sending a sample ends with stores to cache lines that another CPU owns. Other mutexes unlock
+/// with a locked instruction, which waits for all those stores. A plain store queues behind them,
+/// and the thread continues. In exchange, unlocking wakes no thread: a contender spins, yields and
+/// finally sleeps. Use it only for short, rarely contended sections.
 ///
 /// ```
 /// let latch = tidewire_transport::Latch::new(1);
@@ -26,7 +26,7 @@ pub struct RawLatch(AtomicBool);
 const SPINS: u32 = 64;
 const YIELDS: u32 = 64;
 /// The holder may have been preempted, by us if we have the higher priority: let it run.
-const NAP: Duration = Duration::from_micros(50);
+const SLEEP: Duration = Duration::from_micros(50);
 
 // SAFETY: `lock` and `try_lock` return having changed `false` to `true`, which one thread at a time
 // can do until `unlock`; acquire and release order what happens in between.
@@ -63,7 +63,7 @@ impl RawLatch {
             } else if round < SPINS + YIELDS {
                 std::thread::yield_now();
             } else {
-                std::thread::sleep(NAP);
+                std::thread::sleep(SLEEP);
             }
         }
     }

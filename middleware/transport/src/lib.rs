@@ -1,7 +1,7 @@
 //! What every transport shares: the description of an endpoint, the header of a sample, counters.
 //!
-//! This room holds plain data only; `tidewire-dds` and `tidewire-shm` implement transports with it
-//! and `tidewire-bus` puts them together. It may use `idl` and `qos`. Start at [`SampleMeta`].
+//! This crate holds plain data only. `tidewire-dds` and `tidewire-shm` implement transports with
+//! it, and `tidewire-bus` combines them. Start at [`SampleMeta`].
 //!
 //! ```
 //! use tidewire_transport::{EndpointSpec, SampleMeta, HISTORY};
@@ -15,20 +15,23 @@
 pub mod buffer;
 mod clock;
 mod counters;
-mod crowd;
 pub mod dds;
+mod deprecated;
 mod endpoint;
 pub mod history;
 mod latch;
 pub mod latency;
 mod meta;
+mod prune;
 pub mod rtps;
 mod waiting;
 
 pub use clock::now_ns;
 pub use counters::{Arrival, Counter, SequenceGaps};
-pub use crowd::Crowd;
+#[allow(deprecated)]
+pub use deprecated::*;
 pub use endpoint::EndpointSpec;
 pub use latch::{Latch, RawLatch};
 pub use meta::{DISPOSES, HISTORY, HISTORY_START, KIND, Prefix, SampleMeta, is_over};
+pub use prune::PruneThreshold;
 pub use waiting::Waiting;

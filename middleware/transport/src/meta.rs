@@ -5,7 +5,7 @@ use tidewire_idl::{Guid, InstanceState, KeyHash};
 /// The 12-byte GUID prefix that names a participant (RTPS 2.5, 8.2.4.2).
 pub type Prefix = [u8; 12];
 
-/// [`SampleMeta::flags`]: the sample was written before the reader came and is sent again for it
+/// [`SampleMeta::flags`]: the sample predates the reader, and is resent for it
 /// (TRANSIENT_LOCAL durability, DDS 1.4, 2.2.3.4).
 pub const HISTORY: u32 = 1;
 
@@ -13,21 +13,21 @@ pub const HISTORY: u32 = 1;
 /// `autodispose_unregistered_instances` asks for (WRITER_DATA_LIFECYCLE, DDS 1.4, 2.2.3.21).
 pub const DISPOSES: u32 = 2;
 
-/// [`SampleMeta::flags`]: the first of a history that is sent again. A reader that comes in the middle of
-/// one for another waits for its own.
+/// [`SampleMeta::flags`]: the first sample of a resent history. A reader that joins during
+/// another reader's history waits for its own.
 pub const HISTORY_START: u32 = 4;
 
-/// Bits of [`SampleMeta::flags`] that say what a sample is. Those above them are a number:
-/// [`SampleMeta::looked`].
+/// The bits of [`SampleMeta::flags`] that give a sample's kind. The higher bits hold a generation:
+/// see [`SampleMeta::looked`].
 pub const KIND: u32 = 0xff;
 
-/// Whether a lifespan that ends at `expires`, as in [`SampleMeta::expires`], is over at `now`.
+/// Whether the expiry time `expires`, as in [`SampleMeta::expires`], has passed at `now`.
 #[inline]
 pub fn is_over(expires: i64, now: i64) -> bool {
     expires != 0 && expires < now
 }
 
-/// Who wrote a sample, when, and which instance it belongs to.
+/// The writer, time and instance of a sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct SampleMeta {
     /// The writer.
@@ -40,35 +40,34 @@ pub struct SampleMeta {
     pub key: KeyHash,
     /// Data, dispose or unregister.
     pub state: InstanceState,
-    /// When it is no longer to be delivered, ns since the Unix epoch (LIFESPAN, DDS 1.4, 2.2.3.16);
-    /// 0 for never.
+    /// The expiry time in ns since the Unix epoch (LIFESPAN, DDS 1.4, 2.2.3.16); 0 for never.
     pub expires: i64,
     /// Bits such as [`HISTORY`] and [`DISPOSES`], and where history is kept [`looked`](Self::looked).
     pub flags: u32,
 }
 
 impl SampleMeta {
-    /// Flags of a live sample before which its writer has sent the history to all readers that it found in
-    /// this generation of the domain.
+    /// The flags of a live sample whose writer has already sent its history to all readers of this
+    /// domain generation.
     #[inline]
     pub fn looked(generation: u64) -> u32 {
         (generation as u32) << KIND.count_ones()
     }
 
-    /// Whether its writer has [looked](Self::looked) since `generation`, of which it is less than 2^23
-    /// away. Otherwise a reader that came in it may get the sample before its history.
+    /// Whether the writer has [served late joiners](Self::looked) since `generation`, which must be within
+    /// 2^23. If not, a reader that joined in that generation may get this sample before its history.
     #[inline]
     pub fn looked_since(&self, generation: u64) -> bool {
         ((self.flags & !KIND).wrapping_sub(Self::looked(generation)) as i32) >= 0
     }
 
-    /// Whether the sample is a repetition for late joiners.
+    /// Whether the sample is resent for late joiners.
     #[inline]
     pub fn is_history(&self) -> bool {
         self.flags & HISTORY != 0
     }
 
-    /// Whether it is the first of such.
+    /// Whether it is the first sample of a resent history.
     #[inline]
     pub fn starts_history(&self) -> bool {
         self.flags & HISTORY_START != 0

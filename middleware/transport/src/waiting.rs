@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use serde::{Deserialize, Serialize};
 
-/// What a thread does that has nothing to take: a choice between latency and processor time.
+/// The wait strategy of an idle thread: a trade-off between latency and CPU time.
 ///
 /// ```
 /// use tidewire_transport::Waiting;
@@ -16,14 +16,15 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Waiting {
-    /// It looks without a pause, and so takes a processor.
+    /// Busy-waits, which occupies a core.
     Spin,
-    /// It looks for some microseconds if that has helped lately, then sleeps.
+    /// Spins for some microseconds if that has helped recently, then sleeps.
+    #[doc(alias = "adaptive")]
     #[default]
     Look,
-    /// It sleeps at once.
+    /// Sleeps at once.
     Sleep,
-    /// It lets samples gather before it waits for one, so that it takes many at a time.
+    /// Lets samples accumulate before it waits, so that it takes them in batches.
     Gather {
         /// For how long.
         ms: u16,
@@ -33,7 +34,7 @@ pub enum Waiting {
 static CHOSEN: AtomicU32 = AtomicU32::new(0);
 
 impl Waiting {
-    /// The way of this process.
+    /// The strategy of this process.
     #[inline]
     pub fn chosen() -> Self {
         match CHOSEN.load(Ordering::Relaxed) {
@@ -44,7 +45,7 @@ impl Waiting {
         }
     }
 
-    /// Makes it the way of this process, from each thread's next wait on.
+    /// Sets the strategy of this process, from each thread's next wait on.
     pub fn choose(self) {
         let word = match self {
             Self::Look => 0,

@@ -1,4 +1,4 @@
-//! What discovery has told so far: participants, endpoints, and which of ours match which of theirs.
+//! Discovery state: participants, endpoints and their matches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub struct RemoteParticipant {
 /// A discovered reader or writer.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RemoteEndpoint {
-    /// Its GUID, whose entity kind tells keyed from unkeyed.
+    /// Its GUID, whose entity kind shows whether it is keyed.
     pub guid: Guid,
     /// Topic name.
     pub topic: String,
@@ -31,11 +31,11 @@ pub struct RemoteEndpoint {
     pub type_name: String,
     /// The hash of its minimal TypeObject, where it announces one that we read.
     pub type_hash: Option<TypeHash>,
-    /// The policies it announced; history and resource limits are not announced by anyone.
+    /// The policies it announced. History and resource limits are never announced.
     pub qos: Qos,
 }
 
-/// One change of what is known of the domain.
+/// One change of the discovery state.
 #[derive(Clone, Debug)]
 pub enum DdsEvent {
     /// A participant appeared or renewed itself.
@@ -48,26 +48,26 @@ pub enum DdsEvent {
     ReaderFound(RemoteEndpoint),
     /// A reader or writer is gone.
     EndpointLost(Guid),
-    /// An endpoint of ours and one of theirs exchange samples from now on.
+    /// An endpoint of this participant has matched a remote one.
     Matched {
-        /// Ours.
+        /// This participant's endpoint.
         local: Guid,
-        /// Theirs.
+        /// The other endpoint.
         remote: Guid,
     },
-    /// An endpoint of ours and one of theirs no longer exchange samples, though both may be there
-    /// still: a partition has changed. RustDDS does not tell.
+    /// Two endpoints are no longer matched, although both may still exist, because a partition
+    /// changed. RustDDS does not report this.
     Unmatched {
-        /// Ours.
+        /// This participant's endpoint.
         local: Guid,
-        /// Theirs.
+        /// The other endpoint.
         remote: Guid,
     },
-    /// Same topic, but the policies do not fit.
+    /// Same topic, but incompatible policies.
     Incompatible {
-        /// Ours.
+        /// This participant's endpoint.
         local: Guid,
-        /// Theirs.
+        /// The other endpoint.
         remote: Guid,
         /// What the writer offers.
         offered: Box<Qos>,
@@ -76,7 +76,7 @@ pub enum DdsEvent {
     },
     /// A communication status of one of our endpoints has changed (DDS 1.4, 2.2.4.1). Cyclone only.
     Status {
-        /// Ours.
+        /// This participant's endpoint.
         local: Guid,
         /// What has changed.
         status: DdsStatus,
@@ -99,12 +99,12 @@ pub enum DdsStatus {
     },
     /// A writer did not assert its liveliness within its lease.
     LivelinessLost {
-        /// How often so far.
+        /// Cumulative count.
         total: u32,
     },
     /// A writer did not write an instance within its deadline.
     OfferedDeadlineMissed {
-        /// How often so far.
+        /// Cumulative count.
         total: u32,
     },
 }
@@ -123,7 +123,7 @@ pub struct Discovered {
 }
 
 impl Discovered {
-    /// Notes `event`; false if it changes nothing: backends may repeat themselves.
+    /// Applies `event`. Returns false if it changes nothing, since backends may repeat events.
     pub fn apply(&mut self, event: &DdsEvent) -> bool {
         match event {
             DdsEvent::ParticipantFound(participant) => {

@@ -1,9 +1,9 @@
-//! What can go wrong between the bus and its DDS backend.
+//! The errors of DDS backends.
 
 /// A participant or an endpoint could not be made, or has failed since.
 #[derive(Debug, thiserror::Error)]
 pub enum DdsError {
-    /// No participant: sockets, discovery or threads.
+    /// The participant's sockets, discovery or threads could not be started.
     #[error(
         "cannot join DDS domain {domain}: {reason}; check that UDP ports from {port} on are free \
          and that a network interface (at least loopback) is up"
@@ -13,13 +13,13 @@ pub enum DdsError {
         domain: u16,
         /// First port of the domain (RTPS 2.5, 9.6.2).
         port: u32,
-        /// What the backend said.
+        /// The backend's error.
         reason: String,
     },
     /// The domain's ports would not fit below 65536.
     #[error("DDS domain {0} does not exist: use 0 to 232")]
     Domain(u16),
-    /// Something asked for that the backend cannot do.
+    /// The backend does not support an option or policy.
     #[error("{what} is not supported by the {backend} backend: {remedy}")]
     Unsupported {
         /// Its name: `RustDDS`, `Cyclone`.
@@ -29,7 +29,7 @@ pub enum DdsError {
         /// What to do instead.
         remedy: &'static str,
     },
-    /// DDS Security does not let this participant in: what it has been given is wrong.
+    /// DDS Security rejects this participant's credentials.
     #[error("DDS Security keeps this participant out of domain {domain}: {reason}; {remedy}")]
     Security {
         /// The domain asked for.
@@ -49,25 +49,25 @@ pub enum DdsError {
         role: &'static str,
         /// The topic.
         topic: String,
-        /// What the backend said.
+        /// The backend's error.
         reason: String,
-        /// Where the document says it: `subscribe` or `publish`.
+        /// The element of the permissions document: `subscribe` or `publish`.
         rule: &'static str,
     },
-    /// No reader or writer.
+    /// A reader or writer could not be created.
     #[error("cannot create a DDS {role} on topic `{topic}`: {reason}")]
     Endpoint {
         /// `reader` or `writer`.
         role: &'static str,
         /// The topic.
         topic: String,
-        /// What the backend said.
+        /// The backend's error.
         reason: String,
     },
-    /// The type that an endpoint has announced cannot be had.
+    /// The type that an endpoint announced cannot be read.
     #[error("the type of endpoint {endpoint} cannot be read from discovery: {reason}")]
     Type {
-        /// Whose.
+        /// The endpoint.
         endpoint: tidewire_idl::Guid,
         /// Why, and what to do.
         reason: String,
@@ -85,24 +85,24 @@ pub enum DdsError {
 /// A sample could not be written.
 #[derive(Debug, thiserror::Error)]
 pub enum DdsWriteError {
-    /// RELIABLE, and no room in the send window within `max_blocking_time`.
+    /// RELIABLE, and the send window stayed full for `max_blocking_time`.
     #[error(
-        "no room to write within max_blocking_time: a matched reliable reader does not keep up; \
+        "the send window stayed full for max_blocking_time: a matched reliable reader does not keep up; \
          write slower or raise max_blocking_time"
     )]
     Timeout,
     /// Fewer than the four bytes of encapsulation header.
     #[error("payload of {0} bytes has no encapsulation header (RTPS 2.5, 10.2)")]
     Header(usize),
-    /// Payload encoded otherwise than the writer has announced.
+    /// The payload's encoding differs from the announced one.
     #[error(
         "payload is encoded as {found}, but the writer announced {announced}: readers would refuse \
          it; set data_representation in the writer's QoS"
     )]
     Representation {
-        /// What the payload's encapsulation says.
+        /// The representation in the payload's encapsulation header.
         found: &'static str,
-        /// What discovery told the readers.
+        /// The representation announced in discovery.
         announced: String,
     },
     /// Dispose on a topic without instances.

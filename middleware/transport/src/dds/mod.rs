@@ -1,7 +1,7 @@
-//! What every DDS backend shares with the bus: samples off the wire, discovery, errors.
+//! The types that all DDS backends share with the bus: received samples, discovery and errors.
 //!
-//! `tidewire-dds` (RustDDS) and `tidewire-cyclone` (Cyclone DDS) have one face made of these types, so
-//! that the bus need not know which of them runs.
+//! `tidewire-dds` (RustDDS) and `tidewire-cyclone` (Cyclone DDS) build the same interface from
+//! these types, so the bus works with either.
 //!
 //! ```
 //! use tidewire_transport::dds::{DdsOptions, representation_of};
@@ -20,4 +20,8 @@ mod sample;
 pub use discovery::{DdsEvent, DdsStatus, Discovered, RemoteEndpoint, RemoteParticipant};
 pub use error::{DdsError, DdsWriteError};
 pub use options::DdsOptions;
-pub use sample::{Attendance, DdsSample, HEADER, Sink, check_payload, representation_of};
+pub use sample::{DdsSample, HEADER, Sink, Waiters, check_payload, representation_of};
+
+#[doc(hidden)]
+#[deprecated(note = "use `Waiters`")]
+pub use Waiters as Attendance;

@@ -1,4 +1,4 @@
-//! How to join a domain.
+//! Options of a DDS participant.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,4 @@
-//! Samples off the wire, and who takes them.
+//! Received samples, and the traits through which a backend delivers them.
 
 use bytes::Bytes;
 use tidewire_idl::{Guid, InstanceState, KeyHash};
@@ -20,24 +20,24 @@ pub fn representation_of(payload: &[u8]) -> Option<DataRepresentation> {
     }
 }
 
-/// One sample off the wire.
+/// One sample received over DDS.
 #[derive(Clone, Debug)]
 pub struct DdsSample {
-    /// Who wrote it.
+    /// Its writer.
     pub writer: Guid,
     /// RTPS sequence number of that writer.
     pub sequence: u64,
-    /// When it was written, ns since the Unix epoch; 0 if the writer did not say.
+    /// The source time in ns since the Unix epoch; 0 if the writer sent none.
     pub source_time: i64,
-    /// The instance, as [`Sink::key_of`] says.
+    /// The key hash from [`Sink::key_of`].
     pub key: KeyHash,
-    /// Data, dispose or unregister. RustDDS does not tell unregister from dispose.
+    /// Data, dispose or unregister. RustDDS does not distinguish unregister from dispose.
     pub state: InstanceState,
     /// With encapsulation header; RustDDS drops its two option bytes, they are zero then.
     pub payload: Bytes,
 }
 
-/// Receives samples, on a thread of the backend or of whoever polls: it must not block.
+/// Receives samples, on a backend thread or a polling thread. It must not block.
 pub trait Sink: Send + Sync {
     /// The instance of a data payload.
     fn key_of(&self, payload: &[u8]) -> KeyHash;
@@ -49,18 +49,19 @@ pub trait Sink: Send + Sync {
     }
     /// Takes one sample.
     fn deliver(&self, sample: DdsSample);
-    /// After a batch of samples: wake whoever waits.
+    /// Called after a batch of samples, to wake waiting threads.
     fn flush(&self);
 }
 
-/// Those who wait for samples, and may be woken to take them off the wire themselves.
-pub trait Attendance: Send + Sync {
-    /// Wakes those who wait, of whom each takes what has arrived before it returns from waiting; false if
-    /// nobody waits. It must not block, nor ask the backend anything.
+/// The threads that wait for samples, and fetch them from the backend when they are woken.
+pub trait Waiters: Send + Sync {
+    /// Wakes the waiting threads, each of which fetches the new samples before its wait returns.
+    /// Returns false if there are none. It must not block or call the backend.
+    #[doc(alias = "notify")]
     fn ring(&self) -> bool;
 }
 
-/// Refuses what a writer that announced `announced` may not send.
+/// Rejects a payload whose encoding is not `announced`.
 ///
 /// # Errors
 /// [`DdsWriteError::Header`] without an encapsulation header, [`DdsWriteError::Representation`] with

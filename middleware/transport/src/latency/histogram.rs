@@ -1,4 +1,4 @@
-//! Durations, counted.
+//! A latency histogram.
 //!
 //! ```
 //! use tidewire_transport::latency::Histogram;
@@ -41,7 +41,7 @@ impl Histogram {
         self.record_times(ns, 1);
     }
 
-    /// Counts one duration in ns so many times.
+    /// Counts one duration in ns `times` times.
     pub fn record_times(&mut self, ns: i64, times: u64) {
         if times == 0 {
             return;
@@ -97,7 +97,7 @@ impl Histogram {
         self.negative += other.negative;
     }
 
-    /// The figures people look at.
+    /// The count, median, 99th percentile and maximum.
     pub fn summary(&self) -> Latency {
         Latency {
             count: self.count,
@@ -108,7 +108,7 @@ impl Histogram {
     }
 }
 
-/// A [`Histogram`] as it is written: the buckets that are not empty, each by a duration in it.
+/// The serialised form of a [`Histogram`]: its non-empty buckets, each identified by a duration in it.
 #[derive(Serialize, Deserialize)]
 struct Sparse {
     counts: Vec<(i64, u32)>,
@@ -162,7 +162,6 @@ fn bucket(ns: u64) -> usize {
     SUB + (exponent - SUB_BITS) as usize * SUB + within
 }
 
-/// The middle of a bucket.
 fn middle(index: usize) -> i64 {
     if index < SUB {
         return index as i64;
@@ -213,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_ahead_is_told() {
+    fn a_clock_ahead_is_reported() {
         let mut latency = Histogram::default();
         latency.record(-5);
         assert_eq!((latency.negative(), latency.max()), (1, Some(0)));

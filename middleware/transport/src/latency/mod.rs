@@ -1,6 +1,6 @@
-//! How long samples are under way in this process, stage by stage.
+//! Latency measurement in this process, by stage.
 //!
-//! Nothing is measured until a program calls [`watch`]. Readers that are made from then on time each sample.
+//! Nothing is measured until a program calls [`watch`]. Readers created after that time each sample.
 //!
 //! ```
 //! use tidewire_transport::latency::{self, Stage, Stopwatch};
@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 pub use self::histogram::{Histogram, Latency};
 use crate::Latch;
 
-/// A part of a sample's way. Each begins where the one before ends; `Work` and `Disk` both follow `Bus`.
+/// A stage of a sample's path. Each begins where the previous one ends; `Work` and `Disk` both follow `Bus`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Stage {
@@ -53,7 +53,7 @@ impl Stage {
 /// How long one stage took for the samples of one topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Measured {
-    /// Which part of the way.
+    /// The stage.
     pub stage: Stage,
     /// Empty where it holds for all topics of a node.
     pub topic: String,
@@ -65,16 +65,16 @@ pub struct Measured {
 #[derive(Clone, Debug, Default)]
 pub struct Stopwatch(Arc<Latch<Histogram>>);
 
-/// `None` while nobody watches.
+/// `None` until [`watch`] is called.
 static ALL: Mutex<Option<BTreeMap<(Stage, String), Stopwatch>>> = Mutex::new(None);
 
 impl Stopwatch {
-    /// The one of this stage and topic; `None` unless somebody [`watch`]es.
+    /// The stopwatch of this stage and topic; `None` unless [`watch`] was called.
     pub fn new(stage: Stage, topic: &str) -> Option<Self> {
         Some(ALL.lock().as_mut()?.entry((stage, topic.to_owned())).or_default().clone())
     }
 
-    /// So many samples took `ns`.
+    /// Records that `samples` samples took `ns`.
     pub fn note(&self, ns: i64, samples: u64) {
         self.0.lock().record_times(ns, samples);
     }
@@ -83,13 +83,13 @@ impl Stopwatch {
         if self.0.lock().count() == 0 {
             return None;
         }
-        // Made outside the lock, which is on a sample's way.
+        // Allocate outside the lock, which is on the data path.
         let empty = Histogram::default();
         Some(std::mem::replace(&mut *self.0.lock(), empty))
     }
 }
 
-/// Has this process measure from now on.
+/// Enables measurement in this process.
 pub fn watch() {
     ALL.lock().get_or_insert_default();
 }
