@@ -48,7 +48,7 @@ fn measure(mut send: impl FnMut(u64) + Send, mut take: impl FnMut() -> Option<u6
             done.store(true, Ordering::Release);
         });
         loop {
-            // Read before looking: after the last send, an empty queue is the end.
+            // Read before taking: after the last send, an empty queue means the end.
             let last = done.load(Ordering::Acquire);
             match take() {
                 Some(sent) => times.push(now() - sent),

@@ -1,8 +1,8 @@
-//! Memory that is there before it is written.
+//! Preallocates the pages behind shared mappings.
 //!
-//! A file on a tmpfs gets its pages when they are first touched. Where the file system is full by then, the kernel ends
-//! the process that touches one through a mapping (SIGBUS). So whoever maps memory of ours asks for the pages first, and
-//! gets an error.
+//! A tmpfs file gets its pages when they are first touched. If the file system is full by then, the
+//! kernel kills the process that touches the mapping (SIGBUS). So pages are allocated before use,
+//! where failure is an ordinary error.
 
 use std::fs::File;
 use std::path::Path;
@@ -14,12 +14,12 @@ use crate::error::ShmError;
 
 const PAGE: usize = 4096;
 
-/// What iceoryx2 writes for a port of its own: the service's list of ports, the head of a segment, and one connection to
-/// each port on the other side.
-const PORT: u64 = 512 << 10;
-const CONNECTION: u64 = 64 << 10;
+/// What iceoryx2 writes for a new port: the service's port list and a segment header, plus one
+/// connection per peer port.
+const PORT_BYTES: u64 = 512 << 10;
+const CONNECTION_BYTES: u64 = 64 << 10;
 
-/// Has pages for `len` bytes of our own `file`, from `offset` on.
+/// Allocates `len` bytes of our own `file`, starting at `offset`.
 pub(crate) fn back_file(
     file: &File,
     path: &Path,
@@ -28,10 +28,10 @@ pub(crate) fn back_file(
 ) -> Result<(), ShmError> {
     let reserve =
         || rustix::fs::fallocate(file, FallocateFlags::KEEP_SIZE, offset as u64, len as u64);
-    // A tmpfs stops at any signal.
+    // On a tmpfs, any signal interrupts the call.
     match rustix::io::retry_on_intr(reserve) {
         Ok(()) => Ok(()),
-        // Another file system, which gives room in its own way.
+        // This file system cannot preallocate.
         Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => Ok(()),
         Err(Errno::NOSPC) => {
             Err(ShmError::NoMemory { topic: path.display().to_string(), bytes: len })
@@ -40,24 +40,24 @@ pub(crate) fn back_file(
     }
 }
 
-/// Whether iceoryx2 has room for a port that connects to `others`: it touches the pages unasked.
-pub(crate) fn has_room(topic: &str, others: usize) -> Result<(), ShmError> {
+/// Checks the free space for a port with `others` connections, because iceoryx2 touches its pages unchecked.
+pub(crate) fn check_space(topic: &str, others: usize) -> Result<(), ShmError> {
     let Ok(stat) = rustix::fs::statvfs("/dev/shm") else { return Ok(()) };
     let free = stat.f_bavail.saturating_mul(stat.f_frsize);
-    let needed = PORT + CONNECTION * others as u64;
+    let needed = PORT_BYTES + CONNECTION_BYTES * others as u64;
     if stat.f_blocks > 0 && free < needed {
         return Err(ShmError::NoMemory { topic: topic.to_owned(), bytes: needed as usize });
     }
     Ok(())
 }
 
-/// Has the pages of a mapping between two addresses. False if there is no room for them.
+/// Allocates the pages of a mapping between two addresses. Returns false if the file system is full.
 ///
-/// The kernel adds zero to a word of each page; a process that did so itself would be ended. From Linux 5.14 on
-/// `MADV_POPULATE_WRITE` does the same at once.
+/// The kernel adds zero to a word of each page; doing so in user space would raise SIGBUS. Since
+/// Linux 5.14, `MADV_POPULATE_WRITE` does the same in one call.
 #[cold]
 pub(crate) fn back(start: usize, end: usize) -> bool {
-    /// `*word += 0`, and wake nobody.
+    /// `*word += 0`, without waking any thread.
     const ADD_NOTHING: u32 = (libc::FUTEX_OP_ADD as u32) << 28;
     let operation = libc::FUTEX_WAKE_OP | libc::FUTEX_PRIVATE_FLAG;
     (start & !(PAGE - 1)..end).step_by(PAGE).all(|page| {
@@ -65,16 +65,16 @@ pub(crate) fn back(start: usize, end: usize) -> bool {
         let done = unsafe {
             libc::syscall(libc::SYS_futex, page, operation, 0, 0usize, page, ADD_NOTHING)
         };
-        // Where the call is not allowed, nothing is known.
+        // If the call is not permitted, assume success.
         done >= 0 || std::io::Error::last_os_error().raw_os_error() != Some(libc::EFAULT)
     })
 }
 
-/// Frees the whole pages of a shared mapping between two addresses, for all who map them. Locked ones stay.
+/// Frees the whole pages of a shared mapping between two addresses, in all processes. Locked pages stay.
 ///
 /// # Safety
-/// Nobody may use these bytes before they are [backed](back) again.
-pub(crate) unsafe fn give_back(start: usize, end: usize) {
+/// No process may use these bytes until they are [backed](back) again.
+pub(crate) unsafe fn release_pages(start: usize, end: usize) {
     let (start, end) = (start.next_multiple_of(PAGE), end & !(PAGE - 1));
     if start < end {
         // SAFETY: the caller's promise. Where it fails, the memory is kept.
@@ -110,7 +110,7 @@ mod tests {
         assert_eq!((used(), word.load(Ordering::Relaxed)), (3 * PAGE, 7));
         back_file(&file, Path::new("test"), 4 * PAGE, PAGE).unwrap();
         assert_eq!(used(), 4 * PAGE);
-        // Where a write would end the process.
+        // A write there would raise SIGBUS.
         size(2);
         assert!(!back(start, start + 3 * PAGE));
     }

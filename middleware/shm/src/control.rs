@@ -1,7 +1,7 @@
-//! Coming into a domain, leaving it, and telling everybody that something changed.
+//! The domain's control file: joining, leaving, and the generation counter that signals changes.
 //!
-//! Each participant holds a shared lock on `<domain>/control`. Whoever can make it exclusive is
-//! alone: the first in clears what killed processes left behind, the last out removes the directory.
+//! Each participant holds a shared lock on `<domain>/control`. A participant that can lock it exclusively is alone: the
+//! first to join removes what killed processes left behind, and the last to leave removes the directory.
 
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::ErrorKind;
@@ -21,13 +21,12 @@ use crate::error::ShmError;
 use crate::hash::{fnv128, unhex12};
 use crate::map::{Mapping, Shared};
 
-/// How long to wait for somebody who is clearing or removing the domain.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// How long to wait for a process that is cleaning up or removing the domain.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 const VERSION: u64 = 1;
-/// Longest domain directory in bytes: iceoryx2 adds up to 143 and panics past 255.
+/// The longest domain directory: iceoryx2 adds up to 143 bytes and panics past 255.
 const PATH_MAX: usize = 110;
 
-/// The bytes of `control`.
 #[repr(C)]
 struct ControlFile {
     version: AtomicU64,
@@ -37,20 +36,20 @@ struct ControlFile {
 // SAFETY: repr(C), atomics only.
 unsafe impl Shared for ControlFile {}
 
-/// A participant's hold on its domain.
+/// A participant's membership of its domain.
 pub(crate) struct Control {
     root: PathBuf,
     dir: PathBuf,
     iceoryx_prefix: String,
     lock: File,
     map: Mapping,
-    /// Participants that were killed, of which none was left to say so.
+    /// Killed participants whose death no survivor has reported.
     dead: Mutex<Vec<Prefix>>,
     left: AtomicBool,
 }
 
 impl Control {
-    /// Enters `<root>/<domain>`, making and clearing it as needed.
+    /// Joins `<root>/<domain>`, creating it or cleaning it up as needed.
     pub(crate) fn join(root: &Path, domain: u16) -> Result<Self, ShmError> {
         let dir = root.join(domain.to_string());
         if !root.is_absolute() || dir.as_os_str().len() > PATH_MAX {
@@ -60,11 +59,11 @@ impl Control {
             });
         }
         let iceoryx_prefix = prefix_of(root, domain);
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + JOIN_TIMEOUT;
         loop {
             make_private(root)?;
             let made = match make_private(&dir) {
-                // The last one out of another domain removed the root in between.
+                // The last participant of another domain removed the root meanwhile.
                 Err(ShmError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => false,
                 made => made.map(|()| true)?,
             };
@@ -84,13 +83,13 @@ impl Control {
                 });
             }
             if Instant::now() > deadline {
-                return Err(ShmError::Busy { path: dir.join("control"), waited: PATIENCE });
+                return Err(ShmError::Busy { path: dir.join("control"), waited: JOIN_TIMEOUT });
             }
             std::thread::sleep(Duration::from_millis(2));
         }
     }
 
-    /// One try; `None` if the last one out was just removing the directory.
+    /// One attempt. `None` if the last participant was just removing the directory.
     fn enter(
         dir: &Path,
         iceoryx_prefix: &str,
@@ -129,7 +128,7 @@ impl Control {
         }
         let map = match Mapping::new(&file, &path, size_of::<ControlFile>()) {
             Ok(map) => map,
-            // Its maker died between making and sizing it; next time we are alone and size it.
+            // Its creator died before sizing it. On the next attempt we are alone, and size it.
             Err(_) if file.metadata().is_ok_and(|m| m.len() == 0) => return Ok(None),
             Err(e) => return Err(e),
         };
@@ -140,7 +139,7 @@ impl Control {
         Ok(Some((file, map)))
     }
 
-    /// The participants whose files were cleared when we came in, once.
+    /// Takes the dead participants whose files were removed when we joined.
     pub(crate) fn take_dead(&self) -> Vec<Prefix> {
         std::mem::take(&mut self.dead.lock())
     }
@@ -159,16 +158,16 @@ impl Control {
         self.map.get::<ControlFile>().generation.load(Ordering::Acquire)
     }
 
-    /// Tells everybody that a participant, endpoint or publisher came or went; the new generation.
+    /// Signals that a participant, endpoint or publisher appeared or disappeared. Returns the new generation.
     pub(crate) fn bump(&self) -> u64 {
         self.map.get::<ControlFile>().generation.fetch_add(1, Ordering::AcqRel) + 1
     }
 }
 
-/// Leaves the domain when it goes, whoever still looks at it.
-pub(crate) struct Leave(pub Arc<Control>);
+/// Leaves the domain when dropped, even if `Control` is still referenced.
+pub(crate) struct LeaveGuard(pub Arc<Control>);
 
-impl Drop for Leave {
+impl Drop for LeaveGuard {
     fn drop(&mut self) {
         self.0.leave();
     }
@@ -181,16 +180,16 @@ impl Drop for Control {
 }
 
 impl Control {
-    /// The first call holds.
+    /// Only the first call has an effect.
     fn leave(&self) {
         if self.left.swap(true, Ordering::AcqRel) {
             return;
         }
-        // The upgrade may let a newcomer in between; then it fails and the newcomer stays.
+        // The upgrade is not atomic. If another participant joins meanwhile, it fails and the domain stays.
         let is_alone = || flock(&self.lock, FlockOperation::NonBlockingLockExclusive).is_ok();
-        // Two that leave at once hold each other up: whoever lets go last is alone then.
+        // Two participants that leave together block each other. The last to unlock is then alone.
         let is_last = is_alone() || flock(&self.lock, FlockOperation::Unlock).is_ok() && is_alone();
-        // The other one may have cleared up, and a newcomer begun anew.
+        // The other may have removed the domain, and a third may have recreated it.
         if is_last && is_still(&self.lock, &self.dir.join("control")) {
             clear(&self.dir, &self.iceoryx_prefix, None);
             let _ = std::fs::remove_dir(&self.dir);
@@ -223,7 +222,7 @@ fn clear_siblings(root: &Path, own: u16) {
     }
 }
 
-/// Makes a directory for this user only, or checks that it is one.
+/// Creates a directory that only this user can access, or verifies an existing one.
 fn make_private(dir: &Path) -> Result<(), ShmError> {
     match DirBuilder::new().mode(0o700).create(dir) {
         Ok(()) => return Ok(()),
@@ -232,7 +231,7 @@ fn make_private(dir: &Path) -> Result<(), ShmError> {
     }
     let meta = match std::fs::metadata(dir) {
         Ok(meta) => meta,
-        // Removed by the last one out; the caller tries again.
+        // The last participant removed it. The caller retries.
         Err(e) if e.kind() == ErrorKind::NotFound => return Ok(()),
         Err(e) => return Err(ShmError::io("stat", dir, e)),
     };
@@ -257,8 +256,8 @@ fn is_still(file: &File, path: &Path) -> bool {
     }
 }
 
-/// Removes everything of a domain nobody is in: presence files, iceoryx2's directories and its
-/// segments in /dev/shm. `control` itself goes last, and stays if it is `keep`. Whose presence it was.
+/// Removes the files of an empty domain: presence files, iceoryx2's directories and its segments in /dev/shm.
+/// `control` is removed last, unless it is `keep`. Returns the participants whose presence files it found.
 fn clear(dir: &Path, iceoryx_prefix: &str, keep: Option<&Path>) -> Vec<Prefix> {
     let control = dir.join("control");
     let mut present = Vec::new();

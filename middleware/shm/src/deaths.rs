@@ -1,4 +1,4 @@
-//! Whom the janitor found dead, for whoever tells the rest of the network.
+//! Reports the dead participants that the janitor finds, so that DDS can dispose them.
 
 use std::sync::Arc;
 
@@ -7,19 +7,19 @@ use tidewire_transport::Prefix;
 
 type Observer = Box<dyn Fn(&Prefix) + Send>;
 
-/// Told of each killed participant by the process that removed its file, and by no other.
+/// Each killed participant is reported only by the process that removed its file.
 #[derive(Clone, Default)]
 pub(crate) struct Deaths(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
-    /// Found before anybody asked.
+    /// Found before an observer was set.
     early: Vec<Prefix>,
     observer: Option<Observer>,
 }
 
 impl Deaths {
-    pub(crate) fn tell(&self, dead: Vec<Prefix>) {
+    pub(crate) fn report(&self, dead: Vec<Prefix>) {
         let mut state = self.0.lock();
         match &state.observer {
             Some(observer) => dead.iter().for_each(observer),

@@ -9,19 +9,19 @@ use tidewire_idl::Guid;
 use tidewire_qos::{Mismatch, Qos};
 use tidewire_transport::{EndpointSpec, Prefix};
 
-use crate::backing::has_room;
-use crate::control::{Control, Leave};
+use crate::backing::check_space;
+use crate::control::{Control, LeaveGuard};
 use crate::deaths::Deaths;
 use crate::error::ShmError;
-use crate::inlets::Inlets;
-use crate::janitor::{self, Bell, Janitor};
+use crate::janitor::{self, Janitor, JanitorWaker};
 use crate::linger::Lingering;
+use crate::liveliness::WriterStrengths;
 use crate::options::ShmOptions;
 use crate::presence::{EndpointKind, Names, OwnPresence, Peer, Peers};
-use crate::pulse::WriterStrengths;
 use crate::reader::ShmReader;
 use crate::routes::{endpoints, read_both};
 use crate::service::{self, IpcNode};
+use crate::subscribers::Subscribers;
 use crate::writer::ShmWriter;
 
 /// A participant on this host's shared memory. Cheap to clone; the participant leaves when the last
@@ -46,19 +46,19 @@ pub struct ShmDomain {
     shared: Arc<Shared>,
 }
 
-/// What a domain's endpoints and samples keep alive. Fields drop in this order: ports are gone by
-/// then, so iceoryx2's node closes, then the presence disappears, then the domain is left.
+/// The state that a domain's endpoints and samples keep alive. Fields drop in this order: the ports are
+/// already gone, then iceoryx2's node closes, the presence file disappears, and the domain is left.
 pub(crate) struct Shared {
     janitor: Janitor,
     pub(crate) lingering: Lingering,
-    pub(crate) inlets: Inlets,
+    pub(crate) subscribers: Subscribers,
     deaths: Deaths,
     pub(crate) node: IpcNode,
     pub(crate) own: OwnPresence,
     pub(crate) peers: Arc<Peers>,
     pub(crate) control: Arc<Control>,
     pub(crate) options: ShmOptions,
-    _leave: Leave,
+    _leave: LeaveGuard,
 }
 
 /// A participant on this host.
@@ -77,60 +77,59 @@ pub struct LocalParticipant {
 pub struct LocalEndpoint {
     /// Its DDS GUID.
     pub guid: Guid,
-    /// Whether it writes.
+    /// Whether it is a writer.
     pub writer: bool,
     /// Topic name.
     pub topic: String,
     /// Type name.
     pub type_name: String,
-    /// The policies that are matched, and the octets it announces; all others have their defaults.
+    /// The policies that affect matching, and its user, topic and group data. All others have their defaults.
     pub qos: Qos,
 }
 
 impl ShmDomain {
-    /// Joins `domain` as the participant `prefix`, known to others on this host as `name` (at most
-    /// 256 bytes). Do this before the participant appears on DDS, so that no reader takes it for a
-    /// remote one.
+    /// Joins `domain` as the participant `prefix`, named `name` (at most 256 bytes). Call this
+    /// before the participant appears in DDS discovery, so that no reader treats it as remote.
     ///
     /// # Errors
-    /// [`ShmError::Permission`] if the place belongs to another user, [`ShmError::AlreadyJoined`] if
-    /// the prefix is in use, [`ShmError::Version`] if another version of Tidewire is in the domain,
-    /// [`ShmError::NoMemory`] if `/dev/shm` is full.
+    /// [`ShmError::Permission`] if the directory belongs to another user,
+    /// [`ShmError::AlreadyJoined`] if the prefix is in use, [`ShmError::Version`] if another
+    /// version of Tidewire is in the domain, [`ShmError::NoMemory`] if `/dev/shm` is full.
     pub fn join(
         domain: u16,
         prefix: Prefix,
         name: &str,
         options: &ShmOptions,
     ) -> Result<Self, ShmError> {
-        has_room(name, 0)?;
+        check_space(name, 0)?;
         let control = Arc::new(Control::join(&options.root(), domain)?);
         let own = OwnPresence::create(control.dir(), prefix, name)?;
         let config: Config = service::config(&control)?;
         let peers = Arc::new(Peers::new(control.dir(), control.clone(), &own));
         let deaths = Deaths::default();
-        deaths.tell(control.take_dead());
+        deaths.report(control.take_dead());
         if let Some(dead) = peers.reap() {
             janitor::clean_nodes(&config);
-            deaths.tell(dead);
+            deaths.report(dead);
         }
         let node = service::node(&config, control.dir(), name)?;
         control.bump();
-        let (lingering, inlets) = (Lingering::default(), Inlets::default());
+        let (lingering, subscribers) = (Lingering::default(), Subscribers::default());
         let period = options.janitor_period;
         let janitor = Janitor::start(
             peers.clone(),
             lingering.clone(),
-            inlets.clone(),
+            subscribers.clone(),
             deaths.clone(),
             config,
             period,
         )?;
         let options = options.clone();
-        let _leave = Leave(control.clone());
+        let _leave = LeaveGuard(control.clone());
         let shared = Shared {
             janitor,
             lingering,
-            inlets,
+            subscribers,
             deaths,
             node,
             own,
@@ -142,8 +141,8 @@ impl ShmDomain {
         Ok(Self { shared: Arc::new(shared) })
     }
 
-    /// Whether the participant is on this host, or was before it left: its samples come, or came, by
-    /// shared memory. True for ourselves.
+    /// Whether the participant is on this host, or was before it left, so that its samples use
+    /// shared memory. True for this participant.
     pub fn is_local(&self, prefix: &Prefix) -> bool {
         self.shared.peers.is_known(prefix)
     }
@@ -153,7 +152,7 @@ impl ShmDomain {
         self.shared.peers.name_of(prefix)
     }
 
-    /// The participants on this host now, ourselves included, in order of their prefixes.
+    /// The participants on this host, including this one, ordered by prefix.
     pub fn locals(&self) -> Vec<LocalParticipant> {
         let mut locals: Vec<_> = self
             .shared
@@ -166,39 +165,39 @@ impl ShmDomain {
         locals
     }
 
-    /// The readers and writers of every participant on this host, ourselves included.
+    /// The readers and writers of every participant on this host, including this one.
     pub fn endpoints(&self) -> Vec<LocalEndpoint> {
         let present = self.shared.peers.present();
         let of = |peer: &Arc<Peer>| {
             let prefix = peer.prefix();
-            let endpoints = peer.endpoints().map(move |(kind, names, terms)| {
+            let endpoints = peer.endpoints().map(move |(kind, names, endpoint_qos)| {
                 let Names { topic, type_name } = names;
-                let (guid, writer) = (terms.guid(prefix), kind == EndpointKind::Writer);
-                LocalEndpoint { guid, writer, topic, type_name, qos: terms.qos }
+                let (guid, writer) = (endpoint_qos.guid(prefix), kind == EndpointKind::Writer);
+                LocalEndpoint { guid, writer, topic, type_name, qos: endpoint_qos.qos }
             });
             endpoints.collect::<Vec<_>>()
         };
         present.iter().flat_map(of).collect()
     }
 
-    /// Says that the participant's threads run, at [`pulse_now`](crate::pulse_now): AUTOMATIC liveliness
-    /// (DDS 1.4, 2.2.3.11).
+    /// Asserts AUTOMATIC liveliness (DDS 1.4, 2.2.3.11). `now` is from
+    /// [`monotonic_ns`](crate::monotonic_ns).
     pub fn beat(&self, now: u64) {
-        self.shared.own.peer().pulse().automatic.store(now, Ordering::Relaxed);
+        self.shared.own.peer().assertions().automatic.store(now, Ordering::Relaxed);
     }
 
-    /// Says that the application is alive, at [`pulse_now`](crate::pulse_now): MANUAL_BY_PARTICIPANT.
+    /// Asserts MANUAL_BY_PARTICIPANT liveliness. `now` is from [`monotonic_ns`](crate::monotonic_ns).
     pub fn assert_alive(&self, now: u64) {
-        self.shared.own.peer().pulse().manual.store(now, Ordering::Relaxed);
+        self.shared.own.peer().assertions().manual.store(now, Ordering::Relaxed);
     }
 
-    /// Calls `observer` with each killed participant whose files this one removes, on the janitor's
-    /// thread: those elsewhere know nothing of its death.
+    /// Calls `observer` on the janitor thread for each killed participant whose files this one
+    /// removes. Other hosts do not know of that death.
     pub fn observe_deaths(&self, observer: impl Fn(&Prefix) + Send + 'static) {
         self.shared.deaths.observe(Box::new(observer));
     }
 
-    /// Makes the shared-memory side of a writer. `guid` is the writer's DDS GUID.
+    /// Creates the shared-memory side of a writer. `guid` is the writer's DDS GUID.
     ///
     /// # Errors
     /// [`ShmError::Limit`] if the participant has too many endpoints.
@@ -206,7 +205,7 @@ impl ShmDomain {
         ShmWriter::new(self.shared.clone(), spec, guid)
     }
 
-    /// Makes the shared-memory side of a reader. Samples sent from now on reach it.
+    /// Creates the shared-memory side of a reader, which receives the samples sent from now on.
     ///
     /// # Errors
     /// [`ShmError::Incompatible`], [`ShmError::Limit`], [`ShmError::Permission`] or
@@ -215,7 +214,7 @@ impl ShmDomain {
         ShmReader::new(self.shared.clone(), spec, guid)
     }
 
-    /// How strong the writers on this host are of the topic that the reader `spec` is on.
+    /// The ownership strengths of the local writers on the topic of the reader `spec`.
     pub fn strengths(&self, spec: &EndpointSpec) -> WriterStrengths {
         WriterStrengths::new(self.shared.peers.clone(), service::topic_hash(spec))
     }
@@ -225,16 +224,16 @@ impl ShmDomain {
         self.shared.control.generation()
     }
 
-    /// The writers on this host of the topic that the reader `spec` is on, each with the policies that
-    /// keep it from matching: none if they match.
+    /// The local writers on the topic of the reader `spec`, each with its incompatible policies:
+    /// none if it matches.
     pub fn writers_of(&self, spec: &EndpointSpec) -> Vec<(Guid, Vec<Mismatch>)> {
         let mut requested = spec.qos.clone();
         read_both(&mut requested);
         self.neighbours(spec, true, |offered| tidewire_qos::check(offered, &requested))
     }
 
-    /// The readers on this host of the topic that the writer `spec` is on, as
-    /// [`writers_of`](Self::writers_of).
+    /// Like [`writers_of`](Self::writers_of), for the local readers on the topic of the writer
+    /// `spec`.
     pub fn readers_of(&self, spec: &EndpointSpec) -> Vec<(Guid, Vec<Mismatch>)> {
         self.neighbours(spec, false, |requested| tidewire_qos::check(&spec.qos, requested))
     }
@@ -243,10 +242,12 @@ impl ShmDomain {
         &self,
         spec: &EndpointSpec,
         writers: bool,
-        misfits: impl Fn(&Qos) -> Vec<Mismatch>,
+        mismatches: impl Fn(&Qos) -> Vec<Mismatch>,
     ) -> Vec<(Guid, Vec<Mismatch>)> {
         endpoints(&self.shared.peers, service::topic_hash(spec), writers)
-            .map(|(peer, _, terms)| (terms.guid(peer.prefix()), misfits(&terms.qos)))
+            .map(|(peer, _, endpoint_qos)| {
+                (endpoint_qos.guid(peer.prefix()), mismatches(&endpoint_qos.qos))
+            })
             .collect()
     }
 
@@ -258,20 +259,20 @@ impl ShmDomain {
         self.shared.control.iceoryx_prefix()
     }
 
-    /// Counts wake-ups of this participant; wraps. Read it, take from all readers, then
-    /// [`wait`](Self::wait) for it to change: nothing is missed in between.
+    /// Counts this participant's wake-ups, and wraps. To miss no sample: read it, take from all
+    /// readers, then [`wait`](Self::wait) for it to change.
     pub fn epoch(&self) -> u32 {
         self.shared.own.wake().epoch()
     }
 
-    /// Waits until a sample came for any reader of this participant, or [`wake_self`](Self::wake_self)
-    /// was called, since the epoch was `seen_epoch`; false when `timeout` passed first.
+    /// Waits until the epoch differs from `seen_epoch`, because a sample arrived for any reader or
+    /// [`wake_self`](Self::wake_self) was called. Returns false on timeout.
     pub fn wait(&self, seen_epoch: u32, timeout: Duration) -> bool {
         self.shared.own.wake().wait(seen_epoch, timeout)
     }
 
-    /// Wakes whoever waits on this participant: other transports' threads call it when they have
-    /// something.
+    /// Wakes the threads that wait on this participant. Other transports call it when they have
+    /// samples.
     pub fn wake_self(&self) {
         self.shared.own.wake().wake();
     }
@@ -287,16 +288,16 @@ impl std::fmt::Debug for ShmDomain {
 }
 
 impl Shared {
-    pub(crate) fn bell(&self) -> Bell {
-        self.janitor.bell()
+    pub(crate) fn janitor_waker(&self) -> JanitorWaker {
+        self.janitor.janitor_waker()
     }
 }
 
 impl Drop for Shared {
     fn drop(&mut self) {
         self.lingering.finish(self.options.linger);
-        // Before the fields go: others stop counting on us while our words are still mapped.
-        self.own.vanish();
+        // Before the fields drop, so that peers unregister us while our file is still mapped.
+        self.own.unlink();
         self.control.bump();
     }
 }

@@ -1,4 +1,4 @@
-//! What can go wrong on shared memory, where, and what to do about it.
+//! The errors of the shared-memory transport.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 /// Every failure of this crate.
 #[derive(Debug, thiserror::Error)]
 pub enum ShmError {
-    /// Another user owns the place, or it cannot be written.
+    /// Another user owns the directory, or it is not writable.
     #[error(
         "no permission to use shared memory at {path}: {detail}. Shared memory connects processes \
          of one user only: run both as the same user, or set TIDEWIRE_SHM_DIR to a directory this \
@@ -15,10 +15,10 @@ pub enum ShmError {
     Permission {
         /// The directory or file that was refused.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         detail: String,
     },
-    /// The directory is no place for shared memory.
+    /// The directory is unsuitable for shared memory.
     #[error(
         "{path} cannot hold shared memory: {detail}. Set TIDEWIRE_SHM_DIR to an absolute path \
          of at most 100 bytes on a tmpfs"
@@ -36,10 +36,10 @@ pub enum ShmError {
         action: &'static str,
         /// On which file.
         path: PathBuf,
-        /// What the system answered.
+        /// The operating system's error.
         source: std::io::Error,
     },
-    /// Another participant holds the domain for set-up or clean-up and does not let go.
+    /// Another participant keeps the domain locked for its set-up or cleanup.
     #[error(
         "{path} stayed locked for {waited:?}: a participant of this domain is stopped while \
          it starts or ends; continue or kill it"
@@ -63,7 +63,7 @@ pub enum ShmError {
         /// Ours.
         ours: u32,
     },
-    /// A name does not fit.
+    /// A name is too long.
     #[error("{what} `{name}` has {len} bytes, at most {max} fit: choose a shorter one")]
     TooLong {
         /// What was named.
@@ -109,7 +109,7 @@ pub enum ShmError {
         of: String,
         /// How many there are.
         limit: usize,
-        /// Where more room is.
+        /// What to spread the load over.
         instead: &'static str,
     },
     /// A RELIABLE write could not reach every reader within `max_blocking_time`.
@@ -136,7 +136,7 @@ pub enum ShmError {
         /// The limit per writer.
         limit: usize,
     },
-    /// Shared memory has no room for another sample or segment.
+    /// Shared memory has no space for another sample or segment.
     #[error(
         "no shared memory left for {bytes} bytes on `{topic}`: enlarge /dev/shm (mount -o \
          remount,size=2G /dev/shm; docker run --shm-size) or send smaller samples"
@@ -147,7 +147,7 @@ pub enum ShmError {
         /// Bytes asked for.
         bytes: usize,
     },
-    /// iceoryx2 failed in a way that has no better name here.
+    /// Any other failure of iceoryx2.
     #[error(
         "shared memory: {action} failed with {detail}. If a process was killed, wait a second \
          and try again; `ls /dev/shm` shows what is left"
@@ -155,7 +155,7 @@ pub enum ShmError {
     Backend {
         /// What was tried.
         action: String,
-        /// iceoryx2's own word.
+        /// iceoryx2's error.
         detail: String,
     },
 }

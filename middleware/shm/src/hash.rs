@@ -1,4 +1,4 @@
-//! Names that two processes must agree on, without exchanging them.
+//! A stable hash for names that processes must agree on without communicating.
 
 /// 128-bit FNV-1a: the same in every process and version, unlike `std`'s hasher.
 pub(crate) fn fnv128(parts: &[&[u8]]) -> u128 {
@@ -13,7 +13,6 @@ pub(crate) fn fnv128(parts: &[&[u8]]) -> u128 {
     hash
 }
 
-/// Lower-case hex.
 pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|b| format!("{b:02x}")).collect()
 }
@@ -43,7 +42,7 @@ mod tests {
     }
 
     #[test]
-    fn hash_tells_split_names_apart() {
+    fn hash_distinguishes_split_names() {
         assert_ne!(fnv128(&[b"ab", b"c"]), fnv128(&[b"a", b"bc"]));
         assert_ne!(fnv128(&[b"a"]), fnv128(&[b"b"]));
     }

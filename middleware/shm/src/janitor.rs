@@ -1,8 +1,8 @@
-//! Clearing up after processes that were killed.
+//! The janitor: cleans up after killed processes.
 //!
-//! iceoryx2 frees a dead subscriber's place only when somebody asks it to; until then a writer that
-//! waits for that subscriber waits in vain. Every participant runs a janitor that looks for released
-//! presence locks, and at once when a writer of ours starts to wait.
+//! iceoryx2 frees a dead subscriber's slot only on request. Until then, a writer blocks on that
+//! subscriber for nothing. Every participant runs a janitor that scans for released presence locks,
+//! periodically and as soon as one of its writers blocks.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,41 +14,41 @@ use iceoryx2::config::Config;
 use iceoryx2::prelude::{CallbackProgression, Node, NodeState, SemanticString};
 
 use crate::deaths::Deaths;
+use crate::empty_segments;
 use crate::error::ShmError;
-use crate::inlets::Inlets;
 use crate::linger::Lingering;
 use crate::presence::Peers;
 use crate::service::Ipc;
-use crate::unborn;
+use crate::subscribers::Subscribers;
 
-/// Between two looks for what iceoryx2 would wait for in vain.
-const CLEANING: Duration = Duration::from_millis(2);
+/// How often to check for empty segments, on which iceoryx2's cleanup would block for ever.
+const REPAIR_PERIOD: Duration = Duration::from_millis(2);
 
-enum Order {
-    Look,
+enum Command {
+    Scan,
     Stop,
 }
 
 /// The thread, stopped and joined on drop.
 pub(crate) struct Janitor {
-    orders: Sender<Order>,
+    commands: Sender<Command>,
     thread: Option<JoinHandle<()>>,
 }
 
-/// Asks the janitor to look now.
+/// Triggers an immediate scan.
 #[derive(Clone)]
-pub(crate) struct Bell(Sender<Order>);
+pub(crate) struct JanitorWaker(Sender<Command>);
 
-impl Bell {
-    /// Nobody hears it.
+impl JanitorWaker {
+    /// One without a janitor.
     #[cfg(test)]
-    pub(crate) fn silent() -> Self {
+    pub(crate) fn detached() -> Self {
         Self(crossbeam_channel::bounded(1).0)
     }
 
-    pub(crate) fn ring(&self) {
-        // A full channel means that a look is due already.
-        let _ = self.0.try_send(Order::Look);
+    pub(crate) fn wake_janitor(&self) {
+        // A full channel means that a scan is already pending.
+        let _ = self.0.try_send(Command::Scan);
     }
 }
 
@@ -56,28 +56,28 @@ impl Janitor {
     pub(crate) fn start(
         peers: Arc<Peers>,
         lingering: Lingering,
-        inlets: Inlets,
+        subscribers: Subscribers,
         deaths: Deaths,
         config: Config,
         period: Duration,
     ) -> Result<Self, ShmError> {
-        let (orders, inbox) = crossbeam_channel::bounded(1);
+        let (commands, inbox) = crossbeam_channel::bounded(1);
         let thread = std::thread::Builder::new()
             .name("tidewire-shm".into())
-            .spawn(move || run(&peers, &lingering, &inlets, &deaths, &config, period, &inbox))
+            .spawn(move || run(&peers, &lingering, &subscribers, &deaths, &config, period, &inbox))
             .map_err(|e| ShmError::io("start the janitor thread of", "tidewire-shm", e))?;
-        Ok(Self { orders, thread: Some(thread) })
+        Ok(Self { commands, thread: Some(thread) })
     }
 
-    pub(crate) fn bell(&self) -> Bell {
-        Bell(self.orders.clone())
+    pub(crate) fn janitor_waker(&self) -> JanitorWaker {
+        JanitorWaker(self.commands.clone())
     }
 }
 
 impl Drop for Janitor {
     fn drop(&mut self) {
-        // Blocks for at most one look if the bell rang just before.
-        let _ = self.orders.send(Order::Stop);
+        // Blocks for at most one scan, if one was just requested.
+        let _ = self.commands.send(Command::Stop);
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
@@ -87,25 +87,25 @@ impl Drop for Janitor {
 fn run(
     peers: &Peers,
     lingering: &Lingering,
-    inlets: &Inlets,
+    subscribers: &Subscribers,
     deaths: &Deaths,
     config: &Config,
     period: Duration,
-    inbox: &Receiver<Order>,
+    inbox: &Receiver<Command>,
 ) {
-    // A death may come between the lock's release and iceoryx2 noticing: look once more after it.
+    // iceoryx2 may notice a death later than the lock's release, so scan once more after each.
     let mut again = false;
     loop {
         match inbox.recv_timeout(period) {
-            Ok(Order::Stop) | Err(RecvTimeoutError::Disconnected) => return,
-            Ok(Order::Look) | Err(RecvTimeoutError::Timeout) => {
+            Ok(Command::Stop) | Err(RecvTimeoutError::Disconnected) => return,
+            Ok(Command::Scan) | Err(RecvTimeoutError::Timeout) => {
                 let died = peers.reap();
                 if died.is_some() || again {
                     clean_nodes(config);
                 }
                 again = died.is_some();
-                deaths.tell(died.unwrap_or_default());
-                inlets.connect();
+                deaths.report(died.unwrap_or_default());
+                subscribers.connect();
                 lingering.sweep();
             }
         }
@@ -118,14 +118,14 @@ pub(crate) fn clean_nodes(config: &Config) {
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().name("tidewire-clean".into());
         let Ok(cleaning) = thread.spawn_scoped(scope, || clean_dead(config)) else {
-            unborn::grow(place, config.global.prefix.as_bytes());
+            empty_segments::grow(place, config.global.prefix.as_bytes());
             clean_dead(config);
             return;
         };
-        // Again and again, as another process may be killed meanwhile.
+        // Repeatedly, because another process may be killed meanwhile.
         while !cleaning.is_finished() {
-            unborn::grow(place, config.global.prefix.as_bytes());
-            std::thread::sleep(CLEANING);
+            empty_segments::grow(place, config.global.prefix.as_bytes());
+            std::thread::sleep(REPAIR_PERIOD);
         }
     });
 }

@@ -1,8 +1,8 @@
-//! Shared memory: samples between processes of one host without a copy.
+//! The shared-memory transport: zero-copy samples between the processes of one host.
 //!
-//! This room carries samples over iceoryx2, knows which participants are on this host by a locked file
-//! each, wakes them by a futex, and clears up after those that were killed. It may use `idl`, `qos` and
-//! `transport`; only `bus` uses it. Start at [`ShmDomain`], then [`ShmWriter`] and [`ShmReader`].
+//! This crate carries samples over iceoryx2. It discovers local participants through one locked
+//! file each, wakes them with a futex, and cleans up after killed ones. Start at [`ShmDomain`],
+//! then [`ShmWriter`] and [`ShmReader`].
 //!
 //! ```
 //! use tidewire_idl::Guid;
@@ -21,43 +21,46 @@
 //! ```
 
 mod backing;
-mod budget;
+mod backpressure;
 mod control;
 mod deaths;
+mod deprecated;
 mod domain;
+mod empty_segments;
 mod error;
 mod hash;
-mod inlets;
+mod history_gaps;
 mod janitor;
 mod linger;
+mod liveliness;
 mod loan;
 mod map;
 mod name;
 mod options;
-mod order;
-mod outlet;
-mod past;
-mod patience;
 mod presence;
-mod pressure;
-mod pulse;
+mod publisher;
 mod reader;
+mod reorder;
 mod routes;
 mod sample;
+mod segments;
 mod service;
-mod unborn;
+mod spin;
+mod subscribers;
 mod wake;
 mod wire;
 mod writer;
 
-pub use budget::Segment;
+#[allow(deprecated)]
+pub use deprecated::*;
 pub use domain::{LocalEndpoint, LocalParticipant, ShmDomain};
 pub use error::ShmError;
+pub use liveliness::{WriterStrengths, WriterWatch, now as monotonic_ns};
 pub use loan::ShmLoan;
 pub use options::{ShmOptions, other_users};
 pub use presence::{ANNOUNCED_MAX, announced_len};
-pub use pulse::{WriterStrengths, WriterWatch, now as pulse_now};
 pub use reader::ShmReader;
 pub use routes::ReaderId;
-pub use sample::{ShmInlet, ShmSample};
+pub use sample::{ShmSample, SubscriberPort};
+pub use segments::Segment;
 pub use writer::{Delivered, ShmWriter};

@@ -1,41 +1,41 @@
-//! Publishers that are no longer written to, kept until readers have what they sent.
+//! Retired publishers, kept until their readers have taken all their samples.
 //!
-//! iceoryx2 removes a publisher's memory with it; a reader that had not looked since the publisher
-//! came would then lose its samples. So closing a writer, or moving to larger chunks, hands the old
-//! publisher over to here.
+//! iceoryx2 removes a publisher's memory with the publisher. A reader that has not polled since its
+//! creation would lose its samples. So a writer that closes, or moves to larger chunks, leaves its
+//! old publisher here.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::outlet::Outlet;
+use crate::publisher::PublisherPort;
 use crate::routes::Routes;
 
-/// Readers that have not looked for this long forfeit what they did not take.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// Readers that do not poll for this long lose what they have not taken.
+const LINGER_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Default)]
 pub(crate) struct Lingering {
-    list: Arc<Mutex<Vec<(Outlet, Routes, Instant)>>>,
+    list: Arc<Mutex<Vec<(PublisherPort, Routes, Instant)>>>,
 }
 
 impl Lingering {
-    /// Keeps `outlet` until the readers in `routes` have taken everything.
-    pub(crate) fn keep(&self, outlet: Outlet, routes: Routes) {
+    /// Keeps `port` until the readers in `routes` have taken everything.
+    pub(crate) fn keep(&self, port: PublisherPort, routes: Routes) {
         if !routes.is_drained() {
-            self.list.lock().push((outlet, routes, Instant::now()));
+            self.list.lock().push((port, routes, Instant::now()));
         }
     }
 
-    /// Lets go of what is no longer needed; true if nothing is left.
+    /// Drops the publishers that are no longer needed. Returns true if none is left.
     pub(crate) fn sweep(&self) -> bool {
         let mut list = self.list.lock();
-        list.retain(|(_, routes, since)| !routes.is_drained() && since.elapsed() < PATIENCE);
+        list.retain(|(_, routes, since)| !routes.is_drained() && since.elapsed() < LINGER_TIMEOUT);
         list.is_empty()
     }
 
-    /// Waits at most `limit` for the readers, then lets go of everything.
+    /// Waits at most `limit` for the readers, then drops everything.
     pub(crate) fn finish(&self, limit: Duration) {
         let start = Instant::now();
         while !self.sweep() && start.elapsed() < limit {

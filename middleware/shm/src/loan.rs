@@ -18,7 +18,7 @@ impl<'writer> ShmLoan<'writer> {
         Self { writer, meta }
     }
 
-    /// Whether the bytes lie in shared memory, that is, a reader on this host waits for them.
+    /// Whether the bytes are in shared memory, which they are if a local reader is matched.
     pub fn is_shared(&self) -> bool {
         self.writer.reserved_shared()
     }
@@ -52,8 +52,8 @@ impl DerefMut for ShmLoan<'_> {
     }
 }
 
-/// Ordinary memory aligned like a chunk, for samples nobody on this host reads. It grows to the
-/// longest of them and is used again.
+/// Process memory aligned like a chunk, for samples without a local reader. It grows to the largest
+/// sample and is reused.
 #[derive(Default)]
 pub(crate) struct Heap(Vec<Line>);
 
@@ -62,7 +62,6 @@ pub(crate) struct Heap(Vec<Line>);
 struct Line([u8; 64]);
 
 impl Heap {
-    /// Makes room for `len` bytes.
     pub(crate) fn reserve(&mut self, len: usize) {
         let lines = len.div_ceil(64);
         if self.0.len() < lines {

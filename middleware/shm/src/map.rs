@@ -63,8 +63,8 @@ impl Mapping {
     /// Writes `value` at the start, before the file is published to others.
     pub(crate) fn init<T: Shared>(&mut self, value: T) {
         assert!(size_of::<T>() <= self.len && align_of::<T>() <= 4096);
-        // SAFETY: inside the mapping, aligned; `&mut self` and the caller's unpublished file mean
-        // nobody else looks.
+        // SAFETY: inside the mapping and aligned. `&mut self` and the unpublished file rule out any
+        // other access.
         unsafe { self.start.cast::<T>().write(value) }
     }
 }

@@ -1,6 +1,6 @@
-//! Names as iceoryx2 holds them: ASCII, and not long. They are for people; what must tell two names apart is a hash.
+//! Names in the form that iceoryx2 accepts: short and ASCII. They are only for display; a hash identifies a topic.
 
-/// The start of a name of at most `max` bytes, with other characters as `\u{fc}`; `-` for none.
+/// Truncates a name to `max` bytes and escapes other characters as `\u{fc}`. An empty name becomes `-`.
 pub(crate) fn to_ascii(name: &str, max: usize) -> String {
     let mut ascii = String::new();
     for c in name.chars() {
@@ -17,7 +17,7 @@ pub(crate) fn to_ascii(name: &str, max: usize) -> String {
     if ascii.is_empty() { "-".to_owned() } else { ascii }
 }
 
-/// The name again, or its start.
+/// Reverses [`to_ascii`], except for truncation.
 pub(crate) fn from_ascii(ascii: &str) -> String {
     let mut parts = ascii.split("\\u{");
     let mut name = parts.next().unwrap_or_default().to_owned();

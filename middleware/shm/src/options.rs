@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// How [`ShmDomain::join`](crate::ShmDomain::join) sets up.
+/// Options for [`ShmDomain::join`](crate::ShmDomain::join).
 ///
 /// ```
 /// use tidewire_shm::ShmOptions;
@@ -16,9 +16,9 @@ pub struct ShmOptions {
     /// Directory of all domains. `None`: the environment's `TIDEWIRE_SHM_DIR`, else
     /// `/dev/shm/tidewire-<uid>`. Participants find each other only under the same root.
     pub root: Option<PathBuf>,
-    /// How long a writer that goes away waits at most for readers to take what it sent.
+    /// How long a dropped writer waits at most for readers to take its samples.
     pub linger: Duration,
-    /// How often the janitor looks for participants that were killed.
+    /// How often the janitor scans for killed participants.
     pub janitor_period: Duration,
     /// Address space one writer may spend on preallocated samples, in bytes. Memory is used only
     /// where samples were written, and reused first.
@@ -50,8 +50,8 @@ impl ShmOptions {
     }
 }
 
-/// Users other than ours whose Tidewire participants are on this host, or were killed here: their
-/// directories stand beside ours under /dev/shm. Memory is shared by processes of one user only.
+/// Other users who have Tidewire participants on this host, live or killed, judging by their
+/// directories in /dev/shm. Only processes of the same user share memory.
 pub fn other_users() -> Vec<u32> {
     let own = rustix::process::getuid().as_raw();
     let entries = std::fs::read_dir("/dev/shm").into_iter().flatten().flatten();

@@ -7,9 +7,9 @@ use tidewire_qos::Qos;
 use tidewire_qos::policy::DataRepresentation;
 use tidewire_transport::Prefix;
 
-use crate::presence::{EndpointKind, Lane, Peer, Peers, Terms};
+use crate::presence::{Channel, EndpointKind, EndpointQos, Peer, Peers};
 
-/// A reader on this host; no two have the same.
+/// Identifies a reader on this host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReaderId {
     prefix: Prefix,
@@ -17,12 +17,11 @@ pub struct ReaderId {
     taken: u16,
 }
 
-/// One participant with readers of a topic.
 pub(crate) struct Route {
     peer: Arc<Peer>,
     topic: u128,
-    slots: Vec<(usize, Lane)>,
-    /// The readers in them, one after the other.
+    slots: Vec<(usize, Channel)>,
+    /// The claim count of each slot, which distinguishes successive readers.
     taken: Vec<u16>,
     /// The participant's epoch after our last sample; `None` if we sent none.
     last_wake: Option<u32>,
@@ -33,12 +32,10 @@ impl Route {
         self.peer.prefix()
     }
 
-    /// Tells the participant that a sample came.
     pub(crate) fn wake(&mut self) {
         self.last_wake = Some(self.peer.wake().wake());
     }
 
-    /// Who its readers are.
     pub(crate) fn readers(&self) -> impl Iterator<Item = ReaderId> + '_ {
         let prefix = self.prefix();
         let slots = self.slots.iter().zip(&self.taken);
@@ -50,29 +47,28 @@ impl Route {
         self.is_drained_on(|_| true)
     }
 
-    /// The same of its readers on some lanes.
-    fn is_drained_on(&self, lanes: impl Fn(Lane) -> bool) -> bool {
+    /// The same, for its readers on some channels.
+    fn is_drained_on(&self, channels: impl Fn(Channel) -> bool) -> bool {
         let Some(epoch) = self.last_wake else { return true };
         let slots = self.peer.slots();
-        let waiting = self.slots.iter().any(|&(index, lane)| {
-            lanes(lane)
-                && slots[index].read() == Some((EndpointKind::Reader(lane), self.topic))
+        let waiting = self.slots.iter().any(|&(index, channel)| {
+            channels(channel)
+                && slots[index].read() == Some((EndpointKind::Reader(channel), self.topic))
                 && !slots[index].has_drained(epoch)
         });
         !waiting || !self.peer.is_alive()
     }
 }
 
-/// All readers of a topic on this host.
 #[derive(Default)]
 pub(crate) struct Routes {
     pub(crate) list: Vec<Route>,
-    /// Lanes that have readers, RELIABLE ones first, and how many.
-    pub(crate) lanes: Vec<(Lane, usize)>,
+    /// The channels that have readers, RELIABLE ones first, with their reader counts.
+    pub(crate) channels: Vec<(Channel, usize)>,
 }
 
 impl Routes {
-    /// Looks up those that match what a writer offers (DDS 1.4, 2.2.3).
+    /// Finds the readers that match what a writer offers (DDS 1.4, 2.2.3).
     pub(crate) fn find(peers: &Peers, topic: u128, offered: &Qos) -> Self {
         let mut list = Vec::new();
         for peer in peers.present() {
@@ -81,9 +77,11 @@ impl Routes {
                 .iter()
                 .enumerate()
                 .filter_map(|(index, slot)| match slot.read() {
-                    Some((kind @ EndpointKind::Reader(lane), hash)) if hash == topic => {
-                        let requested = peer.terms(index, kind, topic)?.qos;
-                        tidewire_qos::check(offered, &requested).is_empty().then_some((index, lane))
+                    Some((kind @ EndpointKind::Reader(channel), hash)) if hash == topic => {
+                        let requested = peer.endpoint_qos(index, kind, topic)?.qos;
+                        tidewire_qos::check(offered, &requested)
+                            .is_empty()
+                            .then_some((index, channel))
                     }
                     _ => None,
                 })
@@ -97,15 +95,15 @@ impl Routes {
     }
 
     fn of(list: Vec<Route>) -> Self {
-        let mut lanes: Vec<(Lane, usize)> = Vec::new();
-        for (_, lane) in list.iter().flat_map(|route| &route.slots) {
-            match lanes.iter_mut().find(|(l, _)| l == lane) {
+        let mut channels: Vec<(Channel, usize)> = Vec::new();
+        for (_, channel) in list.iter().flat_map(|route| &route.slots) {
+            match channels.iter_mut().find(|(l, _)| l == channel) {
                 Some((_, readers)) => *readers += 1,
-                None => lanes.push((*lane, 1)),
+                None => channels.push((*channel, 1)),
             }
         }
-        lanes.sort_by_key(|(lane, _)| (!lane.is_reliable(), lane.index()));
-        Self { list, lanes }
+        channels.sort_by_key(|(channel, _)| (!channel.is_reliable(), channel.index()));
+        Self { list, channels }
     }
 
     /// Carries over what was sent to participants that are still there.
@@ -116,31 +114,29 @@ impl Routes {
         }
     }
 
-    /// Readers on one lane.
-    pub(crate) fn on(&self, lane: Lane) -> usize {
-        self.lanes.iter().find(|(l, _)| *l == lane).map_or(0, |(_, readers)| *readers)
+    pub(crate) fn on(&self, channel: Channel) -> usize {
+        self.channels.iter().find(|(l, _)| *l == channel).map_or(0, |(_, readers)| *readers)
     }
 
-    /// Readers on `lane` that have not mapped the publisher of `generation` and whose queue of it is
-    /// full with `sent` samples: iceoryx2 would drop the next one without a word.
-    pub(crate) fn unattached(&self, lane: Lane, generation: u64, sent: u64) -> usize {
+    /// Readers on `channel` that have not mapped the publisher of `generation`, and whose queue is
+    /// full after `sent` samples. iceoryx2 would silently drop the next one.
+    pub(crate) fn unattached(&self, channel: Channel, generation: u64, sent: u64) -> usize {
         let slots = self.list.iter().flat_map(|r| r.slots.iter().map(|s| (&r.peer, *s)));
         slots
             .filter(|(peer, (index, on))| {
                 let slot = &peer.slots()[*index];
-                *on == lane && slot.attached() < generation && slot.buffer() <= sent
+                *on == channel && slot.attached() < generation && slot.buffer() <= sent
             })
             .count()
     }
 
-    /// Whether every reader on `lane` has mapped the publisher of `generation`.
-    pub(crate) fn all_attached(&self, lane: Lane, generation: u64) -> bool {
-        self.unattached(lane, generation, u64::MAX) == 0
+    /// Whether every reader on `channel` has mapped the publisher of `generation`.
+    pub(crate) fn all_attached(&self, channel: Channel, generation: u64) -> bool {
+        self.unattached(channel, generation, u64::MAX) == 0
     }
 
-    /// Readers on both lanes.
     pub(crate) fn readers(&self) -> usize {
-        self.lanes.iter().map(|(_, readers)| readers).sum()
+        self.channels.iter().map(|(_, readers)| readers).sum()
     }
 
     pub(crate) fn wake(&mut self) {
@@ -153,7 +149,7 @@ impl Routes {
 
     /// As [`is_drained`](Self::is_drained), of RELIABLE readers alone.
     pub(crate) fn is_taken(&self) -> bool {
-        self.list.iter().all(|route| route.is_drained_on(Lane::is_reliable))
+        self.list.iter().all(|route| route.is_drained_on(Channel::is_reliable))
     }
 
     /// The same readers, to watch them after the writer moved on.
@@ -179,13 +175,18 @@ pub(crate) fn count_writers(peers: &Peers, topic: u128, requested: &Qos) -> usiz
 }
 
 /// Whether `writer` matches what a reader requests; `None` if it is gone.
-pub(crate) fn judge(peers: &Peers, topic: u128, writer: Guid, requested: &Qos) -> Option<bool> {
+pub(crate) fn writer_matches(
+    peers: &Peers,
+    topic: u128,
+    writer: Guid,
+    requested: &Qos,
+) -> Option<bool> {
     let (peer, index) = find_writer(peers, topic, writer)?;
-    let offered = peer.terms(index, EndpointKind::Writer, topic)?;
+    let offered = peer.endpoint_qos(index, EndpointKind::Writer, topic)?;
     Some(fits(&offered, requested))
 }
 
-/// Where a writer on this host is; `None` if it is gone.
+/// The participant and slot of a local writer; `None` if it is gone.
 pub(crate) fn find_writer(peers: &Peers, topic: u128, writer: Guid) -> Option<(Arc<Peer>, usize)> {
     let peer = peers.present().into_iter().find(|peer| peer.prefix() == writer.prefix())?;
     let index = peer.slots().iter().position(|slot| {
@@ -204,13 +205,12 @@ pub(crate) fn read_both(requested: &mut Qos) {
     }
 }
 
-/// Every writer, or every reader, of a topic on this host: the participant, the place in its list, what
-/// it offers or requests.
+/// Every local writer, or reader, of a topic: its participant, slot and policies.
 pub(crate) fn endpoints(
     peers: &Peers,
     topic: u128,
     writers: bool,
-) -> impl Iterator<Item = (Arc<Peer>, usize, Terms)> {
+) -> impl Iterator<Item = (Arc<Peer>, usize, EndpointQos)> {
     peers.present().into_iter().flat_map(move |peer| {
         let slots = peer.slots().iter().enumerate();
         let found: Vec<_> = slots
@@ -219,15 +219,15 @@ pub(crate) fn endpoints(
                 if hash != topic || writers != (kind == EndpointKind::Writer) {
                     return None;
                 }
-                let terms = peer.terms(index, kind, topic)?;
-                // Not yet named: its DDS side is being made.
-                (terms.entity != [0; 4]).then(|| (peer.clone(), index, terms))
+                let endpoint_qos = peer.endpoint_qos(index, kind, topic)?;
+                // No GUID yet: its DDS side is being created.
+                (endpoint_qos.entity != [0; 4]).then(|| (peer.clone(), index, endpoint_qos))
             })
             .collect();
         found
     })
 }
 
-pub(crate) fn fits(offered: &Terms, requested: &Qos) -> bool {
+pub(crate) fn fits(offered: &EndpointQos, requested: &Qos) -> bool {
     tidewire_qos::check(&offered.qos, requested).is_empty()
 }

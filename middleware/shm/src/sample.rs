@@ -16,80 +16,77 @@ use crate::loan::Heap;
 use crate::service::{Factory, Ipc, MAX_BORROWED, MAX_OUTLIVED, Subscriber};
 use crate::wire::{Cell, PAD, WireMeta};
 
-/// iceoryx2's sample.
 pub(crate) type Borrowed = iceoryx2::sample::Sample<Ipc, [Cell], WireMeta>;
 
-/// Payloads up to this many bytes are copied rather than kept on loan: cheaper than the bookkeeping.
-pub(crate) const COPY_MAX: usize = 4096;
+/// Payloads up to this size are copied, which is cheaper than tracking a loan.
+pub(crate) const MAX_COPY_BYTES: usize = 4096;
 /// Samples that may be kept on loan as [`Bytes`] before copying instead, so that a reader which
 /// collects samples never runs into the limit of [`MAX_BORROWED`].
-const KEEP_MAX: usize = MAX_BORROWED / 2;
+const MAX_KEPT_SAMPLES: usize = MAX_BORROWED / 2;
 
-/// Dropped samples that go back when the reader looks again, and when the next one is dropped.
-const ENOUGH_SPENT: usize = 8;
-pub(crate) const MAX_SPENT: usize = 16;
-/// Looks in vain after which all dropped samples go back.
-const IDLE: u32 = 64;
+/// Dropped samples are released in batches: at the next poll from this many, and at the next drop from the maximum.
+const RELEASE_BATCH: usize = 8;
+pub(crate) const MAX_DROPPED: usize = 16;
+/// After this many empty polls, all dropped samples are released.
+const IDLE_POLLS: u32 = 64;
 
-/// A reader's subscriber, shared with the samples taken from it: see [`ShmReader::inlet`].
+/// A reader's subscriber, shared with the samples taken from it. See [`ShmReader::state`].
 ///
-/// [`ShmReader::inlet`]: crate::ShmReader::inlet
-pub struct ShmInlet {
+/// [`ShmReader::port`]: crate::ShmReader::port
+pub struct SubscriberPort {
     /// Locked whenever the subscriber or a sample of it is touched.
-    port: Latch<Port>,
+    state: Latch<PortState>,
     /// Samples on loan as [`Bytes`].
     kept: AtomicUsize,
     me: Weak<Self>,
     /// Keeps the service open for new writers.
     _factory: Factory,
-    /// Last: the domain's files go only when nothing needs them.
+    /// Dropped last, so that the domain's files outlive everything that needs them.
     shared: Arc<Shared>,
 }
 
 #[derive(Debug)]
-struct Port {
-    /// Samples on loan, by the index in their [`ShmSample`]; before the subscriber they are of.
+struct PortState {
+    /// Samples on loan, by the index in their [`ShmSample`]. Declared before the subscriber, so that they drop first.
     borrowed: Vec<Option<Borrowed>>,
-    /// Free places in `borrowed`.
     free: Vec<u32>,
-    /// Small samples that were dropped and go back to their writers later, together: each return
-    /// takes a cache line away from the writer, and whoever answers a sample need not return it
-    /// first.
-    spent: Vec<u32>,
-    /// How often in a row there was nothing to take.
+    /// Small dropped samples, released later in a batch. Each release takes a cache line from the
+    /// writer, and a reply need not wait for it.
+    dropped: Vec<u32>,
+    /// Consecutive empty polls.
     idle: u32,
     subscriber: Subscriber,
 }
 
-// SAFETY: the subscriber and the samples taken from it count their references to the same state
-// without atomics. All of them lie in here and are touched under the lock of `ShmInlet::port` alone.
-unsafe impl Send for Port {}
+// SAFETY: the subscriber and its samples share state with a non-atomic reference count. All of them
+// are owned by this struct, and touched only under the lock of `SubscriberPort::state`.
+unsafe impl Send for PortState {}
 
-impl ShmInlet {
+impl SubscriberPort {
     pub(crate) fn new(subscriber: Subscriber, factory: Factory, shared: Arc<Shared>) -> Arc<Self> {
-        let port = Latch::new(Port::new(subscriber));
+        let state = Latch::new(PortState::new(subscriber));
         let kept = AtomicUsize::new(0);
-        Arc::new_cyclic(|me| Self { port, kept, me: me.clone(), _factory: factory, shared })
+        Arc::new_cyclic(|me| Self { state, kept, me: me.clone(), _factory: factory, shared })
     }
 
     pub(crate) fn shared(&self) -> &Shared {
         &self.shared
     }
 
-    /// Its reader is gone. While samples are on loan the subscriber stays, and RELIABLE writers wait for it: so a thread throws
-    /// away what they send. Nobody wakes it.
+    /// Called when the reader is dropped. The subscriber stays while samples are on loan, and would
+    /// block RELIABLE writers. So a polling thread discards what they send.
     pub(crate) fn outlive_reader(&self) {
-        let inlet = self.me.clone();
+        let port = self.me.clone();
         let discard = move || {
             let mut idle = 0u32;
-            while let Some(inlet) = inlet.upgrade() {
+            while let Some(port) = port.upgrade() {
                 idle = idle.saturating_add(1);
-                // An error leaves nothing to throw away.
-                let _ = inlet.receive(|_| {
+                // After an error there is nothing to discard.
+                let _ = port.receive(|_| {
                     idle = 0;
                     Pick::Drop
                 });
-                drop(inlet);
+                drop(port);
                 std::thread::sleep(Duration::from_micros(if idle < 1000 { 500 } else { 20_000 }));
             }
         };
@@ -101,60 +98,60 @@ impl ShmInlet {
         }
     }
 
-    /// Whether there are samples to receive. A publisher that cannot be mapped is told by `receive`.
+    /// Whether samples are queued. `receive` reports a publisher that cannot be mapped.
     pub(crate) fn waits(&self) -> bool {
-        self.port.lock().subscriber.has_samples().unwrap_or(true)
+        self.state.lock().subscriber.has_samples().unwrap_or(true)
     }
 
-    /// Asks iceoryx2 for samples until there is none or `pick` wants it by its header; `None` is one
-    /// that no version of ours sends, which is passed over.
+    /// Receives samples until the queue is empty or `pick` accepts one by its header. `pick` gets
+    /// `None` for an invalid header, and that sample is skipped.
     #[inline(always)]
     pub(crate) fn receive(
         &self,
         mut pick: impl FnMut(Option<&WireMeta>) -> Pick,
     ) -> Result<Option<Taken>, ReceiveError> {
-        let mut port = self.port.lock();
-        if port.spent.len() >= ENOUGH_SPENT {
-            port.settle();
+        let mut state = self.state.lock();
+        if state.dropped.len() >= RELEASE_BATCH {
+            state.release_dropped();
         }
-        while let Some(index) = port.receive()? {
-            let Some(borrowed) = &port.borrowed[index as usize] else { continue };
+        while let Some(index) = state.receive()? {
+            let Some(borrowed) = &state.borrowed[index as usize] else { continue };
             let meta = borrowed.user_header();
             let Some(payload) = meta.payload(borrowed.payload()) else {
                 pick(None);
-                port.give_back(index);
+                state.release(index);
                 continue;
             };
             if pick(Some(meta)) == Pick::Drop {
-                port.give_back(index);
+                state.release(index);
                 continue;
             }
             let (meta, data, len) = (ptr::from_ref(meta), payload.as_ptr(), payload.len());
-            port.idle = 0;
-            // So many samples are of no more publishers than may be outlived.
-            if port.borrowed.len() - port.free.len() > MAX_OUTLIVED
-                && let Some(copy) = port.copied(index)
+            state.idle = 0;
+            // Fewer samples than this cannot come from too many publishers.
+            if state.borrowed.len() - state.free.len() > MAX_OUTLIVED
+                && let Some(copy) = state.copied(index)
             {
                 let (meta, data) = (&raw const copy.meta, copy.body.bytes()[PAD..].as_ptr());
                 return Ok(Some(Taken { meta, data, len, hold: Hold::Copy(copy) }));
             }
             return Ok(Some(Taken { meta, data, len, hold: Hold::Loan(index) }));
         }
-        port.idle += 1;
-        if port.idle == IDLE {
-            port.settle();
-            port.idle = 0;
+        state.idle += 1;
+        if state.idle == IDLE_POLLS {
+            state.release_dropped();
+            state.idle = 0;
         }
         Ok(None)
     }
 }
 
-impl Port {
+impl PortState {
     fn new(subscriber: Subscriber) -> Self {
         Self {
             borrowed: Vec::new(),
             free: Vec::new(),
-            spent: Vec::with_capacity(MAX_SPENT),
+            dropped: Vec::with_capacity(MAX_DROPPED),
             idle: 0,
             subscriber,
         }
@@ -172,10 +169,10 @@ impl Port {
 
     #[cold]
     fn receive_after(&mut self, error: ReceiveError) -> Result<Option<u32>, ReceiveError> {
-        if error != ReceiveError::ExceedsMaxBorrows || self.spent.is_empty() {
+        if error != ReceiveError::ExceedsMaxBorrows || self.dropped.is_empty() {
             return Err(error);
         }
-        self.settle();
+        self.release_dropped();
         Ok(self.subscriber.receive()?.map(|borrowed| self.keep(borrowed)))
     }
 
@@ -189,7 +186,7 @@ impl Port {
         self.borrowed.len() as u32 - 1
     }
 
-    /// A copy in place of the sample at `index`, if its publisher is one too many to outlive.
+    /// Replaces the sample at `index` with a copy, if holding it could outlive too many publishers.
     #[cold]
     fn copied(&mut self, index: u32) -> Option<Arc<Copied>> {
         let held = self.borrowed.iter().flatten();
@@ -198,31 +195,30 @@ impl Port {
             return None;
         }
         let copy = Copied::of(self.borrowed[index as usize].as_ref()?);
-        self.give_back(index);
+        self.release(index);
         Some(copy)
     }
 
-    /// Takes back a sample of `len` bytes.
+    /// Queues a dropped sample of `len` bytes for release.
     fn drop_later(&mut self, index: u32, len: usize) {
-        if len > COPY_MAX {
-            self.give_back(index);
+        if len > MAX_COPY_BYTES {
+            self.release(index);
             return;
         }
-        if self.spent.len() == MAX_SPENT {
-            self.settle();
+        if self.dropped.len() == MAX_DROPPED {
+            self.release_dropped();
         }
-        self.spent.push(index);
+        self.dropped.push(index);
     }
 
-    /// Returns all that were dropped.
     #[cold]
-    fn settle(&mut self) {
-        while let Some(index) = self.spent.pop() {
-            self.give_back(index);
+    fn release_dropped(&mut self) {
+        while let Some(index) = self.dropped.pop() {
+            self.release(index);
         }
     }
 
-    fn give_back(&mut self, index: u32) {
+    fn release(&mut self, index: u32) {
         let place = &mut self.borrowed[index as usize];
         if place.is_some() {
             *place = None;
@@ -231,7 +227,6 @@ impl Port {
     }
 }
 
-/// What becomes of a sample.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Pick {
     Take,
@@ -241,17 +236,17 @@ pub(crate) enum Pick {
 /// A payload in the writer's shared memory, read in place. The writer cannot reuse the memory until
 /// this is dropped; at most 64 samples of one writer can be held by one reader.
 ///
-/// `I` keeps the reader's inlet: a count of it, or a reference where that is at hand.
-pub struct ShmSample<I: Deref<Target = ShmInlet> = Arc<ShmInlet>> {
+/// `I` keeps the reader's port alive: an `Arc`, or a reference.
+pub struct ShmSample<I: Deref<Target = SubscriberPort> = Arc<SubscriberPort>> {
     meta: *const WireMeta,
     data: *const u8,
     len: usize,
     hold: Hold,
-    inlet: I,
+    port: I,
 }
 
-/// A sample without what keeps its inlet; not to be dropped before it has one, and to be kept only
-/// where the inlet is kept, too.
+/// A sample without its handle on the port. It must get one before it is dropped, and may be stored
+/// only together with the port.
 #[must_use]
 pub(crate) struct Taken {
     meta: *const WireMeta,
@@ -260,31 +255,29 @@ pub(crate) struct Taken {
     hold: Hold,
 }
 
-// SAFETY: as for `ShmSample`: whoever keeps one keeps the inlet.
+// SAFETY: as for `ShmSample`: its owner also keeps the port alive.
 unsafe impl Send for Taken {}
 // SAFETY: as above; shared access only reads the header.
 unsafe impl Sync for Taken {}
 
 impl Taken {
-    /// Its header.
     pub(crate) fn meta(&self) -> &WireMeta {
-        // SAFETY: as for `data` in `deref` of `ShmSample`: the inlet is kept with it.
+        // SAFETY: as for `data` in `deref` of `ShmSample`: the port is kept with it.
         unsafe { &*self.meta }
     }
 
-    /// The sample that was taken from `inlet`.
+    /// The sample that was taken from `port`.
     #[inline(always)]
-    pub(crate) fn through<I: Deref<Target = ShmInlet>>(self, inlet: I) -> ShmSample<I> {
+    pub(crate) fn through<I: Deref<Target = SubscriberPort>>(self, port: I) -> ShmSample<I> {
         let Self { meta, data, len, hold } = self;
-        ShmSample { meta, data, len, hold, inlet }
+        ShmSample { meta, data, len, hold, port }
     }
 }
 
-/// What keeps the bytes of a sample.
 enum Hold {
-    /// The inlet, at this index.
+    /// The port, at this index.
     Loan(u32),
-    /// The sample itself. Not a `Box`, which may not be pointed into while it moves.
+    /// The sample itself. Not a `Box`, since moving one invalidates pointers into it.
     Copy(#[expect(dead_code, reason = "keeps the memory")] Arc<Copied>),
     /// Another sample.
     Moved,
@@ -305,24 +298,24 @@ impl Copied {
     }
 }
 
-// SAFETY: `meta` and `data` point into memory that `hold` or the inlet keeps mapped and unchanged
-// until this is dropped; whatever else is shared is behind the inlet's lock.
-unsafe impl<I: Deref<Target = ShmInlet> + Send> Send for ShmSample<I> {}
+// SAFETY: `meta` and `data` point into memory that `hold` or the port keeps mapped and unchanged
+// until this is dropped. All other shared state is behind the port's lock.
+unsafe impl<I: Deref<Target = SubscriberPort> + Send> Send for ShmSample<I> {}
 // SAFETY: shared access only reads the payload and the header.
-unsafe impl<I: Deref<Target = ShmInlet> + Sync> Sync for ShmSample<I> {}
+unsafe impl<I: Deref<Target = SubscriberPort> + Sync> Sync for ShmSample<I> {}
 
-impl<I: Deref<Target = ShmInlet>> Drop for ShmSample<I> {
+impl<I: Deref<Target = SubscriberPort>> Drop for ShmSample<I> {
     #[inline]
     fn drop(&mut self) {
         match &self.hold {
-            Hold::Loan(index) => self.inlet.port.lock().drop_later(*index, self.len),
+            Hold::Loan(index) => self.port.state.lock().drop_later(*index, self.len),
             Hold::Copy(_) | Hold::Moved => (),
         }
     }
 }
 
-impl<I: Deref<Target = ShmInlet>> ShmSample<I> {
-    /// Who wrote it, when, and which instance it belongs to.
+impl<I: Deref<Target = SubscriberPort>> ShmSample<I> {
+    /// The writer, time and instance of a sample.
     #[inline]
     pub fn meta(&self) -> SampleMeta {
         // SAFETY: as for `data` in `deref`.
@@ -336,7 +329,7 @@ impl<I: Deref<Target = ShmInlet>> ShmSample<I> {
         unsafe { &*self.meta }.source_time
     }
 
-    /// Whether it may be delivered whatever the time: no history, no lifespan.
+    /// Whether it is a live sample without a lifespan.
     #[inline]
     pub fn is_ordinary(&self) -> bool {
         // SAFETY: as for `data` in `deref`.
@@ -352,33 +345,34 @@ impl<I: Deref<Target = ShmInlet>> ShmSample<I> {
 
     /// The payload as [`Bytes`]: without a copy if it is large and not too many are held already.
     pub fn into_bytes(mut self) -> Bytes {
-        let inlet = self.inlet.me.upgrade();
-        match (&self.hold, inlet) {
-            (Hold::Loan(index), Some(inlet))
-                if self.len > COPY_MAX && inlet.kept.load(Ordering::Relaxed) < KEEP_MAX =>
+        let port = self.port.me.upgrade();
+        match (&self.hold, port) {
+            (Hold::Loan(index), Some(port))
+                if self.len > MAX_COPY_BYTES
+                    && port.kept.load(Ordering::Relaxed) < MAX_KEPT_SAMPLES =>
             {
-                inlet.kept.fetch_add(1, Ordering::Relaxed);
+                port.kept.fetch_add(1, Ordering::Relaxed);
                 let (meta, data, len, hold) = (self.meta, self.data, self.len, Hold::Loan(*index));
                 self.hold = Hold::Moved;
-                Bytes::from_owner(Kept(ShmSample { meta, data, len, hold, inlet }))
+                Bytes::from_owner(Kept(ShmSample { meta, data, len, hold, port }))
             }
             _ => Bytes::copy_from_slice(&self),
         }
     }
 }
 
-impl<I: Deref<Target = ShmInlet>> Deref for ShmSample<I> {
+impl<I: Deref<Target = SubscriberPort>> Deref for ShmSample<I> {
     type Target = [u8];
 
     #[inline]
     fn deref(&self) -> &[u8] {
-        // SAFETY: the inlet keeps the sample these bytes are of until `self` is dropped, and no writer
-        // touches them until then; or they are our own.
+        // SAFETY: the port holds the sample until `self` is dropped, and no writer touches it until
+        // then. Otherwise the bytes are our own copy.
         unsafe { std::slice::from_raw_parts(self.data, self.len) }
     }
 }
 
-impl<I: Deref<Target = ShmInlet>> std::fmt::Debug for ShmSample<I> {
+impl<I: Deref<Target = SubscriberPort>> std::fmt::Debug for ShmSample<I> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ShmSample")
             .field("meta", &self.meta())
@@ -398,6 +392,6 @@ impl AsRef<[u8]> for Kept {
 
 impl Drop for Kept {
     fn drop(&mut self) {
-        self.0.inlet.kept.fetch_sub(1, Ordering::Relaxed);
+        self.0.port.kept.fetch_sub(1, Ordering::Relaxed);
     }
 }

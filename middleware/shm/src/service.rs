@@ -1,9 +1,9 @@
-//! iceoryx2's side: node, configuration, and one publish-subscribe service per topic and lane.
+//! The iceoryx2 node, its configuration, and one publish-subscribe service per topic and channel.
 //!
-//! A topic has several services, one per [`Lane`], because overflow is a property of a service, while
-//! reliability is one of each reader: RELIABLE readers attach to a service whose full buffers make
-//! the writer wait, BEST_EFFORT readers to one that drops the oldest sample. All other limits are
-//! constants, so two processes with different QoS always agree on a service.
+//! A topic has one service per [`Channel`], because overflow is a property of a service, while
+//! reliability is one of each reader. RELIABLE readers attach to a service that blocks the writer
+//! when full, and BEST_EFFORT readers to one that drops the oldest sample. All other limits are
+//! constants, so processes with different QoS always agree on a service.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -19,37 +19,37 @@ use iceoryx2::service::builder::publish_subscribe::{
 use iceoryx2::service::port_factory::publish_subscribe::PortFactory;
 use tidewire_transport::EndpointSpec;
 
-use crate::backing::has_room;
+use crate::backing::check_space;
 use crate::control::Control;
 use crate::error::ShmError;
 use crate::hash::fnv128;
 use crate::name::to_ascii;
-use crate::presence::Lane;
+use crate::presence::Channel;
 use crate::wire::{Cell, WireMeta};
 
 /// Samples of one writer a reader may hold at once.
 pub(crate) const MAX_BORROWED: usize = 64;
-/// Publishers that are gone while a reader still holds samples of them. iceoryx2 ends the process
-/// when there are more, so readers hold copies from there on. It must be no less than
-/// [`MAX_BORROWED`]; a poll walks over as many places, and over [`MAX_PUBLISHERS`] more.
+/// How many departed publishers a reader may still hold samples of. iceoryx2 aborts the process
+/// beyond that, so readers hold copies instead. It must be at least [`MAX_BORROWED`]. A poll visits
+/// this many slots, plus [`MAX_PUBLISHERS`].
 pub(crate) const MAX_OUTLIVED: usize = 64;
-/// Most samples that wait for one reader, per writer.
+/// The longest queue of one reader, per writer.
 pub(crate) const MAX_BUFFER: usize = 1024;
 pub(crate) const MAX_PUBLISHERS: usize = 64;
 /// How long to retry while another process makes or removes the same service.
-const PATIENCE: Duration = Duration::from_secs(3);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The flavour without locks of its own. Ports move between threads and samples are dropped anywhere,
-/// but each call already holds what locks its port: the writer by `&mut`, the reader by the mutex of
-/// its inlet. iceoryx2's thread-safe flavour would take four more locks per sample.
+/// The variant without internal locks. Ports move between threads and samples are dropped anywhere,
+/// but each call already has exclusive access: the writer by `&mut`, the reader by its port's
+/// mutex. iceoryx2's thread-safe variant would take four more locks per sample.
 pub(crate) type Ipc = ipc::Service;
 pub(crate) type IpcNode = Node<Ipc>;
 pub(crate) type Factory = PortFactory<Ipc, [Cell], WireMeta>;
 pub(crate) type Publisher = iceoryx2::port::publisher::Publisher<Ipc, [Cell], WireMeta>;
 pub(crate) type Subscriber = iceoryx2::port::subscriber::Subscriber<Ipc, [Cell], WireMeta>;
 
-/// iceoryx2's configuration for a domain: its own directory and file prefix, so that neither other
-/// domains nor the user's own iceoryx2 programs are in sight.
+/// iceoryx2's configuration for a domain. Its own directory and file prefix isolate it from other
+/// domains and from the user's iceoryx2 programs.
 pub(crate) fn config(control: &Control) -> Result<Config, ShmError> {
     let root = control.dir().join("iceoryx2");
     let place = |detail: String| ShmError::Place { path: root.clone(), detail };
@@ -85,48 +85,54 @@ pub(crate) fn node(config: &Config, dir: &Path, name: &str) -> Result<IpcNode, S
     })
 }
 
-/// What a topic is called between processes.
+/// The hash that identifies a topic between processes.
 pub(crate) fn topic_hash(spec: &EndpointSpec) -> u128 {
     fnv128(&[spec.topic.as_bytes(), spec.type_name.as_bytes(), &[u8::from(spec.keyed)]])
 }
 
-/// Opens or makes the service of a topic's lane.
-pub(crate) fn open(node: &IpcNode, spec: &EndpointSpec, lane: Lane) -> Result<Factory, ShmError> {
-    has_room(&spec.topic, 0)?;
-    let (name, attributes) = identity(spec, lane)?;
-    let deadline = Instant::now() + PATIENCE;
+pub(crate) fn open(
+    node: &IpcNode,
+    spec: &EndpointSpec,
+    channel: Channel,
+) -> Result<Factory, ShmError> {
+    check_space(&spec.topic, 0)?;
+    let (name, attributes) = identity(spec, channel)?;
+    let deadline = Instant::now() + OPEN_TIMEOUT;
     loop {
-        let tried = builder(node, &name, lane).open_or_create_with_attributes(&attributes);
+        let tried = builder(node, &name, channel).open_or_create_with_attributes(&attributes);
         let error = match tried {
             Ok(factory) => return Ok(factory),
             Err(error) => error,
         };
-        if !passes(&error) || Instant::now() > deadline {
+        if !is_transient(&error) || Instant::now() > deadline {
             return Err(explain(spec, error));
         }
         std::thread::sleep(Duration::from_millis(2));
     }
 }
 
-/// Opens the service of a topic's lane if there is one, and nobody is just making or removing it.
+/// Opens the service of a topic's channel, unless it is missing or being created or removed.
 pub(crate) fn open_existing(
     node: &IpcNode,
     spec: &EndpointSpec,
-    lane: Lane,
+    channel: Channel,
 ) -> Result<Option<Factory>, ShmError> {
-    let (name, attributes) = identity(spec, lane)?;
-    match builder(node, &name, lane).open_with_attributes(&attributes) {
+    let (name, attributes) = identity(spec, channel)?;
+    match builder(node, &name, channel).open_with_attributes(&attributes) {
         Ok(factory) => Ok(Some(factory)),
         Err(error) => match OpenOrCreateError::from(error) {
-            error if passes(&error) => Ok(None),
+            error if is_transient(&error) => Ok(None),
             error => Err(explain(spec, error)),
         },
     }
 }
 
-/// A lane's service name, and what it says of the topic.
-fn identity(spec: &EndpointSpec, lane: Lane) -> Result<(ServiceName, AttributeVerifier), ShmError> {
-    let name = format!("{:032x}/{}", topic_hash(spec), lane.index());
+/// A channel's service name, and the attributes that describe its topic.
+fn identity(
+    spec: &EndpointSpec,
+    channel: Channel,
+) -> Result<(ServiceName, AttributeVerifier), ShmError> {
+    let name = format!("{:032x}/{}", topic_hash(spec), channel.index());
     let backend = |detail: String| ShmError::Backend {
         action: format!("opening topic `{}`", spec.topic),
         detail,
@@ -143,27 +149,27 @@ fn identity(spec: &EndpointSpec, lane: Lane) -> Result<(ServiceName, AttributeVe
 }
 
 /// The one set of limits of all services.
-fn builder(node: &IpcNode, name: &ServiceName, lane: Lane) -> Builder<[Cell], WireMeta, Ipc> {
+fn builder(node: &IpcNode, name: &ServiceName, channel: Channel) -> Builder<[Cell], WireMeta, Ipc> {
     node.service_builder(name)
         .publish_subscribe::<[Cell]>()
         .user_header::<WireMeta>()
-        .enable_safe_overflow(!lane.is_reliable())
+        .enable_safe_overflow(!channel.is_reliable())
         .history_size(0)
         .subscriber_max_buffer_size(MAX_BUFFER)
         .subscriber_max_borrowed_samples(MAX_BORROWED)
         .max_publishers(MAX_PUBLISHERS)
-        .max_subscribers(lane.width())
+        .max_subscribers(channel.width())
         .max_nodes(max_nodes())
 }
 
 /// Processes that can hold a service: each writer and each reader may be in one of its own.
 fn max_nodes() -> usize {
-    // Readers look into narrow lanes on their way to the wide ones.
-    MAX_PUBLISHERS + Lane::all_widths()
+    // Readers open the narrow channels before they try the wide ones.
+    MAX_PUBLISHERS + Channel::all_widths()
 }
 
 /// Whether trying again soon may help: another process is just making or removing the service.
-fn passes(error: &OpenOrCreateError) -> bool {
+fn is_transient(error: &OpenOrCreateError) -> bool {
     use OpenOrCreateError::{
         PublishSubscribeCreateError as Create, PublishSubscribeOpenError as Open,
     };

@@ -1,8 +1,8 @@
 //! Waking a participant that waits for data: an epoch word, and a futex on it.
 //!
-//! iceoryx2's own event path costs more than a raw futex, so a writer bumps the reader's epoch after
-//! each send and enters the kernel only if somebody sleeps. Who waits looks at the epoch for a moment
-//! before it sleeps: longer while samples come quickly, which saves both sides the kernel.
+//! iceoryx2's events cost more than a raw futex. So a writer bumps the reader's epoch after each
+//! send, and enters the kernel only if a thread sleeps. A waiter spins on the epoch before it
+//! sleeps, longer while samples come quickly, which saves both sides a system call.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 use rustix::thread::futex;
 use tidewire_transport::Waiting;
 
-use crate::patience::Patience;
+use crate::spin::SpinBudget;
 
-/// Looks at the epoch between two looks at the clock.
-const LOOKS: u32 = 16;
+/// Loads of the epoch between two clock reads.
+const SPINS_PER_CLOCK_READ: u32 = 16;
 
 /// The words of one participant, in its presence file, on a cache line of their own.
 #[repr(C, align(64))]
@@ -21,8 +21,8 @@ const LOOKS: u32 = 16;
 pub(crate) struct WakeWords {
     epoch: AtomicU32,
     waiters: AtomicU32,
-    /// [`Patience`], only hints: what threads that wait at once lose to each other does no harm.
-    patience: AtomicU32,
+    /// A packed [`SpinBudget`]. It is only a hint, so races between waiters are harmless.
+    budget: AtomicU32,
 }
 
 impl WakeWords {
@@ -31,7 +31,7 @@ impl WakeWords {
         self.epoch.load(Ordering::SeqCst)
     }
 
-    /// Says that there is something to take and returns the new epoch.
+    /// Signals new samples, and returns the new epoch.
     pub(crate) fn wake(&self) -> u32 {
         // SeqCst on both sides: either this sees the waiter or the waiter sees the new epoch.
         let epoch = self.epoch.fetch_add(1, Ordering::SeqCst).wrapping_add(1);
@@ -48,34 +48,35 @@ impl WakeWords {
         if matches!(Waiting::chosen(), Waiting::Sleep | Waiting::Gather { .. }) {
             return self.sleep(seen, start.checked_add(timeout));
         }
-        let patience = Patience::unpack(self.patience.load(Ordering::Relaxed));
-        let seen_awake = self.look(seen, start, patience.look().min(timeout));
+        let budget = SpinBudget::unpack(self.budget.load(Ordering::Relaxed));
+        let seen_awake = self.spin(seen, start, budget.spin_time().min(timeout));
         let woken = seen_awake || self.sleep(seen, start.checked_add(timeout));
         if woken {
-            let next = if seen_awake { patience.seen() } else { patience.slept(start.elapsed()) };
-            if next != patience {
-                self.patience.store(next.pack(), Ordering::Relaxed);
+            let next =
+                if seen_awake { budget.after_spin() } else { budget.after_sleep(start.elapsed()) };
+            if next != budget {
+                self.budget.store(next.pack(), Ordering::Relaxed);
             }
         }
         woken
     }
 
-    /// Whether the epoch ceases to be `seen` within `patience` of `start`.
-    fn look(&self, seen: u32, start: Instant, patience: Duration) -> bool {
+    /// Spins until the epoch differs from `seen`, or `budget` has passed since `start`. Returns whether it changed.
+    fn spin(&self, seen: u32, start: Instant, budget: Duration) -> bool {
         loop {
-            for _ in 0..LOOKS {
+            for _ in 0..SPINS_PER_CLOCK_READ {
                 if self.epoch() != seen {
                     return true;
                 }
                 std::hint::spin_loop();
             }
-            if start.elapsed() >= patience {
+            if start.elapsed() >= budget {
                 return false;
             }
         }
     }
 
-    /// Sleeps until the epoch is no longer `seen`; false when it is `deadline` first.
+    /// Sleeps until the epoch differs from `seen`. Returns false at `deadline`.
     fn sleep(&self, seen: u32, deadline: Option<Instant>) -> bool {
         self.waiters.fetch_add(1, Ordering::SeqCst);
         let woken = loop {
@@ -93,7 +94,7 @@ impl WakeWords {
                 tv_sec: left.as_secs().min(3600) as i64,
                 tv_nsec: i64::from(left.subsec_nanos()),
             };
-            // Every outcome (woken, changed already, interrupted, timed out) leads to a new look.
+            // Every outcome (woken, already changed, interrupted, timed out) leads to another check.
             let _ = futex::wait(&self.epoch, futex::Flags::empty(), seen, Some(&left));
         };
         self.waiters.fetch_sub(1, Ordering::SeqCst);

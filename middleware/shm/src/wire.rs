@@ -27,7 +27,6 @@ pub(crate) struct Cell {
 }
 
 impl Cell {
-    /// Cells that `len` bytes take.
     #[inline]
     pub(crate) fn count(len: usize) -> usize {
         len.div_ceil(size_of::<Self>())
@@ -41,7 +40,7 @@ impl Cell {
     }
 }
 
-/// [`SampleMeta`] as it lies in shared memory.
+/// [`SampleMeta`] as it is stored in shared memory.
 #[derive(Clone, Copy, Debug, Default, ZeroCopySend)]
 #[repr(C)]
 #[type_name("tidewire::SampleMeta/4")]
@@ -55,7 +54,6 @@ pub(crate) struct WireMeta {
     state: u8,
     /// Bytes of the last cell that are not used.
     slack: u8,
-    /// See [`since`](Self::since).
     since: u16,
 }
 
@@ -77,13 +75,13 @@ impl WireMeta {
         };
     }
 
-    /// 0 if nothing can wait elsewhere that the writer sent before this.
+    /// 0 if no earlier sample of the writer can be queued in another publisher.
     #[inline]
     fn after(first: u64, sequence: u64) -> u16 {
         if first == 0 {
             return 0;
         }
-        // So many samples do not wait for a reader.
+        // No queue is that long.
         u16::try_from((sequence.saturating_sub(first)).saturating_add(1)).unwrap_or(0)
     }
 
@@ -94,7 +92,7 @@ impl WireMeta {
         (self.since > 0).then(|| self.sequence.saturating_sub(u64::from(self.since) - 1))
     }
 
-    /// The payload in `cells`; `None` if no version of ours writes such a header.
+    /// The payload in `cells`; `None` if the header is invalid.
     #[inline]
     pub(crate) fn payload<'a>(&self, cells: &'a [Cell]) -> Option<&'a [u8]> {
         self.state()?;
@@ -102,13 +100,13 @@ impl WireMeta {
         bytes.get(PAD..bytes.len().checked_sub(usize::from(self.slack))?)
     }
 
-    /// Whether it says nothing of history or lifespan.
+    /// Whether it is a live sample without a lifespan.
     #[inline]
     pub(crate) fn is_ordinary(&self) -> bool {
         self.is_live() && self.expires == 0
     }
 
-    /// Whether its flags say nothing of what it is.
+    /// Whether no kind flag is set.
     #[inline]
     pub(crate) fn is_live(&self) -> bool {
         self.flags & KIND == 0
@@ -124,7 +122,6 @@ impl WireMeta {
         InstanceState::from_u8(self.state)
     }
 
-    /// As the rest of Tidewire knows it.
     #[inline]
     pub(crate) fn read(&self) -> SampleMeta {
         SampleMeta {
@@ -133,7 +130,7 @@ impl WireMeta {
             source_time: self.source_time,
             expires: self.expires,
             key: KeyHash(self.key),
-            // Checked when it came.
+            // Validated on receipt.
             state: self.state().unwrap_or(InstanceState::Alive),
             flags: self.flags,
         }
@@ -165,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn samples_tell_where_their_publisher_began() {
+    fn samples_carry_the_start_of_their_publisher() {
         let since = |sequence, first| {
             let mut wire = WireMeta::default();
             wire.fill(&SampleMeta { sequence, ..SampleMeta::default() }, 16, first);

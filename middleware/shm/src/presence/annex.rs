@@ -1,4 +1,4 @@
-//! What of an endpoint has no fixed length: its names, its partition, the octets it announces.
+//! The variable-length part of an endpoint: names, partition, and user, topic and group data.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
@@ -9,21 +9,21 @@ use crate::error::ShmError;
 /// Longest topic or type name in bytes.
 const NAME_MAX: usize = 255;
 
-/// Bytes that the partition and the octets of one endpoint may have, two for each name and octet
-/// sequence included.
+/// The limit for one endpoint's partition names and user, topic and group data, counting two extra
+/// bytes for each.
 pub const ANNOUNCED_MAX: usize = 4096;
 
 /// Words of an [`Annex`]: names and policies, each with its length.
 const WORDS: usize = (ANNOUNCED_MAX + 2 * (NAME_MAX + 2)).div_ceil(8);
 
-/// Bytes of [`ANNOUNCED_MAX`] that policies take.
+/// How many bytes of [`ANNOUNCED_MAX`] these policies use.
 pub fn announced_len(qos: &Qos) -> usize {
     let names = qos.partition.iter().map(String::len);
     let octets = [&qos.user_data, &qos.topic_data, &qos.group_data].map(Vec::len);
     names.chain(octets).map(|len| len + 2).sum()
 }
 
-/// Whether there is more to say of the policies than fits a slot.
+/// Whether the policies have parts that do not fit into a slot.
 pub(super) fn is_needed(qos: &Qos) -> bool {
     !qos.partition.is_empty()
         || !qos.user_data.is_empty()
@@ -31,14 +31,13 @@ pub(super) fn is_needed(qos: &Qos) -> bool {
         || !qos.group_data.is_empty()
 }
 
-/// The place for it, beside the slot of the same index. Never touched, it takes no memory.
+/// The storage for the slot of the same index. It uses no memory until it is touched.
 #[repr(C)]
 pub(crate) struct Annex {
     len: AtomicU32,
     words: [AtomicU64; WORDS],
 }
 
-/// The same, as its endpoint says it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Names {
     pub(crate) topic: String,
@@ -46,7 +45,7 @@ pub(crate) struct Names {
 }
 
 impl Annex {
-    /// Written before the slot is taken, while nobody looks.
+    /// Written before the slot is claimed, while no peer reads it.
     pub(super) fn store(&self, text: &Text) {
         for (word, bytes) in self.words.iter().zip(text.0.chunks(8)) {
             let mut value = [0; 8];
@@ -56,7 +55,7 @@ impl Annex {
         self.len.store(text.0.len() as u32, Ordering::Relaxed);
     }
 
-    /// What is there; the caller makes sure that it belongs to one endpoint alone.
+    /// The caller must check that the slot was not reused during the read.
     pub(super) fn load(&self) -> Text {
         let len = (self.len.load(Ordering::Relaxed) as usize).min(WORDS * 8);
         let words = self.words[..len.div_ceil(8)].iter();
@@ -102,7 +101,7 @@ impl Text {
         Ok(Self(bytes))
     }
 
-    /// The names; the policies go into `qos`. What is cut short is left out: nobody of ours wrote it.
+    /// Returns the names and stores the policies in `qos`. Truncated parts, which Tidewire never writes, are skipped.
     pub(super) fn read(&self, qos: &mut Qos) -> Names {
         let mut parts = Parts(&self.0);
         let mut next = || parts.next().unwrap_or_default().to_vec();

@@ -1,14 +1,14 @@
-//! The bytes of a presence file.
+//! The layout of a presence file.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering, fence};
 
 use tidewire_idl::Guid;
 
 use super::annex::{Annex, Names};
-use super::lane::EndpointKind;
-use super::terms::{Terms, TermsWords};
+use super::channel::EndpointKind;
+use super::endpoint_qos::{EndpointQos, EndpointQosWords};
+use crate::liveliness;
 use crate::map::Shared;
-use crate::pulse;
 use crate::wake::WakeWords;
 
 pub(crate) const MAGIC: u64 = u64::from_le_bytes(*b"tidewire");
@@ -31,21 +31,19 @@ pub(crate) struct PresenceFile {
     pub(crate) name_len: u32,
     pub(crate) name: [u8; NAME_MAX],
     pub(crate) wake: WakeWords,
-    /// All used slots lie below this index.
+    /// All used slots are below this index.
     pub(crate) slots_used: AtomicU32,
-    /// When the participant, and when the application, last said that its endpoints are alive: see
-    /// [`Pulse`].
-    pub(crate) pulse: Pulse,
+    pub(crate) assertions: Assertions,
     pub(crate) slots: [Slot; SLOTS],
-    /// Of the slot with the same index.
+    /// The annex of each slot, by index.
     pub(crate) annexes: [Annex; SLOTS],
 }
 
-/// Liveliness (DDS 1.4, 2.2.3.11) that all endpoints of a participant share; see
-/// [`now`](crate::pulse::now) for the clock.
+/// The last liveliness assertions (DDS 1.4, 2.2.3.11) that all endpoints of a participant share, on
+/// the clock of [`monotonic_ns`](crate::monotonic_ns).
 #[repr(C)]
 #[derive(Debug, Default)]
-pub(crate) struct Pulse {
+pub(crate) struct Assertions {
     /// The participant's threads run: AUTOMATIC.
     pub(crate) automatic: AtomicU64,
     /// The application has asserted some endpoint: MANUAL_BY_PARTICIPANT.
@@ -56,14 +54,14 @@ pub(crate) struct Pulse {
 // atomics change.
 unsafe impl Shared for PresenceFile {}
 
-/// The half of a slot's word that says what lives there.
-const LIVES: u32 = 0xffff;
+/// The half of `Slot::kind` that holds the endpoint kind.
+const KIND_MASK: u32 = 0xffff;
 
 /// One endpoint of the participant; a cache line each, since a reader writes `drained` often.
 #[repr(C, align(64))]
 pub(crate) struct Slot {
-    /// What lives here in the lower half, 0 for nothing; how often the slot was taken in the upper. Written
-    /// last when the slot is taken, first when it is freed.
+    /// Lower half: the endpoint kind, or 0 if free. Upper half: how often the slot was claimed.
+    /// Written last on claiming, and first on freeing.
     kind: AtomicU32,
     /// The participant's epoch up to which this reader has taken everything.
     drained: AtomicU32,
@@ -72,26 +70,23 @@ pub(crate) struct Slot {
     attached: AtomicU64,
     /// Samples that fit into this reader's queue, per writer.
     buffer: AtomicU32,
-    terms: TermsWords,
-    /// When this writer came, or was last asserted: MANUAL_BY_TOPIC.
+    endpoint_qos: EndpointQosWords,
+    /// When this writer was created or last asserted: MANUAL_BY_TOPIC.
     asserted: AtomicU64,
 }
 
-/// What an endpoint says of itself when it comes.
 #[derive(Clone, Debug)]
 pub(crate) struct Entry {
     pub(crate) kind: EndpointKind,
     pub(crate) topic: u128,
-    /// Of readers: see [`Slot::attached`].
     pub(crate) attached: u64,
-    /// Of readers: see [`Slot::buffer`].
     pub(crate) buffer: u32,
     pub(crate) names: Names,
-    pub(crate) terms: Terms,
+    pub(crate) endpoint_qos: EndpointQos,
 }
 
 impl Slot {
-    /// What lives here and on which topic (hash), if anything does.
+    /// The endpoint's kind and topic hash; `None` if the slot is free.
     pub(crate) fn read(&self) -> Option<(EndpointKind, u128)> {
         self.consistent(|kind| {
             let [low, high] = &self.topic;
@@ -101,43 +96,48 @@ impl Slot {
         })
     }
 
-    /// Tells those who take this slot one after another apart.
+    /// Distinguishes successive owners of this slot.
     pub(crate) fn taken(&self) -> u16 {
         (self.kind.load(Ordering::Acquire) >> 16) as u16
     }
 
-    /// `look`, unless the slot is free or was freed meanwhile: it would mix two endpoints.
-    fn consistent<R>(&self, look: impl FnOnce(EndpointKind) -> R) -> Option<R> {
+    /// Runs `read` as under a seqlock: `None` if the slot is free or was freed meanwhile, which
+    /// could mix two endpoints.
+    fn consistent<R>(&self, read: impl FnOnce(EndpointKind) -> R) -> Option<R> {
         let before = self.kind.load(Ordering::Acquire);
-        let found = look(EndpointKind::decode(before & LIVES)?);
+        let found = read(EndpointKind::decode(before & KIND_MASK)?);
         fence(Ordering::Acquire);
         (self.kind.load(Ordering::Relaxed) == before).then_some(found)
     }
 
-    /// What it offers or requests, if it is a `kind` on `topic`, without what lies in the annex.
-    pub(crate) fn brief(&self, kind: EndpointKind, topic: u128) -> Option<Terms> {
-        let terms = self.consistent(|_| self.terms.load().0)?;
-        (self.read() == Some((kind, topic))).then_some(terms)
+    /// The endpoint's policies without the annex, if it is a `kind` on `topic`.
+    pub(crate) fn brief(&self, kind: EndpointKind, topic: u128) -> Option<EndpointQos> {
+        let endpoint_qos = self.consistent(|_| self.endpoint_qos.load().0)?;
+        (self.read() == Some((kind, topic))).then_some(endpoint_qos)
     }
 
-    /// The same, with what lies in the annex.
-    pub(super) fn terms(&self, annex: &Annex, kind: EndpointKind, topic: u128) -> Option<Terms> {
-        let terms = self.consistent(|_| {
-            let (mut terms, annexed) = self.terms.load();
+    /// The same, including the annex.
+    pub(super) fn endpoint_qos(
+        &self,
+        annex: &Annex,
+        kind: EndpointKind,
+        topic: u128,
+    ) -> Option<EndpointQos> {
+        let endpoint_qos = self.consistent(|_| {
+            let (mut endpoint_qos, annexed) = self.endpoint_qos.load();
             if annexed {
-                annex.load().read(&mut terms.qos);
+                annex.load().read(&mut endpoint_qos.qos);
             }
-            terms
+            endpoint_qos
         })?;
-        (self.read() == Some((kind, topic))).then_some(terms)
+        (self.read() == Some((kind, topic))).then_some(endpoint_qos)
     }
 
-    /// Everything the endpoint says of itself.
-    pub(super) fn describe(&self, annex: &Annex) -> Option<(EndpointKind, Names, Terms)> {
+    pub(super) fn describe(&self, annex: &Annex) -> Option<(EndpointKind, Names, EndpointQos)> {
         self.consistent(|kind| {
-            let mut terms = self.terms.load().0;
-            let names = annex.load().read(&mut terms.qos);
-            (kind, names, terms)
+            let mut endpoint_qos = self.endpoint_qos.load().0;
+            let names = annex.load().read(&mut endpoint_qos.qos);
+            (kind, names, endpoint_qos)
         })
     }
 
@@ -148,43 +148,41 @@ impl Slot {
         self.drained.store(epoch, Ordering::Relaxed);
         self.attached.store(entry.attached, Ordering::Relaxed);
         self.buffer.store(entry.buffer, Ordering::Relaxed);
-        self.terms.store(&entry.terms);
-        self.asserted.store(pulse::now(), Ordering::Relaxed);
-        let taken = (self.kind.load(Ordering::Relaxed) & !LIVES).wrapping_add(LIVES + 1);
+        self.endpoint_qos.store(&entry.endpoint_qos);
+        self.asserted.store(liveliness::now(), Ordering::Relaxed);
+        let taken = (self.kind.load(Ordering::Relaxed) & !KIND_MASK).wrapping_add(KIND_MASK + 1);
         self.kind.store(taken | entry.kind.encode(), Ordering::Release);
     }
 
-    /// Gives the endpoint its GUID, where that comes after the endpoint.
+    /// Sets the GUID of an endpoint that was created without one.
     pub(crate) fn identify(&self, guid: Guid) {
-        self.terms.identify(guid);
+        self.endpoint_qos.identify(guid);
     }
 
     pub(super) fn free(&self) {
-        self.kind.fetch_and(!LIVES, Ordering::Release);
-        // What is written for the next endpoint must not be seen before.
+        self.kind.fetch_and(!KIND_MASK, Ordering::Release);
+        // Writes for the next endpoint must not become visible before this.
         fence(Ordering::Release);
     }
 
     pub(super) fn is_free(&self) -> bool {
-        self.kind.load(Ordering::Relaxed) & LIVES == 0
+        self.kind.load(Ordering::Relaxed) & KIND_MASK == 0
     }
 
-    /// Says that this writer is alive.
     pub(crate) fn assert(&self, now: u64) {
         self.asserted.store(now, Ordering::Relaxed);
     }
 
-    /// When it last was.
     pub(crate) fn asserted(&self) -> u64 {
         self.asserted.load(Ordering::Relaxed)
     }
 
-    /// Says that everything sent before the participant's epoch became `epoch` was taken.
+    /// Publishes that everything sent before the participant's epoch became `epoch` was taken.
     pub(crate) fn set_drained(&self, epoch: u32) {
         self.drained.store(epoch, Ordering::Release);
     }
 
-    /// Says that the publishers of `generation` and before are mapped.
+    /// Publishes that the publishers up to `generation` are mapped.
     pub(crate) fn set_attached(&self, generation: u64) {
         self.attached.store(generation, Ordering::Release);
     }
@@ -207,7 +205,7 @@ impl Slot {
 
 #[cfg(test)]
 mod tests {
-    use super::super::lane::Lane;
+    use super::super::channel::Channel;
     use super::*;
 
     fn slot() -> Slot {
@@ -217,22 +215,32 @@ mod tests {
             topic: [0.into(), 0.into()],
             attached: 0.into(),
             buffer: 0.into(),
-            terms: TermsWords::default(),
+            endpoint_qos: EndpointQosWords::default(),
             asserted: 0.into(),
         }
     }
 
     #[test]
-    fn a_slot_tells_what_was_put_in() {
+    fn a_slot_round_trips() {
         let slot = slot();
         assert!(slot.read().is_none() && slot.is_free());
-        let (kind, topic) = (EndpointKind::Reader(Lane::of(false)), u128::MAX - 5);
-        let terms = Terms::new(Guid([9; 16]), &tidewire_qos::Qos::event());
+        let (kind, topic) = (EndpointKind::Reader(Channel::of(false)), u128::MAX - 5);
+        let endpoint_qos = EndpointQos::new(Guid([9; 16]), &tidewire_qos::Qos::event());
         let names = Names::default();
-        let entry = Entry { kind, topic, attached: 7, buffer: 64, names, terms: terms.clone() };
+        let entry = Entry {
+            kind,
+            topic,
+            attached: 7,
+            buffer: 64,
+            names,
+            endpoint_qos: endpoint_qos.clone(),
+        };
         slot.take(&entry, 9);
         let found = slot.brief(kind, topic).unwrap();
-        assert_eq!((found.entity, found.qos.durability), (terms.entity, terms.qos.durability));
+        assert_eq!(
+            (found.entity, found.qos.durability),
+            (endpoint_qos.entity, endpoint_qos.qos.durability)
+        );
         assert!(slot.brief(kind, topic + 1).is_none());
         assert_eq!(slot.read(), Some((kind, topic)));
         assert_eq!((slot.attached(), slot.buffer()), (7, 64));

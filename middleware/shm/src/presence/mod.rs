@@ -1,23 +1,23 @@
-//! Who is on this host: one file per participant, locked for as long as its process lives.
+//! Local discovery: one presence file per participant, locked while its process lives.
 //!
-//! The kernel drops the lock when a process dies, `kill -9` included, so "is it alive" is "is it
-//! locked". The file also holds the participant's wake-up words and the list of its endpoints, so a
-//! writer finds readers without asking anybody. What has no fixed length lies apart, in an annex of
-//! each slot: a file is sparse, so that what is never written takes no memory.
+//! The kernel releases the lock when a process dies, even by `kill -9`, so a participant is alive
+//! exactly while its file is locked. The file also holds the participant's futex and its endpoint
+//! slots, so a writer finds readers without a broker. Variable-length data is in an annex per slot.
+//! The file is sparse, so unused parts take no memory.
 
 mod annex;
-mod lane;
+mod channel;
+mod endpoint_qos;
 mod layout;
 mod own;
 mod peer;
 mod peers;
-mod terms;
 
 pub(crate) use annex::Names;
 pub use annex::{ANNOUNCED_MAX, announced_len};
-pub(crate) use lane::{EndpointKind, Lane};
+pub(crate) use channel::{Channel, EndpointKind};
+pub(crate) use endpoint_qos::EndpointQos;
 pub(crate) use layout::Entry;
 pub(crate) use own::{OwnPresence, SlotGuard};
 pub(crate) use peer::Peer;
 pub(crate) use peers::Peers;
-pub(crate) use terms::Terms;

@@ -1,4 +1,4 @@
-//! Appearing, and keeping one's list of endpoints.
+//! This participant's presence file and its endpoint slots.
 
 use std::fs::{File, OpenOptions};
 use std::mem::offset_of;
@@ -13,7 +13,7 @@ use rustix::fs::{FlockOperation, flock};
 use tidewire_transport::Prefix;
 
 use super::annex::{Annex, Text};
-use super::layout::{Entry, MAGIC, NAME_MAX, PresenceFile, Pulse, SLOTS, Slot, VERSION};
+use super::layout::{Assertions, Entry, MAGIC, NAME_MAX, PresenceFile, SLOTS, Slot, VERSION};
 use super::peer::Peer;
 use crate::backing::back_file;
 use crate::error::ShmError;
@@ -27,7 +27,7 @@ pub(crate) struct OwnPresence {
     path: PathBuf,
     slots: Mutex<()>,
     name: String,
-    /// Holds the lock that says "alive".
+    /// Holds the lock that marks the participant as alive.
     lock: File,
 }
 
@@ -56,7 +56,7 @@ impl OwnPresence {
                 _ => ShmError::io("create", &draft, e),
             })?;
         let made = Self::fill(&file, &draft, prefix, name).and_then(|()| {
-            // A link fails where a rename would replace a living namesake.
+            // A link fails where a rename would replace a live participant with the same prefix.
             std::fs::hard_link(&draft, &path).map_err(|e| match e.kind() {
                 std::io::ErrorKind::AlreadyExists => taken(),
                 _ => ShmError::io("publish", &path, e),
@@ -96,7 +96,7 @@ impl OwnPresence {
             name: bytes,
             wake: WakeWords::default(),
             slots_used: AtomicU32::new(0),
-            pulse: Pulse::default(),
+            assertions: Assertions::default(),
         });
         Ok(())
     }
@@ -105,8 +105,8 @@ impl OwnPresence {
         &self.peer
     }
 
-    /// Takes the file away, so that others stop counting on us; our own view of it stays.
-    pub(crate) fn vanish(&self) {
+    /// Unlinks the file, so that peers unregister us. Our own mapping stays.
+    pub(crate) fn unlink(&self) {
         let _ = std::fs::remove_file(&self.path);
     }
 
@@ -114,10 +114,10 @@ impl OwnPresence {
         &self.peer.file().wake
     }
 
-    /// Puts an endpoint on the list. The caller then bumps the domain's generation.
+    /// Claims a slot for an endpoint. The caller then bumps the domain's generation.
     pub(crate) fn register(&self, entry: Entry) -> Result<SlotGuard, ShmError> {
         let file = self.peer.file();
-        let text = Text::new(&entry.names, &entry.terms.qos)?;
+        let text = Text::new(&entry.names, &entry.endpoint_qos.qos)?;
         let _one_at_a_time = self.slots.lock();
         let back = |offset, len| back_file(&self.lock, &self.path, offset, len);
         let used = file.slots_used.load(Ordering::Relaxed) as usize;
@@ -139,7 +139,7 @@ impl OwnPresence {
 
 impl Drop for OwnPresence {
     fn drop(&mut self) {
-        self.vanish();
+        self.unlink();
     }
 }
 
@@ -155,7 +155,7 @@ struct Head {
     name: [u8; NAME_MAX],
     wake: WakeWords,
     slots_used: AtomicU32,
-    pulse: Pulse,
+    assertions: Assertions,
 }
 
 // SAFETY: as for `PresenceFile`, whose first fields these are.
@@ -164,10 +164,10 @@ unsafe impl crate::map::Shared for Head {}
 const _: () = assert!(
     offset_of!(Head, wake) == offset_of!(PresenceFile, wake)
         && offset_of!(Head, slots_used) == offset_of!(PresenceFile, slots_used)
-        && offset_of!(Head, pulse) == offset_of!(PresenceFile, pulse)
+        && offset_of!(Head, assertions) == offset_of!(PresenceFile, assertions)
 );
 
-/// An entry of the list; freed on drop. The caller then bumps the domain's generation.
+/// A claimed slot, freed on drop. The caller then bumps the domain's generation.
 pub(crate) struct SlotGuard {
     peer: Arc<Peer>,
     index: usize,

@@ -9,14 +9,13 @@ use rustix::fs::{FlockOperation, flock};
 use tidewire_transport::Prefix;
 
 use super::annex::Names;
-use super::lane::EndpointKind;
-use super::layout::{MAGIC, PresenceFile, Pulse, SLOTS, Slot, VERSION};
-use super::terms::Terms;
+use super::channel::EndpointKind;
+use super::endpoint_qos::EndpointQos;
+use super::layout::{Assertions, MAGIC, PresenceFile, SLOTS, Slot, VERSION};
 use crate::error::ShmError;
 use crate::map::Mapping;
 use crate::wake::WakeWords;
 
-/// A mapped presence file.
 pub(crate) struct Peer {
     prefix: Prefix,
     name: Arc<str>,
@@ -26,7 +25,6 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    /// Maps the file of `prefix` at `path` and checks that it is what it says.
     pub(crate) fn open(path: &Path, prefix: Prefix) -> Result<Self, ShmError> {
         let file = OpenOptions::new()
             .read(true)
@@ -78,20 +76,23 @@ impl Peer {
     }
 
     /// What the endpoint in slot `index` offers or requests, if it is a `kind` on `topic`.
-    pub(crate) fn terms(&self, index: usize, kind: EndpointKind, topic: u128) -> Option<Terms> {
+    pub(crate) fn endpoint_qos(
+        &self,
+        index: usize,
+        kind: EndpointKind,
+        topic: u128,
+    ) -> Option<EndpointQos> {
         let file = self.file();
-        file.slots.get(index)?.terms(&file.annexes[index], kind, topic)
+        file.slots.get(index)?.endpoint_qos(&file.annexes[index], kind, topic)
     }
 
-    /// Its endpoints, with all they say of themselves.
-    pub(crate) fn endpoints(&self) -> impl Iterator<Item = (EndpointKind, Names, Terms)> {
+    pub(crate) fn endpoints(&self) -> impl Iterator<Item = (EndpointKind, Names, EndpointQos)> {
         let file = self.file();
         self.slots().iter().zip(&file.annexes).filter_map(|(slot, annex)| slot.describe(annex))
     }
 
-    /// When its endpoints were last said to be alive.
-    pub(crate) fn pulse(&self) -> &Pulse {
-        &self.file().pulse
+    pub(crate) fn assertions(&self) -> &Assertions {
+        &self.file().assertions
     }
 
     /// Whether the owning process still holds its lock.

@@ -1,4 +1,4 @@
-//! The participants of a domain, as one of them last saw them.
+//! One participant's cached view of the others in its domain.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -14,12 +14,12 @@ use crate::control::Control;
 use crate::error::ShmError;
 use crate::hash::{hex, unhex12};
 
-/// How many participants that left are remembered by name. Their last DDS samples may still be on
-/// their way and must still count as local.
-const REMEMBERED: usize = 65_536;
+/// How many departed participants are remembered. Their last DDS samples may still be in flight,
+/// and must still count as local.
+const MAX_DEPARTED: usize = 65_536;
 
-/// A cache of the domain's presence files. Valid while the domain's generation stands, which every
-/// change moves, so a look costs one load from shared memory.
+/// A cache of the domain's presence files. It is valid until the domain's generation changes, so a
+/// look-up costs one load from shared memory.
 pub(crate) struct Peers {
     dir: PathBuf,
     control: Arc<Control>,
@@ -60,20 +60,19 @@ impl Peers {
         self.state.read().seen.contains_key(prefix)
     }
 
-    /// Notes a participant whose sample came by shared memory: it may be gone before anybody looks.
+    /// Records a participant whose sample arrived through shared memory. It may be gone before the next scan.
     pub(crate) fn remember(&self, prefix: &Prefix) {
         if !self.is_known(prefix) {
             self.state.write().seen.entry(*prefix).or_insert_with(|| hex(prefix).into());
         }
     }
 
-    /// Everybody present, ourselves included.
     pub(crate) fn present(&self) -> Vec<Arc<Peer>> {
         self.refresh();
         self.state.read().present.values().cloned().collect()
     }
 
-    /// Looks at the directory again if anything changed since the last look.
+    /// Rescans the directory if the generation has changed.
     fn refresh(&self) {
         let now = self.control.generation();
         if self.generation.load(Ordering::Acquire) == now {
@@ -82,13 +81,13 @@ impl Peers {
         if let Err(error) = self.scan() {
             tracing::warn!(%error, "cannot list participants on this host");
         }
-        // What changed after `now` was read makes the next look scan again.
+        // A change after `now` was read triggers another scan.
         self.generation.store(now, Ordering::Release);
     }
 
     /// Reads the directory; returns the files of participants that are dead.
     fn scan(&self) -> Result<Vec<PathBuf>, ShmError> {
-        // Before it is read: what another thread has found since must not give way to an older list.
+        // Lock before listing, so that an older listing never overwrites another thread's newer one.
         let mut state = self.state.write();
         let entries =
             std::fs::read_dir(&self.dir).map_err(|e| ShmError::io("list", &self.dir, e))?;
@@ -110,7 +109,7 @@ impl Peers {
             }
             match Peer::open(&path, prefix) {
                 Ok(peer) if peer.is_alive() => {
-                    if state.seen.len() >= REMEMBERED {
+                    if state.seen.len() >= MAX_DEPARTED {
                         let State { present, seen } = &mut *state;
                         seen.retain(|prefix, _| present.contains_key(prefix));
                     }
@@ -129,8 +128,8 @@ impl Peers {
         Ok(dead)
     }
 
-    /// Removes the files of killed participants; those it was the one to remove. `None` if there were
-    /// none at all.
+    /// Removes the files of killed participants, and returns those that this call removed. `None`
+    /// if there were no dead ones.
     pub(crate) fn reap(&self) -> Option<Vec<Prefix>> {
         let dead = match self.scan() {
             Ok(dead) => dead,
@@ -157,7 +156,7 @@ impl Peers {
     }
 }
 
-/// A draft whose maker died before publishing it.
+/// Whether this is a draft whose creator died before publishing it.
 fn is_abandoned(path: &Path) -> bool {
     use rustix::fs::{FlockOperation, flock};
     let Ok(file) = std::fs::File::open(path) else { return false };
@@ -165,7 +164,7 @@ fn is_abandoned(path: &Path) -> bool {
         .metadata()
         .and_then(|m| m.modified())
         .is_ok_and(|t| t.elapsed().is_ok_and(|age| age.as_secs() >= 1));
-    // Unlocked and not just made: the maker locks it right after making it.
+    // Unlocked and not new: a creator locks its draft right after creating it.
     old && flock(&file, FlockOperation::NonBlockingLockShared).is_ok()
 }
 
@@ -197,7 +196,7 @@ mod tests {
                 let come = OwnPresence::create(control.dir(), prefix, "comes").unwrap();
                 control.bump();
                 peers.present();
-                // Whoever looked before may still be at it.
+                // An earlier scan may still be running.
                 std::thread::sleep(std::time::Duration::from_micros(200));
                 missed += u32::from(!peers.present().iter().any(|peer| peer.prefix() == prefix));
                 drop(come);

@@ -7,16 +7,16 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use tidewire_idl::Guid;
-use tidewire_transport::{Crowd, EndpointSpec, Prefix, SequenceGaps};
+use tidewire_transport::{EndpointSpec, Prefix, PruneThreshold, SequenceGaps};
 
 use crate::domain::Shared;
 use crate::error::ShmError;
-use crate::order::Order;
-use crate::past::Past;
-use crate::presence::{EndpointKind, Entry, Names, SlotGuard, Terms};
-use crate::pulse::WriterWatch;
+use crate::history_gaps::HistoryGaps;
+use crate::liveliness::WriterWatch;
+use crate::presence::{EndpointKind, EndpointQos, Entry, Names, SlotGuard};
+use crate::reorder::ReorderBuffer;
 use crate::routes::{count_writers, find_writer, read_both};
-use crate::sample::{ShmInlet, ShmSample};
+use crate::sample::{ShmSample, SubscriberPort};
 use crate::service;
 use subscribe::{queue, subscribe};
 
@@ -55,30 +55,29 @@ pub struct ShmReader {
     spec: EndpointSpec,
     topic: u128,
     gaps: SequenceGaps,
-    order: Order,
-    past: Past,
+    order: ReorderBuffer,
+    history_gaps: HistoryGaps,
     lost: u64,
-    /// Participants whose samples came.
+    /// The participants whose samples have arrived.
     sources: HashSet<Prefix>,
-    /// Writers whose samples came, and whether they match: writers that do not still send to the
-    /// readers of a lane that do.
-    judged: HashMap<Guid, bool>,
-    /// When to forget those that are gone.
-    crowd: Crowd,
+    /// Whether each writer matches. An incompatible writer's samples still arrive if it matches
+    /// another reader on the channel.
+    compatible: HashMap<Guid, bool>,
+    prune: PruneThreshold,
     /// The generation in which writers can find it.
     joined: u64,
     /// The last generation of publishers we mapped.
     attached: u64,
-    /// The generation in which there was nothing left to take, which we said.
+    /// The generation in which the reader last published that it was drained.
     settled: u64,
-    /// Whether something was taken since we last said so.
+    /// Whether a sample was taken since then.
     took: bool,
-    /// Looks in vain; wraps.
+    /// Counts empty polls, and wraps.
     idle: u32,
-    /// Whose sample came last: they come in runs.
+    /// The participant of the last sample, because samples arrive in runs.
     last_source: Option<Prefix>,
     slot: Option<SlotGuard>,
-    inlet: Arc<ShmInlet>,
+    port: Arc<SubscriberPort>,
 }
 
 impl ShmReader {
@@ -91,29 +90,29 @@ impl ShmReader {
         let (reliable, buffer) = queue(spec);
         // Making the subscriber maps the publishers there are now.
         let attached = shared.control.generation();
-        let (lane, factory, subscriber) = subscribe(&shared, spec, reliable, buffer)?;
-        // The subscriber stands before writers hear of it, so what they send then arrives.
-        let kind = EndpointKind::Reader(lane);
+        let (channel, factory, subscriber) = subscribe(&shared, spec, reliable, buffer)?;
+        // The subscriber exists before writers discover it, so their samples arrive from then on.
+        let kind = EndpointKind::Reader(channel);
         let mut spec = spec.clone();
         read_both(&mut spec.qos);
-        let terms = Terms::new(guid, &spec.qos);
+        let endpoint_qos = EndpointQos::new(guid, &spec.qos);
         let names = Names { topic: spec.topic.clone(), type_name: spec.type_name.clone() };
-        let entry = Entry { kind, topic, attached, buffer: buffer as u32, names, terms };
+        let entry = Entry { kind, topic, attached, buffer: buffer as u32, names, endpoint_qos };
         let slot = shared.own.register(entry)?;
         let joined = shared.control.bump();
-        let past = Past::new(&spec);
-        let inlet = ShmInlet::new(subscriber, factory, shared);
-        inlet.shared().inlets.add(&inlet);
+        let history_gaps = HistoryGaps::new(&spec);
+        let port = SubscriberPort::new(subscriber, factory, shared);
+        port.shared().subscribers.add(&port);
         Ok(Self {
             spec,
             topic,
             gaps: SequenceGaps::default(),
-            order: Order::default(),
-            past,
+            order: ReorderBuffer::default(),
+            history_gaps,
             lost: 0,
             sources: HashSet::new(),
-            judged: HashMap::new(),
-            crowd: Crowd::default(),
+            compatible: HashMap::new(),
+            prune: PruneThreshold::default(),
             joined,
             attached,
             settled: u64::MAX,
@@ -121,16 +120,16 @@ impl ShmReader {
             idle: 0,
             last_source: None,
             slot: Some(slot),
-            inlet,
+            port,
         })
     }
 
-    /// Gives the reader its DDS GUID, if that was not known when it was made (and was zero). Until then
+    /// Sets the DDS GUID of a reader that was created with a zero one. Until then
     /// [`readers_of`](crate::ShmDomain::readers_of) does not list it.
     pub fn identify(&self, guid: Guid) {
         if let Some(slot) = &self.slot {
             slot.slot().identify(guid);
-            self.inlet.shared().control.bump();
+            self.port.shared().control.bump();
         }
     }
 
@@ -141,82 +140,81 @@ impl ShmReader {
     /// a writer's memory cannot be reached.
     pub fn take(&mut self) -> Result<Option<ShmSample>, ShmError> {
         match self.next() {
-            Ok(taken) => Ok(taken.map(|taken| taken.through(self.inlet.clone()))),
+            Ok(taken) => Ok(taken.map(|taken| taken.through(self.port.clone()))),
             Err(error) => Err(*error),
         }
     }
 
-    /// What the samples of this reader come through, for [`take_from`](Self::take_from).
-    pub fn inlet(&self) -> Arc<ShmInlet> {
-        self.inlet.clone()
+    /// This reader's subscriber port, for [`take_from`](Self::take_from).
+    pub fn port(&self) -> Arc<SubscriberPort> {
+        self.port.clone()
     }
 
-    /// As [`take`](Self::take), for callers that keep the [`inlet`](Self::inlet) of this reader: the
-    /// sample refers to it instead of counting.
+    /// Like [`take`](Self::take), for callers that keep this reader's [`port`](Self::port). The
+    /// sample borrows it, which saves a reference count.
     ///
     /// # Panics
-    /// If it is the inlet of another reader.
+    /// If the port belongs to another reader.
     ///
     /// # Errors
-    /// As for [`take`](Self::take); boxed, so that samples are not moved about as large as errors.
+    /// As for [`take`](Self::take), but boxed to keep the result small.
     #[inline(always)]
     pub fn take_from<'inlet>(
         &mut self,
-        inlet: &'inlet ShmInlet,
-    ) -> Result<Option<ShmSample<&'inlet ShmInlet>>, Box<ShmError>> {
-        assert!(std::ptr::eq(inlet, &*self.inlet), "not this reader's inlet");
-        Ok(self.next()?.map(|taken| taken.through(inlet)))
+        port: &'inlet SubscriberPort,
+    ) -> Result<Option<ShmSample<&'inlet SubscriberPort>>, Box<ShmError>> {
+        assert!(std::ptr::eq(port, &*self.port), "not this reader's port");
+        Ok(self.next()?.map(|taken| taken.through(port)))
     }
 
-    /// Whether [`take`](Self::take) has something to look at: a sample, or one that it passes over.
+    /// Whether a sample is queued, even one that [`take`](Self::take) will skip.
     pub fn waits(&self) -> bool {
-        !self.order.is_empty() || self.inlet.waits()
+        !self.order.is_empty() || self.port.waits()
     }
 
-    /// Samples that never came, by the gaps in their writers' sequence numbers: dropped because this
-    /// reader was too slow.
+    /// Samples dropped because this reader was too slow, counted by sequence gaps.
     pub fn lost(&self) -> u64 {
         self.lost
     }
 
-    /// The generation of the domain since which writers find this reader. iceoryx2 knows it a moment
-    /// earlier: until then they may send to it without a look for late joiners.
+    /// The domain generation from which writers find this reader. iceoryx2 knows it slightly
+    /// earlier, so writers may send to it before they check for late joiners.
     pub fn joined(&self) -> u64 {
         self.joined
     }
 
     /// Changes whenever a participant or endpoint of the domain comes or goes on this host.
     pub fn generation(&self) -> u64 {
-        self.inlet.shared().control.generation()
+        self.port.shared().control.generation()
     }
 
     /// Whether this writer is on this host.
     pub fn is_there(&self, writer: Guid) -> bool {
-        find_writer(&self.inlet.shared().peers, self.topic, writer).is_some()
+        find_writer(&self.port.shared().peers, self.topic, writer).is_some()
     }
 
-    /// The writers on this host that this reader matches, to look after their liveliness.
+    /// Tracks the liveliness of the local writers that this reader matches.
     pub fn watch(&self) -> WriterWatch {
-        WriterWatch::new(self.inlet.shared(), self.topic, self.spec.qos.clone())
+        WriterWatch::new(self.port.shared(), self.topic, self.spec.qos.clone())
     }
 
     /// Writers on this host that this reader matches.
     pub fn matched(&self) -> usize {
-        count_writers(&self.inlet.shared().peers, self.topic, &self.spec.qos)
+        count_writers(&self.port.shared().peers, self.topic, &self.spec.qos)
     }
 }
 
 impl Drop for ShmReader {
     fn drop(&mut self) {
         for sample in self.order.clear() {
-            drop(sample.through(&*self.inlet));
+            drop(sample.through(&*self.port));
         }
-        self.inlet.shared().inlets.remove(&self.inlet);
-        // Writers stop counting on us before the subscriber goes.
+        self.port.shared().subscribers.remove(&self.port);
+        // Writers unregister us before the subscriber is dropped.
         self.slot = None;
-        self.inlet.shared().control.bump();
+        self.port.shared().control.bump();
         if self.spec.qos.reliability.is_reliable() {
-            self.inlet.outlive_reader();
+            self.port.outlive_reader();
         }
     }
 }

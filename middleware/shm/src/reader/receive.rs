@@ -1,54 +1,54 @@
-//! Taking samples off the queue, and saying that none is left.
+//! Takes samples from the queue, and publishes when it is drained.
 
 use iceoryx2::port::ReceiveError;
 use tidewire_idl::Guid;
 
 use super::ShmReader;
 use crate::error::ShmError;
-use crate::order::is_early;
-use crate::routes::{find_writer, judge};
+use crate::reorder::is_early;
+use crate::routes::{find_writer, writer_matches};
 use crate::sample::{Pick, Taken};
 use crate::service::MAX_BORROWED;
 
-/// Looks in vain after which a reader says once more that it has taken everything: the epoch it says
-/// it with wraps.
-const SAY_AGAIN: u32 = 1 << 20;
+/// After this many empty polls a reader publishes again that it is drained, because the published
+/// epoch wraps.
+const REPUBLISH_POLLS: u32 = 1 << 20;
 
 impl ShmReader {
     #[inline(always)]
     pub(super) fn next(&mut self) -> Result<Option<Taken>, Box<ShmError>> {
-        let generation = self.inlet.shared().control.generation();
-        // Something may have changed: a writer may have come with memory to map, or wait to hear that
-        // we have taken all it sent.
-        let mut news = (generation != self.settled).then(|| self.epoch());
+        let generation = self.port.shared().control.generation();
+        // The domain may have changed: a new writer may have memory to map, or a writer may be
+        // waiting for us to drain.
+        let mut pending_epoch = (generation != self.settled).then(|| self.epoch());
         loop {
             let received = self.receive()?;
-            if news.is_some() && generation != self.attached {
+            if pending_epoch.is_some() && generation != self.attached {
                 self.attach(generation);
             }
             if received.is_some() {
                 self.took = true;
                 return Ok(received);
             }
-            if let Some(epoch) = news {
+            if let Some(epoch) = pending_epoch {
                 self.settle(generation, epoch);
                 return Ok(None);
             }
             self.idle = self.idle.wrapping_add(1);
-            if !self.took && !self.idle.is_multiple_of(SAY_AGAIN) {
+            if !self.took && !self.idle.is_multiple_of(REPUBLISH_POLLS) {
                 return Ok(None);
             }
-            // Say that there is nothing left, which takes a second look.
-            news = Some(self.epoch());
+            // Publishing that the queue is drained needs a second poll.
+            pending_epoch = Some(self.epoch());
         }
     }
 
-    /// Read before looking: a sample sent after this moves the epoch past it.
+    /// Read before polling: a sample sent later advances the epoch.
     fn epoch(&self) -> u32 {
-        self.inlet.shared().own.wake().epoch()
+        self.port.shared().own.wake().epoch()
     }
 
-    /// The publishers of `generation` are mapped.
+    /// Publishes that the publishers of `generation` are mapped.
     #[cold]
     fn attach(&mut self, generation: u64) {
         self.attached = generation;
@@ -57,7 +57,7 @@ impl ShmReader {
         }
     }
 
-    /// There was nothing left to take in `epoch`.
+    /// Publishes that the queue was empty in `epoch`.
     #[cold]
     fn settle(&mut self, generation: u64, epoch: u32) {
         self.took = false;
@@ -65,25 +65,25 @@ impl ShmReader {
         if let Some(slot) = &self.slot {
             slot.slot().set_drained(epoch);
         }
-        if self.crowd.is(self.judged.len()) {
+        if self.prune.is_exceeded(self.compatible.len()) {
             self.forget();
         }
     }
 
-    /// Everything has been taken: writers that are gone will not be heard of again.
+    /// Forgets departed writers. The queue is empty, so no sample of theirs can follow.
     fn forget(&mut self) {
-        let peers = &self.inlet.shared().peers;
-        self.judged.retain(|writer, _| find_writer(peers, self.topic, *writer).is_some());
-        self.gaps.retain(|writer| self.judged.contains_key(writer));
-        self.past.retain(|writer| self.judged.contains_key(writer));
-        self.sources.retain(|source| self.judged.keys().any(|writer| writer.prefix() == *source));
-        self.crowd.left(self.judged.len());
+        let peers = &self.port.shared().peers;
+        self.compatible.retain(|writer, _| find_writer(peers, self.topic, *writer).is_some());
+        self.gaps.retain(|writer| self.compatible.contains_key(writer));
+        self.history_gaps.retain(|writer| self.compatible.contains_key(writer));
+        self.sources
+            .retain(|source| self.compatible.keys().any(|writer| writer.prefix() == *source));
+        self.prune.reset(self.compatible.len());
     }
 
-    /// Writers that are remembered.
     #[doc(hidden)]
     pub fn remembered(&self) -> usize {
-        self.judged.len().max(self.gaps.writers()).max(self.sources.len())
+        self.compatible.len().max(self.gaps.writers()).max(self.sources.len())
     }
 
     #[inline(always)]
@@ -91,30 +91,31 @@ impl ShmReader {
         if self.order.is_empty() {
             let (received, early) = self.receive_any().map_err(|error| self.explain(error))?;
             match received {
-                Some(sample) if early => self.order.put_aside(sample),
+                Some(sample) if early => self.order.defer(sample),
                 received => return Ok(received),
             }
         }
         self.receive_in_order()
     }
 
-    /// While samples wait for earlier ones of their writers.
+    /// Receives while the reorder buffer holds samples.
     #[cold]
     fn receive_in_order(&mut self) -> Result<Option<Taken>, Box<ShmError>> {
         loop {
             if let Some(sample) = self.order.pop() {
                 let meta = sample.meta();
-                self.lost += self.past.live(&mut self.gaps, Guid(meta.writer), meta.sequence);
+                self.lost +=
+                    self.history_gaps.live(&mut self.gaps, Guid(meta.writer), meta.sequence);
                 return Ok(Some(sample));
             }
             match self.receive_any() {
-                Ok((Some(sample), true)) => self.order.put_aside(sample),
+                Ok((Some(sample), true)) => self.order.defer(sample),
                 Ok((Some(sample), false)) => {
                     self.order.follow(Guid(sample.meta().writer), &self.gaps);
                     return Ok(Some(sample));
                 }
                 Ok((None, _)) if self.order.is_empty() => return Ok(None),
-                // Nothing else can be taken, or nothing else can be held.
+                // The queue is empty, or no more samples can be borrowed.
                 Ok((None, _)) => self.order.release(),
                 Err(ReceiveError::ExceedsMaxBorrows) if !self.order.is_empty() => {
                     self.order.release();
@@ -124,12 +125,13 @@ impl ShmReader {
         }
     }
 
-    /// The next sample of whichever publisher, and whether it is too early: then it is not counted yet.
+    /// The next sample of any publisher, and whether it is too early, in which case it is not counted yet.
     #[inline(always)]
     fn receive_any(&mut self) -> Result<(Option<Taken>, bool), ReceiveError> {
-        let Self { spec, topic, inlet: own, gaps, lost, sources, judged, last_source, .. } = self;
+        let Self { spec, topic, port: own, gaps, lost, sources, compatible, last_source, .. } =
+            self;
         let mut early = false;
-        let past = &mut self.past;
+        let history_gaps = &mut self.history_gaps;
         let received = own.receive(|meta| {
             let Some(meta) = meta else {
                 *lost += 1;
@@ -140,9 +142,9 @@ impl ShmReader {
                 return Pick::Take;
             }
             let (meta, since) = (meta.read(), meta.since());
-            let matches = *judged.entry(meta.writer).or_insert_with(|| {
-                // One that is gone already has left nothing to judge it by.
-                judge(&own.shared().peers, *topic, meta.writer, &spec.qos).unwrap_or(true)
+            let matches = *compatible.entry(meta.writer).or_insert_with(|| {
+                // A departed writer's policies are unknown, so accept its samples.
+                writer_matches(&own.shared().peers, *topic, meta.writer, &spec.qos).unwrap_or(true)
             });
             if !matches {
                 return Pick::Drop;
@@ -155,11 +157,11 @@ impl ShmReader {
                 }
             }
             if meta.is_history() {
-                *lost += past.history(gaps, &meta);
+                *lost += history_gaps.history(gaps, &meta);
             } else {
                 early = is_early(since, gaps.last(meta.writer));
                 if !early {
-                    *lost += past.live(gaps, meta.writer, meta.sequence);
+                    *lost += history_gaps.live(gaps, meta.writer, meta.sequence);
                 }
             }
             Pick::Take

@@ -1,42 +1,42 @@
-//! A place among the readers of a topic, and how much room it has.
+//! Creates a reader's subscriber, and sizes its queue.
 
 use iceoryx2::port::subscriber::SubscriberCreateError;
 use iceoryx2::prelude::PortFactory;
 use tidewire_qos::History;
 use tidewire_transport::EndpointSpec;
 
-use crate::backing::has_room;
+use crate::backing::check_space;
 use crate::domain::Shared;
 use crate::error::ShmError;
-use crate::presence::Lane;
+use crate::presence::Channel;
 use crate::service::{self, Factory, MAX_BUFFER, Subscriber};
 
-/// Least room for samples a reader has not taken yet. A queue between processes needs some slack even
-/// where the history is shorter; trimming to KEEP_LAST depth per instance is the caller's.
+/// The minimum queue length. A queue between processes needs slack even if the history is shorter.
+/// The caller trims to the KEEP_LAST depth per instance.
 const MIN_BUFFER: usize = 64;
 
-/// A place on the narrowest lane that has one.
+/// Subscribes on the narrowest channel that has a free slot.
 pub(super) fn subscribe(
     shared: &Shared,
     spec: &EndpointSpec,
     reliable: bool,
     buffer: usize,
-) -> Result<(Lane, Factory, Subscriber), ShmError> {
-    let mut lane = Lane::of(reliable);
+) -> Result<(Channel, Factory, Subscriber), ShmError> {
+    let mut channel = Channel::of(reliable);
     loop {
-        let factory = service::open(&shared.node, spec, lane)?;
-        has_room(&spec.topic, factory.dynamic_config().number_of_publishers())?;
+        let factory = service::open(&shared.node, spec, channel)?;
+        check_space(&spec.topic, factory.dynamic_config().number_of_publishers())?;
         let error = match factory.subscriber_builder().buffer_size(buffer).create() {
-            Ok(subscriber) => return Ok((lane, factory, subscriber)),
+            Ok(subscriber) => return Ok((channel, factory, subscriber)),
             Err(error) => error,
         };
-        lane = match (error, lane.wider()) {
+        channel = match (error, channel.wider()) {
             (SubscriberCreateError::ExceedsMaxSupportedSubscribers, Some(wider)) => wider,
             (SubscriberCreateError::ExceedsMaxSupportedSubscribers, None) => {
                 return Err(ShmError::Limit {
                     what: "the readers",
                     of: spec.topic.clone(),
-                    limit: Lane::all_widths(),
+                    limit: Channel::all_widths(),
                     instead: "topics",
                 });
             }
@@ -50,8 +50,8 @@ pub(super) fn subscribe(
     }
 }
 
-/// Reliability and queue length for a reader's QoS. RELIABLE readers get all the room there is,
-/// unless their resource limits say less: a full queue makes writers wait.
+/// Reliability and queue length for a reader's QoS. RELIABLE readers get the maximum unless their
+/// resource limits are lower, because a full queue blocks writers.
 pub(super) fn queue(spec: &EndpointSpec) -> (bool, usize) {
     let qos = &spec.qos;
     let limit = qos.resource_limits.max_samples.map_or(MAX_BUFFER, |n| n as usize);

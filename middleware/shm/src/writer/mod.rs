@@ -1,6 +1,6 @@
 //! The sending side of a topic.
 
-mod lanes;
+mod channels;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,18 +9,18 @@ use tidewire_idl::Guid;
 use tidewire_qos::Reliability;
 use tidewire_transport::{EndpointSpec, Prefix, SampleMeta};
 
+use crate::backpressure::Backpressure;
 use crate::domain::Shared;
 use crate::error::ShmError;
 use crate::loan::{Heap, ShmLoan};
-use crate::outlet::{Outlet, Sent};
-use crate::presence::{EndpointKind, Entry, Lane, Names, SlotGuard, Terms};
-use crate::pressure::Pressure;
+use crate::presence::{Channel, EndpointKind, EndpointQos, Entry, Names, SlotGuard};
+use crate::publisher::{PublisherPort, Sent};
 use crate::routes::{ReaderId, Route, Routes};
 use crate::service;
 use crate::wire::PAD;
 
-/// A writer's shared-memory side. It costs nothing but a look at one word while no reader is on this
-/// host: memory and services are made when the first one comes.
+/// A writer's shared-memory side. Without a local reader a write costs one load: memory and
+/// services are created for the first reader.
 ///
 /// ```
 /// use tidewire_idl::Guid;
@@ -47,35 +47,35 @@ pub struct ShmWriter {
     spec: EndpointSpec,
     topic: u128,
     reliable: bool,
-    pressure: Pressure,
+    backpressure: Backpressure,
     generation: u64,
     routes: Routes,
-    outlets: [Option<Outlet>; Lane::COUNT],
-    /// Where the sample being filled lies, and its length without pad.
-    place: Place,
+    ports: [Option<PublisherPort>; Channel::COUNT],
+    /// Where the sample being filled is, and its length without the pad.
+    place: Storage,
     len: usize,
     heap: Heap,
-    /// Whether the last [`send`](Self::send) failed and nobody got its sample.
+    /// Whether the last [`send`](Self::send) failed and reached no reader.
     unsent: bool,
     slot: Option<SlotGuard>,
     pub(crate) shared: Arc<Shared>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum Place {
+enum Storage {
     #[default]
     Nowhere,
-    Outlet(Lane),
+    PublisherPort(Channel),
     Heap,
 }
 
-/// What became of one sample.
+/// The outcome of sending one sample.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Delivered {
     /// Readers on this host that got it.
     pub readers: usize,
-    /// Readers on this host that should have got it and did not: gone without notice, or all memory
-    /// is held by stopped readers.
+    /// Local readers that missed it, because they vanished without notice or stalled readers hold
+    /// all chunks.
     pub missed: usize,
 }
 
@@ -93,20 +93,20 @@ impl ShmWriter {
         };
         let topic = service::topic_hash(spec);
         let kind = EndpointKind::Writer;
-        let terms = Terms::new(guid, &spec.qos);
+        let endpoint_qos = EndpointQos::new(guid, &spec.qos);
         let names = Names { topic: spec.topic.clone(), type_name: spec.type_name.clone() };
-        let entry = Entry { kind, topic, attached: 0, buffer: 0, names, terms };
+        let entry = Entry { kind, topic, attached: 0, buffer: 0, names, endpoint_qos };
         let slot = shared.own.register(entry)?;
         shared.control.bump();
         let mut writer = Self {
             spec: spec.clone(),
             topic,
             reliable,
-            pressure: Pressure::new(limit, shared.bell()),
+            backpressure: Backpressure::new(limit, shared.janitor_waker()),
             generation: u64::MAX,
             routes: Routes::default(),
-            outlets: Default::default(),
-            place: Place::Nowhere,
+            ports: Default::default(),
+            place: Storage::Nowhere,
             len: 0,
             heap: Heap::default(),
             unsent: false,
@@ -114,14 +114,14 @@ impl ShmWriter {
             shared,
         };
         writer.refresh();
-        writer.open_outlets()?;
+        writer.open_ports()?;
         Ok(writer)
     }
 
     /// Copies `payload` into shared memory and sends it.
     ///
     /// # Errors
-    /// [`ShmError::WriteTimeout`] on a RELIABLE writer if a reader did not make room within
+    /// [`ShmError::WriteTimeout`] on a RELIABLE writer if a reader's queue stayed full for
     /// `max_blocking_time`; the other readers got the sample. [`ShmError::NoMemory`],
     /// [`ShmError::Limit`] or [`ShmError::Backend`] if it was not sent.
     pub fn send(&mut self, meta: &SampleMeta, payload: &[u8]) -> Result<Delivered, ShmError> {
@@ -163,37 +163,37 @@ impl ShmWriter {
     #[inline]
     pub fn reserve(&mut self, len: usize) -> Result<(), ShmError> {
         self.len = len;
-        // The usual case: nothing has changed, and the chunk was taken ahead.
+        // The usual case: nothing has changed, and the chunk was loaned in advance.
         if self.generation == self.shared.control.generation()
-            && let Some((lane, _)) = self.routes.lanes.first().copied()
-            && let Some(outlet) = &self.outlets[lane.index()]
-            && outlet.is_ready(len + PAD)
+            && let Some((channel, _)) = self.routes.channels.first().copied()
+            && let Some(port) = &self.ports[channel.index()]
+            && port.is_ready(len + PAD)
         {
-            self.place = Place::Outlet(lane);
+            self.place = Storage::PublisherPort(channel);
             return Ok(());
         }
         self.reserve_anew(len)
     }
 
     fn reserve_anew(&mut self, len: usize) -> Result<(), ShmError> {
-        self.place = Place::Nowhere;
+        self.place = Storage::Nowhere;
         self.refresh();
-        let place = self.find_place(len);
+        let place = self.find_storage(len);
         match place {
-            // Filling it takes as long as it takes.
-            Ok(_) => self.pressure.pause(),
-            Err(_) => self.pressure.reset(),
+            // The time spent filling it does not count as blocking.
+            Ok(_) => self.backpressure.pause(),
+            Err(_) => self.backpressure.reset(),
         }
         self.place = place?;
         Ok(())
     }
 
-    fn find_place(&mut self, len: usize) -> Result<Place, ShmError> {
-        Ok(match self.routes.lanes.first().copied() {
-            Some((lane, _)) if self.draft(lane)? => Place::Outlet(lane),
+    fn find_storage(&mut self, len: usize) -> Result<Storage, ShmError> {
+        Ok(match self.routes.channels.first().copied() {
+            Some((channel, _)) if self.draft(channel)? => Storage::PublisherPort(channel),
             _ => {
                 self.heap.reserve(len + PAD);
-                Place::Heap
+                Storage::Heap
             }
         })
     }
@@ -201,9 +201,11 @@ impl ShmWriter {
     /// The bytes last reserved; empty if there are none.
     pub fn reserved(&self) -> &[u8] {
         let bytes = match self.place {
-            Place::Outlet(lane) => self.outlets[lane.index()].as_ref().map(Outlet::bytes),
-            Place::Heap => Some(self.heap.bytes()),
-            Place::Nowhere => None,
+            Storage::PublisherPort(channel) => {
+                self.ports[channel.index()].as_ref().map(PublisherPort::bytes)
+            }
+            Storage::Heap => Some(self.heap.bytes()),
+            Storage::Nowhere => None,
         };
         bytes.and_then(|bytes| bytes.get(PAD..PAD + self.len)).unwrap_or_default()
     }
@@ -212,41 +214,44 @@ impl ShmWriter {
     #[inline]
     pub fn reserved_mut(&mut self) -> &mut [u8] {
         let bytes = match self.place {
-            Place::Outlet(lane) => self.outlets[lane.index()].as_mut().map(Outlet::bytes_mut),
-            Place::Heap => Some(self.heap.bytes_mut()),
-            Place::Nowhere => None,
+            Storage::PublisherPort(channel) => {
+                self.ports[channel.index()].as_mut().map(PublisherPort::bytes_mut)
+            }
+            Storage::Heap => Some(self.heap.bytes_mut()),
+            Storage::Nowhere => None,
         };
         bytes.and_then(|bytes| bytes.get_mut(PAD..PAD + self.len)).unwrap_or_default()
     }
 
     pub(crate) fn take_back(&mut self) {
-        self.place = Place::Nowhere;
-        self.pressure.reset();
+        self.place = Storage::Nowhere;
+        self.backpressure.reset();
     }
 
     pub(crate) fn reserved_shared(&self) -> bool {
-        matches!(self.place, Place::Outlet(_))
+        matches!(self.place, Storage::PublisherPort(_))
     }
 
-    /// Sends what [`reserve`](Self::reserve) gave; nothing if it gave nothing since.
+    /// Sends the bytes of the last [`reserve`](Self::reserve), unless they were already sent.
     ///
     /// # Errors
     /// As for [`send`](Self::send).
     #[inline]
     pub fn commit(&mut self, meta: &SampleMeta) -> Result<Delivered, ShmError> {
         let from = std::mem::take(&mut self.place);
-        // The usual case: one lane, and its readers have mapped the publisher.
-        if let (&[(lane, expected)], Place::Outlet(filled)) = (&*self.routes.lanes, from)
-            && lane == filled
-            && let Some(outlet) = &mut self.outlets[lane.index()]
-            && (outlet.mapped || !lane.is_reliable())
+        // The usual case: one channel, and its readers have mapped the publisher.
+        if let (&[(channel, expected)], Storage::PublisherPort(filled)) =
+            (&*self.routes.channels, from)
+            && channel == filled
+            && let Some(port) = &mut self.ports[channel.index()]
+            && (port.mapped || !channel.is_reliable())
         {
-            let Sent { readers, timed_out, pressed } = outlet.send(meta)?;
-            if pressed {
-                self.pressure.reset();
+            let Sent { readers, timed_out, was_full } = port.send(meta)?;
+            if was_full {
+                self.backpressure.reset();
             }
             self.routes.wake();
-            outlet.prepare(self.len + PAD);
+            port.prepare(self.len + PAD);
             return match timed_out {
                 0 => Ok(Delivered { readers, missed: expected.saturating_sub(readers) }),
                 _ => {
@@ -258,16 +263,16 @@ impl ShmWriter {
         self.commit_all(from, meta)
     }
 
-    /// Gives the system the memory of large samples that all readers are done with. The next ones have to fetch it again.
-    /// Nothing happens between [`reserve`](Self::reserve) and [`commit`](Self::commit).
-    pub fn tidy(&mut self) {
-        if self.place == Place::Nowhere {
-            self.outlets.iter_mut().flatten().for_each(Outlet::tidy);
+    /// Returns to the system the memory of large samples that all readers are done with. Later samples must
+    /// fault it in again. It does nothing between [`reserve`](Self::reserve) and [`commit`](Self::commit).
+    pub fn trim(&mut self) {
+        if self.place == Storage::Nowhere {
+            self.ports.iter_mut().flatten().for_each(PublisherPort::trim);
         }
     }
 
-    /// Says that this writer is alive at [`pulse_now`](crate::pulse_now): MANUAL_BY_TOPIC (DDS 1.4,
-    /// 2.2.3.11).
+    /// Asserts MANUAL_BY_TOPIC liveliness (DDS 1.4, 2.2.3.11). `now` is from
+    /// [`monotonic_ns`](crate::monotonic_ns).
     #[inline]
     pub fn assert_alive(&self, now: u64) {
         if let Some(slot) = &self.slot {
@@ -285,7 +290,7 @@ impl ShmWriter {
         self.with_routes(Routes::readers)
     }
 
-    /// Who they are.
+    /// The ids of those readers.
     pub fn readers(&self) -> Vec<ReaderId> {
         self.with_routes(|routes| routes.list.iter().flat_map(Route::readers).collect())
     }
@@ -307,10 +312,10 @@ impl ShmWriter {
 impl Drop for ShmWriter {
     fn drop(&mut self) {
         if !self.routes.is_drained() {
-            self.ask();
+            self.prompt_readers();
         }
-        for outlet in self.outlets.iter_mut().filter_map(Option::take) {
-            self.shared.lingering.keep(outlet, self.routes.watch());
+        for port in self.ports.iter_mut().filter_map(Option::take) {
+            self.shared.lingering.keep(port, self.routes.watch());
         }
         self.slot = None;
         self.shared.control.bump();

@@ -11,7 +11,7 @@ use crate::support::*;
 const WAIT: Duration = Duration::from_secs(5);
 
 #[test]
-fn a_sample_comes_back_with_its_meta_on_both_lanes() {
+fn a_sample_comes_back_with_its_meta_on_both_channels() {
     let place = Place::new();
     let domain = place.join(1, "p");
     for spec in [reliable("t/r", WAIT), best_effort("t/b")] {
@@ -174,7 +174,7 @@ fn sizes_that_grow_while_a_reader_is_stopped_keep_their_order() {
 }
 
 #[test]
-fn samples_outlive_their_writer_even_if_nobody_looked_yet() {
+fn samples_outlive_their_writer_even_before_the_first_poll() {
     let place = Place::new();
     let (here, there) = (place.join(1, "p"), place.join(2, "q"));
     let spec = reliable("t", WAIT);
@@ -207,7 +207,7 @@ fn history_in_between_is_no_loss() {
 }
 
 #[test]
-fn history_that_a_stopped_late_joiner_had_no_room_for_is_lost() {
+fn history_that_overflows_a_stopped_late_joiner_is_lost() {
     let place = Place::new();
     let (here, there) = (place.join(1, "p"), place.join(2, "q"));
     let mut spec = reliable("t", Duration::from_millis(5));
@@ -323,7 +323,7 @@ fn waiting_readers_are_woken_by_each_writer() {
 }
 
 #[test]
-fn readers_beyond_the_narrow_lane_get_every_sample_too() {
+fn readers_beyond_the_narrow_channel_get_every_sample_too() {
     let place = Place::new();
     let (here, there) = (place.join(1, "p"), place.join(2, "q"));
     for (spec, kept) in [(reliable("r", WAIT), 200), (best_effort("b"), 64)] {
@@ -332,7 +332,7 @@ fn readers_beyond_the_narrow_lane_get_every_sample_too() {
             (0..45).map(|id| there.reader(&spec, guid(100 + id)).unwrap()).collect();
         assert_eq!(writer.matched(), 45);
         for sequence in 1..=kept {
-            // The last samples are longer than those before: chunks grow on every lane.
+            // The last samples are longer than those before: chunks grow on every channel.
             let len = if sequence > kept / 2 { 3_000 } else { 64 };
             let delivered = writer.send(&meta(1, sequence), &payload(sequence, len)).unwrap();
             assert_eq!((delivered.readers, delivered.missed), (45, 0));
@@ -342,7 +342,7 @@ fn readers_beyond_the_narrow_lane_get_every_sample_too() {
                 }
             }
         }
-        // Places are free again for whoever comes.
+        // The slots are free again for new readers.
         readers.truncate(3);
         readers.extend((0..45).map(|id| there.reader(&spec, guid(100 + id)).unwrap()));
         assert_eq!(writer.send(&meta(1, kept + 1), &payload(1, 64)).unwrap().readers, 48);
@@ -421,7 +421,7 @@ fn samples_may_be_dropped_by_other_threads_while_the_reader_goes_on() {
 fn a_longer_sample_waits_for_no_reader_that_has_taken_everything() {
     let place = Place::new();
     let (here, there) = (place.join(1, "p"), place.join(2, "q"));
-    // Without a limit: whoever waits in vain waits for ever.
+    // No limit, so that a missed wake-up would hang.
     let spec = reliable("t", Duration::MAX);
     let (told, hear) = std::sync::mpsc::channel();
     std::thread::spawn(move || {

@@ -58,7 +58,7 @@ fn a_killed_reader_stops_counting_and_the_writer_goes_on() {
         assert_eq!(drain(&mut reader), [sequence]);
     }
     child.kill();
-    // No timeout, although nobody takes anything there any more: the janitor ends the wait.
+    // No timeout, although that reader takes nothing any more: the janitor ends the wait.
     for sequence in 1_025..=3_000 {
         send(&mut writer, sequence).unwrap();
         assert_eq!(drain(&mut reader), [sequence]);
@@ -119,7 +119,7 @@ fn a_killed_writer_leaves_its_reader_whole() {
 }
 
 #[test]
-fn whoever_comes_next_clears_up_after_all_were_killed() {
+fn the_next_participant_cleans_up_after_all_were_killed() {
     let place = Place::new();
     let mut dead =
         [Process::start(&place, "reader", 2), Process::start(&place, "endless writer", 3)];
@@ -155,7 +155,7 @@ fn a_newcomer_among_the_living_sees_no_dead() {
 /// iceoryx2 waits for ever for a segment that has no size yet: who is killed between making and sizing one
 /// must not take along those who clear up after it.
 #[test]
-fn a_segment_whose_maker_was_killed_too_early_holds_nobody_up() {
+fn an_empty_segment_of_a_killed_process_blocks_nothing() {
     let place = Place::new();
     let domain = place.join(1, "p");
     let mut reader = domain.reader(&reliable("t", Duration::from_secs(1)), guid(1)).unwrap();

@@ -1,4 +1,4 @@
-//! A full `/dev/shm`: errors, and nobody dies of SIGBUS. In a mount namespace of its own, with 4 MB.
+//! A full `/dev/shm`: errors instead of SIGBUS. In a mount namespace of its own, with 4 MB.
 
 use std::io::Write;
 use std::process::Command;
@@ -11,7 +11,7 @@ use crate::support::*;
 const INSIDE: &str = "TIDEWIRE_TEST_SMALL_SHM";
 
 #[test]
-fn who_writes_into_a_full_dev_shm_gets_an_error() {
+fn writing_into_a_full_dev_shm_fails() {
     if std::env::var_os(INSIDE).is_some() {
         return write_until_it_is_full();
     }
@@ -27,14 +27,14 @@ fn who_writes_into_a_full_dev_shm_gets_an_error() {
     let status = unshare
         .args(["sh", "-c", mount])
         .arg(std::env::current_exe().unwrap())
-        .args(["--exact", "full::who_writes_into_a_full_dev_shm_gets_an_error", "--nocapture"])
+        .args(["--exact", "full::writing_into_a_full_dev_shm_fails", "--nocapture"])
         .env(INSIDE, "yes")
         .status()
         .unwrap();
     assert!(status.success(), "{status}");
 }
 
-/// Takes all the room there is until it is dropped.
+/// Fills the file system until it is dropped.
 struct Ballast(&'static str);
 
 impl Ballast {
@@ -53,7 +53,7 @@ impl Drop for Ballast {
 }
 
 fn is_full<T>(result: Result<T, ShmError>) {
-    let error = result.err().expect("there is no room");
+    let error = result.err().expect("there is no space");
     assert!(matches!(error, ShmError::NoMemory { .. }), "{error}");
     assert!(error.to_string().contains("enlarge /dev/shm"), "{error}");
 }

@@ -10,7 +10,7 @@ use tidewire_qos::{Qos, Reliability};
 use tidewire_shm::{ShmDomain, ShmError, ShmOptions, ShmReader, ShmSample, ShmWriter};
 use tidewire_transport::{EndpointSpec, SampleMeta};
 
-/// A root directory and a domain number nobody else has.
+/// A root directory and a domain id of the test's own.
 pub struct Place {
     pub root: PathBuf,
     pub domain: u16,
@@ -58,7 +58,7 @@ impl Place {
 }
 
 impl Drop for Place {
-    /// Whoever comes next clears up after killed processes; here nobody would.
+    /// Cleans up after killed processes, as the next participant would.
     fn drop(&mut self) {
         let _ = ShmDomain::join(self.domain, [255; 12], "last", &self.options());
     }
@@ -88,7 +88,7 @@ pub fn meta(writer: u8, sequence: u64) -> SampleMeta {
     SampleMeta { writer: guid(writer), sequence, source_time: 1_000, ..SampleMeta::default() }
 }
 
-/// A payload that tells which sample it is.
+/// A payload that identifies its sample.
 pub fn payload(sequence: u64, len: usize) -> Vec<u8> {
     let mut bytes = vec![sequence as u8; len.max(12)];
     bytes[..4].copy_from_slice(&[0, 1, 0, 0]);

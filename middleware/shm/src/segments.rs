@@ -1,4 +1,4 @@
-//! What the writers of a topic have set aside on this host, for people who size /dev/shm.
+//! Reports the shared memory of a topic's writers, for sizing /dev/shm.
 
 use std::collections::HashMap;
 use std::os::unix::fs::MetadataExt;
@@ -10,24 +10,24 @@ use tidewire_transport::EndpointSpec;
 use crate::domain::ShmDomain;
 use crate::error::ShmError;
 use crate::name::from_ascii;
-use crate::presence::Lane;
+use crate::presence::Channel;
 use crate::service;
 use crate::wire::Cell;
 
-/// The memory one writer has for one kind of readers; see [`ShmDomain::segments`].
+/// One writer's memory for one kind of reader. See [`ShmDomain::segments`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Segment {
-    /// Name of the writer's participant, or the start of a long one.
+    /// The name of the writer's participant, truncated if it is long.
     pub participant: String,
     /// Whether it is for RELIABLE readers; else for BEST_EFFORT ones.
     pub reliable: bool,
-    /// Samples that fit.
+    /// The capacity in samples.
     pub chunks: usize,
-    /// Payload bytes that fit into each.
+    /// The payload bytes per sample.
     pub chunk_size: usize,
-    /// Bytes of address space, headers included: what it can grow to.
+    /// Bytes of address space, including headers: the upper limit of `used`.
     pub reserved: u64,
-    /// Bytes of memory taken now.
+    /// Bytes of memory in use.
     pub used: u64,
 }
 
@@ -36,12 +36,14 @@ impl ShmDomain {
     /// has none.
     ///
     /// # Errors
-    /// [`ShmError::Incompatible`] or [`ShmError::Backend`] if the topic's services cannot be looked at.
+    /// [`ShmError::Incompatible`] or [`ShmError::Backend`] if the topic's services cannot be opened.
     pub fn segments(&self, spec: &EndpointSpec) -> Result<Vec<Segment>, ShmError> {
         let files = self.files();
         let mut segments = Vec::new();
-        for lane in Lane::all() {
-            let Some(factory) = service::open_existing(self.node(), spec, lane)? else { continue };
+        for channel in Channel::all() {
+            let Some(factory) = service::open_existing(self.node(), spec, channel)? else {
+                continue;
+            };
             let mut names = HashMap::new();
             let listed = factory.nodes(|state| {
                 if let iceoryx2::prelude::NodeState::Alive(node) = state {
@@ -52,7 +54,7 @@ impl ShmDomain {
                 CallbackProgression::Continue
             });
             if let Err(error) = listed {
-                tracing::debug!(?error, "cannot tell whose memory it is");
+                tracing::debug!(?error, "cannot find the owner of a segment");
             }
             factory.dynamic_config().list_publishers(|publisher| {
                 let (reserved, used) = files
@@ -61,7 +63,7 @@ impl ShmDomain {
                     .map_or((0, 0), |file| (file.len(), 512 * file.blocks()));
                 segments.push(Segment {
                     participant: names.get(&publisher.node_id.value()).cloned().unwrap_or_default(),
-                    reliable: lane.is_reliable(),
+                    reliable: channel.is_reliable(),
                     chunks: publisher.number_of_samples,
                     chunk_size: publisher.max_slice_len * size_of::<Cell>() - crate::wire::PAD,
                     reserved,

@@ -1,28 +1,28 @@
-//! Samples that never came, live ones and history.
+//! Counts lost samples across history and live samples.
 
 use tidewire_idl::Guid;
 use tidewire_qos::Durability;
 use tidewire_transport::{Arrival, EndpointSpec, SampleMeta, SequenceGaps};
 
-/// The history a late joiner got of each writer, if what is missing of it shows: without instances it has
-/// all numbers from its first to the first live sample's.
+/// The history that a late joiner received from each writer. Gaps show only on topics without a
+/// key, whose history is contiguous up to the first live sample.
 #[derive(Debug)]
-pub(crate) struct Past {
+pub(crate) struct HistoryGaps {
     counts: bool,
     /// Whether the beginning of a history may be lost: BEST_EFFORT.
     loses_first: bool,
     gaps: SequenceGaps,
 }
 
-impl Past {
+impl HistoryGaps {
     pub(crate) fn new(spec: &EndpointSpec) -> Self {
         let counts = !spec.keyed && spec.qos.durability > Durability::Volatile;
         let loses_first = !spec.qos.reliability.is_reliable();
         Self { counts, loses_first, gaps: SequenceGaps::default() }
     }
 
-    /// Notes a sample of the history; how many before it never came. Repetitions for other late joiners say
-    /// nothing about losses; nor do those that began before we came, and gaps where samples expire.
+    /// Records a history sample and returns how many before it were lost. Not counted: resends for
+    /// other late joiners, resends that began before we joined, and gaps where samples expire.
     pub(crate) fn history(&mut self, live: &SequenceGaps, meta: &SampleMeta) -> u64 {
         let begun = self.loses_first || meta.starts_history() || self.gaps.last(meta.writer) > 0;
         if !self.counts || !begun || meta.expires != 0 || live.last(meta.writer) > 0 {
@@ -31,7 +31,7 @@ impl Past {
         missed(&mut self.gaps, meta.writer, meta.sequence)
     }
 
-    /// Notes a live sample in `live`; how many before it never came.
+    /// Records a live sample in `live` and returns how many before it were lost.
     #[inline]
     pub(crate) fn live(&self, live: &mut SequenceGaps, writer: Guid, sequence: u64) -> u64 {
         let last = live.last(writer).max(self.gaps.last(writer));

@@ -1,9 +1,9 @@
-//! Segments whose maker was killed before it gave them a size.
+//! Repairs segments whose creator was killed before it sized them.
 //!
-//! Whoever opens such a one waits until it has a size, for ever: iceoryx2 0.10 looks at its time limit only
-//! after that (`dynamic_storage/posix_shared_memory.rs`). Other users than root are kept out by the file's
-//! mode and so wait no longer than they mean to. A page of zeros is what iceoryx2 takes for a segment that is
-//! not initialised, and removes.
+//! A process that opens such a segment waits for ever for it to be sized, because iceoryx2 0.10
+//! checks its timeout only afterwards (`dynamic_storage/posix_shared_memory.rs`). This affects only
+//! root: the file's mode keeps other users out, so their timeout works. iceoryx2 treats a page of
+//! zeros as an uninitialised segment, and removes it.
 
 use std::fs::{OpenOptions, read_dir};
 use std::os::unix::fs::OpenOptionsExt;
@@ -11,7 +11,7 @@ use std::path::Path;
 
 use rustix::fs::{FallocateFlags, OFlags, fallocate};
 
-/// What iceoryx2 reads before it looks at its time limit lies in the first page.
+/// Everything that iceoryx2 reads before it checks its timeout is in the first page.
 const PAGE: u64 = 4096;
 
 /// Gives a page to each empty segment in `place` whose name begins with `prefix`.
@@ -26,7 +26,7 @@ pub(crate) fn grow(place: &Path, prefix: &[u8]) {
             .write(true)
             .custom_flags(OFlags::NOFOLLOW.bits().cast_signed())
             .open(entry.path());
-        // Never less than there is by now: its maker may be alive and just about to set the size.
+        // Never shrink it: its creator may be alive and about to size it.
         if let Ok(file) = opened {
             let _ = fallocate(file, FallocateFlags::empty(), 0, PAGE);
         }

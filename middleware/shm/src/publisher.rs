@@ -10,122 +10,115 @@ use iceoryx2::prelude::{AllocationStrategy, PortFactory};
 use iceoryx2::sample_mut_uninit::SampleMutUninit;
 use tidewire_transport::{EndpointSpec, SampleMeta};
 
-use crate::backing::{back, give_back, has_room};
+use crate::backing::{back, check_space, release_pages};
+use crate::backpressure::Backpressure;
 use crate::error::ShmError;
-use crate::presence::Lane;
-use crate::pressure::Pressure;
-use crate::sample::{COPY_MAX, MAX_SPENT};
+use crate::presence::Channel;
+use crate::sample::{MAX_COPY_BYTES, MAX_DROPPED};
 use crate::service::{Factory, Ipc, MAX_BORROWED, MAX_BUFFER, MAX_PUBLISHERS, Publisher};
 use crate::wire::{ALIGN, Cell, HEAD, PAD, WireMeta};
 
-/// A chunk of shared memory being filled.
 type Chunk = SampleMutUninit<Ipc, [MaybeUninit<Cell>], WireMeta>;
 
-/// Enough for one full reader, what it holds, and as much again for others that differ.
+/// Enough for one reader's full queue and loans, and as much again for readers that hold other samples.
 const MAX_CHUNKS: usize = 2 * (MAX_BUFFER + MAX_BORROWED);
 /// A stopped BEST_EFFORT reader holds up to 64 samples of a large type; the rest must still flow.
 const MIN_BEST_EFFORT: usize = 128;
 const MIN_RELIABLE: usize = 32;
 /// Chunk size in bytes where the spec gives no hint.
 const DEFAULT_LEN: usize = 512;
-/// A BEST_EFFORT writer whose chunks are all held gets more, up to this much address space.
-const MAX_SEGMENT: usize = 2 << 30;
+/// A BEST_EFFORT writer whose chunks are all in use gets more, up to this much address space.
+const MAX_SEGMENT_BYTES: usize = 2 << 30;
 
-/// Longest sample whose chunk is taken ahead: longer ones gain less from it than from finding the
-/// chunk that was just read in the cache.
-const AHEAD_MAX: usize = 4096;
+/// The longest sample whose chunk is loaned in advance. Longer ones gain more from reusing the
+/// chunk that is still in the CPU cache.
+const MAX_PRELOAN_BYTES: usize = 4096;
 
-/// A publisher on one lane, and the chunk being filled for it.
-pub(crate) struct Outlet {
-    /// The chunk of the next sample and its length, pad included. Taken ahead of the loan where
-    /// samples have one length, so that the loan costs nothing. Before its publisher, for the drop.
+/// A publisher on one channel, and the chunk being filled for it.
+pub(crate) struct PublisherPort {
+    /// The next sample's chunk and its length, including the pad. It is loaned in advance while
+    /// samples have a constant length. Declared before the publisher, so that it drops first.
     draft: Option<(usize, Chunk)>,
-    /// Length of the last sample sent.
     last_len: usize,
     publisher: Publisher,
     factory: Arc<Factory>,
     topic: String,
-    pub(crate) lane: Lane,
-    pressure: Pressure,
+    pub(crate) channel: Channel,
+    backpressure: Backpressure,
     capacity: usize,
     chunks: usize,
-    /// The domain's generation since this publisher can be mapped.
+    /// The domain generation from which readers can map this publisher.
     pub(crate) generation: u64,
-    /// Samples sent.
     pub(crate) sent: u64,
-    /// Whether it follows another, and the number of the first live sample sent since.
+    /// Whether it replaces another publisher, and the sequence number of its first live sample.
     succeeds: bool,
     first: u64,
-    /// Every RELIABLE reader there was at the last look has mapped it.
+    /// Whether every RELIABLE reader had mapped it at the last check.
     pub(crate) mapped: bool,
-    /// A reader that has not mapped it was waited for in vain; once is enough.
+    /// A wait for a reader to map it has timed out, and is not repeated.
     pub(crate) waited: bool,
-    /// The last loan timed out for want of chunks: do not wait again until one succeeds.
+    /// The last loan timed out without a free chunk. Do not wait again until one succeeds.
     starved: bool,
 }
 
-// SAFETY: publisher and chunk count their references to the same state without atomics. Both lie
-// in here, neither is ever handed out, and every call needs the outlet by value or `&mut`, so one
+// SAFETY: the publisher and the chunk share state with a non-atomic reference count. Both are owned
+// by this struct and never handed out, and every call takes it by value or `&mut`, so only one
 // thread at a time touches that state.
-unsafe impl Send for Outlet {}
+unsafe impl Send for PublisherPort {}
 
-/// What a loan came to.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Loaned {
     Ready,
-    /// No chunk is free: make the outlet larger and try again.
+    /// No chunk is free: grow the publisher and retry.
     Full,
 }
 
-/// What a send came to.
 pub(crate) struct Sent {
     pub(crate) readers: usize,
     pub(crate) timed_out: usize,
-    /// Whether a reader was full.
-    pub(crate) pressed: bool,
+    pub(crate) was_full: bool,
 }
 
-/// Chunk length for the first publisher of a writer.
 pub(crate) fn first_len(spec: &EndpointSpec) -> usize {
     let payload = spec.plain_size.map(|body| body + 4).or(spec.max_payload).unwrap_or(DEFAULT_LEN);
     (payload + PAD).next_multiple_of(ALIGN)
 }
 
-impl Outlet {
+impl PublisherPort {
     /// Makes a publisher for samples of up to `len` bytes, pad included.
     pub(crate) fn open(
         factory: Arc<Factory>,
         spec: &EndpointSpec,
-        lane: Lane,
+        channel: Channel,
         len: usize,
         budget: usize,
-        pressure: Pressure,
+        backpressure: Backpressure,
     ) -> Result<Self, ShmError> {
-        let least = if lane.is_reliable() { MIN_RELIABLE } else { MIN_BEST_EFFORT };
+        let least = if channel.is_reliable() { MIN_RELIABLE } else { MIN_BEST_EFFORT };
         let chunks = (budget / len).clamp(least, MAX_CHUNKS);
-        Self::with_chunks(factory, &spec.topic, lane, len, chunks, pressure)
+        Self::with_chunks(factory, &spec.topic, channel, len, chunks, backpressure)
     }
 
     fn with_chunks(
         factory: Arc<Factory>,
         topic: &str,
-        lane: Lane,
+        channel: Channel,
         len: usize,
         chunks: usize,
-        pressure: Pressure,
+        backpressure: Backpressure,
     ) -> Result<Self, ShmError> {
-        has_room(topic, factory.dynamic_config().number_of_subscribers())?;
-        let handler = pressure.clone();
+        check_space(topic, factory.dynamic_config().number_of_subscribers())?;
+        let handler = backpressure.clone();
         let mut builder = factory
             .publisher_builder()
             .initial_max_slice_len(Cell::count(len))
-            // Growing is ours (see `Writer`): iceoryx2's costs a table of 255 segments per connection.
+            // The writer grows publishers itself: iceoryx2's growth costs a table of 255 segments per connection.
             .allocation_strategy(AllocationStrategy::Static)
-            // One at a time is filled; `tidy` takes all that are free.
+            // Only one is filled at a time, but `trim` loans all free ones.
             .max_loaned_samples(chunks)
             .override_sample_preallocation(move |worst| chunks.min(worst))
             .backpressure_strategy(BackpressureStrategy::DiscardData);
-        if lane.is_reliable() {
+        if channel.is_reliable() {
             builder = builder.set_backpressure_handler(move |info| handler.decide(info));
         }
         let publisher = builder.create().map_err(|error| match error {
@@ -143,14 +136,14 @@ impl Outlet {
                 detail: format!("{error:?}"),
             },
         })?;
-        let mut outlet = Self {
+        let mut port = Self {
             draft: None,
             last_len: 0,
             publisher,
             factory,
             topic: topic.to_owned(),
-            lane,
-            pressure,
+            channel,
+            backpressure,
             capacity: len,
             chunks,
             generation: u64::MAX,
@@ -161,30 +154,30 @@ impl Outlet {
             waited: false,
             starved: false,
         };
-        // Has the first chunks backed, so that a writer that could be made can write.
-        outlet.loan(len.min(COPY_MAX))?;
-        outlet.draft = None;
-        Ok(outlet)
+        // Back the first chunks now, so that a writer that was created can write.
+        port.loan(len.min(MAX_COPY_BYTES))?;
+        port.draft = None;
+        Ok(port)
     }
 
-    /// A successor with room for `len` bytes per sample.
-    #[expect(clippy::result_large_err, reason = "a failure hands the outlet back")]
+    /// A successor with chunks of `len` bytes.
+    #[expect(clippy::result_large_err, reason = "a failure returns the port")]
     pub(crate) fn larger(
         self,
         len: usize,
         budget: usize,
     ) -> Result<(Self, Self), (Self, ShmError)> {
         let len = len.next_power_of_two().max(4 * self.capacity);
-        let least = if self.lane.is_reliable() { MIN_RELIABLE } else { MIN_BEST_EFFORT };
+        let least = if self.channel.is_reliable() { MIN_RELIABLE } else { MIN_BEST_EFFORT };
         let chunks = (budget / len).clamp(least, MAX_CHUNKS);
         self.succeed(len, chunks)
     }
 
-    /// A successor with more chunks, if there may be more.
-    #[expect(clippy::result_large_err, reason = "a failure hands the outlet back")]
+    /// A successor with more chunks, if the limit allows.
+    #[expect(clippy::result_large_err, reason = "a failure returns the port")]
     pub(crate) fn deeper(self) -> Result<(Self, Self), (Self, ShmError)> {
         let chunks = 4 * self.chunks;
-        if chunks * self.capacity > MAX_SEGMENT {
+        if chunks * self.capacity > MAX_SEGMENT_BYTES {
             let bytes = chunks * self.capacity;
             let topic = self.topic.clone();
             return Err((self, ShmError::NoMemory { topic, bytes }));
@@ -194,12 +187,12 @@ impl Outlet {
     }
 
     /// Returns the successor first, then the old one to linger.
-    #[expect(clippy::result_large_err, reason = "a failure hands the outlet back")]
+    #[expect(clippy::result_large_err, reason = "a failure returns the port")]
     fn succeed(mut self, len: usize, chunks: usize) -> Result<(Self, Self), (Self, ShmError)> {
         self.draft = None;
         let factory = self.factory.clone();
-        let pressure = self.pressure.clone();
-        match Self::with_chunks(factory, &self.topic, self.lane, len, chunks, pressure) {
+        let backpressure = self.backpressure.clone();
+        match Self::with_chunks(factory, &self.topic, self.channel, len, chunks, backpressure) {
             Ok(next) => Ok((Self { succeeds: true, ..next }, self)),
             Err(error) => Err((self, error)),
         }
@@ -210,14 +203,14 @@ impl Outlet {
         len <= self.capacity
     }
 
-    /// Whether a chunk of `len` bytes, pad included, was taken ahead.
+    /// Whether a chunk of `len` bytes, including the pad, was loaned in advance.
     #[inline]
     pub(crate) fn is_ready(&self, len: usize) -> bool {
         matches!(&self.draft, Some((ready, _)) if *ready == len)
     }
 
-    /// Has a free chunk of `len` bytes, pad included, ready to be filled. On the RELIABLE lane it
-    /// waits for one as long as the writer may block.
+    /// Loans a chunk of `len` bytes, including the pad. On a RELIABLE channel it waits as long as
+    /// the writer may block.
     pub(crate) fn loan(&mut self, len: usize) -> Result<Loaned, ShmError> {
         if self.is_ready(len) {
             return Ok(Loaned::Ready);
@@ -238,12 +231,12 @@ impl Outlet {
         Ok(Loaned::Ready)
     }
 
-    /// Whether there is memory for `len` bytes of a chunk, and for the head of the next one: iceoryx2 writes that when it
-    /// lends it, and lends chunks that were never used in the order of their addresses.
+    /// Backs `len` bytes of a chunk and the header of the next one. iceoryx2 writes that header
+    /// when it loans the chunk, and loans unused chunks in address order.
     #[inline]
     fn is_backed(&self, len: usize, chunk: &mut Chunk) -> bool {
         let data = chunk.payload_mut().as_mut_ptr().cast::<u64>();
-        // So many bytes of the chunk are backed, is said in its pad, which nobody else uses.
+        // The pad, which is otherwise unused, records how many bytes of the chunk are backed.
         const _: () = assert!(PAD >= size_of::<u64>());
         // SAFETY: the pad is aligned and was backed with the chunk before; memory comes zeroed from the kernel.
         let backed = unsafe { data.read() } as usize;
@@ -261,8 +254,8 @@ impl Outlet {
     #[cold]
     fn back(&self, start: usize, backed: usize, len: usize) -> bool {
         let stride = HEAD + self.capacity;
-        // Readers give small samples back late: with fewer chunks than that, a writer might never get one again.
-        let first = if self.sent == 0 && len <= COPY_MAX { MAX_SPENT + 2 } else { 0 };
+        // Readers release small samples late. With fewer backed chunks than they may hold, a writer could starve.
+        let first = if self.sent == 0 && len <= MAX_COPY_BYTES { MAX_DROPPED + 2 } else { 0 };
         back(start + backed, start + len)
             && (backed > 0 || back(start + self.capacity, start + stride + PAD))
             && (1..first).all(|i| back(start + i * stride - HEAD, start + i * stride + len))
@@ -272,19 +265,19 @@ impl Outlet {
     fn loan_late(&mut self, len: usize, mut error: LoanError) -> Result<Loaned, ShmError> {
         loop {
             match error {
-                LoanError::OutOfMemory if !self.lane.is_reliable() => {
+                LoanError::OutOfMemory if !self.channel.is_reliable() => {
                     return Ok(Loaned::Full);
                 }
                 LoanError::OutOfMemory => {
-                    if self.starved || self.pressure.is_over() {
+                    if self.starved || self.backpressure.is_over() {
                         self.starved = true;
                         return Err(ShmError::WriteTimeout {
                             topic: self.topic.clone(),
-                            waited: self.pressure.limit(),
+                            waited: self.backpressure.limit(),
                             readers: 1,
                         });
                     }
-                    self.pressure.ring();
+                    self.backpressure.wake_janitor();
                     std::thread::sleep(std::time::Duration::from_micros(100));
                 }
                 error => {
@@ -319,10 +312,10 @@ impl Outlet {
         unsafe { std::slice::from_raw_parts_mut(cells.as_mut_ptr().cast(), *len) }
     }
 
-    /// Sends the chunk that was loaned to every reader of the lane.
+    /// Sends the chunk that was loaned to every reader of the channel.
     pub(crate) fn send(&mut self, meta: &SampleMeta) -> Result<Sent, ShmError> {
         let Some((len, mut chunk)) = self.draft.take() else {
-            return Ok(Sent { readers: 0, timed_out: 0, pressed: false });
+            return Ok(Sent { readers: 0, timed_out: 0, was_full: false });
         };
         if self.succeeds && self.first == 0 && !meta.is_history() {
             self.first = meta.sequence;
@@ -334,10 +327,10 @@ impl Outlet {
         // every byte of it is initialised.
         let sample = unsafe { chunk.assume_init() };
         let sent = sample.send();
-        let (timed_out, pressed) = self.pressure.settle();
+        let (timed_out, was_full) = self.backpressure.settle();
         match sent {
-            Ok(readers) => Ok(Sent { readers, timed_out, pressed }),
-            Err(SendError::UnableToDeliver) => Ok(Sent { readers: 0, timed_out, pressed }),
+            Ok(readers) => Ok(Sent { readers, timed_out, was_full }),
+            Err(SendError::UnableToDeliver) => Ok(Sent { readers: 0, timed_out, was_full }),
             Err(error) => Err(ShmError::Backend {
                 action: format!("sending on `{}`", self.topic),
                 detail: format!("{error:?}"),
@@ -345,34 +338,34 @@ impl Outlet {
         }
     }
 
-    /// Gives the memory of free chunks back to the system, but for what a small sample takes of each.
-    pub(crate) fn tidy(&mut self) {
+    /// Returns the memory of free chunks to the system, except for what a small sample needs of each.
+    pub(crate) fn trim(&mut self) {
         self.draft = None;
         let mut free = Vec::new();
         while let Ok(mut chunk) = self.publisher.loan_slice_uninit(1) {
             let data = chunk.payload_mut().as_mut_ptr().cast::<u64>();
             // SAFETY: as in `is_backed`.
             let backed = unsafe { data.read() } as usize;
-            if backed > COPY_MAX {
-                // SAFETY: the chunk is ours alone, and its pad says that the rest has to be backed anew.
+            if backed > MAX_COPY_BYTES {
+                // SAFETY: the chunk is ours alone, and its pad now records that the rest must be backed again.
                 unsafe {
-                    data.write(COPY_MAX as u64);
-                    give_back(data as usize + COPY_MAX, data as usize + backed);
+                    data.write(MAX_COPY_BYTES as u64);
+                    release_pages(data as usize + MAX_COPY_BYTES, data as usize + backed);
                 }
             }
             free.push(chunk);
-            // IMPORTANT: this one was never used, so the head of the next one has no memory.
+            // IMPORTANT: this chunk was never used, so the header of the next one is not backed.
             if backed == 0 {
                 break;
             }
         }
-        // The last that is dropped is lent first: the order stays.
+        // The free list is LIFO, so dropping in reverse keeps the order.
         free.into_iter().rev().for_each(drop);
     }
 
-    /// Takes the next chunk ahead, if the next sample is likely to be as long as the last two were.
+    /// Loans the next chunk in advance, if the last two samples had the same length.
     pub(crate) fn prepare(&mut self, len: usize) {
-        if len <= AHEAD_MAX && self.last_len == len && self.draft.is_none() {
+        if len <= MAX_PRELOAN_BYTES && self.last_len == len && self.draft.is_none() {
             let Ok(mut chunk) = self.publisher.loan_slice_uninit(Cell::count(len)) else { return };
             self.draft = self.is_backed(len, &mut chunk).then_some((len, chunk));
         }

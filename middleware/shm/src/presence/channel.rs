@@ -1,20 +1,19 @@
-//! What a slot may hold: a writer, or a reader on some lane.
+//! Channels and endpoint kinds. A slot holds a writer, or a reader on one channel.
 
-/// The way a sample takes: which iceoryx2 service of the topic.
+/// One of the iceoryx2 services of a topic.
 ///
-/// Reliability is one choice: a full RELIABLE reader makes the writer wait, a full BEST_EFFORT one
-/// loses its oldest sample. Width is the other: iceoryx2 looks at every subscriber there could be
-/// with every sample, so the first readers share a narrow service and later ones get wider ones, at
+/// Channels differ in reliability: a full RELIABLE reader blocks the writer, and a full BEST_EFFORT
+/// one loses its oldest sample. They also differ in width, because iceoryx2 visits every subscriber
+/// slot on each send. The first readers share a narrow service, and later ones get wider ones at
 /// the price of a copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Lane(u8);
+pub(crate) struct Channel(u8);
 
-impl Lane {
-    /// Readers that fit, by width.
+impl Channel {
+    /// The reader capacity of each width.
     const WIDTHS: [usize; 3] = [8, 32, 128];
     pub(crate) const COUNT: usize = 2 * Self::WIDTHS.len();
 
-    /// The narrow lane.
     pub(crate) fn of(reliable: bool) -> Self {
         Self(u8::from(!reliable))
     }
@@ -23,22 +22,19 @@ impl Lane {
         self.0 & 1 == 0
     }
 
-    /// All lanes, narrow ones first.
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         (0..Self::COUNT as u8).map(Self)
     }
 
-    /// The next wider lane of the same reliability.
     pub(crate) fn wider(self) -> Option<Self> {
         (self.index() + 2 < Self::COUNT).then_some(Self(self.0 + 2))
     }
 
-    /// Readers that fit.
     pub(crate) fn width(self) -> usize {
         Self::WIDTHS[self.index() / 2]
     }
 
-    /// All readers of a topic that fit on one host, of one reliability.
+    /// The maximum readers of a topic on one host, for each reliability.
     pub(crate) fn all_widths() -> usize {
         Self::WIDTHS.iter().sum()
     }
@@ -48,15 +44,14 @@ impl Lane {
     }
 
     fn decode(word: u32) -> Option<Self> {
-        u8::try_from(word).ok().map(Self).filter(|lane| lane.index() < Self::COUNT)
+        u8::try_from(word).ok().map(Self).filter(|channel| channel.index() < Self::COUNT)
     }
 }
 
-/// What a slot describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EndpointKind {
-    Reader(Lane),
-    /// It sends on whatever lanes have readers.
+    Reader(Channel),
+    /// It sends on every channel that has readers.
     Writer,
 }
 
@@ -66,14 +61,14 @@ impl EndpointKind {
 
     pub(super) fn encode(self) -> u32 {
         match self {
-            Self::Reader(lane) => Self::READER | u32::from(lane.0),
+            Self::Reader(channel) => Self::READER | u32::from(channel.0),
             Self::Writer => Self::WRITER,
         }
     }
 
     pub(super) fn decode(word: u32) -> Option<Self> {
         match (word & 0xff00, word & 0xff) {
-            (Self::READER, lane) => Lane::decode(lane).map(Self::Reader),
+            (Self::READER, channel) => Channel::decode(channel).map(Self::Reader),
             (Self::WRITER, 0) => Some(Self::Writer),
             _ => None,
         }
@@ -85,17 +80,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_kind_of_endpoint_is_told_apart() {
+    fn every_kind_of_endpoint_is_distinguished() {
         let mut kinds = vec![EndpointKind::Writer];
         for reliable in [true, false] {
-            let mut lane = Some(Lane::of(reliable));
-            while let Some(now) = lane {
+            let mut channel = Some(Channel::of(reliable));
+            while let Some(now) = channel {
                 assert_eq!(now.is_reliable(), reliable);
                 kinds.push(EndpointKind::Reader(now));
-                lane = now.wider();
+                channel = now.wider();
             }
         }
-        assert_eq!(kinds.len(), 1 + Lane::COUNT);
+        assert_eq!(kinds.len(), 1 + Channel::COUNT);
         for kind in &kinds {
             assert_eq!(EndpointKind::decode(kind.encode()), Some(*kind));
         }

@@ -1,7 +1,7 @@
-//! Liveliness on one host (DDS 1.4, 2.2.3.11): writers say that they are alive in words of their
-//! participant's file, with the time, and readers compare that with the lease the writer offers.
+//! Liveliness on one host (DDS 1.4, 2.2.3.11): writers store timestamps in their presence file, and
+//! readers compare them with the offered lease.
 //!
-//! A killed participant is noticed by its lock; this is for those that are stopped or hang.
+//! The file lock detects killed participants. This detects those that are stopped or hang.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -16,26 +16,26 @@ use crate::domain::Shared;
 use crate::presence::{EndpointKind, Peer, Peers};
 use crate::routes::{endpoints, find_writer, fits};
 
-/// ns of a clock that runs alike in all processes of this host and is never set.
+/// The monotonic clock in ns, which is the same in all processes of this host.
 pub fn now() -> u64 {
     let time = clock_gettime(ClockId::Monotonic);
     time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64
 }
 
-/// Whether the writer in slot `index` has said so within its lease.
+/// Whether the writer in slot `index` was asserted within its lease.
 pub(crate) fn is_alive(peer: &Peer, index: usize, liveliness: Liveliness, now: u64) -> bool {
     let Some(lease) = liveliness.lease.nanos() else { return true };
     let Some(slot) = peer.slots().get(index) else { return false };
     let shared = match liveliness.kind {
-        LivelinessKind::Automatic => peer.pulse().automatic.load(Ordering::Relaxed),
-        LivelinessKind::ManualByParticipant => peer.pulse().manual.load(Ordering::Relaxed),
+        LivelinessKind::Automatic => peer.assertions().automatic.load(Ordering::Relaxed),
+        LivelinessKind::ManualByParticipant => peer.assertions().manual.load(Ordering::Relaxed),
         LivelinessKind::ManualByTopic => 0,
     };
     now.saturating_sub(shared.max(slot.asserted())) <= lease
 }
 
-/// The writers on this host that match a reader, and whether they are alive. A look costs a few loads
-/// for each writer, as long as nobody comes or goes.
+/// Tracks the liveliness of the local writers that match a reader. A check costs a few loads per
+/// writer, unless endpoints have changed.
 pub struct WriterWatch {
     peers: Arc<Peers>,
     control: Arc<Control>,
@@ -58,7 +58,7 @@ impl WriterWatch {
         Self { peers, control, topic, requested, generation: u64::MAX, writers: Vec::new() }
     }
 
-    /// Each of them, and whether it is alive at `now`.
+    /// Each writer, and whether it is alive at `now`.
     pub fn look(&mut self, now: u64) -> impl Iterator<Item = (Guid, bool)> {
         let generation = self.control.generation();
         if generation != self.generation {
@@ -75,7 +75,7 @@ impl WriterWatch {
     }
 }
 
-/// How strong the writers of a topic on this host are.
+/// The ownership strengths of a topic's local writers.
 pub struct WriterStrengths {
     peers: Arc<Peers>,
     topic: u128,
@@ -86,8 +86,7 @@ impl WriterStrengths {
         Self { peers, topic }
     }
 
-    /// OWNERSHIP_STRENGTH of a writer; `None` if there is none of this GUID, or no more, or it has not
-    /// said within its lease that it is alive.
+    /// The OWNERSHIP_STRENGTH of a writer; `None` if it is unknown, gone or not alive.
     pub fn of(&self, writer: Guid) -> Option<i32> {
         let (peer, index) = find_writer(&self.peers, self.topic, writer)?;
         let offered = peer.slots().get(index)?.brief(EndpointKind::Writer, self.topic)?.qos;

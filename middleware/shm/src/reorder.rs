@@ -1,10 +1,10 @@
-//! The samples of a writer in their order, though they come through several of its publishers.
+//! Restores a writer's order when its samples arrive through several publishers.
 //!
-//! A writer that moves to larger chunks, or to more, sends through a new publisher, and iceoryx2 takes from
-//! publishers in no particular order. Writers wait a while until the old one is empty; a reader that was
-//! stopped finds samples in both. So a sample tells where its publisher began, and waits here while earlier
-//! ones may be in another. History does not wait: a late joiner that is stopped while samples of several sizes
-//! are repeated for it may miss some of them.
+//! A writer that needs larger or more chunks switches to a new publisher, and iceoryx2 takes from
+//! publishers in no particular order. The writer waits briefly for the old one to drain, but a
+//! stalled reader finds samples in both. So each sample carries its publisher's first sequence
+//! number, and waits here while earlier samples may be in another publisher. History is not
+//! reordered: a late joiner that stalls while samples of several sizes are resent may miss some.
 
 use std::collections::VecDeque;
 
@@ -14,26 +14,24 @@ use tidewire_transport::SequenceGaps;
 use crate::sample::Taken;
 use crate::service::{MAX_BUFFER, MAX_PUBLISHERS};
 
-/// Samples that are taken while others wait here. More than are in all publishers when the first of them
-/// comes: beyond that, whoever is in the way just goes on writing.
-const PATIENCE: usize = MAX_BUFFER * MAX_PUBLISHERS;
+/// How many samples may overtake those that wait here. It exceeds what all publishers can hold, so
+/// beyond it the missing samples will never come.
+const MAX_OVERTAKES: usize = MAX_BUFFER * MAX_PUBLISHERS;
 
-/// Samples taken too early.
-pub(crate) struct Order<S = Taken> {
-    aside: Vec<S>,
+pub(crate) struct ReorderBuffer<S = Taken> {
+    deferred: Vec<S>,
     ready: VecDeque<S>,
-    /// Samples taken since the first of `aside` came.
+    /// Samples taken since the first of `deferred` came.
     passed: usize,
 }
 
-// Derived, it would ask for samples with a default.
-impl<S> Default for Order<S> {
+// The derive would require `S: Default`.
+impl<S> Default for ReorderBuffer<S> {
     fn default() -> Self {
-        Self { aside: Vec::new(), ready: VecDeque::new(), passed: 0 }
+        Self { deferred: Vec::new(), ready: VecDeque::new(), passed: 0 }
     }
 }
 
-/// What is asked of a sample here.
 pub(crate) trait Numbered {
     fn writer(&self) -> Guid;
     fn sequence(&self) -> u64;
@@ -55,32 +53,30 @@ impl Numbered for Taken {
     }
 }
 
-/// Whether earlier samples may wait in another publisher than this one's, which began with `since`.
+/// Whether earlier samples may still be in another publisher. This sample's publisher started at `since`.
 #[inline]
 pub(crate) fn is_early(since: Option<u64>, last: u64) -> bool {
     since.is_some_and(|first| first > last + 1)
 }
 
-impl<S: Numbered> Order<S> {
+impl<S: Numbered> ReorderBuffer<S> {
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
-        self.aside.is_empty() && self.ready.is_empty()
+        self.deferred.is_empty() && self.ready.is_empty()
     }
 
-    /// The next sample whose turn it is.
     pub(crate) fn pop(&mut self) -> Option<S> {
         self.ready.pop_front()
     }
 
-    /// Keeps a sample that came too early.
-    pub(crate) fn put_aside(&mut self, sample: S) {
-        self.aside.push(sample);
+    pub(crate) fn defer(&mut self, sample: S) {
+        self.deferred.push(sample);
     }
 
-    /// A sample of `writer` was taken: what waited for it alone is next.
+    /// Releases the samples that waited only for the one of `writer` that was just taken.
     pub(crate) fn follow(&mut self, writer: Guid, gaps: &SequenceGaps) {
         self.passed += 1;
-        if self.passed > PATIENCE {
+        if self.passed > MAX_OVERTAKES {
             self.release();
             return;
         }
@@ -93,29 +89,29 @@ impl<S: Numbered> Order<S> {
             }
             due
         };
-        self.ready.extend(self.aside.extract_if(.., due));
+        self.ready.extend(self.deferred.extract_if(.., due));
         self.rest();
     }
 
-    /// There is nothing else to take: nothing earlier will come.
+    /// Releases everything: the queue is empty, so no earlier sample will come.
     pub(crate) fn release(&mut self) {
         self.sort();
-        self.ready.extend(self.aside.drain(..));
+        self.ready.extend(self.deferred.drain(..));
         self.rest();
     }
 
-    /// Everything there is, for a reader that goes.
+    /// Drains all samples, for a reader that is dropped.
     pub(crate) fn clear(&mut self) -> impl Iterator<Item = S> + '_ {
-        self.ready.drain(..).chain(self.aside.drain(..))
+        self.ready.drain(..).chain(self.deferred.drain(..))
     }
 
-    /// Each writer's in its order; who of the writers comes first does not matter.
+    /// Sorts by sequence number within each writer. The order between writers does not matter.
     fn sort(&mut self) {
-        self.aside.sort_by_key(|sample| (sample.writer().0, sample.sequence()));
+        self.deferred.sort_by_key(|sample| (sample.writer().0, sample.sequence()));
     }
 
     fn rest(&mut self) {
-        if self.aside.is_empty() {
+        if self.deferred.is_empty() {
             self.passed = 0;
         }
     }
@@ -147,7 +143,8 @@ mod tests {
 
     /// What a reader gets when iceoryx2 gives `samples`.
     fn taken(samples: &[Sample]) -> Vec<(Guid, u64)> {
-        let (mut order, mut gaps, mut seen) = (Order::default(), SequenceGaps::default(), vec![]);
+        let (mut order, mut gaps, mut seen) =
+            (ReorderBuffer::default(), SequenceGaps::default(), vec![]);
         let mut samples = samples.iter().copied();
         loop {
             let next = order.pop();
@@ -160,7 +157,7 @@ mod tests {
                 }
             };
             if next.is_none() && is_early(sample.since(), gaps.last(sample.writer())) {
-                order.put_aside(sample);
+                order.defer(sample);
                 continue;
             }
             gaps.observe(sample.writer(), sample.sequence());
@@ -196,11 +193,11 @@ mod tests {
     }
 
     #[test]
-    fn a_writer_that_never_rests_holds_nobody_back_for_good() {
+    fn a_busy_writer_does_not_defer_samples_for_ever() {
         let mut given = vec![(A, 1, None), (A, 9, Some(9))];
-        given.extend((1..=PATIENCE as u64 + 2).map(|n| (B, n, None)));
+        given.extend((1..=MAX_OVERTAKES as u64 + 2).map(|n| (B, n, None)));
         let seen = taken(&given);
         let place = seen.iter().position(|sample| *sample == (A, 9)).unwrap();
-        assert_eq!(place, PATIENCE + 2);
+        assert_eq!(place, MAX_OVERTAKES + 2);
     }
 }

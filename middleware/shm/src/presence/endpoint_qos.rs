@@ -1,4 +1,4 @@
-//! The policies that decide whether two endpoints match, as they lie in a presence file.
+//! The policies that decide matching, as a presence file stores them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -12,21 +12,20 @@ use tidewire_transport::Prefix;
 
 use super::annex;
 
-/// Words of [`TermsWords`].
 const WORDS: usize = 6;
 
-/// What an endpoint offers or requests (DDS 1.4, 2.2.3, the policies with RxO = yes), what it announces
-/// besides, and which of its participant's endpoints it is.
+/// What an endpoint offers or requests (DDS 1.4, 2.2.3, the policies with RxO = yes), its other
+/// announced policies, and its entity id.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Terms {
+pub(crate) struct EndpointQos {
     /// The last four bytes of its GUID.
     pub(crate) entity: [u8; 4],
     /// With the other policies at their defaults.
     pub(crate) qos: Qos,
 }
 
-impl Terms {
-    /// Of an endpoint; of a writer only the representation it uses counts.
+impl EndpointQos {
+    /// For a writer, only the representation that it uses counts.
     pub(crate) fn new(guid: Guid, qos: &Qos) -> Self {
         let [.., a, b, c, d] = guid.0;
         let Qos { reliability, durability, deadline, latency_budget, liveliness, .. } = qos.clone();
@@ -54,7 +53,7 @@ impl Terms {
         Self { entity: [a, b, c, d], qos }
     }
 
-    /// Of the endpoint, whose participant is `prefix`.
+    /// The endpoint's GUID, given its participant's `prefix`.
     pub(crate) fn guid(&self, prefix: Prefix) -> Guid {
         let mut guid = [0; 16];
         guid[..12].copy_from_slice(&prefix);
@@ -73,7 +72,7 @@ impl Terms {
         bits.put(1, u64::from(qos.presentation.ordered_access));
         bits.put(1, u64::from(qos.ownership == Ownership::Exclusive));
         bits.put(2, qos.liveliness.kind as u64);
-        // In order of preference, each one more than its number.
+        // In order of preference, each stored as its id plus one.
         for at in 0..3 {
             let representation = qos.data_representation.get(at);
             bits.put(2, representation.map_or(0, |representation| *representation as u64 + 1));
@@ -95,7 +94,7 @@ impl Terms {
         ]
     }
 
-    /// Whether the policies are not complete without the annex.
+    /// Also returns whether the annex holds further policies.
     fn decode(words: [u64; WORDS]) -> (Self, bool) {
         let [bits, deadline, latency_budget, lease, blocking, identity] = words;
         let mut bits = Bits(bits, 0);
@@ -148,7 +147,7 @@ impl Terms {
     }
 }
 
-/// Small numbers packed into a word, and how many bits are gone already.
+/// Bit fields packed into a word, and the number of bits used.
 struct Bits(u64, u32);
 
 impl Bits {
@@ -164,19 +163,18 @@ impl Bits {
     }
 }
 
-/// [`Terms`] in shared memory.
 #[repr(C)]
 #[derive(Default)]
-pub(super) struct TermsWords([AtomicU64; WORDS]);
+pub(super) struct EndpointQosWords([AtomicU64; WORDS]);
 
-impl TermsWords {
-    pub(super) fn store(&self, terms: &Terms) {
-        for (word, value) in self.0.iter().zip(terms.encode()) {
+impl EndpointQosWords {
+    pub(super) fn store(&self, endpoint_qos: &EndpointQos) {
+        for (word, value) in self.0.iter().zip(endpoint_qos.encode()) {
             word.store(value, Ordering::Relaxed);
         }
     }
 
-    /// Gives the endpoint its GUID, where that comes after the endpoint.
+    /// Sets the GUID of an endpoint that was created without one.
     pub(super) fn identify(&self, guid: Guid) {
         let [.., a, b, c, d] = guid.0;
         let [.., identity] = &self.0;
@@ -185,9 +183,9 @@ impl TermsWords {
         identity.store(entity | strength, Ordering::Relaxed);
     }
 
-    /// All but what lies in the annex, and whether something does.
-    pub(super) fn load(&self) -> (Terms, bool) {
-        Terms::decode(self.0.each_ref().map(|word| word.load(Ordering::Relaxed)))
+    /// Everything but the annex, and whether the annex is needed.
+    pub(super) fn load(&self) -> (EndpointQos, bool) {
+        EndpointQos::decode(self.0.each_ref().map(|word| word.load(Ordering::Relaxed)))
     }
 }
 
@@ -210,14 +208,15 @@ mod tests {
         unusual.presentation.ordered_access = true;
         unusual.data_representation = vec![DataRepresentation::Xcdr2, DataRepresentation::Xcdr1];
         for qos in [Qos::sensor_data(), Qos::event(), unusual] {
-            let terms = Terms::new(Guid([7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 1, 2, 3, 4]), &qos);
-            let words = TermsWords::default();
-            words.store(&terms);
+            let endpoint_qos =
+                EndpointQos::new(Guid([7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 1, 2, 3, 4]), &qos);
+            let words = EndpointQosWords::default();
+            words.store(&endpoint_qos);
             let (found, annexed) = words.load();
             assert!(!annexed);
-            assert_eq!((found.entity, found.encode()), ([1, 2, 3, 4], terms.encode()));
-            assert!(tidewire_qos::check(&found.qos, &terms.qos).is_empty());
-            assert!(tidewire_qos::check(&terms.qos, &found.qos).is_empty());
+            assert_eq!((found.entity, found.encode()), ([1, 2, 3, 4], endpoint_qos.encode()));
+            assert!(tidewire_qos::check(&found.qos, &endpoint_qos.qos).is_empty());
+            assert!(tidewire_qos::check(&endpoint_qos.qos, &found.qos).is_empty());
             assert_eq!(found.qos.ownership_strength, qos.ownership_strength);
             assert_eq!(found.qos.reliability, qos.reliability);
             words.identify(Guid([9; 16]));
