@@ -1,4 +1,4 @@
-//! RustDDS's discovery events in our words.
+//! Converts RustDDS's discovery events into ours.
 
 use std::sync::Arc;
 
@@ -25,9 +25,9 @@ fn endpoint(description: EndpointDescription, writer: bool) -> RemoteEndpoint {
     }
 }
 
-/// The octets of a parameter that RustDDS hands on as it came: their number, themselves, and what is
-/// missing to a multiple of four (RTPS 2.5, 9.4.2.11). It does not tell the byte order, but only one makes
-/// the length fit; what fits neither is no octet sequence.
+/// Decodes an octet sequence that RustDDS passes on raw: length, bytes, and padding to a multiple
+/// of four (RTPS 2.5, 9.4.2.11). The byte order is unknown, but only one makes the length fit. If
+/// neither does, it is not an octet sequence.
 fn octets(parameter: &[u8]) -> Vec<u8> {
     let Some((len, rest)) = parameter.split_first_chunk::<4>() else { return Vec::new() };
     [u32::from_le_bytes(*len), u32::from_be_bytes(*len)]
@@ -37,7 +37,7 @@ fn octets(parameter: &[u8]) -> Vec<u8> {
         .map_or_else(Vec::new, |len| rest[..len].to_vec())
 }
 
-/// Discovery's own endpoints (RTPS 2.5, 9.3.1.2) are nobody's business.
+/// Whether this is a built-in discovery endpoint (RTPS 2.5, 9.3.1.2), which we hide.
 fn builtin(guid: &Guid) -> bool {
     guid.0[15] & 0xc0 != 0
 }

@@ -1,4 +1,4 @@
-//! Notices when a thread of RustDDS has died: it tells nobody, and samples just stop.
+//! Detects the death of a RustDDS thread, which is otherwise silent: samples just stop.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,4 +1,4 @@
-//! A reader as the receive thread, those who wait and those who poll share it.
+//! A reader's state, shared by the receive thread, waiting threads and polling threads.
 
 use std::collections::HashMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -11,46 +11,46 @@ use tidewire_idl::Guid;
 use tidewire_transport::dds::{DdsSample, Discovered, Sink};
 use tidewire_transport::{Counter, Prefix};
 
-use crate::bell::{Bell, Siblings};
-use crate::cache::Room;
+use crate::cache::CacheSize;
 use crate::inner::Inner;
+use crate::notifier::{Notifier, Siblings};
 use crate::payload::with_sink;
 use crate::poll::Command;
 use crate::reader::Port;
 
 pub(crate) struct Inbox {
     entry: Mutex<Entry>,
-    /// Whether somebody who must see to it that samples are taken found another at it, who looks again then.
+    /// Set by a thread that had to drain but found the lock held. The holder then drains again.
     missed: AtomicBool,
-    pub bell: Arc<Bell>,
-    /// What RustDDS gets of the bell.
+    pub notifier: Arc<Notifier>,
+    /// The notifier, as RustDDS takes it.
     waker: Waker,
 }
 
 impl Inbox {
     pub fn new(token: usize, inner: &Arc<Inner>, siblings: Siblings, entry: Entry) -> Arc<Self> {
         Arc::new_cyclic(|inbox| {
-            let bell = Bell::new(token, inbox.clone(), inner.clone(), siblings.clone());
-            let bell = Arc::new(bell);
-            siblings.join(&bell);
-            let waker = Waker::from(bell.clone());
-            Self { entry: Mutex::new(entry), missed: AtomicBool::new(false), bell, waker }
+            let notifier = Notifier::new(token, inbox.clone(), inner.clone(), siblings.clone());
+            let notifier = Arc::new(notifier);
+            siblings.join(&notifier);
+            let waker = Waker::from(notifier.clone());
+            Self { entry: Mutex::new(entry), missed: AtomicBool::new(false), notifier, waker }
         })
     }
 
-    /// Before anybody else has it, or when the participant has failed.
+    /// Only before the inbox is shared, or after the participant has failed.
     pub fn lock(&self) -> MutexGuard<'_, Entry> {
         self.entry.lock()
     }
 
-    /// Something has arrived: the receive thread moves it to the sink now, or whoever is at it does.
+    /// Drains on the receive thread, or leaves that to the thread that holds the lock.
     ///
-    /// If the receive thread waited for the lock instead, pollers would have to hand it over, and could do
-    /// nothing until that thread has a processor: milliseconds, where pollers keep all of them busy.
+    /// If the receive thread waited for the lock, pollers would have to hand it over and then stall
+    /// until that thread gets a CPU. That takes milliseconds when pollers occupy all cores.
     pub fn arrived(&self, discovered: &Mutex<Discovered>) {
         self.miss();
         while let Some(mut entry) = self.entry.try_lock() {
-            self.drain(&mut entry, discovered, None, Look::HangUp);
+            self.drain(&mut entry, discovered, None, Rearm::Now);
             drop(entry);
             if !self.was_missed() {
                 return;
@@ -58,54 +58,54 @@ impl Inbox {
         }
     }
 
-    /// The receive thread looks after a reader whose bell may not ring.
+    /// The receive thread's periodic check of a reader whose notifier may not fire.
     pub fn watch(&self, discovered: &Mutex<Discovered>) {
-        if self.bell.has_rung() {
+        if self.notifier.has_fired() {
             self.arrived(discovered);
         }
     }
 
-    /// What others have left is for the receive thread alone.
+    /// Delivers the samples that other threads left for the receive thread.
     pub fn take_left(&self, discovered: &Mutex<Discovered>) {
-        self.drain(&mut self.entry.lock(), discovered, None, Look::HangUp);
+        self.drain(&mut self.entry.lock(), discovered, None, Rearm::Now);
         if self.was_missed() {
             self.arrived(discovered);
         }
     }
 
-    /// Somebody who polls moves what has arrived, if nobody is at it; says whether all of it went that is
-    /// known to have come.
+    /// Drains on a polling thread, unless the lock is held. Returns whether all known samples were
+    /// delivered.
     pub fn poll(&self, inner: &Inner, own: Prefix) -> bool {
-        self.bell.poll();
-        self.take(inner, own, Look::Lazily)
+        self.notifier.poll();
+        self.take(inner, own, Rearm::Lazily)
     }
 
-    /// Somebody who begins to wait moves what has arrived, or whoever is at it does.
-    pub fn answer(&self, inner: &Inner, own: Prefix) {
-        self.bell.heard();
-        self.take_all(inner, own, Look::HangUp);
+    /// Drains on a thread that is about to wait, or leaves that to the lock's holder.
+    pub fn poll_before_wait(&self, inner: &Inner, own: Prefix) {
+        self.notifier.dequeued();
+        self.take_all(inner, own, Rearm::Now);
     }
 
-    /// Somebody who was woken for it moves what has arrived, or whoever is at it does.
-    pub fn collect(&self, inner: &Inner, own: Prefix) {
-        self.take_all(inner, own, Look::Lazily);
+    /// Drains on a thread that was woken, or leaves that to the lock's holder.
+    pub fn poll_after_wait(&self, inner: &Inner, own: Prefix) {
+        self.take_all(inner, own, Rearm::Lazily);
     }
 
-    /// A listener wants to be called by the receive thread, which is told.
-    fn take_all(&self, inner: &Inner, own: Prefix, look: Look) {
-        if !self.bell.is_called() {
+    /// If the reader has a listener, this notifies the receive thread instead, which calls it.
+    fn take_all(&self, inner: &Inner, own: Prefix, rearm: Rearm) {
+        if !self.notifier.is_called() {
             self.miss();
-            self.take(inner, own, look);
+            self.take(inner, own, rearm);
         }
     }
 
-    /// On any thread of the user's: what only the receive thread can judge is left to it.
-    fn take(&self, inner: &Inner, own: Prefix, mut look: Look) -> bool {
+    /// Runs on an application thread. Samples that only the receive thread can check are left for it.
+    fn take(&self, inner: &Inner, own: Prefix, mut rearm: Rearm) -> bool {
         loop {
             let Some(mut entry) = self.entry.try_lock() else { return false };
             let waited = !entry.parked.is_empty();
             if !waited {
-                let run = || self.drain(&mut entry, &inner.discovered, Some(own), look);
+                let run = || self.drain(&mut entry, &inner.discovered, Some(own), rearm);
                 if catch_unwind(AssertUnwindSafe(run)).is_err() {
                     let _ = inner.failed.set("a reader panicked inside RustDDS".to_owned());
                     return false;
@@ -115,13 +115,13 @@ impl Inbox {
             drop(entry);
             let missed = self.was_missed();
             if parked && (missed || !waited) {
-                inner.command(Command::Drain(self.bell.token()));
+                inner.command(Command::Drain(self.notifier.token()));
             }
             if parked || !missed {
                 return !parked;
             }
-            // Whoever found us at it may be about to wait.
-            look = Look::HangUp;
+            // The thread that found the lock held may be about to wait.
+            rearm = Rearm::Now;
         }
     }
 
@@ -138,25 +138,25 @@ impl Inbox {
         entry: &mut Entry,
         discovered: &Mutex<Discovered>,
         poller: Option<Prefix>,
-        look: Look,
+        rearm: Rearm,
     ) {
-        // Before the look, and not lost to who misses one from here on.
+        // Cleared before the check, so that a later miss is not lost.
         if self.missed.load(Ordering::SeqCst) {
             self.missed.store(false, Ordering::SeqCst);
         }
-        let (rung, waker) = match look {
-            Look::Lazily if !self.bell.was_seen() => (self.bell.see(), None),
-            _ => (self.bell.answer(), Some(&self.waker)),
+        let (fired, waker) = match rearm {
+            Rearm::Lazily if !self.notifier.was_seen() => (self.notifier.peek_fired(), None),
+            _ => (self.notifier.take_fired(), Some(&self.waker)),
         };
-        if !rung && entry.parked.is_empty() {
+        if !fired && entry.parked.is_empty() {
             return;
         }
-        let Drained { found, hung_up } = entry.drain(discovered, poller, waker);
-        if waker.is_some() && !hung_up {
-            self.bell.leave();
+        let Drained { found, armed } = entry.drain(discovered, poller, waker);
+        if waker.is_some() && !armed {
+            self.notifier.leave_fired();
         }
-        if rung && found {
-            self.bell.pass_on();
+        if fired && found {
+            self.notifier.notify_siblings();
         }
     }
 
@@ -164,66 +164,64 @@ impl Inbox {
         self.missed.store(true, Ordering::SeqCst);
     }
 
-    /// To be asked by whoever has given the lock back. Only who holds it says no again, before it looks:
-    /// who finds it taken leaves the answer to that one.
+    /// Call after releasing the lock. Only the holder clears the flag, before it drains, so a
+    /// thread that finds the lock held can rely on the holder.
     fn was_missed(&self) -> bool {
         fence(Ordering::SeqCst);
         self.missed.load(Ordering::SeqCst)
     }
 }
 
-/// When a bell that has rung is hung up, to ring again.
+/// When to re-arm a notifier that has fired.
 #[derive(Clone, Copy)]
-enum Look {
-    HangUp,
-    /// At the second look. RustDDS has the lock of a bell as long as it rings, and who is woken by it or sees
-    /// it ring may be ahead of that.
+enum Rearm {
+    Now,
+    /// At the second check. RustDDS holds the waker's lock while it fires, and the woken thread may
+    /// get there first.
     Lazily,
 }
 
-/// What became of a look.
 struct Drained {
     found: bool,
-    hung_up: bool,
+    armed: bool,
 }
 
-/// What they share.
 pub(crate) struct Entry {
     pub port: Port,
     pub sink: Arc<dyn Sink>,
     pub topic: String,
     pub type_name: String,
-    /// Samples the receive cache holds now, and how to make it hold more.
-    pub room: Room,
+    /// The capacity of the receive cache, and the function that grows it.
+    pub cache_size: CacheSize,
     pub grow: Box<dyn Fn(i32) + Send>,
     pub foreign: Arc<Counter>,
     /// Whether a writer's type is ours: RustDDS matches by topic name alone.
     pub same_type: HashMap<Guid, bool>,
-    /// Samples a poller found of a writer that the receive thread has not heard of yet, and all after
-    /// them. The receive thread hears of writers first.
+    /// Samples that a poller found from a writer that the receive thread has not discovered yet,
+    /// and all later ones.
     pub parked: Vec<DdsSample>,
 }
 
 impl Entry {
-    /// Moves everything that has arrived to the sink, and hangs up the bell, if given. A poller of
-    /// participant `poller` leaves what only the receive thread can judge.
+    /// Moves all received samples to the sink, and arms the waker, if given. A poller of the
+    /// participant `poller` leaves the samples that only the receive thread can check.
     fn drain(
         &mut self,
         discovered: &Mutex<Discovered>,
         poller: Option<Prefix>,
-        bell: Option<&Waker>,
+        notifier: Option<&Waker>,
     ) -> Drained {
         let mut batch = std::mem::take(&mut self.parked);
         let parked = batch.len();
         let Self { port, sink, topic, .. } = self;
-        let hung_up = with_sink(sink, || port.take(&mut batch, topic, bell));
+        let armed = with_sink(sink, || port.take(&mut batch, topic, notifier));
         let waited = batch.len() - parked;
         if batch.is_empty() {
-            return Drained { found: false, hung_up };
+            return Drained { found: false, armed };
         }
         let largest = batch.iter().map(|sample| sample.payload.len()).max().unwrap_or(0);
-        if let Some(room) = self.room.grown(waited, largest) {
-            (self.grow)(room);
+        if let Some(cache_size) = self.cache_size.grown(waited, largest) {
+            (self.grow)(cache_size);
         }
         for sample in batch {
             if !self.parked.is_empty()
@@ -239,7 +237,7 @@ impl Entry {
             }
         }
         self.sink.flush();
-        Drained { found: waited > 0, hung_up }
+        Drained { found: waited > 0, armed }
     }
 
     fn is_known(&self, writer: &Guid, own: Prefix, discovered: &Mutex<Discovered>) -> bool {

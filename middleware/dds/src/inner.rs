@@ -8,13 +8,13 @@ use std::sync::{Arc, OnceLock, Weak};
 use crossbeam_channel::Sender;
 use mio::Registry;
 use parking_lot::{Mutex, RwLock};
-use tidewire_transport::dds::{Attendance, DdsEvent, Discovered};
+use tidewire_transport::dds::{DdsEvent, Discovered, Waiters};
 
-use crate::bell::Siblings;
 use crate::inbox::Inbox;
+use crate::notifier::Siblings;
 use crate::pacing::Pacing;
-use crate::poll::{Command, WAKE, WATCH};
-use crate::watch::Watch;
+use crate::poll::{Command, TIMER, WAKE};
+use crate::timer::PollTimer;
 
 type Observer = Box<dyn Fn(&DdsEvent) + Send + Sync>;
 
@@ -26,11 +26,11 @@ pub(crate) struct Inner {
     pub matches: AtomicU64,
     commands: Sender<Command>,
     waker: mio::Waker,
-    pub watch: Watch,
+    pub timer: PollTimer,
     pub pacing: Pacing,
-    attendance: OnceLock<Weak<dyn Attendance>>,
-    /// Whose samples those who wait are to take, and whose bells are to be hung up by who waits next.
-    rung: Mutex<VecDeque<Weak<Inbox>>>,
+    waiters: OnceLock<Weak<dyn Waiters>>,
+    /// The readers that woken threads must drain, and that the next waiter must re-arm.
+    fired: Mutex<VecDeque<Weak<Inbox>>>,
     topics: Mutex<HashMap<String, Siblings>>,
     /// Topics that have had a reader.
     read: Mutex<HashSet<String>>,
@@ -46,64 +46,63 @@ impl Inner {
             matches: AtomicU64::new(0),
             commands,
             waker: mio::Waker::new(registry, WAKE)?,
-            watch: Watch::new(registry, WATCH)?,
+            timer: PollTimer::new(registry, TIMER)?,
             pacing: Pacing::default(),
-            attendance: OnceLock::new(),
-            rung: Mutex::default(),
+            waiters: OnceLock::new(),
+            fired: Mutex::default(),
             topics: Mutex::default(),
             read: Mutex::default(),
         })
     }
 
     pub fn command(&self, command: Command) {
-        // After the thread has ended there is nobody left to tell, and nothing left to do.
+        // It fails only after the receive thread has ended, when nothing is left to do.
         if self.commands.send(command).is_ok() {
             let _ = self.waker.wake();
         }
     }
 
-    /// The first call holds.
-    pub fn attend(&self, attendance: Weak<dyn Attendance>) {
-        let _ = self.attendance.set(attendance);
+    /// Only the first call has an effect.
+    pub fn set_waiters(&self, waiters: Weak<dyn Waiters>) {
+        let _ = self.waiters.set(waiters);
     }
 
-    /// Wakes those who wait; false if nobody does. On a thread of RustDDS, which must not be the last to let
-    /// go of a reader.
-    pub fn ring(&self) -> bool {
-        let attendance = self.attendance.get().and_then(Weak::upgrade);
-        attendance.is_some_and(|attendance| attendance.ring())
+    /// Wakes the waiting threads, and returns false if there are none. It runs on a RustDDS thread,
+    /// which must never drop the last reference to a reader.
+    pub fn wake_waiters(&self) -> bool {
+        let waiters = self.waiters.get().and_then(Weak::upgrade);
+        waiters.is_some_and(|waiters| waiters.ring())
     }
 
-    /// What those who wait are to take.
+    /// Queues a reader for the waiting threads to drain.
     pub fn queue(&self, inbox: &Weak<Inbox>) {
-        self.rung.lock().push_back(inbox.clone());
+        self.fired.lock().push_back(inbox.clone());
     }
 
-    /// What is queued now, which remains so.
+    /// The queued readers, which stay queued.
     pub fn queued(&self) -> impl Iterator<Item = Arc<Inbox>> {
-        let rung = self.rung.lock().clone();
-        rung.into_iter().filter_map(|inbox| inbox.upgrade())
+        let fired = self.fired.lock().clone();
+        fired.into_iter().filter_map(|inbox| inbox.upgrade())
     }
 
-    /// What is queued now, which is so no more; one by one, so that others who are woken meanwhile find the
-    /// rest.
-    pub fn answer(&self, answer: impl Fn(&Inbox)) {
-        let count = self.rung.lock().len();
+    /// Dequeues the queued readers one at a time, so that other woken threads find the rest.
+    pub fn dequeue_each(&self, drain: impl Fn(&Inbox)) {
+        let count = self.fired.lock().len();
         for _ in 0..count {
-            let Some(inbox) = self.rung.lock().pop_front() else { return };
+            let Some(inbox) = self.fired.lock().pop_front() else { return };
             if let Some(inbox) = inbox.upgrade() {
-                answer(&inbox);
+                drain(&inbox);
             }
         }
     }
 
-    /// Some reader is gone.
+    /// Prunes dropped readers.
     pub fn forget_gone(&self) {
-        self.rung.lock().retain(|inbox| inbox.strong_count() > 0);
+        self.fired.lock().retain(|inbox| inbox.strong_count() > 0);
     }
 
-    /// Whether a reader of this topic is the first, for whom there is nothing old: RustDDS keeps what readers
-    /// have received, for good.
+    /// Whether this is the topic's first reader. Later ones find old samples, which RustDDS never
+    /// discards.
     pub fn is_first(&self, topic: &str) -> bool {
         self.read.lock().insert(topic.to_owned())
     }

@@ -18,8 +18,8 @@ use crate::time::from_rtps;
 type Reader = DataReader<RawData, RawAdapter>;
 type Shared = Arc<Mutex<Reader>>;
 
-/// A keyed reader takes a waker only as a stream, which gives one sample at a time, and walks all that wait
-/// for each. So samples are taken from the reader inside, and the stream is asked when none is left.
+/// A keyed reader accepts a waker only as a stream, which yields one sample at a time and scans all queued ones
+/// for each. So samples are taken from the inner reader, and the stream is polled only when none is left.
 pub(crate) struct KeyedReader(DataReaderStream<RawData, RawAdapter>);
 
 // The stream has one field, `Shared`, in the version of RustDDS that the workspace is pinned to.
@@ -54,10 +54,10 @@ impl KeyedReader {
         }
     }
 
-    /// Has `bell` called once at the next arrival, unless something has arrived: then there may be more. Whether
-    /// it is hung up.
-    pub fn hang_up(&mut self, bell: &Waker, batch: &mut Vec<DdsSample>, topic: &str) -> bool {
-        match Pin::new(&mut self.0).poll_next(&mut Context::from_waker(bell)) {
+    /// Arms `notifier` for the next arrival, and returns whether it did. It cannot if a sample has
+    /// arrived, and more may follow.
+    pub fn arm(&mut self, notifier: &Waker, batch: &mut Vec<DdsSample>, topic: &str) -> bool {
+        match Pin::new(&mut self.0).poll_next(&mut Context::from_waker(notifier)) {
             Poll::Pending | Poll::Ready(None) => true,
             Poll::Ready(Some(Ok(sample))) => {
                 batch.push(translate(sample));

@@ -1,8 +1,8 @@
-//! DDS for the bus: endpoints that carry serialised payloads untouched, on RustDDS.
+//! The RustDDS backend of the bus: endpoints that carry serialised payloads unchanged.
 //!
-//! This room knows RTPS discovery, QoS announcement and flow control, and nothing of types: keys are
-//! computed by the caller. It may use `idl`, `qos` and `transport`; only `bus` uses it. Start at
-//! [`DdsParticipant`], then [`Sink`], which receives what a reader's thread takes off the wire.
+//! This crate handles RTPS discovery, QoS announcement and flow control. Payloads are opaque: the
+//! caller computes keys. Start at [`DdsParticipant`], then [`Sink`], which receives a reader's
+//! samples.
 //!
 //! ```
 //! use tidewire_dds::{DdsOptions, DdsParticipant};
@@ -12,8 +12,8 @@
 //! # Ok::<(), tidewire_dds::DdsError>(())
 //! ```
 
-mod bell;
 mod cache;
+mod deprecated;
 mod discovery;
 mod guard;
 mod health;
@@ -21,6 +21,7 @@ mod inbox;
 mod inner;
 mod key;
 mod keyed;
+mod notifier;
 mod pacing;
 mod participant;
 mod payload;
@@ -28,13 +29,15 @@ mod poll;
 mod qos;
 mod reader;
 mod time;
-mod watch;
+mod timer;
 mod writer;
 
+#[allow(deprecated)]
+pub use deprecated::*;
 pub use participant::DdsParticipant;
 pub use reader::DdsReader;
 pub use tidewire_transport::dds::{
-    Attendance, DdsError, DdsEvent, DdsOptions, DdsSample, DdsStatus, DdsWriteError, Discovered,
-    RemoteEndpoint, RemoteParticipant, Sink,
+    DdsError, DdsEvent, DdsOptions, DdsSample, DdsStatus, DdsWriteError, Discovered,
+    RemoteEndpoint, RemoteParticipant, Sink, Waiters,
 };
 pub use writer::DdsWriter;

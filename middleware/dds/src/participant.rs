@@ -9,10 +9,10 @@ use rustdds::{
     Timestamp, Topic, TopicKind,
 };
 use tidewire_qos::Durability;
-use tidewire_transport::dds::{Attendance, DdsError, DdsEvent, DdsOptions, Discovered, Sink};
+use tidewire_transport::dds::{DdsError, DdsEvent, DdsOptions, Discovered, Sink, Waiters};
 use tidewire_transport::{Counter, EndpointSpec, Prefix};
 
-use crate::cache::Room;
+use crate::cache::CacheSize;
 use crate::discovery::guid;
 use crate::guard::{Guard, Sockets};
 use crate::health::Threads;
@@ -23,7 +23,7 @@ use crate::payload::with_sink;
 use crate::poll::{Command, ReceiveThread};
 use crate::qos::{reader_policies, topic_policies, writer_policies};
 use crate::reader::{self, DdsReader};
-use crate::writer::{self, DdsWriter, Greeted};
+use crate::writer::{self, DdsWriter, Handshake};
 
 /// A DDS participant on RustDDS with its receive thread; cheap to clone, gone with the last clone.
 #[derive(Clone)]
@@ -113,33 +113,33 @@ impl DdsParticipant {
         self.inner.observers.write().push(Box::new(observer));
     }
 
-    /// Has those who wait for samples take them off the wire; the first call holds.
-    pub fn attend(&self, attendance: Weak<dyn Attendance>) {
-        self.inner.attend(attendance);
+    /// Lets waiting threads fetch samples themselves. Only the first call has an effect.
+    pub fn set_waiters(&self, waiters: Weak<dyn Waiters>) {
+        self.inner.set_waiters(waiters);
     }
 
-    /// Who begins to wait moves to the sinks what has arrived. What comes from here on rings.
-    pub fn answer(&self) {
-        self.inner.answer(|inbox| inbox.answer(&self.inner, self.prefix()));
+    /// Moves received samples to their sinks before a thread waits. Later arrivals notify the waiters.
+    pub fn poll_before_wait(&self) {
+        self.inner.dequeue_each(|inbox| inbox.poll_before_wait(&self.inner, self.prefix()));
     }
 
-    /// Who was woken moves to the sinks what has arrived. What comes from here on need not ring: it is found
-    /// by who waits again, or polls, or by the receive thread soon.
-    pub fn collect(&self) {
-        self.inner.queued().for_each(|inbox| inbox.collect(&self.inner, self.prefix()));
+    /// Moves received samples to their sinks after a thread was woken. Later arrivals may not
+    /// notify: the next wait or poll finds them, or else the receive thread soon does.
+    pub fn poll_after_wait(&self) {
+        self.inner.queued().for_each(|inbox| inbox.poll_after_wait(&self.inner, self.prefix()));
     }
 
-    /// What is known of the domain now.
+    /// A snapshot of the discovery state.
     pub fn discovered(&self) -> Discovered {
         self.inner.discovered.lock().clone()
     }
 
-    /// Looks at what is known of the domain without copying it; `f` must be brief.
+    /// Reads the discovery state without copying it. `f` must be brief.
     pub fn with_discovered<R>(&self, f: impl FnOnce(&Discovered) -> R) -> R {
         f(&self.inner.discovered.lock())
     }
 
-    /// Why nothing is received any more, if so.
+    /// Fails if the backend has stopped receiving.
     pub fn check(&self) -> Result<(), DdsError> {
         match self.inner.failed.get() {
             Some(reason) => Err(DdsError::Stopped(reason.clone())),
@@ -179,7 +179,7 @@ impl DdsParticipant {
             participant: self.inner.clone(),
             written: Counter::default(),
             last: AtomicI64::new(0),
-            greeted: Greeted::new(&spec.qos),
+            handshake: Handshake::new(&spec.qos),
         })
     }
 
@@ -192,8 +192,8 @@ impl DdsParticipant {
             reason: error.to_string(),
         };
         let payload = spec.plain_size.map(|size| size + 4).or(spec.max_payload);
-        let room = Room::of_type(&spec.type_name, payload);
-        let policies = reader_policies(&spec.qos, room.samples());
+        let cache_size = CacheSize::of_type(&spec.type_name, payload);
+        let policies = reader_policies(&spec.qos, cache_size.samples());
         let topic_handle = topic(&self.rust, spec, &policies).map_err(fail)?;
         let (made, first) = (Timestamp::now(), self.inner.is_first(&spec.topic));
         let create = || {
@@ -217,7 +217,7 @@ impl DdsParticipant {
                 let _ = topic(&rust, &spec, &reader_policies(&spec.qos, samples));
             })
         };
-        // The receive thread is to judge whatever came since.
+        // The receive thread checks the samples that arrived since.
         let mut parked = Vec::new();
         if spec.qos.durability == Durability::Volatile && !first {
             with_sink(&sink, || port.take_new(&mut parked, &spec.topic, made));
@@ -234,7 +234,7 @@ impl DdsParticipant {
                 sink,
                 topic: spec.topic.clone(),
                 type_name: spec.type_name.clone(),
-                room,
+                cache_size,
                 grow,
                 foreign: foreign.clone(),
                 same_type: Default::default(),

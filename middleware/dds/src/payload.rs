@@ -81,7 +81,7 @@ fn strip(payload: &Bytes) -> Bytes {
 
 /// Puts the header back. RustDDS drops the two option bytes on both ways, so they are zero here.
 fn restore(body: &[u8], id: RepresentationIdentifier) -> Bytes {
-    let mut payload = buffer::with_room(HEADER + body.len());
+    let mut payload = buffer::with_capacity(HEADER + body.len());
     payload.extend_from_slice(&id.to_bytes());
     payload.extend_from_slice(&[0, 0]);
     payload.extend_from_slice(body);

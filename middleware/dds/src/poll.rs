@@ -1,4 +1,4 @@
-//! The receive thread of a participant: waits for its discovery, for commands, and for the watch over its readers.
+//! A participant's receive thread. It waits for discovery events, commands and the poll timer.
 
 use std::collections::HashMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -23,7 +23,7 @@ use crate::writer::Port;
 
 pub(crate) const WAKE: Token = Token(0);
 const STATUS: Token = Token(1);
-pub(crate) const WATCH: Token = Token(2);
+pub(crate) const TIMER: Token = Token(2);
 
 /// How often the backend's threads are counted.
 const HEALTH_PERIOD: Duration = Duration::from_secs(1);
@@ -31,16 +31,16 @@ const HEALTH_PERIOD: Duration = Duration::from_secs(1);
 pub(crate) enum Command {
     Add(usize, Arc<Inbox>),
     Remove(usize),
-    /// A bell has rung.
+    /// A notifier has fired.
     Arrived(usize),
     /// A poller has left samples for us.
     Drain(usize),
-    /// Drops a writer, not before then.
+    /// Drops a writer at that time.
     Retire(Instant, Arc<Port>),
     Stop,
 }
 
-/// Joined when the last participant handle goes.
+/// The thread is joined when the participant is dropped.
 pub(crate) struct ReceiveThread {
     inner: Arc<Inner>,
     handle: Option<JoinHandle<()>>,
@@ -91,7 +91,7 @@ impl Drop for ReceiveThread {
 
 struct Receive {
     readers: HashMap<usize, Arc<Inbox>>,
-    /// Writers that nobody writes with any more, and when they go.
+    /// Dropped writers that linger, and until when.
     retired: Vec<(Instant, Arc<Port>)>,
     inner: Arc<Inner>,
     guard: Guard,
@@ -120,12 +120,12 @@ impl Receive {
             if events.iter().any(|event| event.token() == STATUS) {
                 self.discovery(status);
             }
-            // Whatever woke us: a command must never wait for another. News that came before it come first.
-            let told: Vec<Command> = commands.try_iter().collect();
-            if !told.is_empty() {
+            // Check commands on every wake-up, so that none waits for the next. Earlier discovery events come first.
+            let pending: Vec<Command> = commands.try_iter().collect();
+            if !pending.is_empty() {
                 self.discovery(status);
             }
-            for command in told {
+            for command in pending {
                 match command {
                     Command::Add(token, reader) => {
                         reader.arrived(&self.inner.discovered);
@@ -152,8 +152,8 @@ impl Receive {
                     }
                 }
             }
-            if events.iter().any(|event| event.token() == WATCH) {
-                self.inner.watch.ended();
+            if events.iter().any(|event| event.token() == TIMER) {
+                self.inner.timer.ended();
                 self.discovery(status);
                 self.readers.values().for_each(|reader| reader.watch(&self.inner.discovered));
             }
@@ -161,9 +161,9 @@ impl Receive {
             if checked.elapsed() >= HEALTH_PERIOD {
                 checked = Instant::now();
                 self.discovery(status);
-                // For what RustDDS gives up waiting for, which it tells nobody.
+                // Finds samples that RustDDS released without a notification.
                 for reader in self.readers.values() {
-                    reader.bell.suspect();
+                    reader.notifier.force_check();
                     reader.arrived(&self.inner.discovered);
                 }
                 if !threads.alive() {
@@ -173,7 +173,7 @@ impl Receive {
         }
     }
 
-    /// The participant goes with its last writer, not before.
+    /// Keeps the participant until its lingering writers are dropped.
     fn wait_for_retired(&self) {
         if let Some(due) = self.retired.iter().map(|(due, _)| *due).max() {
             std::thread::sleep(due.saturating_duration_since(Instant::now()));
@@ -183,19 +183,19 @@ impl Receive {
     fn discovery(&mut self, status: &DomainParticipantStatusListener) {
         let events: Vec<_> =
             std::iter::from_fn(|| status.try_recv_status()).filter_map(translate).collect();
-        // Before anybody acts on them: a newcomer's first sample may come in fragments.
+        // Before observers act on them: a new participant's first sample may be fragmented.
         self.guard.follow(&events);
         for event in events {
-            let news = self.inner.discovered.lock().apply(&event);
+            let is_new = self.inner.discovered.lock().apply(&event);
             self.inner.pacing.follow(self.guard.own, &event);
-            if !news {
+            if !is_new {
                 continue;
             }
             if matches!(event, DdsEvent::Matched { .. }) {
                 self.inner.matches.fetch_add(1, Ordering::AcqRel);
             }
-            // What a writer is was found out once; a newcomer may be another. Of one that is gone samples may
-            // still wait, so who was of another type stays known for it.
+            // The type check is cached per writer, so recheck a newly found one. A departed
+            // writer's samples may still be queued, so keep its negative result.
             let stale = |guid: &Guid, ours: bool| match &event {
                 DdsEvent::WriterFound(writer) => writer.guid == *guid,
                 DdsEvent::EndpointLost(lost) => ours && lost == guid,

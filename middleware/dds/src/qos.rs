@@ -1,4 +1,4 @@
-//! Between our policies and RustDDS's, and what RustDDS cannot keep.
+//! Converts between our policies and RustDDS's.
 
 use rustdds::policy as p;
 use rustdds::{QosPolicies, QosPolicyBuilder};
@@ -80,8 +80,8 @@ fn representations(list: &[DataRepresentation]) -> p::DataRepresentation {
     p::DataRepresentation { value: list.iter().map(|r| r.id()).collect() }
 }
 
-/// What the topic of a writer is given: no room, as the receive cache of the topic would have as much as
-/// the writer.
+/// The policies of a writer's topic, with minimal limits. Otherwise the topic's receive cache would
+/// be as large as the writer's history.
 pub(crate) fn topic_policies(qos: &Qos) -> QosPolicies {
     announced(qos)
         .history(p::History::KeepLast { depth: 1 })
@@ -124,9 +124,9 @@ pub(crate) fn writer_policies(qos: &Qos, keyed: bool, payload: Option<usize>) ->
     builder.build().with_data_representation(representations(&qos.representations()[..1]))
 }
 
-/// Unacknowledged samples a volatile RELIABLE writer may have under way. As many as fit the 208 KiB
-/// receive buffer that Linux gives a socket by default, one datagram each: what overflows is repaired
-/// only after 100 ms, and then there is a burst again.
+/// The unacknowledged samples that a volatile RELIABLE writer may have in flight: as many datagrams
+/// as fit Linux's default receive buffer of 208 KiB. An overflow is repaired only after 100 ms,
+/// which causes another burst.
 fn send_window(qos: &Qos, payload: Option<usize>) -> i32 {
     let by_bytes = (1 << 20) / payload.unwrap_or(1 << 10).max(1);
     // Limits by instance bound all together: RustDDS counts samples alone.
@@ -144,7 +144,7 @@ fn unsent(payload: Option<usize>) -> i32 {
 /// bus keeps what the user asked for.
 pub(crate) fn reader_policies(qos: &Qos, samples: i32) -> QosPolicies {
     let accepted = if qos.data_representation.is_empty() {
-        // Payloads are not decoded here, so a reader that says nothing takes either.
+        // Payloads are not decoded here, so the default is both.
         representations(&[DataRepresentation::Xcdr1, DataRepresentation::Xcdr2])
     } else {
         representations(&qos.data_representation)
@@ -163,7 +163,7 @@ pub(crate) fn reader_policies(qos: &Qos, samples: i32) -> QosPolicies {
         .with_data_representation(accepted)
 }
 
-/// What discovery told of a remote endpoint; policies RustDDS does not read stay at their defaults.
+/// The policies that a remote endpoint announced. Those that RustDDS does not read keep their defaults.
 pub(crate) fn from_policies(policies: &QosPolicies, writer: bool) -> Qos {
     let mut qos = if writer { Qos::default_writer() } else { Qos::default_reader() };
     match policies.reliability() {
@@ -272,11 +272,11 @@ mod tests {
     }
 
     #[test]
-    fn the_topic_of_a_writer_asks_for_no_room_to_receive() {
-        let room = |policies: QosPolicies| policies.resource_limits().unwrap().max_samples;
+    fn the_topic_of_a_writer_has_a_minimal_cache() {
+        let cache_size = |policies: QosPolicies| policies.resource_limits().unwrap().max_samples;
         for qos in [Qos::reliable(), Qos::event(), Qos::sensor_data()] {
-            assert!(room(writer_policies(&qos, false, None)) >= 256);
-            assert_eq!(room(topic_policies(&qos)), 1);
+            assert!(cache_size(writer_policies(&qos, false, None)) >= 256);
+            assert_eq!(cache_size(topic_policies(&qos)), 1);
             assert_eq!(from_policies(&topic_policies(&qos), true).reliability, qos.reliability);
         }
     }

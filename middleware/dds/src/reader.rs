@@ -22,7 +22,7 @@ pub struct DdsReader {
     pub(crate) token: usize,
     pub(crate) participant: Arc<Inner>,
     pub(crate) foreign: Arc<Counter>,
-    /// The receive thread's: it ends with the participant, whatever of the user's readers is left.
+    /// Weak: the receive thread owns it, and ends with the participant even if readers remain.
     pub(crate) inbox: Weak<Inbox>,
 }
 
@@ -37,27 +37,27 @@ impl DdsReader {
         self.participant.discovered.lock().matched(&self.guid)
     }
 
-    /// Moves what has arrived to the sink on the caller's thread: whoever polls need not wait for the
-    /// receive thread to be scheduled. Nothing happens if another thread is at it already. Whether all
-    /// that has arrived is with the sink now.
+    /// Moves received samples to the sink on the caller's thread, so that a poller need not wait
+    /// for the receive thread. It does nothing if another thread is doing so. Returns whether the
+    /// sink now has all received samples.
     pub fn pump(&self) -> bool {
         self.inbox.upgrade().is_some_and(|inbox| inbox.poll(&self.participant, self.guid.prefix()))
     }
 
-    /// As [`pump`](Self::pump), with a look for what nobody was told of.
+    /// Like [`pump`](Self::pump), but also finds samples for which RustDDS sent no notification.
     pub fn pump_all(&self) -> bool {
         if let Some(inbox) = self.inbox.upgrade() {
-            inbox.bell.suspect();
+            inbox.notifier.force_check();
         }
         self.pump()
     }
 
-    /// Says whether the sink calls somebody when it is flushed, who expects to be called on the receive
-    /// thread: it is told of what arrives from now on. Who polls all the same takes samples there.
+    /// Sets whether the sink's flush calls a listener, which expects to run on the receive thread.
+    /// That thread is then notified of every arrival. A poller still drains on its own thread.
     pub fn set_called(&self, called: bool) {
         if let Some(inbox) = self.inbox.upgrade() {
-            inbox.bell.set_called(called);
-            // What rang before that thread was to be told.
+            inbox.notifier.set_called(called);
+            // For notifications from before the listener was set.
             self.participant.command(Command::Arrived(self.token));
         }
     }
@@ -74,31 +74,36 @@ impl Drop for DdsReader {
     }
 }
 
-/// A bell is hung up so many times before notifications are drained that nobody waits for: RustDDS writes a
-/// byte into a socket for each, which has room for some 270.
-const QUIET: u32 = 64;
+/// How often a waker is armed before the unread socket notifications are drained. RustDDS writes a
+/// byte for each into a socket that holds about 270.
+const ARMS_PER_DRAIN: u32 = 64;
 
-/// How often it is tried at a time to hang up the bell of a keyed reader, which takes that nothing arrives.
-const ATTEMPTS: u32 = 4;
+/// Attempts per call to arm a keyed reader's waker, which succeeds only while nothing arrives.
+const ARM_ATTEMPTS: u32 = 4;
 
 pub(crate) enum Port {
     Keyed(KeyedReader),
-    /// And how often a bell was hung up.
+    /// With the number of times that its waker was armed.
     Unkeyed(Box<no_key::SimpleDataReader<RawData, RawAdapter>>, u32),
 }
 
 impl Port {
-    /// Takes everything that has arrived, and has `bell`, if given, called once at the next arrival.
+    /// Takes all received samples, and arms `notifier`, if given, for the next arrival.
     ///
-    /// First what is there, then the bell: RustDDS may be calling it still, and would be waited for. Then
-    /// what came meanwhile. Whether the bell is hung up: not where samples arrive as fast as they are taken.
-    pub fn take(&mut self, batch: &mut Vec<DdsSample>, topic: &str, bell: Option<&Waker>) -> bool {
+    /// It takes before it arms, because RustDDS may still be calling the waker, and arming would block. Then it takes
+    /// what arrived meanwhile. Returns whether it is armed, which fails if samples arrive as fast as they are taken.
+    pub fn take(
+        &mut self,
+        batch: &mut Vec<DdsSample>,
+        topic: &str,
+        notifier: Option<&Waker>,
+    ) -> bool {
         match self {
             Self::Keyed(reader) => {
                 reader.take(batch, topic);
-                let Some(bell) = bell else { return false };
-                for _ in 0..ATTEMPTS {
-                    if reader.hang_up(bell, batch, topic) {
+                let Some(notifier) = notifier else { return false };
+                for _ in 0..ARM_ATTEMPTS {
+                    if reader.arm(notifier, batch, topic) {
                         return true;
                     }
                     reader.take(batch, topic);
@@ -107,12 +112,12 @@ impl Port {
             }
             Self::Unkeyed(reader, times) => {
                 take_unkeyed(reader, batch, topic, Timestamp::ZERO);
-                let Some(bell) = bell else { return false };
-                if *times % QUIET == 0 {
+                let Some(notifier) = notifier else { return false };
+                if *times % ARMS_PER_DRAIN == 0 {
                     reader.drain_read_notifications();
                 }
                 *times = times.wrapping_add(1);
-                reader.set_waker(Some(bell.clone()));
+                reader.set_waker(Some(notifier.clone()));
                 // It also ends at a dispose, which a topic without key has no use for.
                 take_unkeyed(reader, batch, topic, Timestamp::ZERO);
                 true
@@ -120,12 +125,12 @@ impl Port {
         }
     }
 
-    /// As [`take`](Self::take) without a bell, for a VOLATILE reader just made, and without what came before
-    /// `made`: all readers of a topic in a participant share what RustDDS keeps of it.
+    /// Like [`take`](Self::take) without a waker, for a new VOLATILE reader. It drops samples from
+    /// before `made`, since all readers of a topic in a participant share RustDDS's cache.
     pub fn take_new(&mut self, batch: &mut Vec<DdsSample>, topic: &str, made: Timestamp) {
         match self {
             Self::Keyed(reader) => {
-                // It does not tell when they came: what was written later did.
+                // The reception time is unavailable, so use the source time.
                 reader.take(batch, topic);
                 batch.retain(|sample| sample.source_time >= from_rtps(made));
             }
@@ -162,7 +167,7 @@ fn take_unkeyed(
     }
 }
 
-/// Errors after which asking again gives the same one.
+/// Errors that a retry would only repeat.
 pub(crate) fn fatal(error: &rustdds::dds::ReadError) -> bool {
     !matches!(error, rustdds::dds::ReadError::Deserialization { .. })
 }

@@ -21,14 +21,14 @@ use crate::poll::Command;
 use crate::time::to_rtps;
 
 /// Longest wait for a new reader's first acknowledgment.
-const GREETING: Duration = Duration::from_millis(250);
+const FIRST_ACK_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// Longest wait for Cyclone DDS to take up with a writer: RustDDS sends a first HEARTBEAT within a
-/// second, and may have to repeat it.
-const INTRODUCTION: Duration = Duration::from_secs(3);
+/// The longest wait for Cyclone DDS to synchronise with a writer. RustDDS sends a first HEARTBEAT
+/// within a second, and may have to repeat it.
+const CYCLONE_SYNC_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long after its last sample a RELIABLE writer stays: its readers' threads may have to wait for a
-/// processor.
+/// How long a RELIABLE writer lingers after its last sample, since its readers' threads may be
+/// waiting for a CPU.
 const LINGER: Duration = Duration::from_millis(250);
 
 /// Vendor ids (RTPS 2.5, 9.3.1.3).
@@ -50,25 +50,25 @@ pub struct DdsWriter {
     pub(crate) written: Counter,
     /// When the last sample was, ns since the Unix epoch.
     pub(crate) last: AtomicI64,
-    pub(crate) greeted: Greeted,
+    pub(crate) handshake: Handshake,
 }
 
 /// Which readers have acknowledged a first sample; `None` if BEST_EFFORT.
-pub(crate) struct Greeted {
+pub(crate) struct Handshake {
     /// How long to wait for one that has not.
-    pub patience: Option<Duration>,
-    /// The participant's count of matches when we last looked.
+    pub ack_timeout: Option<Duration>,
+    /// The participant's match count at the last check.
     epoch: AtomicU64,
     readers: Mutex<BTreeSet<Guid>>,
     /// How long to wait for readers on Cyclone DDS before the first sample.
-    introduction: Option<Duration>,
+    sync_timeout: Option<Duration>,
     /// Whether that is done.
-    introduced: AtomicBool,
-    /// The instance of the last sample, and whether somebody was told that it matters.
+    synced: AtomicBool,
+    /// The instance of the last sample, and whether the dispose warning was logged.
     last: Mutex<(KeyHash, bool)>,
 }
 
-impl Greeted {
+impl Handshake {
     pub fn new(qos: &Qos) -> Self {
         let at_most = |limit: Duration| match qos.reliability {
             Reliability::Reliable { max_blocking_time } => {
@@ -77,11 +77,11 @@ impl Greeted {
             Reliability::BestEffort => None,
         };
         Self {
-            patience: at_most(GREETING),
-            introduction: at_most(INTRODUCTION),
+            ack_timeout: at_most(FIRST_ACK_TIMEOUT),
+            sync_timeout: at_most(CYCLONE_SYNC_TIMEOUT),
             epoch: AtomicU64::new(0),
             readers: Mutex::default(),
-            introduced: AtomicBool::new(false),
+            synced: AtomicBool::new(false),
             last: Mutex::default(),
         }
     }
@@ -112,9 +112,9 @@ impl DdsWriter {
         source_time: i64,
     ) -> Result<u64, DdsWriteError> {
         check_payload(&payload, self.announced)?;
-        self.introduce();
+        self.sync_cyclone_readers();
         if matches!(*self.port, Port::Keyed(_)) {
-            self.greeted.last.lock().0 = key;
+            self.handshake.last.lock().0 = key;
         }
         let options = WriteOptionsBuilder::new().source_timestamp(to_rtps(source_time)).build();
         let data = RawData { payload, key };
@@ -125,7 +125,7 @@ impl DdsWriter {
         .map_err(|error| translate(error.forget_data()))?;
         self.written.add(1);
         self.last.store(now_ns(), Ordering::Relaxed);
-        self.greet();
+        self.await_first_ack();
         Ok(i64::from(id.sequence_number) as u64)
     }
 
@@ -146,25 +146,25 @@ impl DdsWriter {
             .map_err(translate)?;
         self.written.add(1);
         self.last.store(now_ns(), Ordering::Relaxed);
-        self.greet();
+        self.await_first_ack();
         Ok(())
     }
 
-    /// Before the first sample of all: waits until readers on Cyclone DDS have taken up with us.
+    /// Before the very first sample: waits until readers on Cyclone DDS have synchronised with this writer.
     ///
-    /// They take samples only after a first HEARTBEAT, and what that covers for history. RustDDS sends
-    /// none before there is a sample, but for one that may come before the reader knows the writer. So
-    /// there is one first: meant for nobody, which all others are told by a GAP.
-    fn introduce(&self) {
-        let Some(patience) = self.greeted.introduction else { return };
-        if self.greeted.introduced.load(Ordering::Acquire) {
+    /// They accept samples only after a first HEARTBEAT, and treat what it covers as history. RustDDS
+    /// sends none before there is a sample, except one that may arrive before the reader knows the
+    /// writer. So this writes a dummy sample addressed to no reader, for which all readers get a GAP.
+    fn sync_cyclone_readers(&self) {
+        let Some(ack_timeout) = self.handshake.sync_timeout else { return };
+        if self.handshake.synced.load(Ordering::Acquire) {
             return;
         }
         if self.written.get() == 0 {
             if self.matched().is_empty() {
                 return;
             }
-            if self.greeted.introduced.swap(true, Ordering::AcqRel) || !self.serves(CYCLONE_DDS) {
+            if self.handshake.synced.swap(true, Ordering::AcqRel) || !self.serves(CYCLONE_DDS) {
                 return;
             }
             let options = WriteOptionsBuilder::new().to_single_reader(GUID::GUID_UNKNOWN).build();
@@ -174,11 +174,11 @@ impl DdsWriter {
                 Port::Keyed(writer) => writer.write_with_options(data, options).is_ok(),
                 Port::Unkeyed(writer) => writer.write_with_options(data, options).is_ok(),
             };
-            if !written || !self.wait_for_acknowledgments(patience) {
+            if !written || !self.wait_for_acknowledgments(ack_timeout) {
                 tracing::debug!(topic = self.topic, "a Cyclone DDS reader has not answered yet");
             }
         }
-        self.greeted.introduced.store(true, Ordering::Release);
+        self.handshake.synced.store(true, Ordering::Release);
     }
 
     /// Whether a matched reader is on this vendor's DDS.
@@ -188,10 +188,10 @@ impl DdsWriter {
         discovered.matched(&self.guid).iter().filter_map(of).any(|them| them.vendor == vendor)
     }
 
-    /// RustDDS sends the key of a dispose, but no key hash, and Fast DDS 2.9 looks at nothing else: it
-    /// takes the instance it heard of last for the one that is gone.
+    /// RustDDS sends the key of a dispose but no key hash, and Fast DDS 2.9 uses only the hash. It
+    /// then disposes the instance that it received last.
     fn warn_of_dispose(&self, key: KeyHash) {
-        let mut last = self.greeted.last.lock();
+        let mut last = self.handshake.last.lock();
         if last.0 != key && !last.1 && self.serves(FAST_DDS) {
             last.1 = true;
             tracing::warn!(
@@ -204,22 +204,22 @@ impl DdsWriter {
 
     /// After the first sample a new reader can get: waits until it has acknowledged it.
     ///
-    /// RustDDS sends a HEARTBEAT when it matches a reader, often before the reader knows the writer,
-    /// and then none until there is data. A VOLATILE Cyclone DDS reader takes everything up to the
-    /// last number of the first HEARTBEAT it understands for history that it did not ask for; in a
-    /// burst that number is far ahead of the samples. With one sample under way it is just that one.
-    fn greet(&self) {
-        let Some(patience) = self.greeted.patience else { return };
+    /// RustDDS sends a HEARTBEAT when it matches a reader, often before the reader knows the
+    /// writer, and then none until there is data. A VOLATILE Cyclone DDS reader skips everything up
+    /// to the last number of its first HEARTBEAT as unwanted history. In a burst that number is far
+    /// ahead; with one sample in flight it covers only that one.
+    fn await_first_ack(&self) {
+        let Some(ack_timeout) = self.handshake.ack_timeout else { return };
         let epoch = self.participant.matches.load(Ordering::Acquire);
-        if self.greeted.epoch.swap(epoch, Ordering::AcqRel) == epoch {
+        if self.handshake.epoch.swap(epoch, Ordering::AcqRel) == epoch {
             return;
         }
         let matched: BTreeSet<Guid> = self.matched().into_iter().collect();
-        let mut readers = self.greeted.readers.lock();
-        let news = !matched.is_subset(&readers);
+        let mut readers = self.handshake.readers.lock();
+        let is_new = !matched.is_subset(&readers);
         *readers = matched;
         drop(readers);
-        if news && !self.wait_for_acknowledgments(patience) {
+        if is_new && !self.wait_for_acknowledgments(ack_timeout) {
             tracing::debug!(
                 topic = self.topic,
                 "a new reader has not acknowledged its first sample"
@@ -238,14 +238,14 @@ impl DdsWriter {
 }
 
 impl Drop for DdsWriter {
-    /// It leaves later if its last sample was just now: a reader on RustDDS forgets what its program has
-    /// not taken yet of a writer that leaves, acknowledged or not.
+    /// Lingers if the last sample is recent. A RustDDS reader discards the untaken samples of a
+    /// departed writer, even acknowledged ones.
     fn drop(&mut self) {
-        let heard = !self.matched().is_empty();
+        let dequeued = !self.matched().is_empty();
         self.participant.discovered.lock().matches.remove(&self.guid);
         let age = now_ns().saturating_sub(self.last.load(Ordering::Relaxed));
         let left = LINGER.saturating_sub(Duration::from_nanos(age.max(0) as u64));
-        if heard && self.greeted.patience.is_some() && !left.is_zero() {
+        if dequeued && self.handshake.ack_timeout.is_some() && !left.is_zero() {
             let due = Instant::now() + left;
             self.participant.command(Command::Retire(due, self.port.clone()));
         }

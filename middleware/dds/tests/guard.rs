@@ -73,7 +73,7 @@ fn fragment(sender: Prefix, sample_size: u32) -> Vec<u8> {
 }
 
 /// Most memory this process ever had, in MiB.
-fn most_memory() -> u64 {
+fn peak_memory() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
     line.trim().trim_end_matches(" kB").parse::<u64>().unwrap() >> 10
@@ -83,7 +83,7 @@ fn most_memory() -> u64 {
 fn fragments_of_strangers_and_of_huge_samples_cost_nothing() {
     let domain = domain(0);
     let (a, b) = pair(domain);
-    let before = most_memory();
+    let before = peak_memory();
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     for (sender, size) in [(*b"nobody knows", 200 << 20), (a.prefix(), 1 << 30)] {
         for port in ports(domain).take(4) {
@@ -94,12 +94,12 @@ fn fragments_of_strangers_and_of_huge_samples_cost_nothing() {
     let spec = EndpointSpec::new("after", "T", false);
     let writer = a.writer(&spec).unwrap();
     wait("discovery", || knows(&b, &writer));
-    let grown = most_memory() - before;
+    let grown = peak_memory() - before;
     assert!(grown < 256, "{grown} MiB more");
 }
 
 /// One NACK_FRAG of a reader: that it lacks `fragment` of the writer's first sample.
-fn wish(reader: Guid, writer: Guid, fragment: u32, count: u8) -> Vec<u8> {
+fn nack_frag(reader: Guid, writer: Guid, fragment: u32, count: u8) -> Vec<u8> {
     let mut message = b"RTPS\x02\x04\x01\x12".to_vec();
     message.extend(reader.prefix());
     message.extend([0x12, 1, 32, 0]);
@@ -110,7 +110,7 @@ fn wish(reader: Guid, writer: Guid, fragment: u32, count: u8) -> Vec<u8> {
 }
 
 #[test]
-fn a_wish_for_a_fragment_that_cannot_be_ends_nobody() {
+fn an_impossible_nack_frag_does_no_harm() {
     let domain = domain(3);
     let (a, b) = pair(domain);
     let mut spec = EndpointSpec::new("wishes", "T", false);
@@ -119,7 +119,7 @@ fn a_wish_for_a_fragment_that_cannot_be_ends_nobody() {
     let reader = b.reader(&spec, last.clone()).unwrap();
     let writer = a.writer(&spec).unwrap();
     wait("a match", || !writer.matched().is_empty() && knows(&b, &writer));
-    let before = most_memory();
+    let before = peak_memory();
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let write = |number: u8| {
         let payload = Bytes::copy_from_slice(&[0, 1, 0, 0, number, 0, 0, 0]);
@@ -128,20 +128,21 @@ fn a_wish_for_a_fragment_that_cannot_be_ends_nobody() {
     };
     write(0);
     for (number, fragment) in [(1, u32::MAX), (2, 0)] {
-        let message = wish(reader.guid(), writer.guid(), fragment, number);
+        let message = nack_frag(reader.guid(), writer.guid(), fragment, number);
         for port in ports(domain).take(4) {
             socket.send_to(&message, ("127.0.0.1", port)).unwrap();
         }
         write(number);
     }
     a.check().unwrap();
-    let grown = most_memory() - before;
+    let grown = peak_memory() - before;
     assert!(grown < 256, "{grown} MiB more");
 }
 
 #[test]
 fn a_sample_of_8_mb_arrives_in_its_fragments() {
-    // With one processor and nobody to interrupt the writer, all fragments come before the first is taken. Threads inherit both.
+    // With one CPU and an uninterrupted writer, all fragments arrive before the first is taken.
+    // Threads inherit both settings.
     let mut one = rustix::thread::CpuSet::new();
     one.set(rustix::thread::sched_getcpu());
     if rustix::process::geteuid().is_root() {

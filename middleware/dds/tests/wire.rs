@@ -4,46 +4,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use crate::collect::{Collect, key};
 use crate::domain::domain;
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tidewire_dds::{
-    DdsEvent, DdsOptions, DdsParticipant, DdsSample, DdsWriteError, DdsWriter, Sink,
-};
+use tidewire_dds::{DdsEvent, DdsOptions, DdsParticipant, DdsWriteError, DdsWriter};
 use tidewire_idl::{InstanceState, KeyHash};
 use tidewire_qos::Qos;
 use tidewire_qos::policy::{DataRepresentation, Reliability};
 use tidewire_transport::{EndpointSpec, now_ns};
 
-/// RELIABLE, however long a thread has to wait for a processor.
-fn patient() -> Qos {
+/// RELIABLE, however long a thread has to wait for a CPU.
+fn reliable_qos() -> Qos {
     let max_blocking_time = tidewire_qos::Duration::from_secs(10);
     Qos { reliability: Reliability::Reliable { max_blocking_time }, ..Qos::reliable() }
-}
-
-/// Key = first 4 bytes of the body.
-#[derive(Default)]
-struct Collect(Mutex<Vec<DdsSample>>);
-
-fn key(payload: &[u8]) -> KeyHash {
-    let mut hash = KeyHash::default();
-    if let Some(bytes) = payload.get(4..8) {
-        hash.0[..4].copy_from_slice(bytes);
-    }
-    hash
-}
-
-impl Sink for Collect {
-    fn key_of(&self, payload: &[u8]) -> KeyHash {
-        key(payload)
-    }
-    fn key_of_disposed(&self, key_payload: &[u8]) -> KeyHash {
-        key(key_payload)
-    }
-    fn deliver(&self, sample: DdsSample) {
-        self.0.lock().push(sample);
-    }
-    fn flush(&self) {}
 }
 
 fn wait(what: &str, mut done: impl FnMut() -> bool) {
@@ -146,7 +120,7 @@ fn a_reliable_burst_of_20_000_arrives_whole_and_in_order() {
     let (a, b) = pair(3);
     for keyed in [false, true] {
         let mut spec = EndpointSpec::new(format!("burst/{keyed}"), "T", keyed);
-        spec.qos = patient();
+        spec.qos = reliable_qos();
         spec.plain_size = Some(64);
         let sink = Arc::new(Collect::default());
         let _reader = b.reader(&spec, sink.clone()).unwrap();
@@ -161,7 +135,7 @@ fn a_reliable_burst_of_20_000_arrives_whole_and_in_order() {
             let bytes = payload([0, 1], &body);
             let key = key(&bytes);
             writer.write(bytes, key, i64::from(i)).unwrap();
-            // RustDDS acknowledges more than it keeps, if our thread gets no processor meanwhile.
+            // RustDDS acknowledges more than it caches if our thread gets no CPU meanwhile.
             if i % 500 == 0 {
                 wait("room", || i as usize - sink.0.lock().len().min(i as usize) < 4_000);
             }
@@ -181,7 +155,7 @@ fn a_second_volatile_reader_gets_what_is_written_after_it_was_made() {
     let (a, b) = pair(9);
     for keyed in [false, true] {
         let mut spec = EndpointSpec::new(format!("second/{keyed}"), "T", keyed);
-        spec.qos = patient();
+        spec.qos = reliable_qos();
         let [first, second, third] = [(); 3].map(|()| Arc::new(Collect::default()));
         let sequences = |sink: &Collect| -> Vec<u64> {
             sink.0.lock().iter().map(|sample| sample.sequence).collect()
@@ -200,7 +174,7 @@ fn a_second_volatile_reader_gets_what_is_written_after_it_was_made() {
         put(now_ns());
         wait("the second reader's", || !sequences(&second).is_empty());
         assert_eq!(sequences(&second), [6], "keyed {keyed}");
-        // RustDDS tells when a sample came of topics without key alone; of others it is new by its stamp.
+        // RustDDS gives the reception time only on topics without a key. On others, the source time makes it new.
         put(now_ns() + 3_600_000_000_000);
         wait("the seventh", || sequences(&first).len() == 7);
         let _third = b.reader(&spec, third.clone()).unwrap();
@@ -278,13 +252,13 @@ fn a_poller_needs_no_receive_thread_and_leaves_unknown_writers_to_it() {
     let writer = a.writer(&spec).unwrap();
     matched(&writer);
     wait("the reader's match", || !reader.matched().is_empty());
-    // Holds b's receive thread in the middle of its news.
+    // Holds b's receive thread in the middle of its discovery events.
     let (gate, held) = (Arc::new(Mutex::new(())), Arc::new(AtomicBool::new(false)));
     let closed = gate.lock();
-    let (inside, told) = (gate.clone(), held.clone());
+    let (inside, is_held) = (gate.clone(), held.clone());
     b.observe(move |event| {
         if matches!(event, DdsEvent::WriterFound(found) if found.topic == "hold") {
-            told.store(true, Ordering::Release);
+            is_held.store(true, Ordering::Release);
             drop(inside.lock());
         }
     });
@@ -299,7 +273,7 @@ fn a_poller_needs_no_receive_thread_and_leaves_unknown_writers_to_it() {
         reader.pump();
         count() == 1
     });
-    // Of another type, which only the receive thread's news can tell.
+    // Of another type, which only the receive thread's discovery events reveal.
     spec.type_name = "Other".into();
     let stranger = a.writer(&spec).unwrap();
     matched(&stranger);
@@ -309,8 +283,8 @@ fn a_poller_needs_no_receive_thread_and_leaves_unknown_writers_to_it() {
         reader.pump();
         std::thread::sleep(Duration::from_millis(2));
     }
-    assert_eq!((count(), reader.foreign()), (1, 0), "nobody can judge it yet");
+    assert_eq!((count(), reader.foreign()), (1, 0), "its type is not known yet");
     drop(closed);
-    wait("the stranger's sample to be judged", || reader.foreign() == 1);
+    wait("the stranger's sample to be checked", || reader.foreign() == 1);
     assert_eq!(count(), 1);
 }

@@ -1,4 +1,4 @@
-//! Writes classic BPF programs: labels instead of counted jumps, verbs instead of opcodes.
+//! An assembler for classic BPF, with labels and named operations.
 
 use libc::{
     BPF_ABS, BPF_ADD, BPF_ALU, BPF_AND, BPF_B, BPF_IMM, BPF_IND, BPF_JA, BPF_JEQ, BPF_JGE, BPF_JMP,
@@ -30,7 +30,7 @@ pub(super) enum Size {
     Word,
 }
 
-/// What a branch asks of the accumulator.
+/// The condition that a branch tests on the accumulator.
 #[derive(Clone, Copy)]
 pub(super) enum Test {
     Equals(u32),
@@ -155,7 +155,7 @@ impl Assembler {
     /// The program; `None` if it is longer than the kernel allows.
     ///
     /// # Panics
-    /// A label is not set or a branch is too far: a mistake in the program, whatever its input.
+    /// If a label is unset or a branch is too far. That is a bug in the program, whatever its input.
     pub fn assemble(&self) -> Option<Vec<Instruction>> {
         if self.lines.len() > BPF_MAXINSNS as usize {
             return None;

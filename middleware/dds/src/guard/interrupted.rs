@@ -1,20 +1,20 @@
 //! Keeps RustDDS alive through signals.
 //!
-//! `epoll_wait` ends with EINTR in a process that was stopped and goes on, whatever signals it handles
-//! (signal(7), "Interruption of system calls by stop signals"); so it does after the machine was
-//! suspended, or when a debugger comes. RustDDS 0.15.1 takes that for the end of its event loop, and its
-//! participant is deaf from there on. It owns the loop, so the call itself is what can be mended:
-//! this program's `epoll_wait` is this one, which tells RustDDS's threads that nothing has happened.
-//! `docs/decisions/0009-interrupted-rustdds.md` says why not otherwise.
+//! `epoll_wait` fails with EINTR in a process that was stopped and continued, whatever signals it
+//! handles (signal(7), "Interruption of system calls by stop signals"). The same happens after a
+//! suspend, or when a debugger attaches. RustDDS 0.15.1 then ends its event loop, and its
+//! participant receives nothing more. RustDDS owns the loop, so this module overrides `epoll_wait`
+//! for the whole program and reports "no events" to RustDDS's threads. See
+//! `docs/decisions/0009-interrupted-rustdds.md`.
 
 use std::ffi::c_int;
 
-/// What the kernel is asked, with the answer of an interrupted RustDDS thread changed to "no events".
+/// The system call, except that an interrupted RustDDS thread gets "no events".
 ///
 /// Other threads see what they would see without it: EINTR included.
 ///
 /// # Safety
-/// As for epoll_wait(2): `events` has room for `most` events.
+/// As for epoll_wait(2): `events` has space for `max_events` events.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 // SAFETY: the name is libc's, and so are type and meaning: any caller of `epoll_wait` gets what it
 // expects of it.
@@ -22,7 +22,7 @@ use std::ffi::c_int;
 pub(crate) unsafe extern "C" fn epoll_wait(
     epoll: c_int,
     events: *mut libc::epoll_event,
-    most: c_int,
+    max_events: c_int,
     timeout: c_int,
 ) -> c_int {
     // Not `libc::epoll_wait`, which is this function.
@@ -32,7 +32,7 @@ pub(crate) unsafe extern "C" fn epoll_wait(
             libc::SYS_epoll_pwait,
             epoll,
             events,
-            most,
+            max_events,
             timeout,
             std::ptr::null::<libc::sigset_t>(),
             0_usize,
@@ -52,11 +52,11 @@ fn interrupted() -> bool {
 fn of_rustdds() -> bool {
     let mut name = [0_u8; 16];
     // SAFETY: PR_GET_NAME writes at most 16 bytes, as many as there are.
-    let told = unsafe { libc::prctl(libc::PR_GET_NAME, name.as_mut_ptr()) };
-    told == 0 && name.starts_with(b"RustDDS")
+    let result = unsafe { libc::prctl(libc::PR_GET_NAME, name.as_mut_ptr()) };
+    result == 0 && name.starts_with(b"RustDDS")
 }
 
-/// Mentions the function where participants are made, so that every program with one is linked with it.
+/// References the function where participants are created, so that every such program links it.
 #[inline(never)]
 pub(crate) fn keep() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]

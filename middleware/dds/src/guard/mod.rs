@@ -1,10 +1,10 @@
-//! Keeps off a participant's sockets what RustDDS cannot stand.
+//! A socket filter that drops datagrams that would crash or exhaust RustDDS.
 //!
-//! RustDDS allocates as much as a fragment says its sample is long, up to 4 GiB, whoever sent it. It
-//! lets nobody look at a datagram first, but the kernel does: a socket filter drops fragments of
-//! senders that were not discovered, and fragments of samples beyond any use. What comes in the
-//! milliseconds between binding a socket and attaching the filter is not looked at. Why so, and what
-//! remains: `docs/decisions/0004-socket-filter.md`.
+//! RustDDS allocates the sample size that a fragment claims, up to 4 GiB, from any sender. It has
+//! no hook to inspect datagrams, so a kernel socket filter drops fragments from undiscovered
+//! senders and fragments of oversized samples. Datagrams in the milliseconds between binding a
+//! socket and attaching the filter are not checked. See `docs/decisions/0004-socket-filter.md` for
+//! the reasons and the remaining risks.
 
 mod assembler;
 mod interrupted;
@@ -25,21 +25,21 @@ use tidewire_transport::dds::DdsEvent;
 use self::assembler::Instruction;
 pub(crate) use self::sockets::Sockets;
 
-/// How many submessages of a message are looked at, best first. A socket has room for 20 KiB of
-/// filters, old and new one together, on kernels before 6.8: too little for 57.
+/// How many submessages of a message are checked, best first. Kernels before 6.8 allow 20 KiB of
+/// filters per socket, old and new together: too little for 57.
 const DEPTHS: [usize; 4] = [57, 16, 10, 8];
 
 /// The filter on one participant's sockets.
 pub(crate) struct Guard {
     sockets: Sockets,
     pub own: Prefix,
-    /// Whose fragments are let in.
+    /// The participants whose fragments are accepted.
     known: BTreeSet<Prefix>,
     attached: Option<Vec<Instruction>>,
 }
 
 impl Guard {
-    /// Guards `sockets` of the participant `own`, which knows nobody but itself yet.
+    /// Guards the sockets of the participant `own`, which has discovered no peer yet.
     pub fn new(sockets: Sockets, own: Prefix) -> Self {
         interrupted::keep();
         let mut guard = Self { sockets, own, known: BTreeSet::from([own]), attached: None };
@@ -47,13 +47,13 @@ impl Guard {
         guard
     }
 
-    /// Lets in the fragments of those who were found, no longer of those who were lost.
+    /// Accepts the fragments of discovered participants, and no longer those of lost ones.
     pub fn follow(&mut self, events: &[DdsEvent]) {
         let mut changed = false;
         for event in events {
             changed |= match event {
                 DdsEvent::ParticipantFound(participant) => self.known.insert(participant.prefix),
-                // RustDDS drops news that nobody fetched in time, and tells of a participant once.
+                // RustDDS reports a participant only once, and drops events that are not fetched in time.
                 DdsEvent::WriterFound(endpoint) | DdsEvent::ReaderFound(endpoint) => {
                     self.known.insert(endpoint.guid.prefix())
                 }
@@ -68,7 +68,7 @@ impl Guard {
         }
     }
 
-    /// Attaches the best filter that fits: one that knows the senders and looks deep, else less.
+    /// Attaches the strictest filter that fits: with known senders and full depth if possible.
     fn renew(&mut self) {
         let shapes = [Some(&self.known), None]
             .into_iter()
@@ -94,13 +94,13 @@ impl Guard {
                 }
             }
         }
-        // The filter before this one would keep out whoever has come since.
+        // The old filter would block participants discovered since.
         self.sockets.detach();
-        static TOLD: Once = Once::new();
-        TOLD.call_once(|| {
+        static WARNED: Once = Once::new();
+        WARNED.call_once(|| {
             tracing::warn!(
                 error = refusal.map(tracing::field::display),
-                "the DDS sockets could not be given a filter (SO_ATTACH_FILTER): whoever reaches \
+                "the DDS sockets could not be given a filter (SO_ATTACH_FILTER): any host that reaches \
                  them can make this process allocate gigabytes with one datagram"
             );
         });

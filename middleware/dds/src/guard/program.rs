@@ -37,12 +37,12 @@ const TOO_LARGE: u32 = 0x10;
 
 /// First of the fragments a NACK_FRAG asks for: after its header readerId (4), writerId (4), writerSN (8).
 const FIRST_WANTED: u32 = SUBMESSAGE_HEADER + 16;
-/// This number and all beyond are refused: RustDDS keeps a bit for each fragment before it, and no
-/// sample it sends has as many. There is none of number 0.
+/// Fragment numbers from this one on are rejected, as is 0. RustDDS keeps a bit for each earlier
+/// fragment, and no sample that it sends has that many.
 const TOO_MANY: u32 = 1 << 24;
 
-/// Last of the samples a HEARTBEAT tells of: after its header readerId (4), writerId (4), firstSN (8). RustDDS counts
-/// up to it, and beyond the last number of all (0x7fffffff, 0xffffffff) for ever, or panics.
+/// `lastSN` of a HEARTBEAT: after its header readerId (4), writerId (4), firstSN (8). RustDDS
+/// counts up to it, and at the maximum (0x7fffffff, 0xffffffff) loops for ever or panics.
 const LAST_SAMPLE: u32 = SUBMESSAGE_HEADER + 16;
 
 /// Submessages that share their verdicts, and senders that share a jump: a branch reaches no more
@@ -59,12 +59,12 @@ const SENDER: [Slot; 3] = [Slot(2), Slot(3), Slot(4)];
 /// [`FIRST_WANTED`], as it stands in the message.
 const WANTED: Slot = Slot(5);
 
-/// A filter that lets in fragments of `senders` only (`None`: of anybody), no sample of
-/// [`TOO_LARGE`], no wish for fragments that cannot be and no HEARTBEAT of the last number of all, and looks at
-/// `depth` submessages; `None` if it is too long for the kernel.
+/// A filter that checks `depth` submessages. It accepts fragments only from `senders` (`None`: from
+/// all), and drops samples of [`TOO_LARGE`], impossible NACK_FRAGs and HEARTBEATs with the maximum
+/// sequence number. `None` if it is too long for the kernel.
 ///
-/// What lies behind those is accepted from `senders`: RustDDS packs over a thousand small samples
-/// into a datagram, and the machine has no loops.
+/// Later submessages are accepted from `senders`: RustDDS packs over a thousand small samples into
+/// a datagram, and classic BPF has no loops.
 pub(super) fn guard(senders: Option<&BTreeSet<Prefix>>, depth: usize) -> Option<Vec<Instruction>> {
     let mut a = Assembler::default();
     let [rtps, alien] = a.labels();
@@ -166,7 +166,7 @@ fn submessage(a: &mut Assembler, senders_matter: bool, ends: [Label; 2], last: b
     check_heartbeat(a, drop, length);
     a.here(source);
     if senders_matter {
-        // It names another sender of what follows, and anybody can name a known one.
+        // INFO_SRC names another sender for what follows, which an attacker could forge.
         a.load_constant(0);
         a.keep(KNOWN);
     }
@@ -228,8 +228,8 @@ fn check_heartbeat(a: &mut Assembler, drop: Label, fine: Label) {
     a.branch(Test::Equals(0), fine, drop);
 }
 
-/// Loads the length of the submessage's body and goes to `next`, or to `last` if nothing follows. Runs
-/// on to what stands behind it where that is `next`.
+/// Loads the length of the submessage's body and jumps to `next`, or to `last` if nothing follows.
+/// It may fall through to `next`.
 fn add_length(a: &mut Assembler, last: Label, next: Label) {
     let [zero, some, little, big, maybe_time, empty] = a.labels();
     a.recall(HEADER);
@@ -240,13 +240,13 @@ fn add_length(a: &mut Assembler, last: Label, next: Label) {
     a.mask(LENGTH);
     a.goto(next);
     a.here(little);
-    // Swaps the two bytes: 2^16 is 1 modulo 2^16 - 1, so what is shifted out comes in below. (0xffff
-    // becomes 0, but no datagram has room for that length.)
+    // Swaps the two bytes: 2^16 is 1 modulo 2^16 - 1, so what is shifted out comes in below.
+    // (0xffff becomes 0, but no datagram is that long.)
     a.mask(LENGTH);
     a.shift_left(8);
     a.modulo(LENGTH);
     a.goto(next);
-    // Length 0 means "up to the end of the message", except where there is nothing to say.
+    // Length 0 means "up to the end of the message", except for submessages that may be empty.
     a.here(zero);
     a.shift_right(KIND_SHIFT);
     a.branch(Test::Equals(PAD), empty, maybe_time);

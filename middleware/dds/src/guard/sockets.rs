@@ -1,4 +1,4 @@
-//! The sockets a participant listens on. RustDDS hands out none, so they are found among ours.
+//! Finds a participant's listening sockets among this process's descriptors, since RustDDS exposes none.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,8 +13,8 @@ use tidewire_transport::rtps;
 
 use super::assembler::Instruction;
 
-/// Handles of our own on another's sockets: while one is kept, its number is not used again. They
-/// are closed with the participant, so that its ports are free.
+/// Duplicates of RustDDS's socket descriptors, so that their numbers stay valid. They are closed
+/// with the participant, which frees its ports.
 pub(crate) struct Sockets(Vec<OwnedFd>);
 
 impl Sockets {
@@ -32,13 +32,13 @@ impl Sockets {
     pub fn widen(&self) {
         let bytes = rustdds::DomainParticipantBuilder::DEFAULT_SOCKET_RECEIVE_BUFFER_SIZE;
         for socket in &self.0 {
-            // Without CAP_NET_ADMIN the limit holds, and `tidewire doctor` tells of it.
+            // Without CAP_NET_ADMIN the limit applies, which `tidewire doctor` reports.
             let _ = sockopt::set_socket_recv_buffer_size_force(socket, bytes);
         }
     }
 
-    /// Keeps off them the multicast that other programs of this host have joined. RustDDS would answer it by multicast, also
-    /// where it has no interface to send that on, and never by unicast afterwards.
+    /// Ignores multicast groups that only other programs of this host have joined. RustDDS would reply to
+    /// them by multicast, even without an interface for it, and never by unicast afterwards.
     pub fn ignore_foreign_multicast(&self) {
         for socket in &self.0 {
             // SAFETY: the option takes a number.
@@ -96,8 +96,8 @@ fn open() -> BTreeMap<PathBuf, RawFd> {
 
 /// A handle on the socket of this name, if the number still refers to it.
 fn handle(socket: &Path, fd: RawFd) -> Option<OwnedFd> {
-    // SAFETY: the number was open a moment ago and is only handed to the kernel, once. If it has
-    // been closed since, the call fails; if it has been used again, the name tells.
+    // SAFETY: the descriptor was open a moment ago and is only passed to the kernel, once. If it
+    // was closed since, the call fails. If it was reused, the name check detects that.
     let borrowed = unsafe { BorrowedFd::borrow_raw(fd) };
     let copy = rustix::io::fcntl_dupfd_cloexec(borrowed, 0).ok()?;
     (name(copy.as_raw_fd())? == socket).then_some(copy)

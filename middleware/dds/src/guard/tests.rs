@@ -193,7 +193,7 @@ fn without_senders_only_giants_are_dropped() {
 }
 
 /// Participants whose prefixes fit the longest filter (docs/decisions/0004-socket-filter.md).
-const MOST: u32 = 213;
+const MAX_SENDERS: u32 = 213;
 
 #[test]
 fn a_domain_of_two_hundred_fits_and_one_of_a_thousand_does_not() {
@@ -206,7 +206,7 @@ fn a_domain_of_two_hundred_fits_and_one_of_a_thousand_does_not() {
         assert!(accepts(&program, &message(sender).fragment(true, 300)));
     }
     assert!(!accepts(&program, &message(FRIEND).fragment(true, 300)));
-    assert!(guard(Some(&crowd(MOST)), DEPTHS[0]).is_some());
-    assert!(guard(Some(&crowd(MOST + 1)), DEPTHS[0]).is_none());
+    assert!(guard(Some(&crowd(MAX_SENDERS)), DEPTHS[0]).is_some());
+    assert!(guard(Some(&crowd(MAX_SENDERS + 1)), DEPTHS[0]).is_none());
     assert!(guard(Some(&crowd(1000)), DEPTHS[0]).is_none());
 }

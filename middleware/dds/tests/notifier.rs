@@ -1,4 +1,4 @@
-//! Who takes samples off the wire: those who wait, those who poll, or the receive thread.
+//! Which thread fetches samples: a waiting one, a polling one, or the receive thread.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
@@ -9,22 +9,22 @@ use crate::domain::domain;
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
 use tidewire_dds::{
-    Attendance, DdsEvent, DdsOptions, DdsParticipant, DdsReader, DdsSample, DdsWriter, Sink,
+    DdsEvent, DdsOptions, DdsParticipant, DdsReader, DdsSample, DdsWriter, Sink, Waiters,
 };
 use tidewire_idl::KeyHash;
 use tidewire_qos::Qos;
 use tidewire_transport::EndpointSpec;
 
-/// The thread that brought each sample.
+/// Records the thread that delivered each sample.
 #[derive(Default)]
-struct Bringers {
+struct ThreadSink {
     threads: Mutex<Vec<ThreadId>>,
-    /// Locked to keep who brings one from going on.
-    door: Mutex<()>,
-    at_the_door: AtomicBool,
+    /// Lock it to block a delivery.
+    pause: Mutex<()>,
+    is_paused: AtomicBool,
 }
 
-impl Bringers {
+impl ThreadSink {
     fn count(&self) -> usize {
         self.threads.lock().len()
     }
@@ -34,7 +34,7 @@ impl Bringers {
     }
 }
 
-impl Sink for Bringers {
+impl Sink for ThreadSink {
     fn key_of(&self, _: &[u8]) -> KeyHash {
         KeyHash::default()
     }
@@ -42,8 +42,8 @@ impl Sink for Bringers {
         KeyHash::default()
     }
     fn deliver(&self, _: DdsSample) {
-        self.at_the_door.store(true, Ordering::Release);
-        drop(self.door.lock());
+        self.is_paused.store(true, Ordering::Release);
+        drop(self.pause.lock());
         self.threads.lock().push(std::thread::current().id());
     }
     fn flush(&self) {}
@@ -51,15 +51,15 @@ impl Sink for Bringers {
 
 /// One thread that waits, as the bus does it.
 #[derive(Default)]
-struct Hall {
-    attending: AtomicUsize,
+struct Waiter {
+    waiting: AtomicUsize,
     epoch: Mutex<u64>,
     changed: Condvar,
 }
 
-impl Attendance for Hall {
+impl Waiters for Waiter {
     fn ring(&self) -> bool {
-        let attended = self.is_attended();
+        let attended = self.is_waiting();
         if attended {
             *self.epoch.lock() += 1;
             self.changed.notify_all();
@@ -68,21 +68,21 @@ impl Attendance for Hall {
     }
 }
 
-impl Hall {
-    fn is_attended(&self) -> bool {
-        self.attending.load(Ordering::SeqCst) > 0
+impl Waiter {
+    fn is_waiting(&self) -> bool {
+        self.waiting.load(Ordering::SeqCst) > 0
     }
 
     fn wait(&self, participant: &DdsParticipant, seen: u64, timeout: Duration) {
-        self.attending.fetch_add(1, Ordering::SeqCst);
-        participant.answer();
+        self.waiting.fetch_add(1, Ordering::SeqCst);
+        participant.poll_before_wait();
         let mut epoch = self.epoch.lock();
         if *epoch == seen {
             self.changed.wait_for(&mut epoch, timeout);
         }
         drop(epoch);
-        self.attending.fetch_sub(1, Ordering::SeqCst);
-        participant.collect();
+        self.waiting.fetch_sub(1, Ordering::SeqCst);
+        participant.poll_after_wait();
     }
 }
 
@@ -91,9 +91,9 @@ struct Pair {
     _writing: DdsParticipant,
     writer: DdsWriter,
     reader: DdsReader,
-    sink: Arc<Bringers>,
-    /// Where those wait who wait on the reader's side.
-    hall: Arc<Hall>,
+    sink: Arc<ThreadSink>,
+    /// The waiters on the reader's side.
+    waiter: Arc<Waiter>,
 }
 
 fn until(what: &str, done: impl FnMut() -> bool) {
@@ -119,15 +119,15 @@ fn pair(offset: u32, keyed: bool) -> Pair {
     let mut spec = EndpointSpec::new("bell", "T", keyed);
     spec.qos = Qos::reliable();
     spec.plain_size = Some(64);
-    let sink = Arc::new(Bringers::default());
-    let hall = Arc::new(Hall::default());
-    let weak: Weak<Hall> = Arc::downgrade(&hall);
-    reading.attend(weak);
+    let sink = Arc::new(ThreadSink::default());
+    let waiter = Arc::new(Waiter::default());
+    let weak: Weak<Waiter> = Arc::downgrade(&waiter);
+    reading.set_waiters(weak);
     let reader = reading.reader(&spec, sink.clone()).unwrap();
     let writer = writing.writer(&spec).unwrap();
     until("a match", || !writer.matched().is_empty() && !reader.matched().is_empty());
-    let pair = Pair { reading, _writing: writing, writer, reader, sink, hall };
-    // From here on whoever takes a sample knows its writer.
+    let pair = Pair { reading, _writing: writing, writer, reader, sink, waiter };
+    // From here on, every thread that takes a sample knows its writer.
     pair.write();
     until("the first sample", || pair.sink.count() == 1);
     pair
@@ -141,16 +141,16 @@ impl Pair {
 
     /// Waits as the bus does.
     fn wait(&self, seen: u64, timeout: Duration) {
-        self.hall.wait(&self.reading, seen, timeout);
+        self.waiter.wait(&self.reading, seen, timeout);
     }
 
     /// Keeps the receive thread of the reader's side from everything else as long as `gate` is locked.
     fn hold(&self, gate: &Arc<Mutex<()>>) -> DdsWriter {
         let (inside, held) = (gate.clone(), Arc::new(AtomicBool::new(false)));
-        let told = held.clone();
+        let is_held = held.clone();
         self.reading.observe(move |event| {
             if matches!(event, DdsEvent::WriterFound(found) if found.topic == "hold") {
-                told.store(true, Ordering::Release);
+                is_held.store(true, Ordering::Release);
                 drop(inside.lock());
             }
         });
@@ -170,16 +170,16 @@ impl Drop for Over<'_> {
 }
 
 #[test]
-fn who_waits_is_woken_by_rustdds_and_takes_the_sample() {
+fn a_waiter_is_woken_by_rustdds_and_takes_the_sample() {
     for pair in pairs(20) {
         let gate = Arc::new(Mutex::new(()));
         let closed = gate.lock();
         let _hold = pair.hold(&gate);
         // Others than the receive thread, which is held.
         for count in 2..20 {
-            let seen = *pair.hall.epoch.lock();
+            let seen = *pair.waiter.epoch.lock();
             pair.write();
-            // It may ring before this thread waits: then that is for the receive thread, which is held.
+            // The notifier may fire before this thread waits. Then it goes to the receive thread, which is held.
             until("a sample", || {
                 pair.wait(seen, Duration::from_millis(50));
                 pair.reader.pump();
@@ -192,28 +192,28 @@ fn who_waits_is_woken_by_rustdds_and_takes_the_sample() {
 }
 
 #[test]
-fn who_finds_another_at_it_leaves_the_sample_to_that_one() {
+fn a_contending_thread_leaves_the_sample_to_the_lock_holder() {
     for pair in pairs(24) {
         let gate = Arc::new(Mutex::new(()));
         let closed = gate.lock();
         let _hold = pair.hold(&gate);
-        let shut = pair.sink.door.lock();
-        pair.sink.at_the_door.store(false, Ordering::Release);
+        let shut = pair.sink.pause.lock();
+        pair.sink.is_paused.store(false, Ordering::Release);
         std::thread::scope(|scope| {
             let poller = scope.spawn(|| {
                 until("the second sample", || {
                     pair.reader.pump();
-                    pair.sink.at_the_door.load(Ordering::Acquire)
+                    pair.sink.is_paused.load(Ordering::Acquire)
                 });
                 std::thread::current().id()
             });
             pair.write();
-            until("the poller to bring it", || pair.sink.at_the_door.load(Ordering::Acquire));
+            until("the poller to bring it", || pair.sink.is_paused.load(Ordering::Acquire));
             let waiter = scope.spawn(|| {
-                let seen = *pair.hall.epoch.lock();
+                let seen = *pair.waiter.epoch.lock();
                 pair.wait(seen, Duration::from_secs(20));
             });
-            until("somebody to wait", || pair.hall.is_attended());
+            until("a thread to wait", || pair.waiter.is_waiting());
             // A moment for the look at the epoch before the sleep.
             std::thread::sleep(Duration::from_millis(20));
             pair.write();
@@ -235,7 +235,7 @@ fn what_a_listener_is_called_with_comes_on_the_receive_thread() {
         std::thread::scope(|scope| {
             let waiting = scope.spawn(|| {
                 while !over.load(Ordering::Acquire) {
-                    let seen = *pair.hall.epoch.lock();
+                    let seen = *pair.waiter.epoch.lock();
                     pair.wait(seen, Duration::from_millis(10));
                 }
             });
@@ -257,7 +257,7 @@ fn what_a_poller_leaves_when_it_ends_is_taken() {
         let begin = Instant::now();
         for count in (2..202).step_by(2) {
             pair.write();
-            // Spins, so that nobody tells the receive thread.
+            // Spins, so that the receive thread is not notified.
             let start = Instant::now();
             while pair.sink.count() < count || start.elapsed() < Duration::from_millis(3) {
                 pair.reader.pump();
@@ -269,11 +269,11 @@ fn what_a_poller_leaves_when_it_ends_is_taken() {
 }
 
 #[test]
-fn what_comes_after_a_wait_that_nobody_repeats_is_taken() {
+fn samples_after_the_last_wait_are_delivered() {
     for pair in pairs(25) {
         let begin = Instant::now();
         for count in (2..202).step_by(2) {
-            let seen = *pair.hall.epoch.lock();
+            let seen = *pair.waiter.epoch.lock();
             pair.write();
             until_since(begin, "a sample", || {
                 pair.wait(seen, Duration::from_millis(50));
@@ -286,7 +286,7 @@ fn what_comes_after_a_wait_that_nobody_repeats_is_taken() {
 }
 
 #[test]
-fn no_sample_is_left_behind_however_those_who_take_come_and_go() {
+fn no_sample_is_left_behind_however_threads_interleave() {
     for pair in pairs(23) {
         let (round, over) = (AtomicUsize::new(1), AtomicBool::new(false));
         std::thread::scope(|scope| {
@@ -308,7 +308,7 @@ fn no_sample_is_left_behind_however_those_who_take_come_and_go() {
                                 pair.reader.pump();
                             }
                         } else {
-                            let seen = *pair.hall.epoch.lock();
+                            let seen = *pair.waiter.epoch.lock();
                             pair.wait(seen, Duration::from_micros(some));
                         }
                     }

@@ -1,4 +1,4 @@
-//! Has the receive thread look at the readers soon, without waking it now.
+//! A timer that makes the receive thread poll the readers soon, without waking it now.
 
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -11,17 +11,17 @@ use rustix::time::{
     timerfd_settime,
 };
 
-/// How soon, at the latest, in ns.
-pub(crate) const PERIOD: i64 = 1_000_000;
+/// The longest delay.
+pub(crate) const DELAY_NS: i64 = 1_000_000;
 
 /// A timer in the receive thread's poll: to arm it costs the others a system call, and that at most once per
-/// [`PERIOD`].
-pub(crate) struct Watch {
+/// [`DELAY_NS`].
+pub(crate) struct PollTimer {
     timer: OwnedFd,
     armed: AtomicBool,
 }
 
-impl Watch {
+impl PollTimer {
     pub fn new(registry: &Registry, token: Token) -> io::Result<Self> {
         let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
         let timer = timerfd_create(TimerfdClockId::Monotonic, flags)?;
@@ -29,20 +29,20 @@ impl Watch {
         Ok(Self { timer, armed: AtomicBool::new(false) })
     }
 
-    /// To be called after that which is to be seen.
+    /// Call after the change that the receive thread must see.
     pub fn arm(&self) {
         if self.armed.swap(true, Ordering::SeqCst) {
             return;
         }
         let once = Itimerspec {
             it_interval: Timespec { tv_sec: 0, tv_nsec: 0 },
-            it_value: Timespec { tv_sec: 0, tv_nsec: PERIOD },
+            it_value: Timespec { tv_sec: 0, tv_nsec: DELAY_NS },
         };
-        // Of a timer that we have made it cannot fail.
+        // It cannot fail on our own timer.
         let _ = timerfd_settime(&self.timer, TimerfdTimerFlags::empty(), &once);
     }
 
-    /// The receive thread has seen the timer end, and looks now. What comes from here on arms it again.
+    /// Called by the receive thread before it polls. Later changes arm the timer again.
     pub fn ended(&self) {
         let _ = rustix::io::read(&self.timer, &mut [0; 8]);
         self.armed.store(false, Ordering::SeqCst);
