@@ -19,9 +19,8 @@ use crate::name;
 use crate::participant::Owner;
 use crate::qos::CQos;
 use crate::reader::DdsReader;
-use crate::writer::{DdsWriter, Late};
+use crate::writer::{DdsWriter, PendingChange};
 
-/// The entity name of every alias.
 pub(crate) const ENTITY_NAME: &str = "tidewire:alias";
 
 /// Under which of its topic's names an endpoint is announced.
@@ -48,13 +47,11 @@ impl Naming {
     }
 }
 
-/// An alias that may not be open yet.
 pub(crate) trait Alias: Send + Sync {
     /// Creates its entity. Called once, on the event thread.
     fn open(&self) -> Result<(), DdsError>;
 }
 
-/// What an alias is made from.
 struct Origin {
     owner: Arc<Owner>,
     spec: EndpointSpec,
@@ -106,7 +103,7 @@ pub(crate) struct AliasWriter {
 /// The changes for late joiners, numbered, until the alias is open.
 #[derive(Default)]
 struct Kept {
-    instances: HashMap<KeyHash, VecDeque<(u64, Late)>>,
+    instances: HashMap<KeyHash, VecDeque<(u64, PendingChange)>>,
     count: u64,
 }
 
@@ -129,7 +126,7 @@ impl AliasWriter {
     }
 
     /// Writes what the original writer has written. That write has succeeded, so a failure here is only logged.
-    pub fn send(&self, change: Late) {
+    pub fn send(&self, change: PendingChange) {
         let mut history = self.history.lock();
         if let Some(writer) = self.writer.get() {
             drop(history);
@@ -160,7 +157,7 @@ impl Alias for AliasWriter {
     fn open(&self) -> Result<(), DdsError> {
         let Origin { owner, spec, naming } = &self.origin;
         let writer = DdsWriter::named(owner, spec, *naming)?;
-        // New changes join the history until it is empty, so that none overtakes it.
+        // New changes are appended to the history until it is drained, so that none overtakes it.
         loop {
             let mut history = self.history.lock();
             let mut changes: Vec<_> = history.instances.drain().flat_map(|(_, it)| it).collect();
@@ -168,7 +165,7 @@ impl Alias for AliasWriter {
                 let _ = self.writer.set(writer);
                 return Ok(());
             }
-            // A write may wait for acknowledgments, and the thread that takes those for this lock.
+            // A write may wait for acknowledgments, and the thread that receives them needs this lock.
             drop(history);
             changes.sort_by_key(|(number, _)| *number);
             self.warn(changes.into_iter().try_for_each(|(_, it)| writer.send(it).map(drop)));

@@ -1,4 +1,4 @@
-//! Small samples packed into one packet, where LATENCY_BUDGET lets them wait for each other.
+//! Batches small samples into one packet, if LATENCY_BUDGET allows the delay.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,13 +8,13 @@ use cyclors::{dds_entity_t, dds_return_t, ddsi_serdata, ddsi_sertype};
 use tidewire_qos::Qos;
 
 use crate::packer::Packer;
-use crate::shared::{Note, Shared};
+use crate::shared::{Message, Shared};
 
 /// Longest time a sample waits for others, however large the budget is.
-const LONGEST: Duration = Duration::from_millis(100);
+const MAX_DELAY: Duration = Duration::from_millis(100);
 
-/// When to look at a writer again that was busy.
-const AGAIN: Duration = Duration::from_millis(1);
+/// The delay before retrying the flush of a busy writer.
+const RETRY_DELAY: Duration = Duration::from_millis(1);
 
 /// A writer whose samples may wait for others until the packet is full or their budget is spent.
 pub(crate) struct Batch {
@@ -25,9 +25,9 @@ pub(crate) struct Batch {
 }
 
 impl Batch {
-    /// Whether a writer with these policies packs its samples: half of the budget is theirs to wait.
+    /// How long a writer with these policies may delay samples: half its latency budget. `None` if it does not batch.
     pub fn budget(qos: &Qos) -> Option<Duration> {
-        let budget = qos.latency_budget.to_std().unwrap_or(LONGEST).min(LONGEST) / 2;
+        let budget = qos.latency_budget.to_std().unwrap_or(MAX_DELAY).min(MAX_DELAY) / 2;
         (!budget.is_zero()).then_some(budget)
     }
 
@@ -43,7 +43,7 @@ impl Batch {
         Arc::new(Self { packer, budget, waiting: AtomicBool::new(false) })
     }
 
-    /// Writes a sample, which goes out in time.
+    /// Writes a sample, which is flushed within the budget.
     ///
     /// # Safety
     /// As for [`Packer::write`].
@@ -54,21 +54,20 @@ impl Batch {
     ) -> dds_return_t {
         // SAFETY: as the caller says.
         let result = unsafe { self.packer.write(serdata) };
-        // It may be packed even if somebody in this process could not take it.
+        // It may be in the packet even if local delivery failed.
         if !self.waiting.swap(true, Ordering::AcqRel) {
-            shared.note(Note::Flush(Instant::now() + self.budget, self.clone()));
+            shared.post(Message::Flush(Instant::now() + self.budget, self.clone()));
         }
         result
     }
 
-    /// Sends what waits.
     pub fn flush(&self) {
-        // Before the flush, so that a sample written after it is told of anew.
+        // Before the flush, so that a later write schedules another.
         self.waiting.store(false, Ordering::Release);
         self.packer.flush();
     }
 
-    /// The same on the event thread, which must not wait for one writer; false if it would have to.
+    /// Flushes without blocking, for the event thread. Returns false if the writer is busy.
     fn try_flush(&self) -> bool {
         self.waiting.store(false, Ordering::Release);
         let flushed = self.packer.try_flush();
@@ -78,7 +77,7 @@ impl Batch {
         flushed
     }
 
-    /// Sends what waits; nothing can be written any more.
+    /// Sends the pending samples, and rejects further writes.
     pub fn close(&self) {
         self.packer.close();
     }
@@ -93,7 +92,6 @@ impl Due {
         self.0.push((at, batch));
     }
 
-    /// When there is something to do next.
     pub fn next(&self) -> Option<Instant> {
         self.0.iter().map(|(at, _)| *at).min()
     }
@@ -104,8 +102,8 @@ impl Due {
             if *at > now {
                 return true;
             }
-            // Who waits for readers has sent everything before.
-            *at = now + AGAIN;
+            // A writer that blocks on readers has flushed before it did.
+            *at = now + RETRY_DELAY;
             !batch.try_flush()
         });
     }

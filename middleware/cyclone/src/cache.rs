@@ -1,8 +1,8 @@
 //! A reader's history cache that keeps nothing: what arrives goes to the sink at once.
 //!
-//! Cyclone lets a reader bring its own cache. The bus keeps history, filters and ownership itself, the
-//! same on every transport, and must see each change with its sequence number; Cyclone's own cache
-//! merges state changes and does not tell the numbers.
+//! Cyclone DDS lets a reader supply its own cache. The bus implements history, filters and
+//! ownership itself, alike on every transport, and must see each change with its sequence number.
+//! Cyclone's own cache merges state changes and hides the numbers.
 
 use std::ffi::c_void;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -121,13 +121,13 @@ unsafe extern "C" fn store(
     true
 }
 
-/// Discovery tells that a writer has gone.
+/// Unused: discovery reports departed writers.
 unsafe extern "C" fn unregister_wr(_cache: *mut c_void, _writer: *const WriterInfo) {}
 
 unsafe extern "C" fn relinquish_ownership(_cache: *mut c_void, _writer: u64) {}
 
 unsafe extern "C" fn free(cache: *mut c_void) {
-    // The sink may hold the last of other endpoints.
+    // The sink may hold the last reference to other endpoints.
     let _inside = callback::enter();
     // SAFETY: the last use of what `Cache::make` has made.
     drop(unsafe { Box::from_raw(cache.cast::<Cache>()) });

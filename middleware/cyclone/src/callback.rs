@@ -1,5 +1,5 @@
-//! Whether this thread is inside a call from Cyclone, where entities must not be deleted: deleting
-//! waits until such calls have returned.
+//! Tracks whether this thread is in a callback from Cyclone DDS. Entities must not be deleted
+//! there, because deletion waits for callbacks to return.
 
 use std::cell::Cell;
 
@@ -7,31 +7,29 @@ thread_local! {
     static DEPTH: Cell<u32> = const { Cell::new(0) };
 }
 
-/// Lasts as long as the call.
-pub(crate) struct Inside(());
+pub(crate) struct CallbackGuard(());
 
-pub(crate) fn enter() -> Inside {
+pub(crate) fn enter() -> CallbackGuard {
     DEPTH.set(DEPTH.get() + 1);
-    Inside(())
+    CallbackGuard(())
 }
 
-impl Drop for Inside {
+impl Drop for CallbackGuard {
     fn drop(&mut self) {
         DEPTH.set(DEPTH.get() - 1);
     }
 }
 
-/// Whether this thread is.
 pub(crate) fn is_inside() -> bool {
     DEPTH.get() > 0
 }
 
-/// Runs `delete` now, or on a thread of its own if this is a call from Cyclone.
+/// Runs `delete` now, or on a new thread if this is a callback.
 pub(crate) fn outside(delete: impl FnOnce() + Send + 'static) {
     if !is_inside() {
         delete();
     } else {
-        // Without a thread the entities stay until the process ends: all that is left to do.
+        // If no thread can be started, the entities leak until the process ends.
         let _ = std::thread::Builder::new().name("tidewire-leave".into()).spawn(delete);
     }
 }

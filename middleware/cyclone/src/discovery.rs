@@ -1,4 +1,4 @@
-//! Cyclone's discovery topics, read into what is known of the domain.
+//! Reads Cyclone's built-in discovery topics into the discovery state.
 
 use std::ffi::{CStr, c_char, c_void};
 use std::sync::Arc;
@@ -16,11 +16,10 @@ use crate::callback;
 use crate::endpoint::{Listener, shared};
 use crate::name::from_wire;
 use crate::security;
-use crate::shared::{Note, Shared};
+use crate::shared::{Message, Shared};
 use crate::sys::{check, guid_shown, vendor_of};
 use crate::{alias, first_sample, qos, types};
 
-/// Samples taken at a time.
 const BATCH: usize = 32;
 
 /// The listeners of the discovery readers; the readers go with their participant.
@@ -31,7 +30,7 @@ pub(crate) struct Builtin {
 type Call = unsafe extern "C" fn(dds_entity_t, *mut c_void);
 
 impl Builtin {
-    /// Reads what is known already, and is called with all that comes.
+    /// Reads the existing discovery data, and listens for more.
     pub fn start(participant: dds_entity_t, shared: &Arc<Shared>) -> Result<Self, String> {
         let start = |topic, call: Call| {
             let listener = Listener::new(shared);
@@ -41,7 +40,7 @@ impl Builtin {
                 let calls = listener.as_ptr();
                 let reader =
                     check(cyclors::dds_create_reader(participant, topic, std::ptr::null(), calls))?;
-                // What was there before the reader does not call.
+                // Data from before the reader existed triggers no callback.
                 call(reader, Arc::as_ptr(shared).cast_mut().cast());
             }
             Ok::<_, String>(listener)
@@ -56,7 +55,7 @@ impl Builtin {
     }
 }
 
-/// Takes all samples of a discovery topic: the data, its handle, and whether it is there still.
+/// Takes all samples of a discovery topic: the data, its handle, and whether it is alive.
 fn take<T>(reader: dds_entity_t, mut each: impl FnMut(&T, dds_instance_handle_t, bool)) {
     loop {
         let mut samples = [std::ptr::null_mut::<c_void>(); BATCH];
@@ -88,7 +87,7 @@ unsafe extern "C" fn participants(reader: dds_entity_t, argument: *mut c_void) {
     take(reader, |participant: &dds_builtintopic_participant_t, _, alive| {
         let prefix = guid_shown(&participant.key).prefix();
         if prefix == shared.prefix {
-            // Cyclone deletes it, with its endpoints, under their handles: nobody may use those again.
+            // Cyclone DDS deletes the participant and its endpoints, so their handles must not be used again.
             if !alive && shared.secured {
                 shared.fail(security::EXPIRED);
             }
@@ -189,14 +188,14 @@ fn endpoints(reader: dds_entity_t, shared: &Shared, writer: bool) {
     });
 }
 
-/// Cyclone's word of a match or a misfit with a writer, or a reader, on `topic` may have come before the word
-/// that it is there.
+/// Rechecks our endpoints on `topic`. Cyclone DDS may report a match or an incompatibility before
+/// it reports the remote endpoint.
 fn review_on(shared: &Shared, topic: &str, writer: bool) {
     let own = shared.own.lock();
     let meet = own.iter().filter(|(_, own)| own.writer != writer && own.topic == topic);
     let ours: Vec<_> = meet.map(|(entity, _)| *entity).collect();
     drop(own);
-    ours.into_iter().for_each(|entity| shared.note(Note::Review(entity)));
+    ours.into_iter().for_each(|entity| shared.post(Message::Review(entity)));
 }
 
 /// # Safety

@@ -1,5 +1,5 @@
-//! Cyclone's domains, one for each participant: a domain has one configuration and one network side, and
-//! two participants of a process may want different ones, or to meet each other on the network.
+//! One Cyclone DDS domain per participant. A domain has one configuration and one network stack,
+//! and two participants of a process may need different ones, or to communicate over the network.
 
 use std::ffi::{CStr, CString, c_void};
 use std::fmt::Write as _;
@@ -17,17 +17,17 @@ use crate::sys::reason;
 /// Highest participant number on one host: a domain has 250 ports (RTPS 2.5, 9.6.2.3).
 const MAX_INDEX: u32 = 119;
 
-/// Bytes a RELIABLE writer may have on the way before it waits: Cyclone's default, but from the start.
-pub(crate) const WINDOW: usize = 500_000;
+/// Unacknowledged bytes at which a RELIABLE writer blocks: Cyclone's default maximum, used from the start.
+pub(crate) const WINDOW_BYTES: usize = 500_000;
 
-/// What we would rather have than Cyclone's defaults. A writer whose window is half full asks for
-/// acknowledgments this often, instead of every 5 ms: one that listeners write to must hardly ever find it
-/// full. Nor does the window shrink when something is lost, of which those who count what is in it
-/// ([`Window`](crate::writer::Window)) would not know.
+/// Our overrides of Cyclone's defaults. A writer whose window is half full requests acknowledgments
+/// every 200 µs instead of every 5 ms, so that listeners rarely find it full. The window does not
+/// shrink after a loss, because [`Window`](crate::writer::Window) could not track that.
 ///
-/// Participants take the well-known ports, as on RustDDS: unicast discovery and firewall rules count on those. A socket asks for
-/// room for a camera frame, and takes what the kernel allows. Fast DDS 3 leaves the `try_construct` bits of sequence elements at
-/// zero; without the option, its types that have a sequence match no endpoint that announces a type.
+/// Participants use the well-known ports, as on RustDDS, since unicast discovery and firewall rules
+/// rely on them. A socket requests a buffer for a camera frame, and accepts what the kernel allows.
+/// Fast DDS 3 leaves the `try_construct` bits of sequence elements at zero; without the option, its
+/// types that have a sequence match no endpoint that announces a type.
 fn defaults() -> String {
     format!(
         "<CycloneDDS><Domain Id=\"any\">\
@@ -36,7 +36,7 @@ fn defaults() -> String {
          <MaxAutoParticipantIndex>{MAX_INDEX}</MaxAutoParticipantIndex></Discovery>\
          <Internal><SocketReceiveBufferSize max=\"8 MiB\"/>\
          <HeartbeatInterval min=\"200 us\" minsched=\"200 us\">100 ms</HeartbeatInterval>\
-         <Watermarks><WhcHigh>{WINDOW} B</WhcHigh><WhcHighInit>{WINDOW} B</WhcHighInit>\
+         <Watermarks><WhcHigh>{WINDOW_BYTES} B</WhcHigh><WhcHighInit>{WINDOW_BYTES} B</WhcHighInit>\
          <WhcAdaptive>false</WhcAdaptive></Watermarks>\
          </Internal></Domain></CycloneDDS>"
     )
@@ -44,19 +44,19 @@ fn defaults() -> String {
 
 /// A domain of Cyclone's, with its threads and sockets, for one participant.
 pub(crate) struct Domain {
-    /// Cyclone's number, not the one on the wire: see [`config`].
+    /// Cyclone's internal domain id, not the one on the wire: see [`config`].
     pub id: u32,
     entity: dds_entity_t,
 }
 
-/// Above those on the wire, which are the numbers of secured domains.
+/// Above the ids on the wire, which secured domains use.
 static NEXT: AtomicU32 = AtomicU32::new(1000);
 
 impl Domain {
     /// A new domain for `options`.
     ///
-    /// Permissions are checked against Cyclone's number, so that a secured domain must have the one on the
-    /// wire, and a process one such participant in it.
+    /// Permissions are checked against the internal id, so a secured domain must use the one on the
+    /// wire. A process can therefore have only one secured participant per domain.
     pub fn new(options: &DdsOptions) -> Result<Self, DdsError> {
         static LOGGING: Once = Once::new();
         LOGGING.call_once(|| {
@@ -97,9 +97,8 @@ impl Drop for Domain {
     }
 }
 
-/// Cyclone's configuration in XML. Each of our domains has a number of its own inside Cyclone, and
-/// tells the network the real one. What `theirs`, the variable `CYCLONEDDS_URI`, says holds where we say
-/// nothing.
+/// Cyclone's XML configuration. Each domain has a unique internal id, and announces the real one.
+/// `theirs`, the value of `CYCLONEDDS_URI`, applies where we set nothing.
 fn config(options: &DdsOptions, theirs: &str) -> String {
     let mut general = String::new();
     if !options.interfaces.is_empty() {
@@ -122,7 +121,7 @@ fn config(options: &DdsOptions, theirs: &str) -> String {
              <MaxAutoParticipantIndex>{MAX_INDEX}</MaxAutoParticipantIndex>"
         );
     }
-    // Loopback has no multicast, so participants there are asked by their ports.
+    // Loopback has no multicast, so its participants are discovered by unicast.
     let loopback = options.interfaces.iter().find(|address| address.is_loopback());
     if loopback.is_some() || !options.peers.is_empty() {
         discovery.push_str("<Peers>");
@@ -143,13 +142,11 @@ fn config(options: &DdsOptions, theirs: &str) -> String {
     }
 }
 
-/// The error for a domain that cannot be joined.
 pub(crate) fn joining(options: &DdsOptions, reason: String) -> DdsError {
     let port = tidewire_transport::rtps::first_port(options.domain);
     DdsError::Join { domain: options.domain, port, reason }
 }
 
-/// Cyclone's words go where ours go.
 unsafe extern "C" fn log(_argument: *mut c_void, data: *const dds_log_data_t) {
     // SAFETY: valid for the length of the call; the message is a C string.
     let (priority, message) = unsafe {
@@ -159,7 +156,7 @@ unsafe extern "C" fn log(_argument: *mut c_void, data: *const dds_log_data_t) {
     let message = message.trim_end();
     if priority & (DDS_LC_FATAL | DDS_LC_ERROR) == 0 {
         tracing::warn!("Cyclone DDS: {message}");
-    } else if !security::hear(message) {
+    } else if !security::capture(message) {
         tracing::error!("Cyclone DDS: {message}");
     }
 }

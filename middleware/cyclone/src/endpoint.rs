@@ -1,4 +1,4 @@
-//! What readers and writers of ours have in common: entities, listener, what we know of them.
+//! What our readers and writers share: entities, listener and bookkeeping.
 
 use std::collections::BTreeSet;
 use std::ffi::{CString, c_void};
@@ -14,7 +14,7 @@ use crate::alias::{Alias, Naming};
 use crate::callback;
 use crate::participant::Owner;
 use crate::qos::accepted;
-use crate::shared::{Note, Shared};
+use crate::shared::{Message, Shared};
 use crate::sys;
 
 /// One of our endpoints, for the event thread.
@@ -29,25 +29,27 @@ pub(crate) struct Own {
     pub closed_alias: Option<Weak<dyn Alias>>,
     /// The entity of its alias, once that is open.
     pub alias: Option<dds_entity_t>,
-    /// Whom we have told of as incompatible.
-    told: BTreeSet<Guid>,
+    reported: BTreeSet<Guid>,
 }
 
 impl Own {
-    /// Endpoints of the other side whose policies do not fit, and of which nobody was told yet.
+    /// Events for the incompatible remote endpoints that were not reported yet.
     ///
-    /// Cyclone tells that there is one, not which.
+    /// Cyclone DDS reports that one exists, but not which.
     pub fn incompatible(&mut self, known: &Discovered) -> Vec<DdsEvent> {
         let others = if self.writer { &known.readers } else { &known.writers };
-        let misfit = |remote: &&RemoteEndpoint| {
+        let is_incompatible = |remote: &&RemoteEndpoint| {
             let (offered, requested) = self.offered_requested(&remote.qos);
             remote.topic == self.topic
                 && remote.type_name == self.type_name
-                // Endpoints of different partitions do not meet; that is no misfit (DDS 1.4, 2.2.3.13).
+                // Different partitions do not count as incompatible QoS (DDS 1.4, 2.2.3.13).
                 && check(offered, requested).iter().any(|m| m.policy != Policy::Partition)
         };
-        let found: Vec<&RemoteEndpoint> =
-            others.values().filter(misfit).filter(|r| !self.told.contains(&r.guid)).collect();
+        let found: Vec<&RemoteEndpoint> = others
+            .values()
+            .filter(is_incompatible)
+            .filter(|r| !self.reported.contains(&r.guid))
+            .collect();
         let events = found.iter().map(|remote| {
             let (offered, requested) = self.offered_requested(&remote.qos);
             DdsEvent::Incompatible {
@@ -58,7 +60,7 @@ impl Own {
             }
         });
         let events: Vec<DdsEvent> = events.collect();
-        self.told.extend(found.into_iter().map(|remote| remote.guid));
+        self.reported.extend(found.into_iter().map(|remote| remote.guid));
         events
     }
 
@@ -105,7 +107,7 @@ impl Endpoint {
             naming,
             closed_alias: None,
             alias: None,
-            told: BTreeSet::new(),
+            reported: BTreeSet::new(),
         };
         let mut all = owner.shared.own.lock();
         all.insert(entity, own);
@@ -116,7 +118,7 @@ impl Endpoint {
         }
         drop(all);
         // Reviews since the entity was created found it unknown.
-        owner.shared.note(Note::Review(entity));
+        owner.shared.post(Message::Review(entity));
         Ok(endpoint)
     }
 
@@ -126,7 +128,7 @@ impl Endpoint {
         if let Some(own) = shared.own.lock().get_mut(&self.entity) {
             own.closed_alias = Some(alias);
         }
-        shared.note(Note::Review(self.entity));
+        shared.post(Message::Review(self.entity));
     }
 
     /// Endpoints matched now.
@@ -163,12 +165,11 @@ pub(crate) fn fail(spec: &EndpointSpec, writer: bool, reason: String) -> DdsErro
     }
 }
 
-/// A name as C has it.
 pub(crate) fn c_string(name: &str) -> Result<CString, String> {
     CString::new(name).map_err(|_| format!("`{}` has a NUL in it", name.escape_debug()))
 }
 
-/// Cyclone's listener and the argument of its calls.
+/// A Cyclone DDS listener and the argument of its callbacks.
 pub(crate) struct Listener {
     listener: *mut dds_listener_t,
     /// Not a reference, so that it may move; freed with the listener.
@@ -181,7 +182,6 @@ unsafe impl Send for Listener {}
 unsafe impl Sync for Listener {}
 
 impl Listener {
-    /// Calls go to `shared`.
     pub fn new(shared: &Arc<Shared>) -> Self {
         let shared = Arc::into_raw(shared.clone());
         // SAFETY: the argument lives as long as the listener, and that as long as its entity.
@@ -197,25 +197,31 @@ impl Listener {
         set(self.listener);
     }
 
-    /// For readers: matches, misfits and liveliness.
+    /// For readers: matches, incompatible QoS and liveliness.
     pub fn of_reader(shared: &Arc<Shared>) -> Self {
         let new = Self::new(shared);
         // SAFETY: the listener is valid, and so are the functions' types.
         unsafe {
             cyclors::dds_lset_subscription_matched(new.listener, Some(subscription_matched));
-            cyclors::dds_lset_requested_incompatible_qos(new.listener, Some(requested_misfit));
+            cyclors::dds_lset_requested_incompatible_qos(
+                new.listener,
+                Some(requested_incompatible_qos),
+            );
             cyclors::dds_lset_liveliness_changed(new.listener, Some(liveliness_changed));
         }
         new
     }
 
-    /// For writers: matches, misfits, liveliness and deadlines.
+    /// For writers: matches, incompatible QoS, liveliness and deadlines.
     pub fn of_writer(shared: &Arc<Shared>) -> Self {
         let new = Self::new(shared);
         // SAFETY: the listener is valid, and so are the functions' types.
         unsafe {
             cyclors::dds_lset_publication_matched(new.listener, Some(publication_matched));
-            cyclors::dds_lset_offered_incompatible_qos(new.listener, Some(offered_misfit));
+            cyclors::dds_lset_offered_incompatible_qos(
+                new.listener,
+                Some(offered_incompatible_qos),
+            );
             cyclors::dds_lset_liveliness_lost(new.listener, Some(liveliness_lost));
             cyclors::dds_lset_offered_deadline_missed(new.listener, Some(deadline_missed));
         }
@@ -242,10 +248,10 @@ impl Drop for Listener {
     }
 }
 
-/// The argument of a call from Cyclone.
+/// The argument of a callback.
 ///
 /// # Safety
-/// `argument` is a listener's of ours.
+/// `argument` belongs to one of our listeners.
 pub(crate) unsafe fn shared<'a>(argument: *mut c_void) -> &'a Shared {
     // SAFETY: the listener keeps it while its entity exists.
     unsafe { &*argument.cast::<Shared>() }
@@ -261,7 +267,7 @@ unsafe extern "C" fn subscription_matched(
     // Called for each change.
     let (other, change) = (status.last_publication_handle, status.current_count_change);
     shared.matches.changed(entity, other, change);
-    shared.note(Note::Review(entity));
+    shared.post(Message::Review(entity));
 }
 
 unsafe extern "C" fn publication_matched(
@@ -273,25 +279,25 @@ unsafe extern "C" fn publication_matched(
     let shared = unsafe { shared(argument) };
     let (other, change) = (status.last_subscription_handle, status.current_count_change);
     shared.matches.changed(entity, other, change);
-    shared.note(Note::Review(entity));
+    shared.post(Message::Review(entity));
 }
 
-unsafe extern "C" fn requested_misfit(
+unsafe extern "C" fn requested_incompatible_qos(
     entity: dds_entity_t,
     _status: cyclors::dds_requested_incompatible_qos_status_t,
     argument: *mut c_void,
 ) {
     // SAFETY: our listener.
-    unsafe { shared(argument) }.note(Note::Review(entity));
+    unsafe { shared(argument) }.post(Message::Review(entity));
 }
 
-unsafe extern "C" fn offered_misfit(
+unsafe extern "C" fn offered_incompatible_qos(
     entity: dds_entity_t,
     _status: cyclors::dds_offered_incompatible_qos_status_t,
     argument: *mut c_void,
 ) {
     // SAFETY: our listener.
-    unsafe { shared(argument) }.note(Note::Review(entity));
+    unsafe { shared(argument) }.post(Message::Review(entity));
 }
 
 unsafe extern "C" fn liveliness_changed(
@@ -299,7 +305,7 @@ unsafe extern "C" fn liveliness_changed(
     status: cyclors::dds_liveliness_changed_status_t,
     argument: *mut c_void,
 ) {
-    // Called for each change: one writer came, fell silent, is heard of again, or left.
+    // Called for each change: one writer was matched, lost or regained its liveliness, or left.
     let is_alive = match (status.alive_count_change, status.not_alive_count_change) {
         (_, 1..) => Some(false),
         (1.., _) => Some(true),
@@ -312,7 +318,11 @@ unsafe extern "C" fn liveliness_changed(
         not_alive: status.not_alive_count,
     };
     // SAFETY: our listener.
-    unsafe { shared(argument) }.note(Note::Status(entity, changed, status.last_publication_handle));
+    unsafe { shared(argument) }.post(Message::Status(
+        entity,
+        changed,
+        status.last_publication_handle,
+    ));
 }
 
 unsafe extern "C" fn liveliness_lost(
@@ -322,7 +332,7 @@ unsafe extern "C" fn liveliness_lost(
 ) {
     let lost = DdsStatus::LivelinessLost { total: status.total_count };
     // SAFETY: our listener.
-    unsafe { shared(argument) }.note(Note::Status(entity, lost, 0));
+    unsafe { shared(argument) }.post(Message::Status(entity, lost, 0));
 }
 
 unsafe extern "C" fn deadline_missed(
@@ -332,5 +342,5 @@ unsafe extern "C" fn deadline_missed(
 ) {
     let missed = DdsStatus::OfferedDeadlineMissed { total: status.total_count };
     // SAFETY: our listener.
-    unsafe { shared(argument) }.note(Note::Status(entity, missed, 0));
+    unsafe { shared(argument) }.post(Message::Status(entity, missed, 0));
 }

@@ -1,4 +1,4 @@
-//! The event thread: calls observers, which may do what calls from Cyclone must not.
+//! The event thread. It calls observers, which may do what callbacks from Cyclone DDS must not.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,28 +12,28 @@ use tidewire_transport::dds::{DdsEvent, DdsStatus};
 use crate::alias::Naming;
 use crate::batch::Due;
 use crate::first_sample::Requests;
-use crate::shared::{Note, Shared};
+use crate::shared::{Message, Shared};
 use crate::sys::{guid_of_entity, guid_shown};
 
-/// Joined when the participant goes.
+/// The thread is joined when the participant is dropped.
 pub(crate) struct EventThread {
     shared: Arc<Shared>,
     handle: Option<JoinHandle<()>>,
 }
 
 impl EventThread {
-    pub fn spawn(shared: Arc<Shared>, notes: Receiver<Note>) -> Result<Self, std::io::Error> {
+    pub fn spawn(shared: Arc<Shared>, messages: Receiver<Message>) -> Result<Self, std::io::Error> {
         let of_thread = shared.clone();
         let handle = std::thread::Builder::new()
             .name("tidewire-dds".into())
-            .spawn(move || run(&of_thread, &notes))?;
+            .spawn(move || run(&of_thread, &messages))?;
         Ok(Self { shared, handle: Some(handle) })
     }
 }
 
 impl Drop for EventThread {
     fn drop(&mut self) {
-        self.shared.note(Note::Stop);
+        self.shared.post(Message::Stop);
         if let Some(handle) = self.handle.take()
             && handle.thread().id() != std::thread::current().id()
         {
@@ -42,25 +42,25 @@ impl Drop for EventThread {
     }
 }
 
-fn run(shared: &Shared, notes: &Receiver<Note>) {
+fn run(shared: &Shared, messages: &Receiver<Message>) {
     let (mut due, mut requests) = (Due::default(), Requests::default());
     loop {
-        let note = match due.next().into_iter().chain(requests.next()).min() {
-            Some(at) => notes.recv_deadline(at),
-            None => notes.recv().map_err(RecvTimeoutError::from),
+        let post = match due.next().into_iter().chain(requests.next()).min() {
+            Some(at) => messages.recv_deadline(at),
+            None => messages.recv().map_err(RecvTimeoutError::from),
         };
         due.flush();
         requests.send_due();
-        let note = match note {
-            Ok(note) => note,
+        let post = match post {
+            Ok(post) => post,
             Err(RecvTimeoutError::Timeout) => continue,
             Err(RecvTimeoutError::Disconnected) => return,
         };
-        match note {
-            Note::Flush(at, batch) => due.add(at, batch),
-            Note::Event(event) => tell(shared, &event),
-            Note::Review(entity) => review(shared, entity, &mut requests),
-            Note::Status(entity, status, writer) => {
+        match post {
+            Message::Flush(at, batch) => due.add(at, batch),
+            Message::Event(event) => notify_observers(shared, &event),
+            Message::Review(entity) => review(shared, entity, &mut requests),
+            Message::Status(entity, status, writer) => {
                 let original = original(shared, entity);
                 // An alias repeats the other statuses of its original.
                 if original != entity && !matches!(status, DdsStatus::LivelinessChanged { .. }) {
@@ -74,14 +74,14 @@ fn run(shared: &Shared, notes: &Receiver<Note>) {
                     }
                     other => other,
                 };
-                tell(shared, &DdsEvent::Status { local, status });
+                notify_observers(shared, &DdsEvent::Status { local, status });
             }
-            Note::Stop => return,
+            Message::Stop => return,
         }
     }
 }
 
-fn tell(shared: &Shared, event: &DdsEvent) {
+fn notify_observers(shared: &Shared, event: &DdsEvent) {
     for observer in shared.observers.read().iter() {
         observer(event);
     }
@@ -95,7 +95,7 @@ fn original(shared: &Shared, entity: dds_entity_t) -> dds_entity_t {
     }
 }
 
-/// Compares whom `entity` is matched with to what we have told, and looks whom its policies keep away.
+/// Reports changes in the matches of `entity`, and newly incompatible endpoints.
 fn review(shared: &Shared, entity: dds_entity_t, requests: &mut Requests) {
     let entity = original(shared, entity);
     open_alias(shared, entity);
@@ -122,7 +122,7 @@ fn review(shared: &Shared, entity: dds_entity_t, requests: &mut Requests) {
         }
     }
     for event in events {
-        tell(shared, &event);
+        notify_observers(shared, &event);
     }
 }
 

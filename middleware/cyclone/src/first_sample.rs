@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use tidewire_idl::Guid;
 use tidewire_transport::rtps;
 
-/// The vendor id of eProsima.
 pub(crate) const FAST_DDS: [u8; 2] = [0x01, 0x0f];
 
 /// From the match to the request. Cyclone DDS accepts the writer's samples only after it has reported the match. And after 10 ms
@@ -45,7 +44,6 @@ impl Requests {
         self.0.push_back(Request { due: Instant::now() + DELAY, message, locators });
     }
 
-    /// When the next one is due.
     pub fn next(&self) -> Option<Instant> {
         self.0.front().map(|request| request.due)
     }

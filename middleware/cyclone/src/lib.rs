@@ -1,9 +1,9 @@
-//! DDS for the bus: endpoints that carry serialised payloads untouched, on Cyclone DDS.
+//! The Cyclone DDS backend of the bus: endpoints that carry serialised payloads unchanged.
 //!
-//! This room has the same face as `tidewire-dds`, in C: `cyclors` brings Cyclone DDS 11 and builds it
-//! with cmake. It knows nothing of types: keys are computed by the caller. It may use `idl`, `qos` and
-//! `transport`; only `bus` uses it, with its cargo feature `cyclone`. Start at [`DdsParticipant`]; a
-//! sample's way in is `serdata`, then `cache`.
+//! This crate has the same interface as `tidewire-dds`. `cyclors` builds Cyclone DDS 11, which is
+//! C, with cmake. Payloads are opaque: the caller computes keys. The bus uses it with its cargo
+//! feature `cyclone`. Start at [`DdsParticipant`]; a received sample passes through `serdata`, then
+//! `cache`.
 //!
 //! ```
 //! use tidewire_cyclone::{DdsOptions, DdsParticipant};

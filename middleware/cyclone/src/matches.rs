@@ -1,6 +1,6 @@
-//! Whom our endpoints are matched with, as Cyclone's calls tell.
+//! The matches of our endpoints, tracked from Cyclone's callbacks.
 //!
-//! To ask Cyclone takes its lock of the endpoint, which a writer without room holds for as long as it waits.
+//! Querying Cyclone DDS would take the endpoint's lock, which a blocked writer holds for its whole wait.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -13,20 +13,17 @@ pub(crate) struct Matches(Mutex<Known>);
 
 #[derive(Default)]
 struct Known {
-    /// The endpoints there are, by the handles that calls have for them.
+    /// The known endpoints, by the instance handles that callbacks use.
     guids: HashMap<dds_instance_handle_t, Guid>,
-    /// Of each of ours, how many times others have come more than they have gone: two threads may tell of
-    /// both the wrong way round.
+    /// Matches minus unmatches, per pair of endpoints. Two threads may report them out of order.
     counts: HashMap<dds_entity_t, HashMap<dds_instance_handle_t, i32>>,
 }
 
 impl Matches {
-    /// Discovery has told of an endpoint.
     pub fn found(&self, handle: dds_instance_handle_t, guid: Guid) {
         self.0.lock().guids.insert(handle, guid);
     }
 
-    /// An endpoint is gone.
     pub fn lost(&self, handle: dds_instance_handle_t) {
         self.0.lock().guids.remove(&handle);
     }
@@ -42,7 +39,6 @@ impl Matches {
         }
     }
 
-    /// The endpoints that `entity` is matched with.
     pub fn of(&self, entity: dds_entity_t) -> BTreeSet<Guid> {
         let known = self.0.lock();
         let counts = known.counts.get(&entity).into_iter().flatten();
@@ -50,7 +46,6 @@ impl Matches {
         matched.filter_map(|(handle, _)| known.guids.get(handle).copied()).collect()
     }
 
-    /// `entity` is gone.
     pub fn forget(&self, entity: dds_entity_t) {
         self.0.lock().counts.remove(&entity);
     }
@@ -61,11 +56,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn matches_are_of_endpoints_that_are_there_in_whatever_order_that_is_told() {
+    fn matches_do_not_depend_on_the_order_of_callbacks() {
         let matches = Matches::default();
         let (ours, one, other) = (1, Guid([1; 16]), Guid([2; 16]));
         matches.changed(ours, 10, 1);
-        assert!(matches.of(ours).is_empty(), "nobody knows whom");
+        assert!(matches.of(ours).is_empty(), "the endpoint is unknown");
         matches.found(10, one);
         matches.found(20, other);
         assert_eq!(matches.of(ours), BTreeSet::from([one]));

@@ -30,7 +30,7 @@ pub(crate) fn escape(topic: &str) -> Cow<'_, str> {
     let mut wire = MARK.to_owned();
     for byte in topic.bytes() {
         match byte {
-            // Left to the caller, who refuses it.
+            // Left for the caller to reject.
             0 => wire.push('\0'),
             _ if is_plain(byte) && byte != b'%' => wire.push(char::from(byte)),
             _ => wire += &format!("%{byte:02x}"),

@@ -1,8 +1,8 @@
 //! Packets of several samples, sent by the thread that fills them.
 //!
-//! Cyclone gives a writer with a LATENCY_BUDGET a packer whose packets are sent by one more thread of the
-//! domain. Where processors are few, that thread is in the way of the one that writes: a third of the
-//! throughput was lost. So such writers bring a packer of their own, as `dds_writecdr` and its like do inside.
+//! Cyclone DDS sends the packets of a writer with a LATENCY_BUDGET from an extra thread. With few
+//! CPUs that thread competes with the writing one, which cost a third of the throughput. So such
+//! writers have their own packer, as `dds_writecdr` has internally.
 
 use std::ffi::c_void;
 
@@ -18,7 +18,7 @@ pub(crate) struct Packer {
     writer: dds_entity_t,
     /// `struct ddsi_domaingv` of the writer's domain.
     domain: *mut c_void,
-    /// `struct ddsi_xpack`; null once closed. Whoever uses it holds the lock.
+    /// `struct ddsi_xpack`; null once closed. It is used only under the lock.
     pack: Mutex<*mut c_void>,
 }
 
@@ -67,12 +67,11 @@ impl Packer {
         }
     }
 
-    /// Sends what is there.
     pub fn flush(&self) {
         self.send(*self.pack.lock());
     }
 
-    /// The same; false if somebody is at it, who may have to wait for readers.
+    /// Flushes without blocking. Returns false if another thread holds the packer, and may be waiting for readers.
     pub fn try_flush(&self) -> bool {
         let pack = self.pack.try_lock();
         pack.map(|pack| self.send(*pack)).is_some()
@@ -86,11 +85,11 @@ impl Packer {
         }
     }
 
-    /// Sends what is there, and ends.
+    /// Sends the pending samples, and rejects further writes.
     pub fn close(&self) {
         let pack = std::mem::replace(&mut *self.pack.lock(), std::ptr::null_mut());
         if !pack.is_null() {
-            // SAFETY: the domain lives until now, and nobody finds the packer any more.
+            // SAFETY: the domain is still alive, and no other thread can reach the packer any more.
             self.awake(|| unsafe {
                 sys::ddsi_xpack_send(pack, true);
                 sys::ddsi_xpack_free(pack);

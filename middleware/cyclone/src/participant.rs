@@ -24,14 +24,14 @@ use crate::writer::DdsWriter;
 pub(crate) struct Owner {
     pub entity: dds_entity_t,
     pub shared: Arc<Shared>,
-    /// In the order in which they go after the entity.
+    /// In drop order, after the entity.
     rest: Option<(Builtin, EventThread, Domain)>,
 }
 
 impl Drop for Owner {
     fn drop(&mut self) {
         let (entity, rest) = (self.entity, self.rest.take());
-        // What discovery tells from here on is no failure.
+        // Discovery events from here on are not failures.
         let _ = self.shared.failed.set("it has left the domain".to_owned());
         callback::outside(move || {
             // SAFETY: ours; with it go its discovery readers. Deleting waits for calls that use their
@@ -60,19 +60,19 @@ impl DdsParticipant {
             qos = security::apply(qos, security).map_err(|f| f.in_domain(options.domain))?;
         }
         let domain = Domain::new(&options)?;
-        let entity = security::listening(|| {
+        let entity = security::capturing(|| {
             // SAFETY: the policies are valid; there is no listener.
             check(unsafe {
                 cyclors::dds_create_participant(domain.id, qos.as_ptr(), std::ptr::null())
             })
         })
         .map_err(|refusal| match options.security {
-            Some(_) => security::unfit(&refusal).in_domain(options.domain),
+            Some(_) => security::access_denied(&refusal).in_domain(options.domain),
             None => fail(refusal.reason()),
         })?;
         let prefix = sys::guid_of_entity(entity).unwrap_or_default().prefix();
-        let (notes, receiver) = crossbeam_channel::unbounded();
-        let shared = Arc::new(Shared::new(prefix, options.security.is_some(), notes));
+        let (messages, receiver) = crossbeam_channel::unbounded();
+        let shared = Arc::new(Shared::new(prefix, options.security.is_some(), messages));
         let mut owner = Owner { entity, shared: shared.clone(), rest: None };
         let thread = EventThread::spawn(shared.clone(), receiver)?;
         let builtin = Builtin::start(entity, &shared).map_err(fail)?;
@@ -90,17 +90,17 @@ impl DdsParticipant {
         self.owner.shared.observers.write().push(Box::new(observer));
     }
 
-    /// What is known of the domain now.
+    /// A snapshot of the discovery state.
     pub fn discovered(&self) -> Discovered {
         self.owner.shared.discovered.lock().clone()
     }
 
-    /// Looks at what is known of the domain without copying it; `f` must be brief.
+    /// Reads the discovery state without copying it. `f` must be brief.
     pub fn with_discovered<R>(&self, f: impl FnOnce(&Discovered) -> R) -> R {
         f(&self.owner.shared.discovered.lock())
     }
 
-    /// Why nothing is received any more, if so.
+    /// Fails if the backend has stopped receiving.
     pub fn check(&self) -> Result<(), DdsError> {
         match self.owner.shared.failed.get() {
             Some(reason) => Err(DdsError::Stopped(reason.clone())),
@@ -108,9 +108,9 @@ impl DdsParticipant {
         }
     }
 
-    /// Says that the writers of MANUAL_BY_PARTICIPANT liveliness are alive (DDS 1.4, 2.2.2.2.1.21).
+    /// Asserts the MANUAL_BY_PARTICIPANT writers (DDS 1.4, 2.2.2.2.1.21).
     pub fn assert_liveliness(&self) {
-        // SAFETY: the participant is ours; others are told, or are not there.
+        // SAFETY: the participant is ours. A failure to reach peers can be ignored.
         unsafe { cyclors::dds_assert_liveliness(self.owner.entity) };
     }
 
@@ -130,7 +130,7 @@ impl DdsParticipant {
     /// and asked for over the type lookup service (DDS-XTypes 1.3, 7.6.3.3.4) for up to `timeout`.
     ///
     /// # Errors
-    /// [`DdsError::Type`] if it has announced none, does not answer, or has a type we cannot describe.
+    /// [`DdsError::Type`] if it announced none, does not respond, or has a type that Tidewire cannot describe.
     pub fn type_of(&self, endpoint: &Guid, timeout: Duration) -> Result<TypeDescriptor, DdsError> {
         types::of_endpoint(&self.owner, endpoint, timeout)
     }

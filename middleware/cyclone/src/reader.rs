@@ -20,7 +20,6 @@ pub struct DdsReader {
     _alias: Option<Arc<AliasReader>>,
 }
 
-/// The entities of a reader and its topic.
 fn create(
     owner: &Owner,
     spec: &EndpointSpec,
@@ -60,7 +59,7 @@ impl DdsReader {
         Ok(Self { _alias: AliasReader::of(&endpoint, spec, sink), endpoint })
     }
 
-    /// One without an alias.
+    /// Creates the endpoint under one name, without an alias.
     pub(crate) fn named(
         owner: &Arc<Owner>,
         spec: &EndpointSpec,
@@ -68,7 +67,7 @@ impl DdsReader {
         naming: Naming,
     ) -> Result<Self, DdsError> {
         let listener = Listener::of_reader(&owner.shared);
-        let (entity, topic) = security::listening(|| create(owner, spec, naming, &listener, sink))
+        let (entity, topic) = security::capturing(|| create(owner, spec, naming, &listener, sink))
             .map_err(|refusal| security::refused(spec, false, &refusal))?;
         let endpoint = Endpoint::new(owner, entity, topic, listener, spec, naming, false)?;
         Ok(Self { endpoint, _alias: None })
@@ -84,7 +83,7 @@ impl DdsReader {
         self.endpoint.matched()
     }
 
-    /// Nothing: samples reach the sink as they arrive, on the thread that took them off the wire.
+    /// Does nothing: the receive thread delivers samples to the sink as they arrive.
     pub fn pump(&self) -> bool {
         true
     }

@@ -136,8 +136,8 @@ pub(crate) fn topic(
     }
 }
 
-/// Whether Cyclone has dropped its reference to `made` though it has refused it: it does where it would
-/// have gone on with an equal type, so that `made` is ours alone.
+/// Whether Cyclone DDS has dropped its reference to `made` despite failing. It does so if it had
+/// switched to an equal type, which leaves `made` to us alone.
 ///
 /// # Safety
 /// `made` is a type of ours, and `topic` holds a reference to it.

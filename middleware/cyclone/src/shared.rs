@@ -1,4 +1,4 @@
-//! What calls from Cyclone may touch: what is known of the domain, and the way to the event thread.
+//! The state that callbacks from Cyclone DDS may touch: discovery state, and the queue to the event thread.
 
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddrV4;
@@ -20,29 +20,27 @@ use crate::types::TypeInfo;
 
 type Observer = Box<dyn Fn(&DdsEvent) + Send + Sync>;
 
-/// News for the event thread, which alone calls observers.
-pub(crate) enum Note {
+/// A message to the event thread, which alone calls observers.
+pub(crate) enum Message {
     Event(Box<DdsEvent>),
-    /// See whom this endpoint matches now, and whom it cannot.
+    /// Recheck this endpoint's matches and incompatibilities.
     Review(dds_entity_t),
-    /// A status of this endpoint; of a writer with this instance handle, if it tells of one.
+    /// A status of this endpoint, with the instance handle of the writer concerned, if any.
     Status(dds_entity_t, DdsStatus, u64),
-    /// Send what waits in this writer, then.
+    /// Flush this batch at that time.
     Flush(Instant, Arc<Batch>),
     Stop,
 }
 
-/// Holds no entity, so that whoever drops it last need not delete one.
+/// Holds no entity, so that dropping it never deletes one.
 pub(crate) struct Shared {
     pub prefix: Prefix,
     pub discovered: Mutex<Discovered>,
     pub observers: RwLock<Vec<Observer>>,
     pub failed: OnceLock<String>,
-    /// Under DDS Security, where a participant may come to an end by itself.
+    /// Whether DDS Security is on, under which Cyclone DDS may delete the participant.
     pub secured: bool,
-    /// Our endpoints.
     pub own: Mutex<HashMap<dds_entity_t, Own>>,
-    /// Whom they are matched with.
     pub matches: Matches,
     /// What others' endpoints have announced of their types.
     pub types: Mutex<HashMap<Guid, TypeInfo>>,
@@ -50,12 +48,12 @@ pub(crate) struct Shared {
     pub escaped: Mutex<HashSet<Guid>>,
     /// Where participants of Fast DDS receive user traffic.
     pub fast_dds: Mutex<HashMap<Prefix, Vec<SocketAddrV4>>>,
-    pub notes: Sender<Note>,
+    pub messages: Sender<Message>,
     pub anchor: Anchor,
 }
 
 impl Shared {
-    pub fn new(prefix: Prefix, secured: bool, notes: Sender<Note>) -> Self {
+    pub fn new(prefix: Prefix, secured: bool, messages: Sender<Message>) -> Self {
         Self {
             prefix,
             discovered: Mutex::default(),
@@ -67,20 +65,20 @@ impl Shared {
             types: Mutex::default(),
             escaped: Mutex::default(),
             fast_dds: Mutex::default(),
-            notes,
+            messages,
             anchor: Anchor::default(),
         }
     }
 
-    pub fn note(&self, note: Note) {
-        // After the thread has ended there is nobody left to tell.
-        let _ = self.notes.send(note);
+    pub fn post(&self, post: Message) {
+        // It fails only after the event thread has ended.
+        let _ = self.messages.send(post);
     }
 
-    /// Notes what discovery has told, at once, and has observers told on the event thread.
+    /// Applies a discovery event now, and queues it for the observers.
     pub fn discover(&self, event: DdsEvent) {
         if self.discovered.lock().apply(&event) {
-            self.note(Note::Event(Box::new(event)));
+            self.post(Message::Event(Box::new(event)));
         }
     }
 

@@ -1,8 +1,8 @@
 //! What of Cyclone's C interface `cyclors` does not declare, and small conversions.
 //!
 //! The structures follow the headers of Cyclone DDS 11.0.1, which `cyclors` 0.4.0 carries and the
-//! workspace pins: `dds/ddsc/dds_rhc.h`, `dds/ddsi/ddsi_rhc.h` and `dds/ddsi/ddsi_radmin.h`. The functions are those
-//! that Cyclone's own calls are made of; of what their pointers lead to nothing is known here.
+//! workspace pins: `dds/ddsc/dds_rhc.h`, `dds/ddsi/ddsi_rhc.h` and `dds/ddsi/ddsi_radmin.h`. The
+//! functions are internals of Cyclone's public calls, and their pointers are opaque here.
 
 use std::ffi::{CStr, c_void};
 
@@ -95,7 +95,6 @@ struct Fragment {
     key_hash: u16,
 }
 
-/// A sample as it came in, in one or more packets.
 pub struct Received<'a> {
     first: &'a Fragment,
 }
@@ -179,7 +178,6 @@ pub fn guid_shown(guid: &dds_guid_t) -> Guid {
     Guid(guid.v)
 }
 
-/// The GUID of one of our entities.
 pub fn guid_of_entity(entity: dds_entity_t) -> Option<Guid> {
     let mut guid = dds_guid_t { v: [0; 16] };
     // SAFETY: `guid` is writable; a handle that is gone gives an error.
@@ -192,14 +190,13 @@ pub fn vendor_of(prefix: &Prefix) -> [u8; 2] {
     [prefix[0], prefix[1]]
 }
 
-/// What a return code says, in Cyclone's words.
 pub fn reason(code: dds_return_t) -> String {
     // SAFETY: the function knows every number and returns a static string.
     let text = unsafe { CStr::from_ptr(cyclors::dds_strretcode(code)) };
     format!("{} (Cyclone DDS error {code})", text.to_string_lossy())
 }
 
-/// `code` if it is no error.
+/// `code`, unless it is an error.
 pub fn check(code: dds_return_t) -> Result<dds_return_t, String> {
     if code < 0 { Err(reason(code)) } else { Ok(code) }
 }
@@ -209,7 +206,6 @@ pub fn to_nanos(duration: Duration) -> i64 {
     duration.nanos().and_then(|nanos| i64::try_from(nanos).ok()).unwrap_or(i64::MAX)
 }
 
-/// The other way round.
 pub fn from_nanos(nanos: i64) -> Duration {
     if nanos == i64::MAX {
         return Duration::INFINITE;
@@ -217,7 +213,6 @@ pub fn from_nanos(nanos: i64) -> Duration {
     Duration::from_nanos(nanos.max(0) as u64)
 }
 
-/// The 16 bytes of a key hash off the wire.
 pub fn key_hash(hash: &ddsi_keyhash) -> tidewire_idl::KeyHash {
     tidewire_idl::KeyHash(hash.value)
 }

@@ -6,7 +6,7 @@ use tidewire_cyclone::{DdsError, DdsOptions, DdsParticipant};
 use tidewire_qos::Security;
 use tidewire_transport::EndpointSpec;
 
-/// Of these tests alone: nobody is met here.
+/// Used by these tests alone, which need no peers.
 const DOMAIN: u16 = 58;
 
 fn start(domain: u16, security: Security) -> Result<DdsParticipant, DdsError> {
@@ -40,20 +40,20 @@ fn files_that_are_not_what_they_should_be() {
         &["/nowhere/key.pem", "dds.sec.auth.private_key", "No such file", "correct the path"],
     );
     let error = refused(Security { identity_ca: "data:,not PEM".into(), ..good() });
-    says(&error, &["the text in dds.sec.auth.identity_ca is no certificate"]);
+    says(&error, &["the text in dds.sec.auth.identity_ca is not a certificate"]);
     assert!(!error.contains("not PEM"), "{error}");
     let error = refused(Security { permissions: "pkcs11:object=p".into(), ..good() });
-    says(&error, &["dds.sec.access.permissions is no URI", "file:PATH"]);
+    says(&error, &["dds.sec.access.permissions is not a supported URI", "file:PATH"]);
     let of_them = keys.of("them").private_key;
     let error = refused(Security { private_key: of_them, ..good() });
     says(&error, &["them/key.pem", "is not the key of the certificate", "requested with"]);
     let certificate = good().identity_certificate;
     let error = refused(Security { private_key: certificate, ..good() });
-    says(&error, &["us/cert.pem in dds.sec.auth.private_key is no private key"]);
+    says(&error, &["us/cert.pem in dds.sec.auth.private_key is not a private key"]);
 }
 
 #[test]
-fn a_certificate_of_nobody_or_of_another_time() {
+fn an_untrusted_or_expired_certificate() {
     let (keys, others) = (Keys::new(&["us"]), Keys::new(&["us"]));
     let error = refused(Security { identity_ca: others.of("us").identity_ca, ..keys.of("us") });
     says(&error, &["us/cert.pem", "not accepted by the identity CA", "that the CA in"]);

@@ -1,4 +1,4 @@
-//! A writer without room, which holds Cyclone's lock of it for as long as it waits: no other one may notice.
+//! A blocked writer holds Cyclone's lock on itself for its whole wait. That must not affect other writers.
 
 use crate::common;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use tidewire_qos::policy::Reliability;
 use tidewire_qos::{Duration, Qos};
 use tidewire_transport::EndpointSpec;
 
-const PATIENCE: StdDuration = StdDuration::from_secs(30);
+const TIMEOUT: StdDuration = StdDuration::from_secs(30);
 
 fn spec(topic: &str) -> EndpointSpec {
     let mut spec = EndpointSpec::new(topic, "T", true);
@@ -22,7 +22,7 @@ fn spec(topic: &str) -> EndpointSpec {
 }
 
 #[test]
-fn readers_are_found_while_a_writer_has_no_room() {
+fn readers_are_found_while_a_writer_is_blocked() {
     let start = |name| DdsParticipant::start(DdsOptions::new(domain(60), name)).unwrap();
     let (a, b, c) = (start("a"), start("b"), start("c"));
     let (slow, inside, release) = Slow::new();
@@ -31,11 +31,11 @@ fn readers_are_found_while_a_writer_has_no_room() {
     wait("a match", || !held.matched().is_empty());
     let large = common::large(64 << 10);
     held.write(large.clone(), KeyHash::default(), 1).unwrap();
-    inside.recv_timeout(PATIENCE).unwrap();
+    inside.recv_timeout(TIMEOUT).unwrap();
     let written = AtomicUsize::new(0);
     std::thread::scope(|scope| {
         let writing = scope.spawn(|| common::write_on(&held, &large, &written));
-        let seen = common::until_no_room(&written);
+        let seen = common::until_blocked(&written);
         let _another = c.reader(&spec("held"), Arc::new(Collect::default())).unwrap();
         wait("another reader of what is held", || held.matched().len() == 2);
         let sink = Arc::new(Collect::default());

@@ -1,5 +1,7 @@
 //! The tests of this crate from outside, as one program: each is a module below.
 
+#[path = "../../dds/tests/collect.rs"]
+mod collect;
 mod common;
 mod credentials;
 #[path = "../../dds/tests/domain.rs"]

@@ -14,7 +14,7 @@ use tidewire_qos::policy::{LivelinessKind, Ownership, Reliability};
 use tidewire_qos::{Duration, Liveliness, Qos};
 use tidewire_transport::EndpointSpec;
 
-const PATIENCE: StdDuration = StdDuration::from_secs(30);
+const TIMEOUT: StdDuration = StdDuration::from_secs(30);
 
 fn pair(offset: u32) -> (DdsParticipant, DdsParticipant) {
     let start = |name| DdsParticipant::start(DdsOptions::new(domain(offset), name)).unwrap();
@@ -29,14 +29,14 @@ fn spec(topic: &str, qos: Qos) -> EndpointSpec {
 
 /// Status changes of a participant's endpoints.
 fn statuses(participant: &DdsParticipant) -> Receiver<(Guid, DdsStatus)> {
-    let (tell, told) = channel();
-    let tell = Mutex::new(tell);
+    let (sender, receiver) = channel();
+    let sender = Mutex::new(sender);
     participant.observe(move |event| {
         if let DdsEvent::Status { local, status } = event {
-            let _ = tell.lock().send((*local, *status));
+            let _ = sender.lock().send((*local, *status));
         }
     });
-    told
+    receiver
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn endpoints_of_one_partition_meet_by_name_or_pattern_and_others_do_not() {
 }
 
 #[test]
-fn a_writer_that_does_not_assert_its_liveliness_is_told_of_on_both_sides() {
+fn lost_liveliness_is_reported_on_both_sides() {
     let (a, b) = pair(51);
     let lease = Duration::from_millis(200);
     let qos = Qos {
@@ -79,7 +79,7 @@ fn a_writer_that_does_not_assert_its_liveliness_is_told_of_on_both_sides() {
     let writer = a.writer(&spec("alive", qos)).unwrap();
     wait("a match", || !writer.matched().is_empty() && !reader.matched().is_empty());
     writer.assert_liveliness().unwrap();
-    let (local, lost) = at_writer.recv_timeout(PATIENCE).unwrap();
+    let (local, lost) = at_writer.recv_timeout(TIMEOUT).unwrap();
     assert_eq!((local, lost), (writer.guid(), DdsStatus::LivelinessLost { total: 1 }));
     let mut seen = Vec::new();
     wait("the reader to see it come and go", || {
@@ -113,14 +113,14 @@ fn a_writer_that_does_not_assert_its_liveliness_is_told_of_on_both_sides() {
 }
 
 #[test]
-fn a_missed_deadline_is_told_to_the_writer() {
+fn a_missed_deadline_is_reported_to_the_writer() {
     let (a, _b) = pair(52);
-    let told = statuses(&a);
+    let receiver = statuses(&a);
     let qos = Qos { deadline: Duration::from_millis(100), ..Qos::reliable() };
     let writer = a.writer(&spec("deadline", qos)).unwrap();
     let sample = numbered(1, 1);
     writer.write(sample.clone(), common::key(&sample), 1).unwrap();
-    let (local, missed) = told.recv_timeout(PATIENCE).unwrap();
+    let (local, missed) = receiver.recv_timeout(TIMEOUT).unwrap();
     assert_eq!(local, writer.guid());
     assert!(matches!(missed, DdsStatus::OfferedDeadlineMissed { total: 1.. }), "{missed:?}");
 }
@@ -148,7 +148,7 @@ fn samples_with_a_latency_budget_wait_for_each_other_but_not_for_ever() {
 }
 
 #[test]
-fn a_packed_writer_without_room_holds_up_no_other() {
+fn a_blocked_batching_writer_delays_no_other() {
     let (a, b) = pair(59);
     let c = DdsParticipant::start(DdsOptions::new(domain(59), "c")).unwrap();
     let mut qos = Qos { latency_budget: Duration::from_millis(40), ..Qos::reliable() };
@@ -163,11 +163,11 @@ fn a_packed_writer_without_room_holds_up_no_other() {
     wait("matches", || !held.matched().is_empty() && !free.matched().is_empty());
     let large = common::large(64 << 10);
     held.write(large.clone(), KeyHash::default(), 1).unwrap();
-    inside.recv_timeout(PATIENCE).unwrap();
+    inside.recv_timeout(TIMEOUT).unwrap();
     let written = AtomicUsize::new(0);
     std::thread::scope(|scope| {
         let writing = scope.spawn(|| common::write_on(&held, &large, &written));
-        let seen = common::until_no_room(&written);
+        let seen = common::until_blocked(&written);
         for count in 1..=5 {
             let sample = numbered(1, count);
             free.write(sample.clone(), common::key(&sample), 1).unwrap();
@@ -279,8 +279,8 @@ impl Sink for Last {
 #[test]
 fn a_participant_may_be_dropped_where_samples_are_delivered() {
     let (a, b) = pair(57);
-    let (tell, told) = channel();
-    let sink = Arc::new(Last(Mutex::new(None), Mutex::new(tell)));
+    let (sender, receiver) = channel();
+    let sink = Arc::new(Last(Mutex::new(None), Mutex::new(sender)));
     let reader = b.reader(&spec("last", Qos::reliable()), sink.clone()).unwrap();
     let writer = a.writer(&spec("last", Qos::reliable())).unwrap();
     wait("a match", || !writer.matched().is_empty());
@@ -288,7 +288,7 @@ fn a_participant_may_be_dropped_where_samples_are_delivered() {
     *sink.0.lock() = Some(b);
     let sample = numbered(1, 1);
     writer.write(sample.clone(), common::key(&sample), 1).unwrap();
-    assert_eq!(told.recv_timeout(PATIENCE).unwrap(), InstanceState::Alive);
+    assert_eq!(receiver.recv_timeout(TIMEOUT).unwrap(), InstanceState::Alive);
     drop(reader);
     wait("it to leave", || !a.discovered().participants.contains_key(&prefix));
 }

@@ -16,7 +16,7 @@ use tidewire_qos::policy::{Liveliness, LivelinessKind};
 use tidewire_qos::{Duration as Span, Qos};
 use tidewire_transport::EndpointSpec;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A peer and the lines it prints; ends when dropped.
 struct Peer {
@@ -57,7 +57,7 @@ impl Peer {
 
     fn event(&self, name: &str) -> Value {
         loop {
-            let line = self.lines.recv_timeout(PATIENCE).expect("a line of the peer");
+            let line = self.lines.recv_timeout(TIMEOUT).expect("a line of the peer");
             if line["event"] == name {
                 return line;
             }
@@ -112,7 +112,7 @@ fn a_type_is_read_from_discovery_and_decodes_what_comes() {
     wait("the peer's writer", || found().is_some());
     let writer = found().unwrap();
     assert_eq!(writer.type_name, "works::Machine");
-    let ty = participant.type_of(&writer.guid, PATIENCE).unwrap();
+    let ty = participant.type_of(&writer.guid, TIMEOUT).unwrap();
     assert_eq!(ty.name, "works::Machine");
 
     let mut spec = EndpointSpec::new("works/machine", "works::Machine", true);
@@ -212,7 +212,7 @@ fn partitions_keep_a_peer_apart_from_some_readers() {
 }
 
 #[test]
-fn a_peer_that_falls_silent_is_told_of() {
+fn a_peer_that_loses_liveliness_is_reported() {
     let number = domain(46);
     let participant = DdsParticipant::start(DdsOptions::new(number, "reader")).unwrap();
     let (send, statuses) = channel();
@@ -234,7 +234,7 @@ fn a_peer_that_falls_silent_is_told_of() {
         matches!(status, DdsStatus::LivelinessChanged { is_alive: Some(false), .. })
     };
     let status = loop {
-        let status = statuses.recv_timeout(PATIENCE).expect("its silence to be told of");
+        let status = statuses.recv_timeout(TIMEOUT).expect("its lost liveliness to be reported");
         if silent(&status) && sink.len() == 5 {
             break status;
         }

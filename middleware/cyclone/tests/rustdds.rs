@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::{Collect, domain, key, large, numbered, patient, payload, wait};
+use crate::common::{Collect, domain, key, large, numbered, payload, reliable_qos, wait};
 use tidewire_idl::{InstanceState, KeyHash};
 use tidewire_qos::policy::{DataRepresentation, History};
 use tidewire_qos::{Durability, Policy, Qos, check};
@@ -37,7 +37,7 @@ macro_rules! one_way {
             [([0, 1], DataRepresentation::Xcdr1), ([0, 7], DataRepresentation::Xcdr2)]
         {
             let topic = format!("way/{}/{}", $keyed, header[1]);
-            let qos = Qos { data_representation: vec![representation], ..patient() };
+            let qos = Qos { data_representation: vec![representation], ..reliable_qos() };
             let sink = Arc::new(Collect::default());
             let reader = $to.reader(&spec(&topic, $keyed, qos.clone()), sink.clone()).unwrap();
             let writer = $from.writer(&spec(&topic, $keyed, qos)).unwrap();
@@ -85,8 +85,8 @@ fn samples_and_disposes_go_both_ways_unchanged() {
 #[test]
 fn samples_of_4_mb_go_both_ways() {
     let Pair { cyclone, rust } = pair(21);
-    let there = spec("large/there", false, patient());
-    let back = spec("large/back", false, patient());
+    let there = spec("large/there", false, reliable_qos());
+    let back = spec("large/back", false, reliable_qos());
     let (at_rust, at_cyclone) = (Arc::new(Collect::default()), Arc::new(Collect::default()));
     let rust_reader = rust.reader(&there, at_rust.clone()).unwrap();
     let cyclone_reader = cyclone.reader(&back, at_cyclone.clone()).unwrap();
@@ -169,43 +169,43 @@ fn each_sees_topics_types_and_policies_of_the_other_and_cyclone_its_name() {
 }
 
 #[test]
-fn policies_that_do_not_fit_are_told_with_both_sides() {
+fn incompatible_policies_are_reported_with_both_sides() {
     let Pair { cyclone, rust } = pair(24);
-    let (tell, told) = std::sync::mpsc::channel();
-    let tell = parking_lot::Mutex::new(tell);
+    let (sender, receiver) = std::sync::mpsc::channel();
+    let sender = parking_lot::Mutex::new(sender);
     cyclone.observe(move |event| {
         if let DdsEvent::Incompatible { local, remote, offered, requested } = event {
             let policies: Vec<Policy> =
                 check(offered, requested).into_iter().map(|mismatch| mismatch.policy).collect();
-            let _ = tell.lock().send((*local, *remote, policies));
+            let _ = sender.lock().send((*local, *remote, policies));
         }
     });
     let writer = rust.writer(&spec("misfit", false, Qos::reliable())).unwrap();
     let sink = Arc::new(Collect::default());
     let reader = cyclone.reader(&spec("misfit", false, Qos::event()), sink).unwrap();
-    // A reader that names no representation takes XCDR2 too: that is no misfit.
+    // A reader that names no representation accepts XCDR2 too.
     let xcdr2 = Qos { data_representation: vec![DataRepresentation::Xcdr2], ..Qos::reliable() };
     let fits = rust.writer(&spec("fits", false, xcdr2)).unwrap();
     let open = cyclone
         .reader(&spec("fits", false, Qos::reliable()), Arc::new(Collect::default()))
         .unwrap();
     wait("a match", || open.matched() == [fits.guid()]);
-    let (local, remote, policies) = told.recv_timeout(Duration::from_secs(30)).unwrap();
+    let (local, remote, policies) = receiver.recv_timeout(Duration::from_secs(30)).unwrap();
     assert_eq!((local, remote), (reader.guid(), writer.guid()));
     assert_eq!(policies, [Policy::Durability]);
     assert!(reader.matched().is_empty());
-    assert!(told.try_recv().is_err(), "one misfit is told once");
+    assert!(receiver.try_recv().is_err(), "an incompatibility is reported once");
 }
 
 /// The shortest lease the bus lets writers on RustDDS offer.
 #[test]
 fn a_writer_on_rustdds_says_in_time_that_it_is_alive() {
     let Pair { cyclone, rust } = pair(28);
-    let (tell, told) = std::sync::mpsc::channel();
-    let tell = parking_lot::Mutex::new(tell);
+    let (sender, receiver) = std::sync::mpsc::channel();
+    let sender = parking_lot::Mutex::new(sender);
     cyclone.observe(move |event| {
         if let DdsEvent::Status { status, .. } = event {
-            let _ = tell.lock().send(*status);
+            let _ = sender.lock().send(*status);
         }
     });
     let mut qos = Qos::reliable();
@@ -215,14 +215,14 @@ fn a_writer_on_rustdds_says_in_time_that_it_is_alive() {
     let writer = rust.writer(&spec("alive", true, qos)).unwrap();
     wait("both to match", || !writer.matched().is_empty() && !reader.matched().is_empty());
     std::thread::sleep(Duration::from_secs(8));
-    let statuses: Vec<DdsStatus> = told.try_iter().collect();
+    let statuses: Vec<DdsStatus> = receiver.try_iter().collect();
     let [DdsStatus::LivelinessChanged { is_alive: Some(true), alive: 1, .. }] = statuses[..] else {
         panic!("{statuses:?}")
     };
 }
 
 #[test]
-fn rustdds_tells_what_user_data_others_announce() {
+fn rustdds_reports_the_user_data_of_peers() {
     let Pair { cyclone, rust } = pair(29);
     let qos = Qos { user_data: b"line 4".to_vec(), ..Qos::reliable() };
     let writer = cyclone.writer(&spec("told", true, qos.clone())).unwrap();
@@ -241,7 +241,7 @@ fn rustdds_tells_what_user_data_others_announce() {
 fn names_that_cyclone_dds_refuses_go_on_the_wire_as_they_are() {
     let Pair { cyclone, rust } = pair(30);
     for topic in ["Füllstand", "水位/泵 1", "tank level [m]", "DCPS"] {
-        let spec = spec(topic, false, patient());
+        let spec = spec(topic, false, reliable_qos());
         let sinks = [(); 2].map(|()| Arc::new(Collect::default()));
         let _ours = cyclone.reader(&spec, sinks[0].clone()).unwrap();
         let _theirs = rust.reader(&spec, sinks[1].clone()).unwrap();
@@ -259,8 +259,11 @@ fn nodes_of_earlier_releases_on_cyclone_dds_are_met_under_the_escaped_name() {
     let Pair { cyclone, rust: earlier } = pair(31);
     let other =
         tidewire_cyclone::DdsParticipant::start(DdsOptions::new(domain(31), "other")).unwrap();
-    let qos =
-        Qos { durability: Durability::TransientLocal, history: History::KeepLast(3), ..patient() };
+    let qos = Qos {
+        durability: Durability::TransientLocal,
+        history: History::KeepLast(3),
+        ..reliable_qos()
+    };
     let (plain, escaped) =
         (spec("Füllstand", false, qos.clone()), spec("utf8%F%c3%bcllstand", false, qos));
     let (new, old) = (Arc::new(Collect::default()), Arc::new(Collect::default()));

@@ -1,5 +1,5 @@
-//! DDS Security: who has a certificate exchanges samples, who has none is kept out, and the wire tells
-//! nothing.
+//! DDS Security: participants with a certificate exchange samples, others are kept out, and the
+//! wire reveals nothing.
 
 #[path = "common/other.rs"]
 mod other;
@@ -46,7 +46,7 @@ impl Us {
     }
 
     fn meets(&self, other: &mut Other) {
-        other.tell("await");
+        other.command("await");
         other.event("matched");
         wait("a match", || !self.writer.matched().is_empty() && !self.reader.matched().is_empty());
     }
@@ -68,7 +68,7 @@ fn exchange(us: &Us, other: &mut Other) -> usize {
         assert_eq!(line["sequence"], sequence, "{line}");
         assert_eq!((&line["length"], &line["sum"]), (&size.into(), &sum(&large(size)).into()));
         let before = us.got.len();
-        other.tell(&format!("write {size}"));
+        other.command(&format!("write {size}"));
         let written = other.event("written");
         wait("their sample", || us.got.len() > before);
         let sample = us.got.samples().pop().unwrap();
@@ -111,7 +111,7 @@ fn they_do_under_every_kind_of_protection() {
 }
 
 #[test]
-fn who_has_no_certificate_neither_hears_nor_is_heard() {
+fn without_a_certificate_nothing_is_exchanged() {
     let keys = Keys::new(&["us", "them"]);
     let domain = domain(75);
     let stranger = start(domain, None).unwrap();
@@ -131,8 +131,8 @@ fn who_has_no_certificate_neither_hears_nor_is_heard() {
     }
     let exchanged = exchange(&us, &mut other);
     wait("what the stranger wrote", || heard.len() >= 4);
-    // Ours have found each other and nobody else, and what each got was the other's.
-    other.tell("count");
+    // Our participants matched only each other, and received only each other's samples.
+    other.command("count");
     let count = other.event("count");
     assert_eq!((&count["readers"], &count["writers"]), (&1.into(), &1.into()), "{count}");
     // That strangers are there can be seen, but not what they have.
@@ -148,21 +148,21 @@ fn who_has_no_certificate_neither_hears_nor_is_heard() {
 }
 
 #[test]
-fn who_has_a_certificate_of_another_authority_is_kept_out() {
+fn a_certificate_of_another_authority_is_rejected() {
     let (keys, theirs) = (Keys::new(&["us", "them"]), Keys::new(&["intruder"]));
     let domain = domain(76);
     let mut intruder = Other::start(domain, &theirs.folder("intruder"));
-    intruder.tell("write 40");
+    intruder.command("write 40");
     intruder.event("written");
     let us = Us::join(domain, Some(keys.of("us")));
     let mut other = Other::start(domain, &keys.folder("them"));
     let exchanged = exchange(&us, &mut other);
-    intruder.tell("write 44");
+    intruder.command("write 44");
     intruder.event("written");
     let more = exchange(&us, &mut other);
     assert_eq!(us.got.len(), exchanged + more);
     assert_eq!(us.writer.matched().len(), 1);
-    intruder.tell("count");
+    intruder.command("count");
     let count = intruder.event("count");
     assert_eq!((&count["readers"], &count["writers"]), (&0.into(), &0.into()), "{count}");
     intruder.silent("got");
@@ -195,7 +195,7 @@ fn permissions_name_the_topics() {
 }
 
 #[test]
-fn the_wire_tells_nothing() {
+fn the_wire_reveals_nothing() {
     let Some(wire) = Wire::tap() else { return };
     // Without security, to know what would be seen.
     let open = domain(78);
@@ -205,7 +205,7 @@ fn the_wire_tells_nothing() {
     let writer = a.writer(&spec("a_topic_in_the_open")).unwrap();
     wait("a match", || !writer.matched().is_empty());
     let sample = payload([0, 1], b"key.a sample in the open");
-    // The tap may be kept from a processor while other tests fill its buffer.
+    // The tap may be preempted while other tests fill its buffer.
     for count in 1..=20 {
         writer.write(sample.clone(), key(&sample), 1).unwrap();
         wait("the sample", || got.len() == count);
@@ -224,10 +224,14 @@ fn the_wire_tells_nothing() {
     }
     let packets = wire.packets();
     for open in ["a sample in the open", "a_topic_in_the_open"] {
-        assert!(wire::tell(&packets, open) > 0, "{open}: not among {} packets", packets.len());
+        assert!(
+            wire::count_containing(&packets, open) > 0,
+            "{open}: not among {} packets",
+            packets.len()
+        );
     }
     for secret in ["a sample under lock", "a_topic_under_lock"] {
-        assert_eq!(wire::tell(&packets, secret), 0, "{secret}");
+        assert_eq!(wire::count_containing(&packets, secret), 0, "{secret}");
     }
 }
 

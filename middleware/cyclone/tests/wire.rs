@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::{Collect, Slow, domain, key, large, numbered, patient, payload, wait};
+use crate::common::{Collect, Slow, domain, key, large, numbered, payload, reliable_qos, wait};
 use bytes::Bytes;
 use tidewire_cyclone::{DdsOptions, DdsParticipant, DdsWriteError, DdsWriter};
 use tidewire_idl::{InstanceState, KeyHash};
@@ -23,7 +23,7 @@ fn matched(writer: &DdsWriter) {
 
 fn reliable(topic: impl Into<String>, keyed: bool) -> EndpointSpec {
     let mut spec = EndpointSpec::new(topic, "T", keyed);
-    spec.qos = patient();
+    spec.qos = reliable_qos();
     spec
 }
 
@@ -67,7 +67,7 @@ fn every_encapsulation_arrives_byte_for_byte() {
 }
 
 #[test]
-fn dispose_and_unregister_carry_the_serialised_key_and_are_told_apart() {
+fn dispose_and_unregister_carry_the_serialised_key_and_are_distinguished() {
     let (a, b) = pair(1);
     let spec = reliable("dispose", true);
     let sink = Arc::new(Collect::default());

@@ -1,4 +1,4 @@
-//! Cyclone's into ours: what discovery told.
+//! Converts the policies that Cyclone DDS has discovered into ours.
 
 use std::ffi::{CStr, c_char, c_void};
 use std::ptr;
@@ -12,7 +12,7 @@ use tidewire_qos::{Liveliness, Presentation, Qos};
 
 use crate::sys::from_nanos;
 
-/// What discovery told of a remote endpoint; history and resource limits are not announced.
+/// The policies that a remote endpoint announced. History and resource limits are not announced.
 ///
 /// # Safety
 /// `from` is valid.

@@ -1,4 +1,4 @@
-//! Ours into Cyclone's: what topics, writers and readers are made with.
+//! Converts our policies into Cyclone's, for creating topics, writers and readers.
 
 use std::ffi::{CString, c_char};
 
@@ -40,8 +40,8 @@ pub(crate) fn topic(qos: &Qos) -> CQos {
     to
 }
 
-/// What a writer is given. Samples stay until every RELIABLE reader has them, whatever the depth:
-/// Cyclone would give up those that newer ones replace. Depth is what late joiners get, per instance.
+/// A writer's policies. It uses KEEP_ALL, because Cyclone DDS would drop replaced samples before
+/// every RELIABLE reader has them. The depth applies to late joiners, per instance.
 pub(crate) fn writer(qos: &Qos) -> Result<CQos, String> {
     let to = common(qos)?;
     let (kept, limits) = qos.for_late_joiners();
@@ -73,8 +73,8 @@ pub(crate) fn writer(qos: &Qos) -> Result<CQos, String> {
     Ok(to)
 }
 
-/// The representations a reader takes: payloads are not decoded here, so one that says nothing takes
-/// either.
+/// The representations that a reader accepts. Payloads are not decoded here, so the default is
+/// both.
 pub(crate) fn accepted(qos: &Qos) -> Vec<DataRepresentation> {
     if qos.data_representation.is_empty() {
         return vec![DataRepresentation::Xcdr1, DataRepresentation::Xcdr2];
@@ -82,7 +82,7 @@ pub(crate) fn accepted(qos: &Qos) -> Vec<DataRepresentation> {
     qos.data_representation.clone()
 }
 
-/// What a reader is given: no history, which is the bus's.
+/// A reader's policies, without a history limit: the bus implements that.
 pub(crate) fn reader(qos: &Qos) -> Result<CQos, String> {
     let to = common(qos)?;
     let accepted: Vec<i16> =

@@ -10,7 +10,6 @@ pub(crate) use made::{accepted, reader, topic, writer};
 
 use crate::endpoint::c_string;
 
-/// Cyclone's policies, owned.
 pub(crate) struct CQos(*mut c::dds_qos_t);
 
 impl CQos {
@@ -30,7 +29,7 @@ impl CQos {
         Ok(self)
     }
 
-    /// One that discovery does not show.
+    /// Sets a property that discovery does not announce.
     pub fn property(self, name: &str, value: &str) -> Result<Self, String> {
         let (name, value) = (c_string(name)?, c_string(value)?);
         // SAFETY: all are valid; both texts are copied.

@@ -1,5 +1,5 @@
-//! A participant's certificates, key and documents, looked at before Cyclone does: it says what is wrong,
-//! but not in which file.
+//! Validates a participant's certificates, key and documents before Cyclone DDS does, whose errors
+//! do not name the file.
 
 use openssl::pkcs7::{Pkcs7, Pkcs7Flags};
 use openssl::pkey::{PKey, Private};
@@ -14,7 +14,6 @@ use super::Fault;
 const NOT_YET_VALID: i32 = 9;
 const HAS_EXPIRED: i32 = 10;
 
-/// One property: its name, and what it leads to.
 struct Item<'a> {
     name: &'static str,
     uri: &'a str,
@@ -30,7 +29,7 @@ impl<'a> Item<'a> {
             })?,
             (None, Some(text)) => text.as_bytes().to_vec(),
             (None, None) => {
-                let reason = format!("the value of {name} is no URI that can be read");
+                let reason = format!("the value of {name} is not a supported URI");
                 return Err(Fault { reason, remedy: "write file:PATH, or data:, and the text" });
             }
         };
@@ -38,14 +37,14 @@ impl<'a> Item<'a> {
     }
 
     fn wrong(&self, what: &str, remedy: &'static str) -> Fault {
-        // Text that stands in the value itself may be secret, and is long.
+        // An inline value may be secret, and is long.
         let place = self.uri.strip_prefix("file:").unwrap_or("the text");
         Fault { reason: format!("{place} in {} {what}", self.name), remedy }
     }
 
     fn certificate(&self) -> Result<X509, Fault> {
         X509::from_pem(&self.bytes)
-            .map_err(|_| self.wrong("is no certificate", "give an X.509 certificate in PEM"))
+            .map_err(|_| self.wrong("is not a certificate", "give an X.509 certificate in PEM"))
     }
 
     fn private_key(&self, password: Option<&str>) -> Result<PKey<Private>, Fault> {
@@ -53,17 +52,16 @@ impl<'a> Item<'a> {
         let password = password.unwrap_or_default().as_bytes();
         PKey::private_key_from_pem_passphrase(&self.bytes, password).map_err(|_| {
             let remedy = "give a private key in PEM, and dds.sec.auth.password if it is encrypted";
-            self.wrong("is no private key, or the password does not open it", remedy)
+            self.wrong("is not a private key, or the password does not open it", remedy)
         })
     }
 
-    /// That this document is signed by `ca`.
     fn signed_by(&self, ca: &X509) -> Result<(), Fault> {
         let remedy = "have it signed by the permissions CA: openssl smime -sign -text -in DOCUMENT.xml \
                       -signer CA.pem -inkey CA_KEY.pem -out DOCUMENT.p7s";
         let (signature, content) = Pkcs7::from_smime(&self.bytes)
-            .map_err(|_| self.wrong("is not signed: it is no S/MIME document", remedy))?;
-        // As the plugin asks, so that nothing is refused here that it would take.
+            .map_err(|_| self.wrong("is not signed: it is not an S/MIME document", remedy))?;
+        // The plugin's flags, so that nothing that it would accept is rejected here.
         let flags = Pkcs7Flags::TEXT | Pkcs7Flags::NOVERIFY | Pkcs7Flags::NOINTERN;
         let verified = (|| {
             let mut signers = Stack::new()?;
@@ -77,8 +75,8 @@ impl<'a> Item<'a> {
     }
 }
 
-/// That every file can be read, the certificate is the CA's and of now, the key is the certificate's, and
-/// both documents are signed.
+/// Verifies that every file is readable, the certificate is valid and issued by the CA, the key
+/// matches it, and both documents are signed.
 pub(super) fn check(security: &Security) -> Result<(), Fault> {
     let [ca, identity, key, permissions_ca, governance, permissions] = [
         ("dds.sec.auth.identity_ca", &security.identity_ca),
@@ -113,7 +111,6 @@ pub(super) fn check(security: &Security) -> Result<(), Fault> {
     permissions.signed_by(&signer)
 }
 
-/// What the CA says of a certificate.
 fn verdict(ca: &X509, certificate: &X509) -> X509VerifyResult {
     let verify = || {
         let mut store = X509StoreBuilder::new()?;

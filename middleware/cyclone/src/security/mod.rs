@@ -1,11 +1,11 @@
-//! DDS Security (1.1): a participant's credentials, looked at and given to Cyclone's plugins.
+//! DDS Security 1.1: validates a participant's credentials and passes them to Cyclone's plugins.
 //!
 //! The plugins (authentication DDS:Auth:PKI-DH, access control DDS:Access:Permissions, cryptography
-//! DDS:Crypto:AES-GCM-GMAC) are linked in. They talk through Cyclone's log alone: what they say against
-//! a call of ours becomes its error.
+//! DDS:Crypto:AES-GCM-GMAC) are linked in. They report only through Cyclone's log, so what they log
+//! during a call becomes that call's error.
 
 mod credentials;
-mod words;
+mod log;
 
 use cyclors::DDS_RETCODE_NOT_ALLOWED_BY_SECURITY;
 use tidewire_qos::Security;
@@ -16,7 +16,7 @@ use crate::endpoint;
 use crate::qos::CQos;
 use crate::sys;
 
-pub(crate) use words::{Refusal, hear, listening};
+pub(crate) use log::{Refusal, capture, capturing};
 
 /// Where Cyclone finds its plugins: names of what is linked in, not of files.
 const PLUGINS: [(&str, &str); 9] = [
@@ -31,11 +31,10 @@ const PLUGINS: [(&str, &str); 9] = [
     ("dds.sec.crypto.library.finalize", "finalize_crypto"),
 ];
 
-/// Why a participant comes to an end by itself.
+/// Why Cyclone DDS deletes a secured participant by itself.
 pub(crate) const EXPIRED: &str =
     "the certificate or the permissions of this participant have expired: have them issued anew";
 
-/// What is wrong with the credentials, and what to do.
 pub(crate) struct Fault {
     pub reason: String,
     pub remedy: &'static str,
@@ -47,11 +46,11 @@ impl Fault {
     }
 }
 
-/// `qos` with `security`, whose credentials are fit for use as far as they can be told alone.
+/// Adds `security` to `qos`, after validating the credentials locally.
 pub(crate) fn apply(mut qos: CQos, security: &Security) -> Result<CQos, Fault> {
     credentials::check(security)?;
     for (name, value) in PLUGINS.into_iter().chain(security.properties()) {
-        // Not what the error says: it shows the value, which may be a key.
+        // Not the original error, which shows the value: it may be a key.
         qos = qos.property(name, value).map_err(|_| Fault {
             reason: format!("the value of {name} has a NUL in it"),
             remedy: "take it out",
@@ -60,8 +59,8 @@ pub(crate) fn apply(mut qos: CQos, security: &Security) -> Result<CQos, Fault> {
     Ok(qos)
 }
 
-/// The error for credentials that are sound, but do not let their owner into the domain.
-pub(crate) fn unfit(refusal: &Refusal) -> Fault {
+/// The error for valid credentials that do not grant access to the domain.
+pub(crate) fn access_denied(refusal: &Refusal) -> Fault {
     Fault {
         reason: refusal.reason(),
         remedy: "see that governance and permissions follow the schema and name this domain, and that the \
@@ -69,7 +68,7 @@ pub(crate) fn unfit(refusal: &Refusal) -> Fault {
     }
 }
 
-/// The error for an endpoint that was not made: a matter of permissions, or any other.
+/// The error for a failed endpoint creation: missing permissions, or any other cause.
 pub(crate) fn refused(spec: &EndpointSpec, writer: bool, refusal: &Refusal) -> DdsError {
     let reason = refusal.reason();
     if refusal.code != sys::reason(DDS_RETCODE_NOT_ALLOWED_BY_SECURITY) {

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use tidewire_transport::buffer::{self, LEAD};
 use tidewire_transport::dds::HEADER;
 
-/// Bytes of a body that lies in the sample itself. What a writer's thread allocates another one frees, when
-/// it is acknowledged, which allocators are slow at.
+/// Bodies up to this size are stored inline. Another thread frees a sample once it is acknowledged,
+/// and allocators are slow at cross-thread frees.
 const INLINE: usize = 128;
 
 /// With header; a multiple of four bytes, as RTPS sends it.
@@ -40,7 +40,6 @@ impl Body {
 }
 
 impl Default for Body {
-    /// None at all.
     fn default() -> Self {
         Self::Shared(Bytes::new())
     }
@@ -62,7 +61,7 @@ fn padded(payload: Bytes) -> Bytes {
     if missing == 0 {
         return payload;
     }
-    let mut whole = buffer::with_room(payload.len() + missing);
+    let mut whole = buffer::with_capacity(payload.len() + missing);
     whole.extend_from_slice(&payload);
     whole.resize(LEAD + payload.len() + missing, 0);
     note_padding(&mut whole[LEAD..], missing);

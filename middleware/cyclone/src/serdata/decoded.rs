@@ -10,7 +10,7 @@ use cyclors::{
 use super::Serdata;
 use super::body::Body;
 
-/// Only asked for by [`anchor`](crate::anchor): the key of the instance that stands for all.
+/// Called only by [`anchor`](crate::anchor), for the key of the shared instance.
 pub(super) unsafe extern "C" fn from_sample(
     ty: *const ddsi_sertype,
     kind: ddsi_serdata_kind,

@@ -1,5 +1,5 @@
-//! Payloads put together from what came in packets: small ones in one allocation, with the count of those
-//! who hold them.
+//! Reassembles payloads from packets. A small one shares a single allocation with its reference
+//! count.
 
 use bytes::Bytes;
 use tidewire_transport::buffer::{self, LEAD};
@@ -18,7 +18,6 @@ impl<const N: usize> AsRef<[u8]> for Inline<N> {
     }
 }
 
-/// What takes the parts, in their order.
 pub(crate) trait Parts {
     /// One more part; false once there is too much.
     fn add(&mut self, part: &[u8]) -> bool;
@@ -43,7 +42,6 @@ impl Parts for Vec<u8> {
     }
 }
 
-/// Hands its parts to whoever puts them together.
 pub(crate) trait Scattered {
     /// False if they do not fit together.
     fn give(&self, to: &mut impl Parts) -> bool;
@@ -61,7 +59,7 @@ pub(crate) fn gather(length: usize, parts: &impl Scattered) -> Option<Bytes> {
         97..=256 => inline::<256>(length, parts),
         257..=1152 => inline::<1152>(length, parts),
         _ => {
-            let mut bytes = buffer::with_room(length);
+            let mut bytes = buffer::with_capacity(length);
             (parts.give(&mut bytes) && bytes.len() == LEAD + length).then(|| buffer::freeze(bytes))
         }
     }

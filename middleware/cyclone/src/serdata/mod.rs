@@ -26,13 +26,13 @@ pub(crate) struct Serdata {
     /// The instance, of samples that we write; zero of those received, whose key the reader's sink
     /// knows.
     key: KeyHash,
-    /// The instance as far as Cyclone tells it from others: zero where it need not.
+    /// The instance as Cyclone DDS sees it; zero if it need not distinguish instances.
     instance: KeyHash,
     /// Whether `key` is all there is: a dispose that carries the key's hash alone.
     pub hash_only: bool,
     /// The writer's count; 0 if unknown.
     pub sequence: u64,
-    /// Of its writer's window.
+    /// Its share of the writer's send window.
     share: Option<Share>,
 }
 
@@ -45,15 +45,15 @@ fn hash_of(key: &KeyHash) -> u32 {
 }
 
 impl Serdata {
-    /// A sample to write, owned by whoever gets the pointer. Cyclone tells its instance from others if
-    /// it is `told_apart`.
+    /// A sample to write, owned by the receiver of the pointer. Cyclone DDS sees its instance only
+    /// if `tracks_instances`.
     ///
     /// # Safety
     /// `ty` is a sertype of ours and lives longer than the result.
     pub unsafe fn write(
         ty: *const ddsi_sertype,
         payload: Bytes,
-        (key, told_apart): (KeyHash, bool),
+        (key, tracks_instances): (KeyHash, bool),
         status: u32,
         time: i64,
         sequence: u64,
@@ -63,8 +63,8 @@ impl Serdata {
         // SAFETY: as the caller says.
         let mut serdata = unsafe { Self::new(ty, kind, Body::padded(payload)) };
         serdata.key = key;
-        if told_apart {
-            serdata.tell_apart(key);
+        if tracks_instances {
+            serdata.set_instance(key);
         }
         serdata.sequence = sequence;
         serdata.share = share;
@@ -93,7 +93,7 @@ impl Serdata {
         serdata
     }
 
-    fn tell_apart(&mut self, instance: KeyHash) {
+    fn set_instance(&mut self, instance: KeyHash) {
         self.instance = instance;
         self.common.hash = hash_of(&instance);
     }

@@ -1,4 +1,4 @@
-//! What Cyclone asks of a sample.
+//! The serdata operations that Cyclone DDS calls.
 
 use std::ffi::{c_char, c_void};
 
@@ -35,7 +35,6 @@ static OPS: ddsi_serdata_ops = ddsi_serdata_ops {
     from_psmx: Some(from_psmx),
 };
 
-/// The address of [`OPS`].
 pub(crate) fn ops() -> *const ddsi_serdata_ops {
     &OPS
 }
@@ -102,7 +101,7 @@ unsafe extern "C" fn from_keyhash(
 }
 
 unsafe extern "C" fn to_ser(serdata: *const ddsi_serdata, at: usize, size: usize, to: *mut c_void) {
-    // SAFETY: called through our operations; `to` has room for `size` bytes.
+    // SAFETY: called through our operations; `to` has space for `size` bytes.
     unsafe {
         let payload = &Serdata::of(serdata).body;
         let size = size.min(payload.len().saturating_sub(at));
@@ -168,7 +167,7 @@ unsafe extern "C" fn print(
     // SAFETY: called through our operations.
     let text = format!("({} bytes)", unsafe { Serdata::of(serdata) }.body.len());
     let length = text.len().min(size.saturating_sub(1));
-    // SAFETY: `to` has room for `size` bytes, at least one.
+    // SAFETY: `to` has space for `size` bytes, at least one.
     unsafe {
         std::ptr::copy_nonoverlapping(text.as_ptr(), to.cast(), length);
         *to.add(length) = 0;

@@ -7,7 +7,7 @@ use tidewire_idl::{Primitive, TypeRef};
 
 use super::Fetch;
 
-/// Deepest nesting that is followed: types come from outside.
+/// The nesting limit, since types are untrusted input.
 const MAX_DEPTH: usize = 64;
 
 /// 0 is unbounded.
@@ -16,7 +16,6 @@ fn bound(bound: u32) -> Option<u32> {
 }
 
 impl Fetch {
-    /// The type `id` stands for.
     pub(super) fn reference(&mut self, id: &DDS_XTypes_TypeIdentifier) -> Result<TypeRef, String> {
         self.depth += 1;
         let found = if self.depth > MAX_DEPTH {

@@ -17,17 +17,15 @@ use tidewire_transport::dds::DdsError;
 use crate::participant::Owner;
 use crate::sys::check;
 
-/// More types than that in one are not read: they come from outside.
+/// The limit on types that one type refers to, since they are untrusted input.
 const MAX_TYPES: usize = 1024;
 
-/// What an endpoint has announced of its type.
 pub(crate) struct TypeInfo(*mut dds_typeinfo_t);
 
 // SAFETY: ours alone, and only read.
 unsafe impl Send for TypeInfo {}
 
 impl TypeInfo {
-    /// The hash of the minimal TypeObject.
     pub fn minimal(&self) -> Option<TypeHash> {
         // SAFETY: `ddsi_typeid` is an identifier and nothing else; null or part of `self`. The hash is
         // plain bytes of the union, whichever member is there.
@@ -52,7 +50,6 @@ impl Drop for TypeInfo {
     }
 }
 
-/// What `endpoint`'s announcement says of its type.
 pub(crate) fn announced(endpoint: &dds_builtintopic_endpoint_t) -> Option<TypeInfo> {
     let mut info = std::ptr::null();
     // SAFETY: the result is part of the sample, and copied.
@@ -116,7 +113,7 @@ pub(crate) fn of_endpoint(
 struct Types {
     definitions: BTreeMap<String, Definition>,
     inexact: BTreeSet<String>,
-    /// What hashes stand for, and whether it is a typedef.
+    /// The type of each hash, and whether it is a typedef.
     known: BTreeMap<(u8, [u8; 14]), (TypeRef, bool)>,
 }
 
@@ -179,7 +176,7 @@ impl Fetch {
         Ok(found)
     }
 
-    /// Notes whether all of the type `name` is kept; `outer` is `aliased` of what it is part of.
+    /// Records whether our descriptor of `name` is exact. `outer` is `aliased` of the enclosing type.
     fn note(&mut self, name: &str, flags: u16, outer: bool) {
         const UNKEPT: u32 = cyclors::DDS_XTypes_IS_NESTED | cyclors::DDS_XTypes_IS_AUTOID_HASH;
         if self.aliased || u32::from(flags) & UNKEPT != 0 {
@@ -188,7 +185,7 @@ impl Fetch {
         self.aliased = outer;
     }
 
-    /// The same of an enumeration or bitmask, whose extensibility is not kept.
+    /// The same for an enumeration or bitmask, whose extensibility our descriptors omit.
     fn note_kind(&mut self, name: &str, flags: u16) {
         const UNKEPT: u32 = cyclors::DDS_XTypes_IS_APPENDABLE | cyclors::DDS_XTypes_IS_MUTABLE;
         if u32::from(flags) & UNKEPT != 0 {
@@ -205,9 +202,9 @@ impl Fetch {
             let id = std::ptr::from_ref(id).cast();
             cyclors::dds_get_typeobj(self.participant, id, left, &mut object)
         })
-        .map_err(|reason| format!("its TypeObject did not come: {reason}"))?;
+        .map_err(|reason| format!("its TypeObject did not arrive: {reason}"))?;
         if object.is_null() {
-            return Err("its TypeObject did not come".to_owned());
+            return Err("its TypeObject did not arrive".to_owned());
         }
         Ok(Object(object))
     }

@@ -1,4 +1,5 @@
-//! TypeObjects (DDS-XTypes 1.3, 7.3.4.3) in our words: complete ones, and minimal ones, which lack names.
+//! Converts TypeObjects (DDS-XTypes 1.3, 7.3.4.3) into our descriptors: complete ones, and minimal
+//! ones, which lack names.
 
 use std::ffi::{CStr, c_char};
 
@@ -12,7 +13,7 @@ fn flag(flags: u16, bit: u32) -> bool {
     u32::from(flags) & bit != 0
 }
 
-/// Whether a member has more than is kept: `@external`, `@try_construct`.
+/// Whether a member has flags that our descriptors omit: `@external`, `@try_construct`.
 fn has_more(flags: u16) -> bool {
     let construct = c::DDS_XTypes_TRY_CONSTRUCT1 | c::DDS_XTypes_TRY_CONSTRUCT2;
     flag(flags, c::DDS_XTypes_IS_EXTERNAL)
@@ -29,7 +30,7 @@ fn extensibility(flags: u16) -> Extensibility {
     }
 }
 
-/// A name of fixed length; what is no UTF-8 is replaced.
+/// A fixed-length name. Invalid UTF-8 is replaced.
 fn text(name: &[c_char]) -> String {
     let bytes: Vec<u8> = name.iter().map(|c| *c as u8).take_while(|c| *c != 0).collect();
     String::from_utf8_lossy(&bytes).into_owned()
@@ -88,7 +89,9 @@ macro_rules! read {
                             c::DDS_XTypes_TK_NONE => None,
                             _ => match fetch.reference(&it.header.base_type)? {
                                 TypeRef::Named(name) => Some(name),
-                                _ => return Err("it extends what is no struct".to_owned()),
+                                _ => {
+                                    return Err("it extends a type that is not a struct".to_owned());
+                                }
                             },
                         };
                         let outer = std::mem::replace(&mut fetch.aliased, false);
@@ -227,7 +230,7 @@ pub(super) mod complete {
 pub(super) mod minimal {
     use super::*;
 
-    /// Of the name only a hash is announced; the number says more.
+    /// Only a hash of the name is announced, so the id is more useful.
     fn member_name(_detail: &c::DDS_XTypes_MinimalMemberDetail, id: u32) -> String {
         format!("m{id}")
     }

@@ -25,9 +25,9 @@ use crate::serdata::Serdata;
 use crate::sys::{check, reason};
 use crate::{qos, security, sertype};
 use backlog::Backlog;
-pub(crate) use backlog::{Late, Share, Window};
+pub(crate) use backlog::{PendingChange, Share, Window};
 
-/// Largest time RTPS can say, 2106 (RTPS 2.5, 9.3.2.1), in ns since the Unix epoch.
+/// The latest RTPS time, in 2106 (RTPS 2.5, 9.3.2.1), in ns since the Unix epoch.
 const MAX_TIME: i64 = (u32::MAX as i64 - 1) * 1_000_000_000;
 
 /// A writer on the wire; dropping it leaves the topic.
@@ -43,15 +43,15 @@ struct Inner {
     topic: String,
     keyed: bool,
     /// Whether Cyclone must know one instance from another: for history and deadlines.
-    told_apart: bool,
+    tracks_instances: bool,
     announced: DataRepresentation,
-    /// The number of the last change. Cyclone counts too, from 1, but does not tell: writing one at a
-    /// time keeps both the same.
+    /// The sequence number of the last change. Cyclone DDS counts from 1 too, but hides its count.
+    /// Writing under this lock keeps both equal.
     sequence: Mutex<u64>,
     written: Counter,
-    /// If samples may wait for others.
+    /// Present if samples are batched.
     batch: Option<Arc<Batch>>,
-    /// What is under way, if RELIABLE.
+    /// The bytes in flight, if RELIABLE.
     window: Option<Arc<Window>>,
     backlog: Backlog,
 }
@@ -88,14 +88,14 @@ impl DdsWriter {
         Ok(Self { alias: AliasWriter::of(&inner.endpoint, spec), inner })
     }
 
-    /// One without an alias.
+    /// Creates the endpoint under one name, without an alias.
     pub(crate) fn named(
         owner: &Arc<Owner>,
         spec: &EndpointSpec,
         naming: Naming,
     ) -> Result<Self, DdsError> {
         let listener = Listener::of_writer(&owner.shared);
-        let (entity, topic, ty) = security::listening(|| create(owner, spec, naming, &listener))
+        let (entity, topic, ty) = security::capturing(|| create(owner, spec, naming, &listener))
             .map_err(|refusal| security::refused(spec, true, &refusal))?;
         owner.shared.anchor.of_writer(entity);
         let qos = &spec.qos;
@@ -104,7 +104,7 @@ impl DdsWriter {
             ty,
             topic: spec.topic.clone(),
             keyed: spec.keyed,
-            told_apart: qos.durability > Durability::Volatile || !qos.deadline.is_infinite(),
+            tracks_instances: qos.durability > Durability::Volatile || !qos.deadline.is_infinite(),
             announced: spec.qos.representations()[0],
             sequence: Mutex::new(0),
             written: Counter::default(),
@@ -131,10 +131,10 @@ impl DdsWriter {
         self.inner.written.get()
     }
 
-    /// Writes `payload`, header included, as written at `source_time` (ns since the Unix epoch), and
-    /// returns its RTPS sequence number. Waits up to `max_blocking_time` if RELIABLE; in a listener, where
-    /// nothing must wait, the sample itself waits until there is room, and the number is 0. A payload that is
-    /// no multiple of four bytes is padded, as RTPS pads it anyway, and its header says by how many.
+    /// Writes `payload`, including its header, with `source_time` (ns since the Unix epoch), and
+    /// returns its RTPS sequence number. A RELIABLE write blocks for up to `max_blocking_time`. In
+    /// a listener it queues the sample instead, and returns 0. The payload is padded to a multiple
+    /// of four bytes, as RTPS requires, and its header records the padding.
     pub fn write(
         &self,
         payload: Bytes,
@@ -142,7 +142,7 @@ impl DdsWriter {
         source_time: i64,
     ) -> Result<u64, DdsWriteError> {
         check_payload(&payload, self.inner.announced)?;
-        self.send(Late { payload, key, status: 0, time: source_time })
+        self.send(PendingChange { payload, key, status: 0, time: source_time })
     }
 
     /// Disposes the instance whose serialised key, header included, is `key_payload`.
@@ -155,8 +155,8 @@ impl DdsWriter {
         self.retire(key_payload, key, DDSI_STATUSINFO_DISPOSE, source_time)
     }
 
-    /// Says that this writer writes the instance no more (DDS 1.4, 2.2.2.4.2.7), and disposes it too if
-    /// `dispose`, as `autodispose_unregistered_instances` asks.
+    /// Unregisters the instance (DDS 1.4, 2.2.2.4.2.7), and disposes it too if `dispose`, as
+    /// `autodispose_unregistered_instances` requires.
     pub fn unregister(
         &self,
         key_payload: Bytes,
@@ -168,7 +168,7 @@ impl DdsWriter {
         self.retire(key_payload, key, status | DDSI_STATUSINFO_UNREGISTER, source_time)
     }
 
-    /// Says that the writer is alive, for MANUAL liveliness (DDS 1.4, 2.2.3.11); so does every write.
+    /// Asserts MANUAL liveliness (DDS 1.4, 2.2.3.11), as every write does.
     pub fn assert_liveliness(&self) -> Result<(), DdsWriteError> {
         self.open_alias().map_or(Ok(()), Self::assert_liveliness)?;
         // SAFETY: the writer is ours.
@@ -209,21 +209,21 @@ impl DdsWriter {
         if !self.inner.keyed {
             return Err(DdsWriteError::NoKey(self.inner.topic.clone()));
         }
-        self.send(Late { payload: key_payload, key, status, time: source_time }).map(drop)
+        self.send(PendingChange { payload: key_payload, key, status, time: source_time }).map(drop)
     }
 
     fn open_alias(&self) -> Option<&Self> {
         self.alias.as_ref()?.writer()
     }
 
-    pub(crate) fn send(&self, change: Late) -> Result<u64, DdsWriteError> {
+    pub(crate) fn send(&self, change: PendingChange) -> Result<u64, DdsWriteError> {
         let Some(alias) = &self.alias else { return self.send_own(change) };
         let sequence = self.send_own(change.clone())?;
         alias.send(change);
         Ok(sequence)
     }
 
-    fn send_own(&self, change: Late) -> Result<u64, DdsWriteError> {
+    fn send_own(&self, change: PendingChange) -> Result<u64, DdsWriteError> {
         let inner = &self.inner;
         let shared = &inner.endpoint.owner.shared;
         if shared.secured
@@ -236,20 +236,20 @@ impl DdsWriter {
         }
         let mut sequence = inner.sequence.lock();
         // What listeners have written comes first.
-        while let Some(late) = inner.backlog.oldest() {
-            inner.write(&mut sequence, late)?;
+        while let Some(pending) = inner.backlog.oldest() {
+            inner.write(&mut sequence, pending)?;
             inner.backlog.written();
         }
         inner.write(&mut sequence, change)
     }
 
-    /// On a thread of Cyclone's, which must not wait.
-    fn send_inside(&self, change: Late) -> Result<u64, DdsWriteError> {
+    /// Writes from a callback, which must not block.
+    fn send_inside(&self, change: PendingChange) -> Result<u64, DdsWriteError> {
         let inner = &self.inner;
-        let has_room = |w: &Arc<Window>| w.has_room(change.payload.len());
+        let fits = |w: &Arc<Window>| w.fits(change.payload.len());
         if let Some(mut sequence) = inner.sequence.try_lock()
             && inner.backlog.is_empty()
-            && inner.window.as_ref().is_none_or(has_room)
+            && inner.window.as_ref().is_none_or(fits)
         {
             return inner.write(&mut sequence, change);
         }
@@ -274,9 +274,9 @@ impl DdsWriter {
 fn drain(inner: &Arc<Inner>) {
     while !inner.backlog.is_done() {
         let mut sequence = inner.sequence.lock();
-        let Some(late) = inner.backlog.oldest() else { continue };
-        match inner.write(&mut sequence, late) {
-            // The reader may come back, as long as there is somebody to write for.
+        let Some(pending) = inner.backlog.oldest() else { continue };
+        match inner.write(&mut sequence, pending) {
+            // The reader may recover, so retry while the writer exists.
             Err(DdsWriteError::Timeout) if Arc::strong_count(inner) > 1 => continue,
             Err(error) => {
                 tracing::warn!(topic = inner.topic, %error, "a listener's sample was not written");
@@ -288,9 +288,9 @@ fn drain(inner: &Arc<Inner>) {
 }
 
 impl Inner {
-    /// Writes one change, waiting for room if there is none.
-    fn write(&self, sequence: &mut u64, change: Late) -> Result<u64, DdsWriteError> {
-        let Late { payload, key, status, time } = change;
+    /// Writes one change, blocking while the window is full.
+    fn write(&self, sequence: &mut u64, change: PendingChange) -> Result<u64, DdsWriteError> {
+        let PendingChange { payload, key, status, time } = change;
         let key = if self.keyed { key } else { KeyHash::default() };
         let time = time.clamp(0, MAX_TIME);
         let next = *sequence + 1;
@@ -298,7 +298,7 @@ impl Inner {
         // SAFETY: the type lives as long as the writer, whose samples Cyclone drops before it; the
         // sample is handed over, whatever the result.
         let result = unsafe {
-            let key = (key, self.told_apart);
+            let key = (key, self.tracks_instances);
             let serdata = Serdata::write(self.ty, payload, key, status, time, next, share);
             match &self.batch {
                 Some(batch) => batch.write(serdata, &self.endpoint.owner.shared),

@@ -1,5 +1,4 @@
-//! What the tests share: a sink that collects, payloads, patience.
-#![allow(dead_code)]
+//! What the tests share: a collecting sink, payloads and waits.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -15,11 +14,8 @@ use tidewire_idl::KeyHash;
 use tidewire_qos::{Qos, Reliability};
 use tidewire_transport::dds::{DdsSample, Sink};
 
+pub use crate::collect::{Collect, key};
 pub use crate::domain::domain;
-
-/// Key = first 4 bytes of the body.
-#[derive(Default)]
-pub struct Collect(pub Mutex<Vec<DdsSample>>);
 
 impl Collect {
     pub fn len(&self) -> usize {
@@ -31,32 +27,11 @@ impl Collect {
     }
 }
 
-pub fn key(payload: &[u8]) -> KeyHash {
-    let mut hash = KeyHash::default();
-    if let Some(bytes) = payload.get(4..8) {
-        hash.0[..4].copy_from_slice(bytes);
-    }
-    hash
-}
-
-impl Sink for Collect {
-    fn key_of(&self, payload: &[u8]) -> KeyHash {
-        key(payload)
-    }
-    fn key_of_disposed(&self, key_payload: &[u8]) -> KeyHash {
-        key(key_payload)
-    }
-    fn deliver(&self, sample: DdsSample) {
-        self.0.lock().push(sample);
-    }
-    fn flush(&self) {}
-}
-
 /// Keeps the thread that brings samples, so that its reader acknowledges nothing.
 pub struct Slow(SyncSender<()>, Mutex<Receiver<()>>);
 
 impl Slow {
-    /// It, what tells that a sample has come, and what must be dropped to let go.
+    /// Returns the sink, a signal that a sample has arrived, and a sender whose drop releases the sink.
     pub fn new() -> (Arc<Self>, Receiver<()>, Sender<()>) {
         let ((entered, inside), (release, gate)) = (sync_channel(1), channel());
         (Arc::new(Self(entered, Mutex::new(gate))), inside, release)
@@ -94,13 +69,13 @@ pub fn numbered(instance: u32, count: u32) -> Bytes {
     payload([0, 1], &[instance.to_le_bytes(), count.to_le_bytes()].concat())
 }
 
-/// A sample of `size` bytes with a pattern that a lost or doubled fragment would break.
-/// RELIABLE, on a machine that may be slow.
-pub fn patient() -> Qos {
+/// RELIABLE, with a blocking time for slow machines.
+pub fn reliable_qos() -> Qos {
     let max_blocking_time = tidewire_qos::Duration::from_secs(30);
     Qos { reliability: Reliability::Reliable { max_blocking_time }, ..Qos::reliable() }
 }
 
+/// A sample of `size` bytes with a pattern that a lost or doubled fragment would break.
 pub fn large(size: usize) -> Bytes {
     let mut bytes = vec![0, 1, 0, 0];
     bytes.extend((4..size as u32).map(|i| (i.wrapping_mul(2_654_435_761) >> 24) as u8));
@@ -137,11 +112,11 @@ pub fn write_on(writer: &DdsWriter, payload: &Bytes, written: &AtomicUsize) {
     }
 }
 
-/// Waits until who writes finds no room; how many it has written by then.
-pub fn until_no_room(written: &AtomicUsize) -> usize {
-    // Longer than a thread is likely to be without a processor.
+/// Waits until the writer blocks, and returns how many samples it has written.
+pub fn until_blocked(written: &AtomicUsize) -> usize {
+    // Longer than a thread is likely to be preempted.
     let (mut seen, mut since) = (0, Instant::now());
-    wait("the writer to find no room", || {
+    wait("the writer to block", || {
         let now = written.load(Ordering::Acquire);
         if now != seen {
             (seen, since) = (now, Instant::now());

@@ -17,11 +17,11 @@ use tidewire_transport::dds::{DdsSample, Sink};
 
 use crate::common::{key, large, wait};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const FOLDER: &str = "TIDEWIRE_TEST_KEYS";
 const DOMAIN: &str = "TIDEWIRE_TEST_DOMAIN";
 
-/// A process that writes `to_us` and reads `to_them` when told to.
+/// A process that writes `to_us` and reads `to_them` on command.
 pub struct Other {
     child: Child,
     input: ChildStdin,
@@ -56,14 +56,14 @@ impl Other {
         other
     }
 
-    pub fn tell(&mut self, line: &str) {
+    pub fn command(&mut self, line: &str) {
         writeln!(self.input, "{line}").unwrap();
     }
 
     /// The next line of this event; others are passed over.
     pub fn event(&self, name: &str) -> Value {
         loop {
-            let line = self.lines.recv_timeout(PATIENCE);
+            let line = self.lines.recv_timeout(TIMEOUT);
             let line = line.unwrap_or_else(|error| panic!("waiting for {name}: {error}"));
             if line["event"] == name {
                 return line;
@@ -96,14 +96,14 @@ fn say(line: Value) {
     let _ = out.flush();
 }
 
-/// A number that tells payloads apart.
+/// A checksum that distinguishes payloads.
 pub fn sum(payload: &[u8]) -> u64 {
     payload.iter().fold(7, |sum: u64, byte| sum.wrapping_mul(31).wrapping_add(u64::from(*byte)))
 }
 
-struct Tell;
+struct Printer;
 
-impl Sink for Tell {
+impl Sink for Printer {
     fn key_of(&self, payload: &[u8]) -> KeyHash {
         key(payload)
     }
@@ -135,7 +135,7 @@ pub fn run() {
     let writer: Arc<Mutex<Option<DdsWriter>>> = Arc::default();
     let reader: Arc<Mutex<Option<DdsReader>>> = Arc::default();
     *writer.lock() = Some(bus.writer(&spec("to_us")).unwrap());
-    *reader.lock() = Some(bus.reader(&spec("to_them"), Arc::new(Tell)).unwrap());
+    *reader.lock() = Some(bus.reader(&spec("to_them"), Arc::new(Printer)).unwrap());
     say(json!({ "event": "started" }));
     for line in std::io::stdin().lines().map_while(Result::ok) {
         let words: Vec<&str> = line.split(' ').collect();

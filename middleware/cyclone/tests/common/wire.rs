@@ -66,7 +66,7 @@ fn collect(socket: &OwnedFd, stop: &AtomicBool) -> Vec<Vec<u8>> {
 }
 
 /// How many of `packets` have `text` in them.
-pub fn tell(packets: &[Vec<u8>], text: &str) -> usize {
+pub fn count_containing(packets: &[Vec<u8>], text: &str) -> usize {
     let has = |packet: &&Vec<u8>| packet.windows(text.len()).any(|part| part == text.as_bytes());
     packets.iter().filter(has).count()
 }
