@@ -1,6 +1,6 @@
-//! Which DDS carries samples between hosts: RustDDS, or Cyclone DDS where it was built in.
+//! The DDS backend that carries samples between hosts: RustDDS, or Cyclone DDS if it is built in.
 //!
-//! Both have the same face; with one of them built in, an enum of one variant costs nothing.
+//! Both have the same interface. With only one built in, the enums have one variant and cost nothing.
 
 use std::str::FromStr;
 use std::sync::{Arc, OnceLock, Weak};
@@ -9,13 +9,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidewire_idl::{Guid, KeyHash, TypeDescriptor};
 use tidewire_transport::dds::{
-    Attendance, DdsError, DdsEvent, DdsOptions, DdsWriteError, Discovered, Sink,
+    DdsError, DdsEvent, DdsOptions, DdsWriteError, Discovered, Sink, Waiters,
 };
 use tidewire_transport::{EndpointSpec, Prefix};
 
 use crate::error::BusError;
 
-/// The implementation of DDS behind a participant.
+/// The DDS implementation that a participant uses.
 ///
 /// ```
 /// use tidewire_bus::Backend;
@@ -26,29 +26,29 @@ use crate::error::BusError;
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Backend {
-    /// RustDDS, pure Rust, always there.
+    /// RustDDS: pure Rust, always built in.
     #[default]
     RustDds,
     /// Cyclone DDS, in builds with the cargo feature `cyclone`.
     Cyclone,
 }
 
-/// Names the backend of participants that are not told which to use.
+/// The environment variable that selects the default backend.
 pub const BACKEND_VARIABLE: &str = "TIDEWIRE_DDS";
 
 static CHOSEN: OnceLock<Backend> = OnceLock::new();
 
 impl Backend {
-    /// Chooses for every participant of this process that is not told otherwise; the first choice
-    /// stands, and comes before the variable [`BACKEND_VARIABLE`].
+    /// Sets the default backend of this process. The first call wins, and overrides
+    /// [`BACKEND_VARIABLE`].
     pub fn choose(self) {
         let _ = CHOSEN.set(self);
     }
 
-    /// What participants use that are not told otherwise.
+    /// The default backend of this process.
     ///
     /// # Errors
-    /// [`BusError::Backend`] if [`BACKEND_VARIABLE`] names none.
+    /// [`BusError::Backend`] if [`BACKEND_VARIABLE`] names an unknown backend.
     pub fn chosen() -> Result<Self, BusError> {
         if let Some(chosen) = CHOSEN.get() {
             return Ok(*chosen);
@@ -59,7 +59,7 @@ impl Backend {
         }
     }
 
-    /// Whether this build has it.
+    /// Whether this build includes the backend.
     pub const fn is_built_in(self) -> bool {
         match self {
             Self::RustDds => true,
@@ -87,7 +87,7 @@ impl FromStr for Backend {
     }
 }
 
-/// Runs `$run` on whichever backend `$on` is of.
+/// Evaluates `$run` on the backend inside `$on`.
 macro_rules! either {
     ($on:expr, $inner:ident => $run:expr) => {
         match $on {
@@ -130,7 +130,7 @@ impl DdsParticipant {
         either!(self, dds => dds.prefix())
     }
 
-    /// Says that the writers of MANUAL_BY_PARTICIPANT liveliness are alive; RustDDS has none.
+    /// Asserts the MANUAL_BY_PARTICIPANT writers. RustDDS has no such writers.
     pub fn assert_liveliness(&self) {
         match self {
             Self::RustDds(_) => {}
@@ -143,17 +143,18 @@ impl DdsParticipant {
         either!(self, dds => dds.observe(observer))
     }
 
-    /// Has those who wait for samples take them off the wire: Cyclone hands them over as they come.
-    pub fn attend(&self, attendance: Weak<dyn Attendance>) {
+    /// Lets waiting threads fetch samples from RustDDS themselves. Cyclone DDS pushes its samples.
+    pub fn set_waiters(&self, waiters: Weak<dyn Waiters>) {
         match self {
-            Self::RustDds(dds) => dds.attend(attendance),
+            Self::RustDds(dds) => dds.set_waiters(waiters),
             #[cfg(feature = "cyclone")]
             Self::Cyclone(_) => {}
         }
     }
 
-    /// Whether those who wait have to [`answer`](Self::answer) before and to [`collect`](Self::collect) afterwards.
-    pub fn is_attended(&self) -> bool {
+    /// Whether waiting threads must call [`poll_before_wait`](Self::poll_before_wait) and
+    /// [`poll_after_wait`](Self::poll_after_wait).
+    pub fn is_polled_by_waiters(&self) -> bool {
         match self {
             Self::RustDds(_) => true,
             #[cfg(feature = "cyclone")]
@@ -161,19 +162,17 @@ impl DdsParticipant {
         }
     }
 
-    /// Who begins to wait takes off the wire what has arrived.
-    pub fn answer(&self) {
+    pub fn poll_before_wait(&self) {
         match self {
-            Self::RustDds(dds) => dds.answer(),
+            Self::RustDds(dds) => dds.poll_before_wait(),
             #[cfg(feature = "cyclone")]
             Self::Cyclone(_) => {}
         }
     }
 
-    /// Who has waited takes off the wire what it was woken for.
-    pub fn collect(&self) {
+    pub fn poll_after_wait(&self) {
         match self {
-            Self::RustDds(dds) => dds.collect(),
+            Self::RustDds(dds) => dds.poll_after_wait(),
             #[cfg(feature = "cyclone")]
             Self::Cyclone(_) => {}
         }
@@ -187,8 +186,8 @@ impl DdsParticipant {
         either!(self, dds => dds.with_discovered(f))
     }
 
-    /// Whether late joiners get the last samples of each instance and no others, so that gaps in what a
-    /// durable reader gets are no loss.
+    /// Whether late joiners get only the last samples of each instance, so that sequence gaps on a
+    /// durable reader are not losses.
     pub fn trims_history(&self) -> bool {
         match self {
             Self::RustDds(_) => false,
@@ -197,7 +196,7 @@ impl DdsParticipant {
         }
     }
 
-    /// Whether [`type_of`](Self::type_of) has a chance.
+    /// Whether the backend supports [`type_of`](Self::type_of).
     pub fn reads_types(&self) -> bool {
         match self {
             Self::RustDds(_) => false,
@@ -206,7 +205,6 @@ impl DdsParticipant {
         }
     }
 
-    /// The type that `endpoint` has announced.
     pub fn type_of(&self, endpoint: &Guid, timeout: Duration) -> Result<TypeDescriptor, DdsError> {
         match self {
             Self::RustDds(_) => {
@@ -243,7 +241,7 @@ impl DdsParticipant {
     }
 }
 
-// One of a writer: a few hundred bytes unused do not matter, a pointer to follow would.
+// Not boxed: a few hundred unused bytes per writer cost less than an indirection per write.
 #[cfg_attr(feature = "cyclone", allow(clippy::large_enum_variant))]
 pub(crate) enum DdsWriter {
     RustDds(tidewire_dds::DdsWriter),
@@ -277,7 +275,7 @@ impl DdsWriter {
         either!(self, dds => dds.dispose(key_payload, key, time))
     }
 
-    /// Without disposing it, unless `dispose`: RustDDS cannot.
+    /// Disposes the instance too if `dispose`. RustDDS cannot unregister without disposing.
     pub fn unregister(
         &self,
         key_payload: Bytes,
@@ -293,7 +291,7 @@ impl DdsWriter {
         }
     }
 
-    /// Says that a writer of MANUAL liveliness is alive; RustDDS has none.
+    /// Asserts a writer of MANUAL liveliness. RustDDS has no such writers.
     pub fn assert_liveliness(&self) -> Result<(), DdsWriteError> {
         match self {
             Self::RustDds(_) => Ok(()),
@@ -326,8 +324,8 @@ impl DdsReader {
         either!(self, dds => dds.pump())
     }
 
-    /// Whether [`pump`](Self::pump) ever has something to do: Cyclone delivers on its own thread.
-    pub fn is_fetched(&self) -> bool {
+    /// Whether the reader needs [`pump`](Self::pump). Cyclone DDS delivers on its own thread.
+    pub fn needs_polling(&self) -> bool {
         match self {
             Self::RustDds(_) => true,
             #[cfg(feature = "cyclone")]
@@ -335,7 +333,7 @@ impl DdsReader {
         }
     }
 
-    /// As `pump`, with a look for what nobody was told of.
+    /// Like `pump`, but also finds samples for which RustDDS sent no notification.
     pub fn pump_all(&self) -> bool {
         match self {
             Self::RustDds(dds) => dds.pump_all(),
@@ -344,7 +342,6 @@ impl DdsReader {
         }
     }
 
-    /// Whether a listener is called for what arrives.
     pub fn set_called(&self, called: bool) {
         match self {
             Self::RustDds(dds) => dds.set_called(called),

@@ -1,4 +1,4 @@
-//! DEADLINE (DDS 1.4, 2.2.3.7): how often each instance must have a new sample, and who fell short.
+//! DEADLINE (DDS 1.4, 2.2.3.7): tracks when each instance needs its next sample, and counts misses.
 
 use std::collections::HashMap;
 
@@ -8,21 +8,18 @@ use tidewire_qos::Duration;
 /// Deadlines that passed without a sample (REQUESTED_ and OFFERED_DEADLINE_MISSED, DDS 1.4, 2.2.4.1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DeadlineMissed {
-    /// All of them: one for each period in which an instance had no sample.
+    /// Cumulative count: one for each period in which an instance had no sample.
     pub total: u64,
-    /// Of these, new ones since this was last read.
+    /// The change in `total` since the status was last read.
     pub total_change: u64,
-    /// The instance that missed last; all zero on topics without a key.
+    /// The last instance that missed its deadline; all zero on topics without a key.
     pub last: KeyHash,
 }
 
-/// When each instance is due.
 pub(crate) struct Deadlines {
     period: i64,
     due: HashMap<KeyHash, i64>,
-    /// The time of the last check.
     checked: i64,
-    /// When a sample was last found.
     found: i64,
     missed: DeadlineMissed,
 }
@@ -40,7 +37,8 @@ impl Deadlines {
         })
     }
 
-    /// A sample came at `now`; or since the last check, at its source time, and was only found now.
+    /// Restarts the instance's deadline from `now`, or from the source time if the sample was
+    /// written since the last check and only seen now.
     pub fn renew(&mut self, key: KeyHash, source_time: i64, now: i64) {
         self.found = now;
         let came = source_time.clamp(self.checked.min(now), now);
@@ -49,14 +47,13 @@ impl Deadlines {
         *entry = due.max(*entry);
     }
 
-    /// The instance has ended: nothing more is due.
     pub fn end(&mut self, key: &KeyHash) {
         self.due.remove(key);
     }
 
-    /// Whether samples may wait that nobody has found: an instance seems late, or none was found for
-    /// a while.
-    pub fn is_in_doubt(&mut self, now: i64) -> bool {
+    /// Whether unseen samples may be queued: an instance seems late, or no sample was seen for a
+    /// while.
+    pub fn may_have_unseen(&mut self, now: i64) -> bool {
         if now - self.found > self.period / 4 {
             self.found = now;
             return true;
@@ -64,7 +61,7 @@ impl Deadlines {
         self.due.values().any(|due| *due < now)
     }
 
-    /// Counts what was missed; says whether anything was.
+    /// Counts missed deadlines. Returns true if there are new ones.
     pub fn check(&mut self, now: i64) -> bool {
         let before = self.missed.total;
         for (key, due) in self.due.iter_mut().filter(|(_, due)| **due < now) {
@@ -96,17 +93,17 @@ mod tests {
         deadlines.renew(b, 10_050, 10_050);
         assert!(!deadlines.check(10_110));
         deadlines.renew(a, 10_110, 10_110);
-        assert!(!deadlines.is_in_doubt(10_120) && deadlines.is_in_doubt(10_151));
-        assert!(deadlines.is_in_doubt(10_160) && deadlines.check(10_160));
+        assert!(!deadlines.may_have_unseen(10_120) && deadlines.may_have_unseen(10_151));
+        assert!(deadlines.may_have_unseen(10_160) && deadlines.check(10_160));
         assert_eq!(deadlines.missed(), DeadlineMissed { total: 1, last: b, ..Default::default() });
-        // Found late, but written in time.
+        // Seen late, but written in time.
         deadlines.renew(a, 10_200, 10_300);
         assert!(deadlines.check(10_300));
         assert_eq!(deadlines.missed(), DeadlineMissed { total: 2, last: b, ..Default::default() });
         deadlines.end(&b);
         assert!(deadlines.check(10_550));
         assert_eq!(deadlines.missed(), DeadlineMissed { total: 5, last: a, ..Default::default() });
-        // A source time of long ago, as of a replay, says nothing of when the sample came.
+        // An old source time, as in a replay, does not show when the sample arrived.
         deadlines.renew(a, 5, 10_560);
         assert!(!deadlines.check(10_640));
     }

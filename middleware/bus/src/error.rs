@@ -1,4 +1,4 @@
-//! What can go wrong on the bus, and what to do about it.
+//! The errors of the bus. Each message names a remedy.
 
 use std::time::Duration;
 
@@ -9,28 +9,28 @@ use tidewire_transport::dds::{DdsError, DdsWriteError};
 
 use crate::backend::{BACKEND_VARIABLE, Backend};
 
-/// A participant, reader or writer could not be made.
+/// A participant, reader or writer could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum BusError {
-    /// Neither DDS nor shared memory was asked for.
+    /// Neither DDS nor shared memory is enabled.
     #[error("participant `{0}` has no transport: enable DDS, shared memory or both")]
     NoTransport(String),
-    /// Shared memory under DDS Security.
+    /// Shared memory was requested together with DDS Security.
     #[error(
         "participant `{0}` is under DDS Security, which shared memory does not know: any process of this \
          user could read and write there without a certificate; leave the transports at their default, \
          or ask for DDS alone"
     )]
     SecureShm(String),
-    /// A profile whose properties are not complete.
+    /// A profile's properties are incomplete.
     #[error(transparent)]
     Profile(#[from] tidewire_qos::QosError),
-    /// The DDS side.
+    /// The DDS backend failed.
     #[error(transparent)]
     Dds(#[from] DdsError),
-    /// No such DDS backend.
+    /// An unknown DDS backend.
     #[error(
-        "`{0}` is no DDS backend (chosen by --dds or the variable {BACKEND_VARIABLE}): use rustdds or \
+        "`{0}` is not a DDS backend (chosen by --dds or the variable {BACKEND_VARIABLE}): use rustdds or \
          cyclone"
     )]
     Backend(String),
@@ -41,19 +41,19 @@ pub enum BusError {
         name = .0.name()
     )]
     NotBuiltIn(Backend),
-    /// The shared-memory side.
+    /// The shared-memory transport failed.
     #[error(transparent)]
     Shm(#[from] ShmError),
     /// An interface name or address that this host does not have.
     #[error("no network interface `{0}` on this host; the interfaces are: {1}")]
     Interface(String, String),
-    /// A peer that is no address.
-    #[error("`{0}` is no peer address: write an IPv4 address such as 192.168.1.7")]
+    /// A peer that is not a valid address.
+    #[error("`{0}` is not a peer address: write an IPv4 address such as 192.168.1.7")]
     Peer(String),
-    /// A policy that neither DDS backend nor bus can keep. Nothing is accepted and then ignored.
+    /// A policy that neither the DDS backend nor the bus supports. Policies are never silently ignored.
     #[error("{policy} = {value} on {role} of `{topic}` is not supported: {remedy}")]
     Policy {
-        /// Which policy.
+        /// The policy.
         policy: Policy,
         /// Its value.
         value: String,
@@ -64,45 +64,46 @@ pub enum BusError {
         /// What to do instead.
         remedy: &'static str,
     },
-    /// A wrong filter expression, or wrong parameters of one.
+    /// An invalid filter expression or parameter.
     #[error(transparent)]
     Filter(#[from] FilterError),
-    /// Parameters for a filter that is not there.
+    /// Filter parameters were given to a reader without a filter.
     #[error("the reader of `{0}` has no filter: make it with `reader_filtered`")]
     NoFilter(String),
-    /// A cached reader that could not tell instances apart.
+    /// A cached reader needs the topic's key to distinguish instances.
     #[error(
-        "a cached reader of `{0}` must know the topic's key, which tells instances apart: give the \
+        "a cached reader of `{0}` must know the topic's key, which distinguishes instances: give the \
          type (`raw_cached_reader`), or use a plain reader"
     )]
     UnknownKey(String),
-    /// A condition of another participant's entities.
+    /// The condition belongs to another participant.
     #[error(
-        "the condition is of participant `{theirs}`, the wait set of `{ours}`: make a wait set for each \
+        "the condition belongs to participant `{theirs}`, the wait set to `{ours}`: use one wait set per \
          participant"
     )]
     OtherParticipant {
-        /// Whose entity the condition is of.
+        /// The participant of the condition.
         theirs: String,
-        /// Whose wait set it is.
+        /// The participant of the wait set.
         ours: String,
     },
-    /// A condition whose reader, writer or participant is gone.
+    /// The condition's reader, writer or participant has been dropped.
     #[error("the entity of the condition is gone: attach conditions while their entity lives")]
     Gone,
     /// A topic name DDS does not allow.
-    #[error("`{0}` is no topic name: it must be 1 to 255 bytes and hold no NUL")]
+    #[error("`{0}` is not a valid topic name: it must be 1 to 255 bytes and hold no NUL")]
     TopicName(String),
-    /// Nobody came in time.
+    /// The expected endpoints were not discovered before the timeout.
     #[error("no {what} on `{topic}` within {waited:?}; is the other side up, in domain {domain}?")]
+    #[doc(alias = "timeout")]
     NobodyThere {
-        /// What was waited for.
+        /// The kind of endpoint that was expected.
         what: &'static str,
         /// The topic.
         topic: String,
-        /// For how long.
+        /// The timeout.
         waited: Duration,
-        /// Where.
+        /// The domain id.
         domain: u16,
     },
     /// A thread could not be started.
@@ -110,10 +111,10 @@ pub enum BusError {
     Thread(#[from] std::io::Error),
 }
 
-/// A sample could not be written. Readers on the other transport may have got it nevertheless.
+/// A sample could not be written. Readers on the other transport may still have received it.
 #[derive(Debug, thiserror::Error)]
 pub enum WriteError {
-    /// RELIABLE, and a reader did not make room within `max_blocking_time`.
+    /// A RELIABLE reader's queue stayed full for `max_blocking_time`.
     #[error(
         "write on `{topic}` timed out: a reliable reader does not keep up within max_blocking_time; \
          write slower, or raise max_blocking_time or the reader's history"
@@ -122,23 +123,23 @@ pub enum WriteError {
         /// The topic.
         topic: String,
     },
-    /// The shared-memory side.
+    /// The shared-memory transport failed.
     #[error(transparent)]
     Shm(ShmError),
-    /// The DDS side.
+    /// The DDS backend failed.
     #[error("write on `{topic}` failed: {source}")]
     Dds {
         /// The topic.
         topic: String,
-        /// What the DDS side said.
+        /// The backend's error.
         source: DdsWriteError,
     },
-    /// A value that its type does not allow: a string or sequence beyond its bound.
+    /// A string or sequence exceeds the bound of its type.
     #[error("sample on `{topic}` breaks its type's bounds: {reason}; shorten it")]
     Invalid {
         /// The topic.
         topic: String,
-        /// Which member, and its bound.
+        /// The member and its bound.
         reason: String,
     },
     /// A new instance beyond RESOURCE_LIMITS `max_instances` (OUT_OF_RESOURCES in DDS 1.4, 2.2.2.4.2.11).
@@ -152,18 +153,18 @@ pub enum WriteError {
         /// `max_instances`.
         limit: usize,
     },
-    /// No encapsulation header in front of the payload.
+    /// The payload has no encapsulation header.
     #[error("payload of {len} bytes on `{topic}` has no encapsulation header (RTPS 2.5, 10.2)")]
     Header {
         /// The topic.
         topic: String,
-        /// Bytes given.
+        /// The payload's length in bytes.
         len: usize,
     },
     /// Dispose or unregister on a topic without instances.
     #[error("topic `{0}` has no key: it has no instances to dispose or unregister")]
     NoKey(String),
-    /// Unregister without dispose cannot be sent over DDS by this backend.
+    /// The DDS backend cannot unregister an instance without disposing it.
     #[error(
         "unregister on `{0}` with autodispose_unregistered_instances=false is not supported by the \
          RustDDS backend: dispose instead"
@@ -189,25 +190,25 @@ impl WriteError {
     }
 }
 
-/// A sample could not be read. The next `take` goes on with the next sample.
+/// A sample could not be read. The next `take` continues with the next sample.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// The payload is not what the type says.
+    /// The payload does not match the type.
     #[error("a sample on `{topic}` from writer {writer} cannot be decoded: {reason}")]
     Decode {
         /// The topic.
         topic: String,
-        /// Who wrote it.
+        /// The sample's writer.
         writer: tidewire_idl::Guid,
         /// Where decoding stopped and why.
         reason: String,
     },
-    /// A condition of another reader.
-    #[error("the condition is of another reader than this one of `{0}`: make it with this reader")]
+    /// The condition belongs to another reader.
+    #[error("the condition belongs to another reader of `{0}`: create it with this reader")]
     Condition(String),
-    /// No instance of this handle: it never came, or it has ended and all of it was taken.
+    /// An unknown handle: the instance never arrived, or it ended and all its samples were taken.
     #[error(
-        "`{topic}` has no instance {handle:?}: it never came, or ended and was taken to the last"
+        "`{topic}` has no instance {handle:?}: it never arrived, or it ended and all its samples were taken"
     )]
     Instance {
         /// The topic.
@@ -215,10 +216,10 @@ pub enum ReadError {
         /// The handle that was given.
         handle: tidewire_idl::KeyHash,
     },
-    /// The shared-memory side.
+    /// The shared-memory transport failed.
     #[error(transparent)]
     Shm(#[from] ShmError),
-    /// The DDS side has stopped.
+    /// The DDS backend has stopped.
     #[error(transparent)]
     Dds(#[from] DdsError),
 }

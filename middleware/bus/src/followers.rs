@@ -1,13 +1,13 @@
-//! Programs that read topics as they appear, and waiting for them before a first sample.
+//! Topic followers: programs that subscribe to topics as they appear, and how a writer waits for them.
 //!
-//! A recorder makes its reader when it has discovered a topic's writer. A VOLATILE reader gets nothing that
-//! was written before, so that the first samples of a new topic never reach it. Such a program says with
-//! [`Participant::follow_topics`] which topics it follows, and whoever has a first sample to write asks
-//! [`is_followed`](crate::RawWriter::is_followed) before: it is true as soon as every follower of the topic
-//! reads it, and all readers that are there already are matched.
+//! A recorder creates its reader only after it has discovered a topic's writer. A VOLATILE reader
+//! gets nothing that was written earlier, so it would miss the first samples of a new topic. Such a
+//! program therefore declares its topics with [`Participant::follow_topics`], and a writer checks
+//! [`is_followed`](crate::RawWriter::is_followed) before its first sample. That is true once every
+//! follower of the topic has subscribed and all existing readers are matched.
 //!
-//! A follower has, for each of its patterns, a writer that carries nothing on a topic named after the pattern.
-//! Discovery tells everybody of it, over shared memory and over DDS.
+//! For each pattern, a follower has a marker: a writer without data on a topic named after the
+//! pattern. Discovery distributes the markers, over shared memory and over DDS.
 //!
 //! ```
 //! use std::time::Duration;
@@ -46,71 +46,69 @@ use crate::participant::{Core, Participant, RawTopic, TopicInfo};
 use crate::select::selects;
 use crate::writer::{RawWriter, WriterCore};
 
-/// Topics that say what somebody follows begin so. [`TAKES`], [`RELAYS`] or [`LEAVES`] and the pattern follow, in
-/// hexadecimal: DDS allows few characters in a name.
-const FOLLOWS: &str = "_tidewire/follows/";
+/// Prefix of marker topics. [`INCLUDE`], [`RELAY`] or [`EXCLUDE`] and the pattern follow in
+/// hexadecimal, because DDS allows few characters in a name.
+const MARKER_PREFIX: &str = "_tidewire/follows/";
 
-/// Before a pattern of topics that are followed.
-const TAKES: u8 = b'+';
+const INCLUDE: u8 = b'+';
 
-/// Before a pattern of topics that are followed but for what another relay writes.
-const RELAYS: u8 = b'>';
+/// Marks a pattern of topics that are followed unless another relay writes them.
+const RELAY: u8 = b'>';
 
-/// Before a pattern of topics that are not, though another pattern names them.
-const LEAVES: u8 = b'-';
+/// Marks a pattern of topics that are not followed, even if another pattern matches.
+const EXCLUDE: u8 = b'-';
 
-/// Bytes of a pattern that a name has room for.
-const LONGEST: usize = 110;
+/// The longest pattern that fits into a topic name.
+const MAX_PATTERN_BYTES: usize = 110;
 
-/// The infrastructure's own topics begin so. Nobody follows them.
-const RESERVED: &str = "_tidewire/";
+/// Prefix of Tidewire's internal topics, which are never followed.
+const RESERVED_PREFIX: &str = "_tidewire/";
 
-/// How long participants and their endpoints elsewhere may take to be discovered: the followers among them are
-/// unknown until then. RustDDS announces a participant 100 ms after it was made, is answered within 10 ms, and
-/// endpoints follow at once. The rest is for what is lost on the way and for machines under load. Shared memory
-/// knows everybody on this host at once.
-const INTRODUCTION: Duration = Duration::from_millis(500);
+/// How long DDS discovery may take to find remote participants and their markers. RustDDS announces
+/// a participant 100 ms after its creation, peers respond within 10 ms, and endpoints follow at
+/// once. The rest allows for packet loss and load. Shared memory knows local participants
+/// immediately.
+const DISCOVERY_TIME: Duration = Duration::from_millis(500);
 
-/// How long a follower may take to read a topic. A recorder on the Cyclone backend waits up to 2 s for the
-/// description of an unknown type before it does; DDS repeats within a second what was lost on the way.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// How long a follower may take to subscribe. A recorder on Cyclone DDS first waits up to 2 s for
+/// the description of an unknown type, and DDS retransmits lost packets within a second.
+const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a reader that discovery has found may take to match, and a follower that was too late before. One
-/// that is gone without notice never does.
-const MATCHING: Duration = Duration::from_secs(1);
+/// How long to wait for a discovered reader to match, or for a follower that timed out before. A
+/// reader that vanished without notice never matches.
+const MATCH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Says which topics a program reads as they appear, for as long as it lives: see
-/// [`Participant::follow_topics`].
+/// Announces the followed topics until it is dropped. See [`Participant::follow_topics`].
 pub struct TopicFollower {
     _markers: Vec<RawWriter>,
 }
 
 impl Participant {
-    /// Says that this program reads every topic that one of the patterns `take` names (`*` any run of
-    /// characters, `?` one, `[ab]` one of) and none of `leave` does, as soon as it has a writer. Who writes
-    /// such a topic anew can wait for that: see [`RawWriter::is_followed`].
+    /// Announces that this program subscribes to each new topic that matches a pattern in `take`
+    /// and none in `leave`. In patterns, `*` is any run of characters, `?` one character, and
+    /// `[ab]` a set. Writers can wait for the subscription: see [`RawWriter::is_followed`].
     ///
     /// # Errors
-    /// As for a writer.
+    /// The same as for creating a writer.
     pub fn follow_topics(
         &self,
         take: &[impl AsRef<str>],
         leave: &[impl AsRef<str>],
     ) -> Result<TopicFollower, BusError> {
-        self.announce(TAKES, take, leave)
+        self.announce(INCLUDE, take, leave)
     }
 
-    /// The same for a program that carries topics to other places, as a bridge does. It reads none that another
-    /// such program writes, and so these do not wait for each other.
+    /// Like [`follow_topics`](Self::follow_topics), for a program that forwards topics, such as a bridge.
+    /// A relay does not read what another relay writes, so relays do not wait for each other.
     ///
     /// # Errors
-    /// As for a writer.
+    /// The same as for creating a writer.
     pub fn relay_topics(
         &self,
         take: &[impl AsRef<str>],
         leave: &[impl AsRef<str>],
     ) -> Result<TopicFollower, BusError> {
-        self.announce(RELAYS, take, leave)
+        self.announce(RELAY, take, leave)
     }
 
     fn announce(
@@ -119,14 +117,14 @@ impl Participant {
         take: &[impl AsRef<str>],
         leave: &[impl AsRef<str>],
     ) -> Result<TopicFollower, BusError> {
-        // Too long a pattern is left out or takes everything: a writer waits in vain then, but not too short.
+        // An overlong pattern is dropped or widened to all topics: a writer may wait too long, never too briefly.
         let take = take.iter().map(|pattern| {
             let pattern = pattern.as_ref();
-            (takes, if pattern.len() <= LONGEST { pattern } else { "*" })
+            (takes, if pattern.len() <= MAX_PATTERN_BYTES { pattern } else { "*" })
         });
-        let leave = leave.iter().map(|pattern| (LEAVES, pattern.as_ref()));
+        let leave = leave.iter().map(|pattern| (EXCLUDE, pattern.as_ref()));
         let patterns: BTreeSet<_> =
-            take.chain(leave).filter(|(_, pattern)| pattern.len() <= LONGEST).collect();
+            take.chain(leave).filter(|(_, pattern)| pattern.len() <= MAX_PATTERN_BYTES).collect();
         let marker = |(sign, pattern): (u8, &str)| {
             let topic = RawTopic::new(marker(sign, pattern), "tidewire::Follower", false);
             self.raw_writer(&topic, &Qos::sensor_data())
@@ -135,48 +133,43 @@ impl Participant {
     }
 }
 
-/// Whether a topic tells of a follower, and carries nobody's samples.
 pub(crate) fn is_marker(topic: &str) -> bool {
-    topic.starts_with(FOLLOWS)
+    topic.starts_with(MARKER_PREFIX)
 }
 
 fn marker(sign: u8, pattern: &str) -> String {
     let bytes = std::iter::once(sign).chain(pattern.bytes());
-    bytes.fold(FOLLOWS.to_owned(), |name, byte| format!("{name}{byte:02x}"))
+    bytes.fold(MARKER_PREFIX.to_owned(), |name, byte| format!("{name}{byte:02x}"))
 }
 
-/// What a marker says: its sign and the pattern.
+/// The sign and the pattern of a marker topic.
 fn read(topic: &str) -> Option<(u8, String)> {
-    let digits = topic.strip_prefix(FOLLOWS)?.as_bytes();
+    let digits = topic.strip_prefix(MARKER_PREFIX)?.as_bytes();
     let digit = |byte: u8| char::from(byte).to_digit(16);
     let bytes: Option<Vec<u8>> = digits
         .chunks(2)
         .map(|pair| Some((digit(*pair.first()?)? * 16 + digit(*pair.get(1)?)?) as u8))
         .collect();
     let mut bytes = bytes?;
-    let sign = *bytes.first().filter(|sign| [TAKES, RELAYS, LEAVES].contains(sign))?;
+    let sign = *bytes.first().filter(|sign| [INCLUDE, RELAY, EXCLUDE].contains(sign))?;
     bytes.remove(0);
     Some((sign, String::from_utf8(bytes).ok()?))
 }
 
-/// What a participant knows of followers beside what discovery tells.
 pub(crate) struct Followers {
-    /// When discovery by DDS last began to learn who is there.
-    introduced: Mutex<Instant>,
-    /// What all of them follow.
-    told: Latest<Told>,
-    /// All topics.
-    topics: Latest<TopicInfo>,
-    /// Those that did not read a topic in time. They are waited for less until they have read one.
+    discovery_start: Mutex<Instant>,
+    known_markers: Cached<Marker>,
+    topics: Cached<TopicInfo>,
+    /// Followers that timed out. They get a shorter timeout until they subscribe to a topic.
     slow: Mutex<BTreeSet<Prefix>>,
 }
 
-/// A list that is made anew when discovery has news, and the [changes](Core::changes) it was made at.
-struct Latest<T>(Mutex<(Option<u64>, Arc<[T]>)>);
+/// A list, and the [change count](Core::changes) at which it was built. It is rebuilt when that changes.
+struct Cached<T>(Mutex<(Option<u64>, Arc<[T]>)>);
 
-impl<T> Latest<T> {
+impl<T> Cached<T> {
     fn get(&self, core: &Core, make: impl FnOnce(&Core) -> Vec<T>) -> Arc<[T]> {
-        // Before it looks: what comes meanwhile is read the next time.
+        // Read the count first, so that a concurrent change triggers another rebuild.
         let changes = Some(core.changes());
         let mut latest = self.0.lock();
         if latest.0 != changes {
@@ -186,14 +179,13 @@ impl<T> Latest<T> {
     }
 }
 
-impl<T> Default for Latest<T> {
+impl<T> Default for Cached<T> {
     fn default() -> Self {
         Self(Mutex::new((None, [].into())))
     }
 }
 
-/// One marker.
-struct Told {
+struct Marker {
     follower: Prefix,
     sign: u8,
     pattern: String,
@@ -201,59 +193,64 @@ struct Told {
 
 impl Default for Followers {
     fn default() -> Self {
-        let introduced = Mutex::new(Instant::now());
+        let discovery_start = Mutex::new(Instant::now());
         Self {
-            introduced,
-            told: Latest::default(),
-            topics: Latest::default(),
+            discovery_start,
+            known_markers: Cached::default(),
+            topics: Cached::default(),
             slow: Mutex::default(),
         }
     }
 }
 
 impl Followers {
-    /// Discovery has news.
     pub fn note(&self, core: &Core, event: &DdsEvent) {
         if let DdsEvent::ParticipantFound(found) = event
             && found.prefix != core.prefix
             && !core.is_local(&found.prefix)
         {
-            *self.introduced.lock() = Instant::now();
+            *self.discovery_start.lock() = Instant::now();
         }
     }
 
-    /// Whether all who follow topics are known.
+    /// Whether discovery has had time to find all followers.
     fn are_known(&self, core: &Core) -> bool {
-        core.dds.is_none() || self.introduced.lock().elapsed() >= INTRODUCTION
+        core.dds.is_none() || self.discovery_start.lock().elapsed() >= DISCOVERY_TIME
     }
 
-    /// Who follows `topic`.
     fn of(&self, core: &Core, topic: &str) -> BTreeSet<Prefix> {
-        if topic.starts_with(RESERVED) {
+        if topic.starts_with(RESERVED_PREFIX) {
             return BTreeSet::new();
         }
-        let told = self.told.get(core, markers);
-        let relays = told.iter().any(|told| told.sign == RELAYS && told.follower == core.prefix);
-        let names = |told: &&Told| match told.sign {
-            LEAVES => matches(&told.pattern, topic),
-            _ => selects(&told.pattern, topic),
+        let known_markers = self.known_markers.get(core, markers);
+        let relays = known_markers.iter().any(|known_markers| {
+            known_markers.sign == RELAY && known_markers.follower == core.prefix
+        });
+        let names = |known_markers: &&Marker| match known_markers.sign {
+            EXCLUDE => matches(&known_markers.pattern, topic),
+            _ => selects(&known_markers.pattern, topic),
         };
-        let (take, leave): (Vec<_>, Vec<_>) =
-            told.iter().filter(names).partition(|told| told.sign != LEAVES);
-        let leaves = |told: &Told| {
-            relays && told.sign == RELAYS
-                || leave.iter().any(|other| other.follower == told.follower)
+        let (take, leave): (Vec<_>, Vec<_>) = known_markers
+            .iter()
+            .filter(names)
+            .partition(|known_markers| known_markers.sign != EXCLUDE);
+        let leaves = |known_markers: &Marker| {
+            relays && known_markers.sign == RELAY
+                || leave.iter().any(|other| other.follower == known_markers.follower)
         };
-        let followers = take.into_iter().filter(|told| !leaves(told)).map(|told| told.follower);
+        let followers = take
+            .into_iter()
+            .filter(|known_markers| !leaves(known_markers))
+            .map(|known_markers| known_markers.follower);
         followers.filter(|follower| is_present(core, follower)).collect()
     }
 }
 
-fn markers(core: &Core) -> Vec<Told> {
+fn markers(core: &Core) -> Vec<Marker> {
     let mut found = Vec::new();
     let mut note = |guid: &Guid, topic: &str| {
         if let Some((sign, pattern)) = read(topic) {
-            found.push(Told { follower: guid.prefix(), sign, pattern });
+            found.push(Marker { follower: guid.prefix(), sign, pattern });
         }
     };
     core.writers().iter().for_each(|writer| note(&writer.guid, &writer.spec.topic));
@@ -268,22 +265,22 @@ fn markers(core: &Core) -> Vec<Told> {
     found
 }
 
-/// Whether everybody reads the topic of `writer` who is there and is to, or has had the time.
+/// Whether all expected readers of `writer` are matched, or have timed out.
 pub(crate) fn all_read(writer: &WriterCore) -> bool {
     let (core, followers) = (&writer.core, &writer.core.followers);
-    let asked = writer.asked.get_or_init(Instant::now).elapsed();
+    let waited = writer.first_check.get_or_init(Instant::now).elapsed();
     let matched = &writer.matched_subscriptions();
     let mut slow = followers.slow.lock();
     slow.retain(|follower| !reads(matched, follower));
     let mut waits = false;
-    for follower in late(writer, matched, asked) {
-        let patience = if slow.contains(&follower) { MATCHING } else { PATIENCE };
-        waits |= asked < patience;
-        if asked >= patience && slow.insert(follower) {
+    for follower in late(writer, matched, waited) {
+        let timeout = if slow.contains(&follower) { MATCH_TIMEOUT } else { FOLLOWER_TIMEOUT };
+        waits |= waited < timeout;
+        if waited >= timeout && slow.insert(follower) {
             tracing::warn!(
                 topic = writer.spec.topic,
-                "`{}` follows topics and does not read this one after {PATIENCE:?}: it misses the first \
-                 samples; `tidewire why` tells whether something keeps it away",
+                "`{}` follows topics and does not read this one after {FOLLOWER_TIMEOUT:?}: it misses the first \
+                 samples; `tidewire why` shows why it does not match",
                 core.point(&follower)
             );
         }
@@ -292,18 +289,18 @@ pub(crate) fn all_read(writer: &WriterCore) -> bool {
     if waits {
         return false;
     }
-    // Where new participants keep coming, all of them are never known.
-    (asked >= PATIENCE || followers.are_known(core))
-        && (asked >= MATCHING || !are_readers_matching(writer, matched))
+    // While new participants keep joining, discovery never settles.
+    (waited >= FOLLOWER_TIMEOUT || followers.are_known(core))
+        && (waited >= MATCH_TIMEOUT || !are_readers_matching(writer, matched))
 }
 
-/// Who follows the topic and does not read it yet.
-fn late(writer: &WriterCore, matched: &[Guid], asked: Duration) -> BTreeSet<Prefix> {
+/// The followers of the topic that have not subscribed yet.
+fn late(writer: &WriterCore, matched: &[Guid], waited: Duration) -> BTreeSet<Prefix> {
     let (core, spec) = (&writer.core, &writer.spec);
     let mut late = core.followers.of(core, &spec.topic);
     late.retain(|follower| !reads(matched, follower));
-    if !late.is_empty() && asked >= MATCHING {
-        // Some read the topic as another type, and will not read this one.
+    if !late.is_empty() && waited >= MATCH_TIMEOUT {
+        // Some have subscribed with another type, and will never match.
         let topics = core.followers.topics.get(core, Core::topics);
         let readers = topics.iter().filter(|t| t.name == spec.topic).flat_map(|t| &t.readers);
         for reader in readers.filter(|reader| !is_of(spec, &reader.type_name, &reader.guid)) {
@@ -321,7 +318,7 @@ fn is_of(spec: &EndpointSpec, type_name: &str, reader: &Guid) -> bool {
     reader.is_keyed() == spec.keyed && type_name == spec.type_name
 }
 
-/// Whether there are readers that DDS has found and not matched yet. Those on shared memory are there at once.
+/// Whether DDS has discovered readers that are not matched yet. Shared memory matches at once.
 fn are_readers_matching(writer: &WriterCore, matched: &[Guid]) -> bool {
     let (core, spec) = (&writer.core, &writer.spec);
     let matches = |reader: &&RemoteEndpoint| {
@@ -344,11 +341,11 @@ mod tests {
     #[test]
     fn a_marker_says_which_topics_are_followed() {
         for pattern in ["*", "plant/*", "gasfüllstand", ""] {
-            for sign in [TAKES, RELAYS, LEAVES] {
+            for sign in [INCLUDE, RELAY, EXCLUDE] {
                 assert_eq!(read(&marker(sign, pattern)), Some((sign, pattern.to_owned())));
             }
         }
-        assert!(marker(TAKES, &"x".repeat(LONGEST)).len() <= 255);
+        assert!(marker(INCLUDE, &"x".repeat(MAX_PATTERN_BYTES)).len() <= 255);
         for other in
             ["plant/log", "_tidewire/follows/", "_tidewire/follows/2", "_tidewire/follows/zz"]
         {

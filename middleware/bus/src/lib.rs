@@ -1,9 +1,7 @@
-//! The bus: typed and raw writers and readers over DDS between hosts and shared memory on one host.
+//! Publish and subscribe with typed or raw writers and readers: DDS between hosts, shared memory within a host.
 //!
-//! The one API everyone programs against. It may use `dds`, `shm`, `transport`,
-//! `filter`, `idl` and `qos`.
-//! A reader sees each sample once, whichever way it came; a writer whose readers are all on this host
-//! sends no DDS data. Start at [`Participant`], then [`Writer`] and [`Reader`].
+//! A reader receives each sample once, whichever transport carried it. A writer whose readers are
+//! all on this host sends no DDS data. Start at [`Participant`], then [`Writer`] and [`Reader`].
 //!
 //! ```
 //! use std::time::Duration;
@@ -25,6 +23,7 @@
 
 mod backend;
 mod deadline;
+mod deprecated;
 mod durable;
 mod error;
 mod followers;
@@ -41,11 +40,13 @@ mod waitset;
 pub mod why;
 mod writer;
 
-/// The topic on which `tidewire up` tells what it changes for its nodes. It is neither recorded nor bridged.
+/// The topic on which `tidewire up` reports resource changes of its nodes. It is neither recorded nor bridged.
 pub const STEPS_TOPIC: &str = "_tidewire/resources";
 
 pub use backend::{BACKEND_VARIABLE, Backend};
 pub use deadline::DeadlineMissed;
+#[allow(deprecated)]
+pub use deprecated::*;
 pub use durable::{AnswerError, DurabilityService, HistoryRequest};
 pub use error::{BusError, ReadError, WriteError};
 pub use followers::TopicFollower;
@@ -62,7 +63,7 @@ pub use status::{
     IncompatibleQos, Matched, RejectedReason, SampleLost, SampleRejected, StatusMask,
 };
 pub use waitset::{Condition, GuardCondition, ReadCondition, StatusCondition, WaitSet};
-pub use writer::{Loan, RawWriter, Writer, WriterStatus, tidy_writers};
+pub use writer::{Loan, RawWriter, Writer, WriterStatus, trim_writers};
 
 pub use tidewire_filter::{Filter, FilterError};
 pub use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};

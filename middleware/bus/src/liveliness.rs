@@ -1,68 +1,67 @@
-//! LIVELINESS (DDS 1.4, 2.2.3.11): which writers say within their leases that they are alive, and who
-//! fell silent.
+//! LIVELINESS (DDS 1.4, 2.2.3.11): tracks which writers assert themselves within their lease.
 //!
-//! A reader judges each writer by the lease that the writer offers, which is at most the one it
-//! requests. On this host it compares times in shared memory; elsewhere Cyclone DDS tells.
+//! A reader applies the lease that the writer offers, which is at most the requested one. For local
+//! writers it compares timestamps in shared memory. For remote writers, Cyclone DDS reports changes.
 
 use std::collections::{BTreeMap, HashSet};
 
 use parking_lot::Mutex;
 use tidewire_idl::{Guid, InstanceState, KeyHash};
 use tidewire_qos::policy::{Liveliness, LivelinessKind};
-use tidewire_shm::{WriterWatch, pulse_now};
+use tidewire_shm::{WriterWatch, monotonic_ns};
 
 /// How long a remote writer whose samples arrive may go without a match from discovery.
 const MATCH_TIMEOUT_NS: u64 = 2_000_000_000;
 
-/// Writers of a reader that are alive, and those that are not (LIVELINESS_CHANGED, DDS 1.4, 2.2.4.1).
+/// How many of a reader's writers are alive and not alive (LIVELINESS_CHANGED, DDS 1.4, 2.2.4.1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LivelinessChanged {
-    /// Matched and alive.
+    /// Matched writers that are alive.
     pub alive_count: u32,
-    /// How many more, or fewer, than when last read.
+    /// The change in that count since the status was last read.
     pub alive_count_change: i32,
-    /// Matched, but they have not asserted their liveliness within their lease.
+    /// Matched writers that have not asserted their liveliness within their lease.
     pub not_alive_count: u32,
-    /// How many more, or fewer, than when last read.
+    /// The change in that count since the status was last read.
     pub not_alive_count_change: i32,
-    /// How often a writer came, fell silent, was heard of again, or left.
+    /// How often a writer was matched, lost its liveliness, regained it, or was unmatched.
     pub changes: u64,
-    /// The writer that did so last.
+    /// The writer that caused the last change.
     pub last: Option<Guid>,
 }
 
 /// How often a writer was not asserted within its lease (LIVELINESS_LOST, DDS 1.4, 2.2.4.1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LivelinessLost {
-    /// Each time counts once, however long it lasts.
+    /// Cumulative count. Each lapse counts once, however long it lasts.
     pub total: u64,
-    /// Of these, new ones.
+    /// The change in `total` since the status was last read.
     pub total_change: u64,
 }
 
-/// A writer's own lease; none if it is infinite.
+/// The finite lease of a local writer.
 pub(crate) struct Lease {
     pub kind: LivelinessKind,
-    /// How long it is.
     pub nanos: u64,
-    state: Mutex<Held>,
+    state: Mutex<LeaseState>,
 }
 
-struct Held {
+struct LeaseState {
     asserted: u64,
     alive: bool,
     lost: LivelinessLost,
 }
 
 impl Lease {
-    /// Begins now.
+    /// Starts the lease now. `None` if it is infinite.
     pub fn new(liveliness: Liveliness) -> Option<Self> {
         let nanos = liveliness.lease.nanos()?;
-        let state = Held { asserted: pulse_now(), alive: true, lost: LivelinessLost::default() };
+        let state =
+            LeaseState { asserted: monotonic_ns(), alive: true, lost: LivelinessLost::default() };
         Some(Self { kind: liveliness.kind, nanos, state: Mutex::new(state) })
     }
 
-    /// The writer was asserted, or its participant at `now`.
+    /// Renews the lease: the writer or its participant was asserted at `now`.
     pub fn assert(&self, now: u64) {
         let mut held = self.state.lock();
         held.check(self.nanos, now);
@@ -70,8 +69,8 @@ impl Lease {
         held.alive = true;
     }
 
-    /// Whether it has been lost since the last look. `shared` is when all writers of its kind were last
-    /// asserted together.
+    /// Whether liveliness was lost since the last check. `shared` is the last participant-wide
+    /// assertion for this kind.
     pub fn check(&self, shared: u64, now: u64) -> bool {
         let mut held = self.state.lock();
         if self.kind != LivelinessKind::ManualByTopic && shared > held.asserted {
@@ -85,7 +84,7 @@ impl Lease {
     }
 }
 
-impl Held {
+impl LeaseState {
     fn check(&mut self, lease: u64, now: u64) -> bool {
         let in_time = now.saturating_sub(self.asserted) <= lease;
         let lost = self.alive && !in_time;
@@ -95,21 +94,20 @@ impl Held {
     }
 }
 
-/// What a reader knows of the liveliness of its writers.
 #[derive(Default)]
-pub(crate) struct Vitals {
-    /// Those on this host.
+pub(crate) struct LivelinessTracker {
+    /// Watches the writers on this host.
     local: Option<WriterWatch>,
-    writers: BTreeMap<Guid, Vital>,
+    writers: BTreeMap<Guid, WriterLiveliness>,
     changes: u64,
     last: Option<Guid>,
     /// Whether instances end with their last live writer.
     registers: bool,
-    /// If so, writers that fell silent or left, and the instances of the latter.
+    /// If so: writers that lost their liveliness or left, with the instances of those that left.
     gone: Vec<(Guid, HashSet<KeyHash>)>,
 }
 
-struct Vital {
+struct WriterLiveliness {
     alive: bool,
     local: bool,
     /// When the first sample of a remote writer arrived, until discovery reports the match.
@@ -118,7 +116,7 @@ struct Vital {
     keys: HashSet<KeyHash>,
 }
 
-impl Vitals {
+impl LivelinessTracker {
     pub fn new(registers: bool) -> Self {
         Self { registers, ..Self::default() }
     }
@@ -127,9 +125,9 @@ impl Vitals {
         self.local = Some(local);
     }
 
-    /// Checks the writers on this host, and remote ones that wait for their match; says whether anything
-    /// has changed.
-    pub fn look(&mut self, now: u64) -> bool {
+    /// Checks local writers, and remote ones that are not matched yet. Returns true if anything
+    /// changed.
+    pub fn check(&mut self, now: u64) -> bool {
         let before = self.changes;
         let is_overdue = |since: u64| now.saturating_sub(since) > MATCH_TIMEOUT_NS;
         self.retain(|_, vital| !vital.unmatched_since.is_some_and(is_overdue));
@@ -137,7 +135,7 @@ impl Vitals {
         let mut there = HashSet::new();
         for (writer, alive) in watch.look(now) {
             there.insert(writer);
-            self.judge(writer, alive, true);
+            self.set_alive(writer, alive, true);
         }
         self.retain(|writer, vital| !vital.local || there.contains(writer));
         self.local = Some(watch);
@@ -148,7 +146,7 @@ impl Vitals {
     pub fn remotes(&mut self, matched: &[Guid]) {
         for writer in matched {
             if !self.writers.contains_key(writer) {
-                self.judge(*writer, true, false);
+                self.set_alive(*writer, true, false);
             }
             self.writers.entry(*writer).and_modify(|vital| vital.unmatched_since = None);
         }
@@ -161,12 +159,11 @@ impl Vitals {
     /// LIVELINESS_CHANGED does not precede SUBSCRIPTION_MATCHED.
     pub fn report(&mut self, writer: Guid, alive: bool) {
         if !alive || self.writers.contains_key(&writer) {
-            self.judge(writer, alive, false);
+            self.set_alive(writer, alive, false);
         }
     }
 
-    /// What is known of a writer now.
-    fn judge(&mut self, writer: Guid, alive: bool, local: bool) {
+    fn set_alive(&mut self, writer: Guid, alive: bool, local: bool) {
         let known = self.writers.get_mut(&writer);
         if known.as_ref().is_some_and(|vital| vital.alive == alive) {
             return;
@@ -179,14 +176,15 @@ impl Vitals {
         match known {
             Some(vital) => vital.alive = alive,
             None => {
-                let unmatched_since = (!local).then(pulse_now);
-                let vital = Vital { alive, local, unmatched_since, keys: HashSet::new() };
+                let unmatched_since = (!local).then(monotonic_ns);
+                let vital =
+                    WriterLiveliness { alive, local, unmatched_since, keys: HashSet::new() };
                 self.writers.insert(writer, vital);
             }
         }
     }
 
-    fn retain(&mut self, keep: impl Fn(&Guid, &Vital) -> bool) {
+    fn retain(&mut self, keep: impl Fn(&Guid, &WriterLiveliness) -> bool) {
         let Self { writers, changes, last, registers, gone, .. } = self;
         writers.retain(|writer, vital| {
             let keeps = keep(writer, vital);
@@ -201,20 +199,19 @@ impl Vitals {
         });
     }
 
-    /// Whether it is matched and has fallen silent.
     pub fn is_silent(&self, writer: &Guid) -> bool {
         self.writers.get(writer).is_some_and(|vital| !vital.alive)
     }
 
-    /// A writer was heard of, over shared memory if `local`, and perhaps before discovery told of it.
-    pub fn hear(&mut self, writer: Guid, local: bool) {
-        // Writers on this host are judged by time: what comes may have waited for long.
+    /// Records a sample of `writer`, from shared memory if `local`. It may precede the writer's discovery.
+    pub fn on_sample(&mut self, writer: Guid, local: bool) {
+        // Local writers are checked by timestamp, because their sample may have been queued for long.
         if !local || !self.writers.contains_key(&writer) {
-            self.judge(writer, true, local);
+            self.set_alive(writer, true, local);
         }
     }
 
-    /// A change of an instance came from a writer that was heard of.
+    /// Records that `writer` changed an instance.
     pub fn register(&mut self, writer: Guid, key: KeyHash, state: InstanceState) {
         let Some(vital) = self.writers.get_mut(&writer).filter(|_| self.registers) else { return };
         match state {
@@ -223,13 +220,12 @@ impl Vitals {
         };
     }
 
-    /// Whether instances may have lost their last writer.
     pub fn has_ends(&self) -> bool {
         !self.gone.is_empty()
     }
 
-    /// The instances that have no live writer any more, and the last one (NOT_ALIVE_NO_WRITERS, DDS 1.4,
-    /// 2.2.2.5.1.3). A writer that is heard of again meanwhile has left none.
+    /// The instances that have no live writer left, each with its last writer (NOT_ALIVE_NO_WRITERS,
+    /// DDS 1.4, 2.2.2.5.1.3). A writer that has regained its liveliness meanwhile ends no instance.
     pub fn take_ends(&mut self) -> Vec<(Guid, KeyHash)> {
         let mut ends = Vec::new();
         for (writer, mut keys) in std::mem::take(&mut self.gone) {
@@ -279,7 +275,7 @@ mod tests {
         assert!(!lease.check(0, start + 500 * MS), "it is lost still");
         lease.assert(start + 600 * MS);
         assert!(!lease.check(0, start + 700 * MS));
-        // Asserted too late, though nobody looked meanwhile.
+        // Asserted too late, with no check in between.
         lease.assert(start + 800 * MS);
         assert_eq!(lease.lost(), LivelinessLost { total: 2, total_change: 0 });
     }
@@ -299,54 +295,54 @@ mod tests {
     #[test]
     fn samples_and_liveliness_may_arrive_before_the_match() {
         let (early, gone, key) = (Guid([1; 16]), Guid([2; 16]), KeyHash([1; 16]));
-        let mut vitals = Vitals::new(true);
-        vitals.report(early, true);
-        assert_eq!(vitals.changed().changes, 0);
-        vitals.hear(early, false);
-        vitals.register(early, key, InstanceState::Alive);
-        vitals.remotes(&[]);
-        assert_eq!((vitals.changed().alive_count, vitals.take_ends()), (1, vec![]));
-        vitals.remotes(&[early]);
+        let mut tracker = LivelinessTracker::new(true);
+        tracker.report(early, true);
+        assert_eq!(tracker.changed().changes, 0);
+        tracker.on_sample(early, false);
+        tracker.register(early, key, InstanceState::Alive);
+        tracker.remotes(&[]);
+        assert_eq!((tracker.changed().alive_count, tracker.take_ends()), (1, vec![]));
+        tracker.remotes(&[early]);
 
         // The last sample of a writer that is no longer matched.
-        vitals.hear(gone, false);
-        vitals.register(gone, KeyHash::default(), InstanceState::Alive);
-        assert!(vitals.look(pulse_now() + 2 * MATCH_TIMEOUT_NS));
-        assert_eq!(vitals.take_ends(), [(gone, KeyHash::default())]);
-        vitals.report(early, false);
-        assert_eq!(vitals.take_ends(), [(early, key)]);
+        tracker.on_sample(gone, false);
+        tracker.register(gone, KeyHash::default(), InstanceState::Alive);
+        assert!(tracker.check(monotonic_ns() + 2 * MATCH_TIMEOUT_NS));
+        assert_eq!(tracker.take_ends(), [(gone, KeyHash::default())]);
+        tracker.report(early, false);
+        assert_eq!(tracker.take_ends(), [(early, key)]);
     }
 
     #[test]
     fn an_instance_ends_with_its_last_live_writer() {
         let (a, b) = (Guid([1; 16]), Guid([2; 16]));
         let (one, two) = (KeyHash([1; 16]), KeyHash([2; 16]));
-        let mut vitals = Vitals::new(true);
-        vitals.remotes(&[a, b]);
-        assert_eq!((vitals.changed().alive_count, vitals.changed().changes), (2, 2));
+        let mut tracker = LivelinessTracker::new(true);
+        tracker.remotes(&[a, b]);
+        assert_eq!((tracker.changed().alive_count, tracker.changed().changes), (2, 2));
         for (writer, key) in [(a, one), (b, one), (a, two), (b, KeyHash::default())] {
-            vitals.register(writer, key, InstanceState::Alive);
+            tracker.register(writer, key, InstanceState::Alive);
         }
-        vitals.judge(a, false, false);
-        vitals.judge(a, false, false);
-        assert!(vitals.is_silent(&a) && vitals.has_ends());
-        assert_eq!(vitals.take_ends(), [(a, two)], "b still writes the other");
-        let changed = vitals.changed();
+        tracker.set_alive(a, false, false);
+        tracker.set_alive(a, false, false);
+        assert!(tracker.is_silent(&a) && tracker.has_ends());
+        assert_eq!(tracker.take_ends(), [(a, two)], "b still writes the other");
+        let changed = tracker.changed();
         assert_eq!((changed.alive_count, changed.not_alive_count, changed.changes), (1, 1, 3));
         assert_eq!(changed.last, Some(a));
-        vitals.judge(b, false, false);
-        vitals.hear(b, false);
-        assert_eq!(vitals.take_ends(), [], "it was heard of again");
-        vitals.remotes(&[a]);
-        let ends = HashSet::from_iter(vitals.take_ends());
+        tracker.set_alive(b, false, false);
+        tracker.on_sample(b, false);
+        assert_eq!(tracker.take_ends(), [], "it was heard of again");
+        tracker.remotes(&[a]);
+        let ends = HashSet::from_iter(tracker.take_ends());
         // A key of zeros has a hash of zeros.
         assert_eq!(ends, HashSet::from([(b, one), (b, KeyHash::default())]), "it has left");
-        vitals.register(a, two, InstanceState::Alive);
-        vitals.register(a, two, InstanceState::Disposed);
-        vitals.remotes(&[]);
-        assert_eq!(vitals.take_ends(), [], "it has ended already");
+        tracker.register(a, two, InstanceState::Alive);
+        tracker.register(a, two, InstanceState::Disposed);
+        tracker.remotes(&[]);
+        assert_eq!(tracker.take_ends(), [], "it has ended already");
         assert_eq!(
-            vitals.changed(),
+            tracker.changed(),
             LivelinessChanged { changes: 7, last: Some(a), ..Default::default() }
         );
     }

@@ -14,7 +14,7 @@
 
 use tidewire_qos::names::matches;
 
-/// Whether a name or a pattern is of the topics of ROS 2's services and actions.
+/// Whether a name or pattern refers to the topics of ROS 2 services and actions.
 pub fn is_ros_service(name: &str) -> bool {
     name.starts_with("rq/") || name.starts_with("rr/")
 }

@@ -1,4 +1,4 @@
-//! What is looked for at every wake-up of a participant, as a stream.
+//! A stream that polls a function at every wake-up of a participant.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -8,10 +8,10 @@ use futures_core::Stream;
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
-/// Gives what `next` finds, and asks it again after each wake-up when it found nothing.
+/// Yields what `next` returns. After `None`, it calls `next` again at the next wake-up.
 pub(crate) struct Polled<F> {
     notify: Arc<Notify>,
-    /// Kept while things come, so that only a wait makes a new one.
+    /// Reused while items keep coming, so that only a wait allocates.
     listening: Option<Pin<Box<OwnedNotified>>>,
     next: F,
 }
@@ -32,7 +32,7 @@ impl<R, F: FnMut() -> Option<R>> Stream for Polled<F> {
         loop {
             let mut waiting =
                 listening.take().unwrap_or_else(|| Box::pin(notify.clone().notified_owned()));
-            // Listening before looking: what comes in between is not missed.
+            // Register before checking, so that no wake-up is missed.
             waiting.as_mut().enable();
             if let Some(found) = next() {
                 *listening = Some(waiting);

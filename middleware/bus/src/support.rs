@@ -1,4 +1,4 @@
-//! Which policies can be kept: checked when an endpoint is made, so that nothing is ignored later.
+//! Rejects unsupported policies when an endpoint is created, so that none is ignored later.
 
 use tidewire_qos::Qos;
 use tidewire_qos::policy::{
@@ -13,30 +13,33 @@ use tidewire_transport::EndpointSpec;
 use crate::backend::Backend;
 use crate::error::BusError;
 
-/// Shortest lease: liveliness is looked after every few milliseconds.
-const SHORTEST_LEASE: Duration = Duration::from_millis(20);
+/// Liveliness is checked only every few milliseconds.
+const MIN_LEASE: Duration = Duration::from_millis(20);
 
-/// Shortest AUTOMATIC lease of writers on RustDDS 0.15.1, which looks once a second whether half of it
-/// has passed since it last said that it is alive.
-const SHORTEST_ON_RUSTDDS: Duration = Duration::from_secs(3);
+/// The shortest AUTOMATIC lease on RustDDS 0.15.1, which checks once a second whether half the
+/// lease has passed since its last assertion.
+const MIN_RUSTDDS_LEASE: Duration = Duration::from_secs(3);
 
-/// Which side asks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Role {
     Reader,
     Writer,
 }
 
-/// Where an endpoint's samples may go.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Ways {
+pub(crate) struct ActiveTransports {
     pub dds: Option<Backend>,
     pub shm: bool,
 }
 
-/// Refuses what could not be kept on these ways, each of which must keep all. Hints (LATENCY_BUDGET, TRANSPORT_PRIORITY) are always kept: the
-/// standard lets a transport do nothing about them.
-pub(crate) fn check(topic: &str, qos: &Qos, role: Role, ways: Ways) -> Result<(), BusError> {
+/// Rejects a policy unless every active transport supports it. Hints (LATENCY_BUDGET,
+/// TRANSPORT_PRIORITY) are always accepted, because the standard lets a transport ignore them.
+pub(crate) fn check(
+    topic: &str,
+    qos: &Qos,
+    role: Role,
+    transports: ActiveTransports,
+) -> Result<(), BusError> {
     let refuse = |policy: Policy, value: String, remedy: &'static str| {
         Err(BusError::Policy {
             policy,
@@ -49,10 +52,10 @@ pub(crate) fn check(topic: &str, qos: &Qos, role: Role, ways: Ways) -> Result<()
     if topic.is_empty() || topic.len() > 255 || topic.contains('\0') {
         return Err(BusError::TopicName(topic.to_owned()));
     }
-    if let Some(remedy) = partition_remedy(qos, ways) {
+    if let Some(remedy) = partition_remedy(qos, transports) {
         return refuse(Policy::Partition, qos.partition.join(","), remedy);
     }
-    if let Some(remedy) = liveliness_remedy(qos, role, ways) {
+    if let Some(remedy) = liveliness_remedy(qos, role, transports) {
         return refuse(Policy::Liveliness, qos.liveliness.to_string(), remedy);
     }
     let presentation = &qos.presentation;
@@ -69,7 +72,7 @@ pub(crate) fn check(topic: &str, qos: &Qos, role: Role, ways: Ways) -> Result<()
         (Policy::GroupData, &qos.group_data),
     ];
     for (policy, data) in octets {
-        if !data.is_empty() && ways.dds == Some(Backend::RustDds) {
+        if !data.is_empty() && transports.dds == Some(Backend::RustDds) {
             let remedy = "RustDDS announces none: leave it empty, or use the Cyclone backend or shared \
                           memory alone";
             return refuse(policy, format!("{} bytes", data.len()), remedy);
@@ -102,7 +105,7 @@ pub(crate) fn check(topic: &str, qos: &Qos, role: Role, ways: Ways) -> Result<()
             "create the endpoint when it is needed",
         );
     }
-    let by_name = ways.shm || ways.dds != Some(Backend::Cyclone);
+    let by_name = transports.shm || transports.dds != Some(Backend::Cyclone);
     let strictness = strictness(&qos.type_consistency);
     if role == Role::Reader && by_name && !strictness.is_empty() {
         return refuse(
@@ -122,7 +125,7 @@ pub(crate) fn check(topic: &str, qos: &Qos, role: Role, ways: Ways) -> Result<()
     Ok(())
 }
 
-/// Refuses what a profile wants of the participant `name` itself.
+/// Rejects a profile's policies for the participant `name` itself.
 pub(crate) fn check_participant(name: &str, qos: &Qos) -> Result<(), BusError> {
     let (policy, value, remedy) = if !qos.user_data.is_empty() {
         let remedy = "participants announce their name alone: give the data to an endpoint";
@@ -136,7 +139,7 @@ pub(crate) fn check_participant(name: &str, qos: &Qos) -> Result<(), BusError> {
     Err(BusError::Policy { policy, value, role: "the participant", topic: name.to_owned(), remedy })
 }
 
-/// Refuses limits by instance to a reader that keeps no instances: it queues samples until they are taken.
+/// Rejects per-instance limits on a reader without a cache, which only queues samples.
 pub(crate) fn check_limits(spec: &EndpointSpec) -> Result<(), BusError> {
     let limits = &spec.qos.resource_limits;
     let (value, remedy) = match (limits.max_samples_per_instance, limits.max_instances) {
@@ -153,7 +156,7 @@ pub(crate) fn check_limits(spec: &EndpointSpec) -> Result<(), BusError> {
     Err(BusError::Policy { policy, value, role, topic, remedy })
 }
 
-/// Refuses a limit of instances to a writer that is not told which instance a sample is of.
+/// Rejects `max_instances` on a raw writer, which does not know the instance of a sample.
 pub(crate) fn check_raw_writer(spec: &EndpointSpec) -> Result<(), BusError> {
     let Some(max) = spec.qos.resource_limits.max_instances.filter(|_| spec.keyed) else {
         return Ok(());
@@ -164,7 +167,7 @@ pub(crate) fn check_raw_writer(spec: &EndpointSpec) -> Result<(), BusError> {
     Err(BusError::Policy { policy, value, role, topic, remedy })
 }
 
-/// What it asks for beyond that type names are equal.
+/// Describes what `consistency` requires beyond equal type names.
 fn strictness(consistency: &TypeConsistency) -> String {
     let asked = [
         (consistency.kind == TypeConsistencyKind::DisallowTypeCoercion, "DISALLOW_TYPE_COERCION"),
@@ -180,18 +183,17 @@ fn strictness(consistency: &TypeConsistency) -> String {
         .join(" ")
 }
 
-/// What to do instead of a partition that cannot be kept.
-fn partition_remedy(qos: &Qos, ways: Ways) -> Option<&'static str> {
+fn partition_remedy(qos: &Qos, transports: ActiveTransports) -> Option<&'static str> {
     let mut names = qos.partition.iter().filter(|name| !name.is_empty());
     if names.clone().any(|name| name.contains('\0')) {
         return Some("leave out the NUL in the name");
     }
-    match ways.dds {
+    match transports.dds {
         Some(Backend::RustDds) if names.next().is_some() => Some(
             "RustDDS announces none: use the Cyclone backend or shared memory alone, or put the \
              partition into the topic name",
         ),
-        // A `[` that begins no pattern elsewhere would be one here, and the other way round.
+        // The transports disagree on whether `[` starts a pattern.
         Some(Backend::Cyclone) if names.any(|name| name.contains(['[', '\\'])) => Some(
             "Cyclone DDS knows no patterns but `*` and `?`: name the partitions one by one, or use \
              shared memory alone",
@@ -200,13 +202,12 @@ fn partition_remedy(qos: &Qos, ways: Ways) -> Option<&'static str> {
     }
 }
 
-/// What to do instead of liveliness that cannot be kept.
-fn liveliness_remedy(qos: &Qos, role: Role, ways: Ways) -> Option<&'static str> {
+fn liveliness_remedy(qos: &Qos, role: Role, transports: ActiveTransports) -> Option<&'static str> {
     let liveliness = &qos.liveliness;
-    if liveliness.lease < SHORTEST_LEASE {
+    if liveliness.lease < MIN_LEASE {
         return Some("it is looked after every few milliseconds: use a lease of at least 20ms");
     }
-    if ways.dds != Some(Backend::RustDds) {
+    if transports.dds != Some(Backend::RustDds) {
         return None;
     }
     if liveliness.kind != LivelinessKind::Automatic {
@@ -220,7 +221,7 @@ fn liveliness_remedy(qos: &Qos, role: Role, ways: Ways) -> Option<&'static str> 
             "RustDDS does not tell readers of lost liveliness: leave the lease infinite, or use the \
              Cyclone backend or shared memory alone",
         ),
-        Role::Writer if liveliness.lease < SHORTEST_ON_RUSTDDS => Some(
+        Role::Writer if liveliness.lease < MIN_RUSTDDS_LEASE => Some(
             "RustDDS says once a second at most that it is alive: use a lease of at least 3s, or the \
              Cyclone backend or shared memory alone",
         ),
@@ -228,8 +229,8 @@ fn liveliness_remedy(qos: &Qos, role: Role, ways: Ways) -> Option<&'static str> 
     }
 }
 
-/// Some policies are kept instance by instance: what is late in one is not in another, and each has
-/// an owner. Their readers must tell instances apart.
+/// Rejects per-instance policies, such as deadline and ownership, on a reader that cannot
+/// distinguish instances.
 pub(crate) fn check_instances(spec: &EndpointSpec, keys_known: bool) -> Result<(), BusError> {
     if !spec.keyed || keys_known {
         return Ok(());
@@ -256,15 +257,14 @@ pub(crate) fn check_instances(spec: &EndpointSpec, keys_known: bool) -> Result<(
 mod tests {
     use super::*;
 
-    const WAYS: [Ways; 3] = [
-        Ways { dds: None, shm: true },
-        Ways { dds: Some(Backend::RustDds), shm: false },
-        Ways { dds: Some(Backend::Cyclone), shm: false },
+    const TRANSPORTS: [ActiveTransports; 3] = [
+        ActiveTransports { dds: None, shm: true },
+        ActiveTransports { dds: Some(Backend::RustDds), shm: false },
+        ActiveTransports { dds: Some(Backend::Cyclone), shm: false },
     ];
 
-    /// Which of [`WAYS`] accept it.
     fn accepted(qos: &Qos, role: Role) -> [bool; 3] {
-        WAYS.map(|ways| match check("plant/vibration", qos, role, ways) {
+        TRANSPORTS.map(|transports| match check("plant/vibration", qos, role, transports) {
             Ok(()) => true,
             Err(BusError::Policy { remedy, .. }) => remedy.is_empty(),
             Err(other) => panic!("{other}"),
@@ -278,7 +278,7 @@ mod tests {
                 assert_eq!(accepted(&qos, role), [true; 3]);
             }
         }
-        assert!(check("", &Qos::reliable(), Role::Reader, WAYS[0]).is_err());
+        assert!(check("", &Qos::reliable(), Role::Reader, TRANSPORTS[0]).is_err());
     }
 
     #[test]
@@ -288,7 +288,8 @@ mod tests {
             ..Qos::reliable()
         };
         let qos = of(&["east", "north*"]);
-        let error = check("plant/vibration", &qos, Role::Writer, WAYS[1]).unwrap_err().to_string();
+        let error =
+            check("plant/vibration", &qos, Role::Writer, TRANSPORTS[1]).unwrap_err().to_string();
         assert!(
             error.contains("PARTITION = east,north* on a writer of `plant/vibration`"),
             "{error}"
@@ -312,7 +313,7 @@ mod tests {
         qos.type_consistency.prevent_type_widening = true;
         assert_eq!(accepted(&qos, Role::Reader), [false, false, true]);
         assert_eq!(accepted(&qos, Role::Writer), [true; 3], "a policy of readers");
-        let both = Ways { dds: Some(Backend::Cyclone), shm: true };
+        let both = ActiveTransports { dds: Some(Backend::Cyclone), shm: true };
         let error = check("t", &qos, Role::Reader, both).unwrap_err().to_string();
         assert!(error.contains("ENFORCEMENT = prevent_type_widening=true on a reader"), "{error}");
     }
@@ -350,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn leases_are_accepted_where_somebody_looks_after_them() {
+    fn leases_are_accepted_where_they_are_monitored() {
         let of = |kind, millis| {
             let mut qos = Qos::reliable();
             qos.liveliness.kind = kind;

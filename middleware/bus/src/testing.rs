@@ -1,4 +1,4 @@
-//! Domains for tests that run at the same time.
+//! Allocates domain ids to concurrent tests.
 //!
 //! ```
 //! use tidewire_bus::testing::{Domain, free_domain};
@@ -16,13 +16,13 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
 use tidewire_transport::rtps;
 
-/// The domains of the shipped launch files, which run without asking here.
+/// The domains of the shipped launch files, which do not take the locks.
 const SHIPPED: [u16; 3] = [42, 43, 44];
 
-/// Held until the process ends, so that its domains stay its own.
+/// Held until the process ends, to keep its domains reserved.
 static LOCKS: Mutex<Vec<File>> = Mutex::new(Vec::new());
 
-/// A domain that nobody else uses as long as this lives.
+/// A domain id that is reserved until this is dropped.
 pub struct Domain {
     id: u16,
     lock: File,
@@ -60,16 +60,16 @@ impl Domain {
         ))
     }
 
-    /// Its number.
+    /// The domain id.
     pub fn id(&self) -> u16 {
         self.id
     }
 }
 
-/// As [`Domain::borrow`], but it stays taken until this process ends.
+/// Like [`Domain::borrow`], but reserved until this process ends.
 ///
 /// # Panics
-/// Where that is an error: a test has nothing else to do then.
+/// If [`Domain::borrow`] fails.
 pub fn free_domain() -> u16 {
     let Domain { id, lock } = Domain::borrow().unwrap_or_else(|error| panic!("{error}"));
     LOCKS.lock().unwrap_or_else(|poisoned| poisoned.into_inner()).push(lock);

@@ -25,13 +25,13 @@ use crate::participant::{EndpointInfo, Participant, TopicInfo};
 /// A writer and a reader of one topic.
 #[derive(Clone, Debug)]
 pub struct Pair<'topic> {
-    /// Who writes.
+    /// The writer.
     pub writer: &'topic EndpointInfo,
-    /// Who reads.
+    /// The reader.
     pub reader: &'topic EndpointInfo,
-    /// What keeps them apart; they match if there is nothing.
+    /// Why they do not match; empty if they do.
     pub reasons: Vec<Reason>,
-    /// What may keep them apart all the same, though discovery does not show it.
+    /// What may still prevent a match, although discovery does not show it.
     pub hints: Vec<String>,
 }
 
@@ -41,7 +41,7 @@ impl Pair<'_> {
         self.reasons.is_empty()
     }
 
-    /// The policies among the reasons.
+    /// The incompatible policies among the reasons.
     pub fn policies(&self) -> impl Iterator<Item = &Mismatch> {
         self.reasons.iter().filter_map(|reason| match reason {
             Reason::Policy(mismatch) => Some(mismatch),
@@ -49,13 +49,13 @@ impl Pair<'_> {
         })
     }
 
-    /// Whether the samples go by shared memory: both share this host's with us.
+    /// Whether samples go through shared memory: both endpoints are local to this participant.
     pub fn shares_memory(&self) -> bool {
         self.writer.local && self.reader.local
     }
 }
 
-/// One thing that keeps a writer and a reader apart.
+/// One reason why a writer and a reader do not match.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reason {
     /// They announce different types (DDS 1.4, 2.2.2.2.1.5: a topic has one).
@@ -65,12 +65,12 @@ pub enum Reason {
         /// Type name of the reader.
         reader: String,
     },
-    /// One has instances, the other has not (RTPS 2.5, 8.2.5).
+    /// One is keyed and the other is not (RTPS 2.5, 8.2.5).
     Key {
-        /// Whether the writer is the one that has.
+        /// Whether the writer is the keyed one.
         writer: bool,
     },
-    /// A policy offered does not fit the one requested.
+    /// An offered policy is incompatible with the requested one.
     Policy(Mismatch),
 }
 
@@ -148,7 +148,7 @@ fn pair<'topic>(writer: &'topic EndpointInfo, reader: &'topic EndpointInfo) -> P
     Pair { writer, reader, reasons, hints }
 }
 
-/// A word on TRANSIENT and PERSISTENT endpoints that no durability service serves (DDS 1.4, 2.2.3.4).
+/// A warning about TRANSIENT and PERSISTENT endpoints that have no durability service (DDS 1.4, 2.2.3.4).
 pub fn unserved(participant: &Participant, topic: &TopicInfo) -> Option<String> {
     let most = topic.writers.iter().chain(&topic.readers).map(|e| e.qos.durability).max()?;
     if most <= Durability::TransientLocal || !participant.durability_services().is_empty() {
@@ -160,8 +160,8 @@ pub fn unserved(participant: &Participant, topic: &TopicInfo) -> Option<String> 
     ))
 }
 
-/// Topics that are likely meant by `name`, though they are called otherwise: only the case differs,
-/// or a leading slash, or ROS 2's `rt/` before topics.
+/// Topics that `name` probably means: they differ only in case, a leading slash, or ROS 2's `rt/`
+/// prefix.
 pub fn lookalikes<'topics>(name: &str, topics: &'topics [TopicInfo]) -> Vec<&'topics TopicInfo> {
     let bare = |name: &str| {
         let name = name.trim_start_matches('/');
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mangled_type_name_is_told_from_another_type() {
+    fn a_mangled_type_name_is_distinguished_from_another_type() {
         let reason = |reader: &str| Reason::Type {
             writer: "std_msgs::msg::dds_::String_".into(),
             reader: reader.into(),

@@ -25,17 +25,17 @@ fn both_backends_share_a_domain() {
     let readers = [&cyclone, &rust].map(|bus| bus.raw_reader(&topic, &everything()).unwrap());
     let writers = [&cyclone, &rust].map(|bus| bus.raw_writer(&topic, &everything()).unwrap());
     for writer in &writers {
-        writer.wait_for_readers(2, PATIENCE).unwrap();
+        writer.wait_for_readers(2, TIMEOUT).unwrap();
     }
     for reader in &readers {
-        reader.wait_for_writers(2, PATIENCE).unwrap();
+        reader.wait_for_writers(2, TIMEOUT).unwrap();
     }
     for (i, writer) in writers.iter().enumerate() {
         writer.write(&payload(&[1, i as u32]), 1, None).unwrap();
     }
     for reader in &readers {
         let mut got: Vec<_> = (0..2)
-            .map(|_| reader.recv_timeout(PATIENCE).unwrap().expect("two samples").payload)
+            .map(|_| reader.recv_timeout(TIMEOUT).unwrap().expect("two samples").payload)
             .collect();
         got.sort();
         assert_eq!(got, [payload(&[1, 0]), payload(&[1, 1])]);
@@ -54,11 +54,11 @@ fn a_follower_on_the_other_backend_gets_the_first_sample() {
         let writer = plant.raw_writer(&raw("new", false), &everything()).unwrap();
         std::thread::scope(|scope| {
             let reading = scope.spawn(|| {
-                let topic = recorder.find_topic("new", PATIENCE).unwrap();
+                let topic = recorder.find_topic("new", TIMEOUT).unwrap();
                 let reader = recorder.raw_reader(&topic, &everything()).unwrap();
-                [(); 3].map(|()| reader.recv_timeout(PATIENCE).unwrap().map(|s| word(&s, 0)))
+                [(); 3].map(|()| reader.recv_timeout(TIMEOUT).unwrap().map(|s| word(&s, 0)))
             });
-            assert!(writer.wait_for_followers(PATIENCE));
+            assert!(writer.wait_for_followers(TIMEOUT));
             (1..=3).for_each(|i| writer.write(&payload(&[i]), 0, None).unwrap());
             assert_eq!(reading.join().unwrap(), [Some(1), Some(2), Some(3)], "{there:?}");
         });
@@ -75,7 +75,7 @@ fn typed_and_raw_endpoints_of_one_participant_meet() {
         let qos = Qos { durability, ..everything() };
         let writer = bus.writer::<Temperature>(&topic.name, &qos).unwrap();
         let early = bus.raw_reader(&topic, &qos).unwrap();
-        writer.wait_for_readers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
         for celsius in [1.0, 2.0, 3.0] {
             writer.write(&Temperature { point: "p".into(), celsius }).unwrap();
         }
@@ -86,7 +86,7 @@ fn typed_and_raw_endpoints_of_one_participant_meet() {
         for reader in &readers {
             let got: Vec<f64> = (0..3)
                 .map(|_| {
-                    let sample = reader.recv_timeout(PATIENCE).unwrap().expect("three samples");
+                    let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("three samples");
                     Temperature::decode(&sample.payload).unwrap().celsius
                 })
                 .collect();
@@ -95,7 +95,7 @@ fn typed_and_raw_endpoints_of_one_participant_meet() {
     }
 }
 
-/// Its sample is what brings it back, and is judged as of a writer that is there.
+/// The sample that restores its liveliness is filtered as one of a live writer.
 #[test]
 fn an_owner_that_was_silent_is_heard_with_its_first_sample() {
     let domain = testing::free_domain();
@@ -112,8 +112,8 @@ fn an_owner_that_was_silent_is_heard_with_its_first_sample() {
     let [strong, weak] =
         [strong, qos(long, 1)].map(|qos| a.writer::<Temperature>("owned", &qos).unwrap());
     let reader = b.reader::<Temperature>("owned", &qos(long, 0)).unwrap();
-    strong.wait_for_readers(1, PATIENCE).unwrap();
-    weak.wait_for_readers(1, PATIENCE).unwrap();
+    strong.wait_for_readers(1, TIMEOUT).unwrap();
+    weak.wait_for_readers(1, TIMEOUT).unwrap();
     let value = |celsius| Temperature { point: "p".into(), celsius };
     let comes = |celsius| {
         wait("the sample", || {
@@ -141,17 +141,17 @@ fn an_instance_is_unregistered_without_being_disposed() {
     };
     let reader = b.raw_reader(&topic, &everything()).unwrap();
     let writer = a.raw_writer(&topic, &qos).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     writer.write(&payload(&[7]), 1, None).unwrap();
     writer.unregister(&payload(&[7]), None, 2).unwrap();
     let states: Vec<InstanceState> = (0..2)
-        .map(|_| reader.recv_timeout(PATIENCE).unwrap().expect("two changes").info.state)
+        .map(|_| reader.recv_timeout(TIMEOUT).unwrap().expect("two changes").info.state)
         .collect();
     assert_eq!(states, [InstanceState::Alive, InstanceState::Unregistered]);
 }
 
 #[test]
-fn a_type_nobody_announced_is_asked_for_in_vain_with_a_reason() {
+fn an_unannounced_type_fails_with_a_reason() {
     let domain = testing::free_domain();
     let (a, b) = (join(domain, "a", Backend::Cyclone), join(domain, "b", Backend::RustDds));
     let short = Duration::from_millis(50);
@@ -167,7 +167,7 @@ fn a_type_nobody_announced_is_asked_for_in_vain_with_a_reason() {
     }
 }
 
-/// Temperature as somebody else may have it.
+/// Another program's version of `Temperature`.
 fn another(celsius: &str, point: u32) -> TypeHandle {
     let mut types = TypeRegistry::new();
     let members = format!("@key string<{point}> point; @unit(\"degC\") {celsius} celsius;");
@@ -189,13 +189,13 @@ fn endpoints_are_matched_by_type_and_not_by_its_name_alone() {
     let untold = a.raw_writer(&topic, &everything()).unwrap();
     let reader = b.reader::<Temperature>("warm", &everything()).unwrap();
     let raw = b.raw_reader(&topic, &everything()).unwrap();
-    raw.wait_for_writers(4, PATIENCE).unwrap();
-    reader.wait_for_writers(3, PATIENCE).unwrap();
+    raw.wait_for_writers(4, TIMEOUT).unwrap();
+    reader.wait_for_writers(3, TIMEOUT).unwrap();
     for writer in [&shorter, &untold] {
-        writer.wait_for_readers(2, PATIENCE).unwrap();
+        writer.wait_for_readers(2, TIMEOUT).unwrap();
     }
-    same.wait_for_readers(2, PATIENCE).unwrap();
-    other.wait_for_readers(1, PATIENCE).unwrap();
+    same.wait_for_readers(2, TIMEOUT).unwrap();
+    other.wait_for_readers(1, TIMEOUT).unwrap();
     let warm = Temperature { point: "p".into(), celsius: 20.5 };
     let mut bytes = vec![0, 1, 0, 0];
     bytes.extend([2, 0, 0, 0, b'p', 0, 0, 0]);
@@ -208,11 +208,11 @@ fn endpoints_are_matched_by_type_and_not_by_its_name_alone() {
         writer.write(&bytes, 1, None).unwrap();
     }
     for _ in 0..3 {
-        let sample = reader.recv_timeout(PATIENCE).unwrap().expect("three samples");
+        let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("three samples");
         assert_eq!(sample.data, warm);
     }
     for _ in 0..4 {
-        assert!(raw.recv_timeout(PATIENCE).unwrap().is_some(), "who asks for no type gets all");
+        assert!(raw.recv_timeout(TIMEOUT).unwrap().is_some(), "who asks for no type gets all");
     }
     wait("the matches", || (reader.matched_writers(), raw.matched_writers()) == (3, 4));
     assert!(reader.take().unwrap().is_none());
@@ -224,5 +224,5 @@ fn our_own_types_are_read_from_discovery() {
     let (a, b) = (join(domain, "a", Backend::Cyclone), join(domain, "b", Backend::Cyclone));
     let _writer = a.writer::<Temperature>("warm", &everything()).unwrap();
     wait("discovery", || b.topics().iter().any(|t| t.name == "warm"));
-    assert_eq!(*b.discovered_type("warm", PATIENCE).unwrap(), *Temperature::descriptor());
+    assert_eq!(*b.discovered_type("warm", TIMEOUT).unwrap(), *Temperature::descriptor());
 }

@@ -16,7 +16,7 @@ fn each_raw_sample_comes_once(transports: Transports) {
         let topic = raw(if keyed { "raw/keyed" } else { "raw/unkeyed" }, keyed);
         let reader = b.raw_reader(&topic, &everything()).unwrap();
         let writer = a.raw_writer(&topic, &everything()).unwrap();
-        writer.wait_for_readers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
         let before = tidewire_bus::now_ns();
         for i in 0..100 {
             writer.write(&payload(&[i % 4, i]), before + i64::from(i), None).unwrap();
@@ -49,7 +49,7 @@ fn each_typed_sample_comes_once(transports: Transports) {
     let (a, b) = pair(transports);
     let reader = b.reader::<Temperature>("plant/temperature", &everything()).unwrap();
     let writer = a.writer::<Temperature>("plant/temperature", &everything()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     let points = ["pump1", "pump2", "pump3"];
     for i in 0..30 {
         writer.write(&temperature(points[i % 3], i as f64)).unwrap();
@@ -57,7 +57,7 @@ fn each_typed_sample_comes_once(transports: Transports) {
     writer.dispose(&temperature("pump2", 0.0)).unwrap();
     let mut keys = std::collections::BTreeMap::new();
     for i in 0..30 {
-        let sample = reader.recv_timeout(PATIENCE).unwrap().expect("30 samples");
+        let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("30 samples");
         assert_eq!(sample.data, temperature(points[i % 3], i as f64));
         assert_ne!(sample.info.key, KeyHash::default());
         keys.insert(points[i % 3], sample.info.key);
@@ -79,7 +79,7 @@ fn each_block_comes_once(transports: Transports) {
     let (a, b) = pair(transports);
     let reader = b.reader::<Block64>("block", &everything()).unwrap();
     let writer = a.writer::<Block64>("block", &everything()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     for i in 0..20u8 {
         if i % 2 == 0 {
             writer.write(&Block64 { data: [i; 64] }).unwrap();
@@ -91,7 +91,7 @@ fn each_block_comes_once(transports: Transports) {
     }
     drop(writer.loan().unwrap());
     for i in 0..20u8 {
-        let sample = reader.recv_timeout(PATIENCE).unwrap().expect("20 blocks");
+        let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("20 blocks");
         assert_eq!(sample.data.data, [i; 64]);
         assert_eq!(sample.info.sequence, u64::from(i) + 1);
     }
@@ -128,9 +128,9 @@ fn a_participant_hears_itself_once_over_each_transport() {
         let topic = raw("self", true);
         let reader = a.raw_reader(&topic, &everything()).unwrap();
         let writer = a.raw_writer(&topic, &everything()).unwrap();
-        writer.wait_for_readers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
         writer.write(&payload(&[1, 2]), 5, None).unwrap();
-        let sample = reader.recv_timeout(PATIENCE).unwrap().expect("our own sample");
+        let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("our own sample");
         assert_eq!((word(&sample, 1), &*sample.info.point), (2, "plant/a"));
         settle();
         assert!(reader.take().unwrap().is_none());
@@ -152,26 +152,26 @@ fn a_writer_whose_readers_are_all_here_sends_no_dds_data() {
     let topic = raw("quiet", false);
     let here = b.raw_reader(&topic, &everything()).unwrap();
     let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     // The DDS match is known too, and still nothing goes out.
     wait("DDS discovery", || b.topics().iter().any(|t| t.name == "quiet" && t.writers.len() == 1));
     for i in 0..100 {
         writer.write(&payload(&[i]), 0, None).unwrap();
     }
     for i in 0..100 {
-        assert_eq!(word(&here.recv_timeout(PATIENCE).unwrap().unwrap(), 0), i);
+        assert_eq!(word(&here.recv_timeout(TIMEOUT).unwrap().unwrap(), 0), i);
     }
     assert_eq!(writer.dds_data_written(), 0);
     // A reader without shared memory stands for one on another host.
     let far = make("far", DDS);
     let there = far.raw_reader(&topic, &everything()).unwrap();
-    writer.wait_for_readers(2, PATIENCE).unwrap();
+    writer.wait_for_readers(2, TIMEOUT).unwrap();
     for i in 100..200 {
         writer.write(&payload(&[i]), 0, None).unwrap();
     }
     for i in 100..200 {
-        assert_eq!(word(&here.recv_timeout(PATIENCE).unwrap().unwrap(), 0), i);
-        assert_eq!(word(&there.recv_timeout(PATIENCE).unwrap().unwrap(), 0), i);
+        assert_eq!(word(&here.recv_timeout(TIMEOUT).unwrap().unwrap(), 0), i);
+        assert_eq!(word(&there.recv_timeout(TIMEOUT).unwrap().unwrap(), 0), i);
     }
     assert_eq!(writer.dds_data_written(), 100);
     settle();
@@ -190,7 +190,7 @@ fn sensor_data_reaches_a_reader_that_keeps_the_last_five() {
         let (a, b) = pair(transports);
         let reader = b.reader::<Temperature>("t", &Qos::sensor_data()).unwrap();
         let writer = a.writer::<Temperature>("t", &Qos::sensor_data()).unwrap();
-        writer.wait_for_readers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
         let mut seen = None;
         wait("a reading", || {
             writer.write(&temperature("p", 1.0)).unwrap();

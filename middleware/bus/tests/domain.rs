@@ -10,7 +10,7 @@ use tidewire_qos::policy::{Durability, Policy};
 use tidewire_types::sensor::Temperature;
 
 #[test]
-fn topics_tell_names_types_keys_and_who_is_on_them() {
+fn topics_list_names_types_keys_and_endpoints() {
     let (a, b) = pair(BOTH);
     let _writer = a.writer::<Temperature>("plant/temperature", &Qos::event()).unwrap();
     let _reader = b.raw_reader(&raw("other", false), &Qos::reliable()).unwrap();
@@ -24,7 +24,7 @@ fn topics_tell_names_types_keys_and_who_is_on_them() {
     assert_eq!(&*writer.participant_name, "plant/a");
     assert!(writer.local && !writer.own);
     assert_eq!(writer.qos.durability, Qos::event().durability);
-    let found = b.find_topic("plant/temperature", PATIENCE).unwrap();
+    let found = b.find_topic("plant/temperature", TIMEOUT).unwrap();
     assert!(found.keyed);
     let names: Vec<String> = b.participants().iter().map(|p| p.name.to_string()).collect();
     assert!(names.contains(&"plant/a".into()) && names.contains(&"plant/b".into()), "{names:?}");
@@ -33,7 +33,7 @@ fn topics_tell_names_types_keys_and_who_is_on_them() {
 }
 
 #[test]
-fn who_uses_shared_memory_alone_is_listed_and_others_once() {
+fn participants_are_listed_once_on_any_transport() {
     let domain = testing::free_domain();
     let join = |name: &str, transports| {
         Participant::builder().domain(domain).name(name).transports(transports).build().unwrap()
@@ -67,7 +67,7 @@ fn an_incompatible_pair_is_reported_and_exchanges_nothing() {
         let reader = b.raw_reader(&topic, &Qos::event()).unwrap();
         let writer = a.raw_writer(&topic, &Qos::reliable()).unwrap();
         let (offered, requested) = loop {
-            let event = events.recv_timeout(PATIENCE).expect("an Incompatible event");
+            let event = events.recv_timeout(TIMEOUT).expect("an Incompatible event");
             if let Event::Incompatible { local, remote, offered, requested } = event {
                 assert_eq!((local, remote), (reader.guid(), writer.guid()));
                 break (offered, requested);
@@ -81,7 +81,7 @@ fn an_incompatible_pair_is_reported_and_exchanges_nothing() {
 }
 
 #[test]
-fn policies_nobody_keeps_are_refused_by_name() {
+fn unsupported_policies_are_refused_by_name() {
     let (a, _b) = pair(DDS);
     let mut qos = Qos::reliable();
     qos.entity_factory.autoenable_created_entities = false;
@@ -132,9 +132,9 @@ fn without_a_place_for_shared_memory_dds_carries_everything() {
     let topic = raw("anyway", false);
     let reader = b.raw_reader(&topic, &everything()).unwrap();
     let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     writer.write(&payload(&[3]), 0, None).unwrap();
-    assert_eq!(word(&reader.recv_timeout(PATIENCE).unwrap().unwrap(), 0), 3);
+    assert_eq!(word(&reader.recv_timeout(TIMEOUT).unwrap().unwrap(), 0), 3);
 }
 
 #[test]
@@ -153,9 +153,9 @@ fn loopback_only_still_finds_its_neighbours() {
     let topic = raw("lo", true);
     let reader = b.raw_reader(&topic, &everything()).unwrap();
     let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     writer.write(&payload(&[4]), 0, None).unwrap();
-    assert_eq!(word(&reader.recv_timeout(PATIENCE).unwrap().unwrap(), 0), 4);
+    assert_eq!(word(&reader.recv_timeout(TIMEOUT).unwrap().unwrap(), 0), 4);
 }
 
 /// A small generator, so that a failure can be repeated.
@@ -176,7 +176,7 @@ fn malformed_datagrams_do_not_stop_the_traffic() {
     let topic = raw("tough", true);
     let reader = b.raw_reader(&topic, &everything()).unwrap();
     let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
 
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let base = 7400 + 250 * a.domain();
@@ -239,14 +239,14 @@ fn malformed_datagrams_do_not_stop_the_traffic() {
     let topic = raw("after", false);
     let reader = b.raw_reader(&topic, &everything()).unwrap();
     let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     writer.write(&payload(&[8]), 0, None).unwrap();
-    assert_eq!(word(&reader.recv_timeout(PATIENCE).unwrap().unwrap(), 0), 8);
+    assert_eq!(word(&reader.recv_timeout(TIMEOUT).unwrap().unwrap(), 0), 8);
 }
 
 /// The loopback interface of many systems takes no multicast.
 #[test]
-fn writers_are_told_of_the_dead_on_the_loopback_interface_too() {
+fn deaths_are_announced_on_the_loopback_interface_too() {
     let domain = testing::free_domain();
     let join = |name: &str| {
         let builder = Participant::builder().domain(domain).name(name).transports(DDS);

@@ -34,7 +34,7 @@ fn only_what_matches_is_delivered_and_nothing_counts_as_lost() {
         let ty = Temperature::descriptor();
         let raw = b.raw_reader_filtered(&topic, &ty, &everything(), "celsius < 3", &[]).unwrap();
         let all = b.reader::<Temperature>("t", &everything()).unwrap();
-        writer.wait_for_readers(3, PATIENCE).unwrap();
+        writer.wait_for_readers(3, TIMEOUT).unwrap();
         for i in 0..100 {
             writer.write(&temperature(if i % 2 == 0 { "p" } else { "q" }, f64::from(i))).unwrap();
         }
@@ -74,7 +74,7 @@ fn what_does_not_match_takes_no_place_in_the_dds_queue() {
     let writer = a.writer::<Temperature>("t", &everything()).unwrap();
     let reader =
         b.reader_filtered::<Temperature>("t", &qos, "celsius > 100 OR celsius = 9", &[]).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     for celsius in [101.0, 102.0, 1.0, 2.0, 3.0, 4.0] {
         writer.write(&temperature("p", celsius)).unwrap();
     }
@@ -115,7 +115,7 @@ fn ends_of_instances_pass_unless_their_key_says_otherwise() {
         };
         let by_value = make("celsius > 10");
         let by_key = make("point = 'q' AND celsius > 0");
-        writer.wait_for_readers(2, PATIENCE).unwrap();
+        writer.wait_for_readers(2, TIMEOUT).unwrap();
         writer.write(&temperature("p", 1.0)).unwrap();
         writer.write(&temperature("q", 2.0)).unwrap();
         writer.dispose(&temperature("p", 0.0)).unwrap();
@@ -147,7 +147,7 @@ fn samples_read_in_place_are_filtered_where_they_lie() {
     let writer = a.writer::<Block64>("blocks", &everything()).unwrap();
     let reader =
         b.reader_filtered::<Block64>("blocks", &everything(), "data[63] = 7", &[]).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     for last in [1, 7, 3, 7] {
         let mut loan = writer.loan().unwrap();
         loan.data[63] = last;
@@ -177,17 +177,17 @@ fn a_wrong_expression_makes_no_reader() {
 }
 
 #[test]
-fn what_cannot_be_read_passes_so_that_decoding_tells() {
+fn an_undecodable_sample_passes_so_that_decoding_reports_it() {
     let (a, b) = pair(SHM);
     let topic = RawTopic::new("t", Temperature::TYPE_NAME, true);
     let writer = a.raw_writer(&topic, &everything()).unwrap();
     let reader = b.reader_filtered::<Temperature>("t", &everything(), "celsius > 3", &[]).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     writer.write(&[0, 1, 0, 0, 200, 0, 0, 0, 1, 1, 1, 1], tidewire_bus::now_ns(), None).unwrap();
-    let mut told = None;
+    let mut error = None;
     wait("an error", || {
-        told = reader.take().err();
-        told.is_some()
+        error = reader.take().err();
+        error.is_some()
     });
-    assert!(told.unwrap().to_string().contains("cannot be decoded"));
+    assert!(error.unwrap().to_string().contains("cannot be decoded"));
 }

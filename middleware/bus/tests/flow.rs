@@ -15,9 +15,9 @@ fn burst(transports: Transports) {
     let topic = raw("burst", false);
     let reader = b.raw_reader(&topic, &everything()).unwrap();
     let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
-    // RustDDS acknowledges more than it keeps, if nobody gets a processor to take it. How much that is it must
-    // see first: nobody knows the type.
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    // RustDDS acknowledges more than it caches if the taking thread gets no CPU. The type is
+    // unknown, so it must see some samples first to size its cache.
     let taken = Arc::new(AtomicU32::new(0));
     let seen = taken.clone();
     let feeder = std::thread::spawn(move || {
@@ -61,8 +61,8 @@ fn a_reader_that_sleeps_through_thousands_of_samples_has_them_all() {
     let topic = raw("sleep", true);
     let reader = b.raw_reader(&topic, &everything()).unwrap();
     let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
-    // So many tell it how large the others will be.
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    // These let it size its cache.
     let put = |i| writer.write(&payload(&[i % 7, i]), 0, None).unwrap();
     let mut got = Vec::new();
     let mut take = |count| {
@@ -74,7 +74,7 @@ fn a_reader_that_sleeps_through_thousands_of_samples_has_them_all() {
     (0..300).for_each(put);
     take(300);
     (300..3_000).for_each(put);
-    assert!(writer.wait_for_acknowledgments(PATIENCE));
+    assert!(writer.wait_for_acknowledgments(TIMEOUT));
     take(3_000);
     assert_eq!(reader.lost(), 0);
 }
@@ -86,11 +86,11 @@ fn keep_last_over_dds_keeps_the_newest_of_what_was_not_taken() {
     let qos = Qos { history: History::KeepLast(3), ..everything() };
     let reader = b.raw_reader(&topic, &qos).unwrap();
     let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     for i in 0..10 {
         writer.write(&payload(&[i]), 0, None).unwrap();
     }
-    assert!(writer.wait_for_acknowledgments(PATIENCE));
+    assert!(writer.wait_for_acknowledgments(TIMEOUT));
     settle();
     let mut got = Vec::new();
     wait("the newest", || {
@@ -107,7 +107,7 @@ fn waiting_ends_when_a_sample_comes_and_misses_none() {
         let topic = raw("wake", false);
         let reader = b.raw_reader(&topic, &everything()).unwrap();
         let writer = a.raw_writer(&topic, &everything()).unwrap();
-        writer.wait_for_readers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
         let feeder = std::thread::spawn(move || {
             for i in 0..50 {
                 std::thread::sleep(Duration::from_millis(u64::from(i % 3)));
@@ -120,8 +120,8 @@ fn waiting_ends_when_a_sample_comes_and_misses_none() {
             reader.take_into(&mut got, 100);
             if got.len() < 50 {
                 // Also without end.
-                let patience = if got.len() % 2 == 0 { PATIENCE } else { Duration::MAX };
-                assert!(b.wait(patience), "{transports:?}: a wake-up was missed");
+                let timeout = if got.len() % 2 == 0 { TIMEOUT } else { Duration::MAX };
+                assert!(b.wait(timeout), "{transports:?}: a wake-up was missed");
             }
         }
         feeder.join().unwrap();
@@ -134,7 +134,7 @@ fn async_readers_are_woken() {
     let topic = raw("async", false);
     let reader = b.raw_reader(&topic, &everything()).unwrap();
     let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     let feeder = std::thread::spawn(move || {
         for i in 0..20 {
             std::thread::sleep(Duration::from_millis(1));
@@ -145,14 +145,14 @@ fn async_readers_are_woken() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
     runtime.block_on(async {
         for i in 0..20 {
-            let sample = tokio::time::timeout(PATIENCE, reader.recv()).await.unwrap().unwrap();
+            let sample = tokio::time::timeout(TIMEOUT, reader.recv()).await.unwrap().unwrap();
             assert_eq!(word(&sample, 0), i);
         }
     });
     feeder.join().unwrap();
 }
 
-/// Longer than a thread is likely to be without a processor, so that nothing is due in between.
+/// Longer than a thread is likely to be preempted.
 const SEPARATION: tidewire_qos::Duration = tidewire_qos::Duration::from_secs(1);
 
 #[test]
@@ -169,8 +169,8 @@ fn a_time_based_filter_thins_a_stream() {
         let qos = Qos { time_based_filter: SEPARATION, reliability, ..everything() };
         let reader = b.raw_reader(&topic, &qos).unwrap();
         let writer = a.raw_writer(&topic, &everything()).unwrap();
-        writer.wait_for_readers(1, PATIENCE).unwrap();
-        reader.wait_for_writers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
+        reader.wait_for_writers(1, TIMEOUT).unwrap();
         for tenth in 0..50 {
             writer.write(&payload(&[tenth]), 1 + i64::from(tenth) * 100_000_000, None).unwrap();
         }
@@ -186,9 +186,9 @@ fn a_time_based_filter_thins_a_stream() {
     }
 }
 
-/// Whoever waits for the last sample is woken when it comes, however it waits.
+/// Every kind of wait is woken for the last sample.
 #[test]
-fn the_last_sample_that_a_time_based_filter_holds_wakes_whoever_waits() {
+fn the_last_sample_that_a_time_based_filter_holds_wakes_waiters() {
     for transports in [DDS, SHM] {
         let (a, b) = pair(transports);
         let topic = raw("last", false);
@@ -208,34 +208,34 @@ fn the_last_sample_that_a_time_based_filter_holds_wakes_whoever_waits() {
             })
             .unwrap();
         let writer = a.raw_writer(&topic, &everything()).unwrap();
-        writer.wait_for_readers(3, PATIENCE).unwrap();
+        writer.wait_for_readers(3, TIMEOUT).unwrap();
         for value in [1, 2, 3] {
             writer.write(&payload(&[value]), i64::from(value), None).unwrap();
         }
-        let next = || blocking.recv_timeout(PATIENCE).unwrap().map(|sample| word(&sample, 0));
+        let next = || blocking.recv_timeout(TIMEOUT).unwrap().map(|sample| word(&sample, 0));
         assert_eq!((next(), next()), (Some(1), Some(3)));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         runtime.block_on(async {
             for value in [1, 3] {
-                let sample = tokio::time::timeout(PATIENCE, asynchronous.recv()).await;
+                let sample = tokio::time::timeout(TIMEOUT, asynchronous.recv()).await;
                 assert_eq!(word(&sample.unwrap().unwrap(), 0), value);
             }
         });
         for value in [1, 3] {
-            assert_eq!(heard.recv_timeout(PATIENCE).unwrap(), value);
+            assert_eq!(heard.recv_timeout(TIMEOUT).unwrap(), value);
         }
     }
 }
 
 #[test]
-fn what_nobody_got_can_be_written_again_without_a_gap() {
+fn an_undelivered_sample_can_be_retried_without_a_gap() {
     let (a, b) = pair(SHM);
     let topic = raw("again", false);
     let max_blocking_time = tidewire_qos::Duration::from_nanos(1_000_000);
     let qos = Qos { reliability: Reliability::Reliable { max_blocking_time }, ..everything() };
     let reader = b.raw_reader(&topic, &qos).unwrap();
     let writer = a.raw_writer(&topic, &qos).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     let large = payload(&[7; 1 << 20]);
     let (mut written, mut refused, mut got) = (0, 0, 0);
     // Samples that are held take the writer's memory.
@@ -266,23 +266,23 @@ fn what_nobody_got_can_be_written_again_without_a_gap() {
 }
 
 #[test]
-fn a_writer_is_told_when_its_readers_are_done() {
+fn a_writer_can_wait_until_its_readers_are_done() {
     let (a, b) = pair(SHM);
     let topic = raw("steps", false);
     let writer = a.raw_writer(&topic, &everything()).unwrap();
-    assert!(writer.wait_until_taken(PATIENCE), "nobody is there");
+    assert!(writer.wait_until_taken(TIMEOUT), "no reader is matched");
     let reader = b.raw_reader(&topic, &everything()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     let moment = Duration::from_millis(50);
     for i in 0..3 {
         writer.write(&payload(&[i]), i64::from(i), None).unwrap();
-        assert!(!writer.wait_until_taken(moment), "nobody has taken it");
-        assert_eq!(word(&reader.recv_timeout(PATIENCE).unwrap().unwrap(), 0), i);
+        assert!(!writer.wait_until_taken(moment), "it was not taken");
+        assert_eq!(word(&reader.recv_timeout(TIMEOUT).unwrap().unwrap(), 0), i);
         assert!(!writer.wait_until_taken(moment), "it is still worked on");
         assert!(reader.take().unwrap().is_none());
-        assert!(writer.wait_until_taken(PATIENCE));
+        assert!(writer.wait_until_taken(TIMEOUT));
     }
     writer.write(&payload(&[9]), 9, None).unwrap();
     drop(reader);
-    assert!(writer.wait_until_taken(PATIENCE), "who has left takes nothing");
+    assert!(writer.wait_until_taken(TIMEOUT), "who has left takes nothing");
 }

@@ -5,14 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::common::*;
-use tidewire_bus::{Participant, RawReader, Transports, testing};
+use tidewire_bus::{Participant, RawReader, testing};
 use tidewire_qos::Qos;
 
 const NONE: [&str; 0] = [];
-
-fn join(domain: u16, name: &str, transports: Transports) -> Participant {
-    Participant::builder().domain(domain).name(name).transports(transports).build().unwrap()
-}
 
 /// Reads every topic below `new/` once it has a writer, as a recorder does, until `stop`.
 fn follow(recorder: &Participant, ready: &Barrier, stop: &AtomicBool) -> Vec<RawReader> {
@@ -33,7 +29,7 @@ fn follow(recorder: &Participant, ready: &Barrier, stop: &AtomicBool) -> Vec<Raw
 }
 
 #[test]
-fn whoever_follows_a_topic_gets_its_first_sample() {
+fn a_follower_gets_the_first_sample() {
     for (there, here) in [(SHM, SHM), (DDS, DDS), (BOTH, BOTH), (DDS, BOTH)] {
         let domain = testing::free_domain();
         let recorders = [join(domain, "recorder", there), join(domain, "backup", there)];
@@ -41,21 +37,21 @@ fn whoever_follows_a_topic_gets_its_first_sample() {
         std::thread::scope(|scope| {
             let following = recorders.each_ref().map(|r| scope.spawn(|| follow(r, &ready, &stop)));
             ready.wait();
-            // It knows nobody yet.
+            // It has discovered no peer yet.
             let plant = join(domain, "plant", here);
             for name in ["new/a", "new/b"] {
                 let writer = plant.raw_writer(&raw(name, false), &Qos::reliable()).unwrap();
-                assert!(writer.wait_for_followers(PATIENCE), "{there:?} {here:?}");
+                assert!(writer.wait_for_followers(TIMEOUT), "{there:?} {here:?}");
                 for i in 0..3 {
                     writer.write(&payload(&[i]), 0, None).unwrap();
                 }
-                writer.wait_for_acknowledgments(PATIENCE);
+                writer.wait_for_acknowledgments(TIMEOUT);
                 assert_eq!((writer.unread(), writer.matched_readers()), (0, 2));
             }
             stop.store(true, Ordering::Release);
             for readers in following {
                 for reader in readers.join().unwrap() {
-                    let next = || reader.recv_timeout(PATIENCE).unwrap().expect("three samples");
+                    let next = || reader.recv_timeout(TIMEOUT).unwrap().expect("three samples");
                     let got = [(); 3].map(|()| word(&next(), 0));
                     assert_eq!(got, [0, 1, 2], "{there:?} {here:?} {}", reader.topic());
                 }
@@ -65,7 +61,7 @@ fn whoever_follows_a_topic_gets_its_first_sample() {
 }
 
 #[test]
-fn nobody_is_waited_for_who_does_not_follow() {
+fn only_followers_are_waited_for() {
     let (a, b) = pair(SHM);
     let _follower = b.follow_topics(&["new/*"], &["new/camera"]).unwrap();
     for name in ["old", "new/camera"] {
@@ -99,18 +95,18 @@ fn a_topic_that_a_follower_leaves_costs_no_sample_of_others() {
     let _all = recorder.follow_topics(&["*"], &NONE).unwrap();
     let odd = plant.raw_writer(&raw("odd", false), &Qos::reliable()).unwrap();
     assert!(!odd.is_followed());
-    assert!(odd.wait_for_followers(PATIENCE), "not for ever");
+    assert!(odd.wait_for_followers(TIMEOUT), "not for ever");
     let (stop, ready) = (AtomicBool::new(false), Barrier::new(2));
     std::thread::scope(|scope| {
         let following = scope.spawn(|| follow(&recorder, &ready, &stop));
         ready.wait();
         let writer = plant.raw_writer(&raw("new/a", false), &Qos::reliable()).unwrap();
-        assert!(writer.wait_for_followers(PATIENCE));
+        assert!(writer.wait_for_followers(TIMEOUT));
         writer.write(&payload(&[7]), 0, None).unwrap();
         assert_eq!(writer.unread(), 0);
         stop.store(true, Ordering::Release);
         let readers = following.join().unwrap();
-        let first = readers[0].recv_timeout(PATIENCE).unwrap().expect("the first sample");
+        let first = readers[0].recv_timeout(TIMEOUT).unwrap().expect("the first sample");
         assert_eq!(word(&first, 0), 7);
     });
 }
@@ -125,9 +121,9 @@ fn samples_are_unread_as_long_as_there_is_no_reader() {
         write();
         write();
         let reader = b.raw_reader(&raw("log", false), &Qos::reliable()).unwrap();
-        writer.wait_for_readers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
         write();
-        assert!(reader.recv_timeout(PATIENCE).unwrap().is_some());
+        assert!(reader.recv_timeout(TIMEOUT).unwrap().is_some());
         assert_eq!((writer.written(), writer.unread()), (3, 2), "{transports:?}");
         durable.write(&payload(&[1]), 0, None).unwrap();
         assert_eq!(durable.unread(), 0, "kept for who comes later");

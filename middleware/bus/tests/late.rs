@@ -40,7 +40,7 @@ fn a_late_joiner_gets_the_last_sample_of_every_instance() {
         assert_eq!(latest.into_values().collect::<Vec<_>>(), [99.0, 297.0, 298.0, 299.0]);
         // What is written from now on comes too, once.
         writer.write(&temperature(7, 7.0)).unwrap();
-        let sample = reader.recv_timeout(PATIENCE).unwrap().expect("a live sample");
+        let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("a live sample");
         assert_eq!(sample.data, temperature(7, 7.0), "{transports:?}");
         settle();
         assert!(reader.take().unwrap().is_none());
@@ -87,10 +87,10 @@ fn a_volatile_reader_gets_nothing_old() {
             writer.write(&payload(&[i]), 0, None).unwrap();
         }
         let reader = b.raw_reader(&topic, &Qos::reliable()).unwrap();
-        writer.wait_for_readers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
         settle();
         writer.write(&payload(&[9]), 0, None).unwrap();
-        let sample = reader.recv_timeout(PATIENCE).unwrap().expect("the new one");
+        let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("the new one");
         assert_eq!(word(&sample, 0), 9, "{transports:?}");
     }
 }
@@ -128,7 +128,7 @@ fn a_late_joiner_gets_the_whole_history_though_another_reader_is_full() {
 /// iceoryx2 knows it before the writer does, which cannot look while a loan is out: what is sent then must
 /// not come before the history, nor instead of it.
 #[test]
-fn who_comes_in_anothers_place_while_a_sample_is_filled_gets_the_history_first() {
+fn a_reader_that_reuses_a_slot_during_a_loan_gets_the_history_first() {
     let (a, b) = pair(SHM);
     let keeps = Qos { history: History::KeepAll, ..last(64) };
     let writer = a.writer::<Block64>("loaned", &last(64)).unwrap();
@@ -143,7 +143,7 @@ fn who_comes_in_anothers_place_while_a_sample_is_filled_gets_the_history_first()
         got
     };
     let first = b.reader::<Block64>("loaned", &keeps).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     for i in 1..=5 {
         writer.write(&Block64 { data: [i; 64] }).unwrap();
     }

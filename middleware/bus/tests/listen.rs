@@ -12,7 +12,7 @@ use tidewire_qos::{History, Qos, Reliability};
 use tidewire_types::bench::{Block64, KeyedSeq};
 use tidewire_types::sensor::Temperature;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Shared memory, and DDS on every backend there is.
 fn ways() -> Vec<(Transports, Backend)> {
@@ -53,19 +53,19 @@ fn a_listener_takes_every_sample_in_order() {
                 }
             })
             .unwrap();
-        writer.wait_for_readers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
         for seq in 0..500 {
             writer.write(&KeyedSeq { seq, keyval: 1, baggage: vec![7; 100] }).unwrap();
         }
         for seq in 0..500 {
-            assert_eq!(heard.recv_timeout(PATIENCE), Ok(seq), "{way:?}");
+            assert_eq!(heard.recv_timeout(TIMEOUT), Ok(seq), "{way:?}");
         }
         assert_eq!((reader.received(), reader.lost()), (500, 0), "{way:?}");
     }
 }
 
-/// RustDDS acknowledges what it has got, taken or not, so it must have room for what comes meanwhile. How much
-/// it takes from the type.
+/// RustDDS acknowledges samples on receipt, so its cache must hold what arrives meanwhile. It is
+/// sized from the type.
 #[test]
 fn what_comes_while_a_listener_is_busy_is_not_lost() {
     const COUNT: u32 = 4_000;
@@ -86,18 +86,18 @@ fn what_comes_while_a_listener_is_busy_is_not_lost() {
             }
         })
         .unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     let put = |i: u32| {
         let value = Temperature { point: format!("p{}", i % 3), celsius: f64::from(i) };
         writer.write(&value).unwrap();
     };
     put(0);
-    begun.recv_timeout(PATIENCE).unwrap();
+    begun.recv_timeout(TIMEOUT).unwrap();
     (1..COUNT).for_each(put);
-    assert!(writer.wait_for_acknowledgments(PATIENCE));
+    assert!(writer.wait_for_acknowledgments(TIMEOUT));
     go.send(()).unwrap();
     for i in 0..COUNT {
-        assert_eq!(heard.recv_timeout(PATIENCE), Ok(f64::from(i)));
+        assert_eq!(heard.recv_timeout(TIMEOUT), Ok(f64::from(i)));
     }
     assert_eq!(reader.lost(), 0);
 }
@@ -112,8 +112,8 @@ fn a_listener_may_answer_with_a_sample() {
         let pong = near.reader::<Block64>("pong", &answer).unwrap();
         let heard = far.reader::<Block64>("ping", &ask).unwrap();
         let back = far.writer::<Block64>("pong", &answer).unwrap();
-        back.wait_for_readers(1, PATIENCE).unwrap();
-        ping.wait_for_readers(1, PATIENCE).unwrap();
+        back.wait_for_readers(1, TIMEOUT).unwrap();
+        ping.wait_for_readers(1, TIMEOUT).unwrap();
         heard
             .on_data(move |reader| {
                 while let Some(sample) = reader.take().unwrap() {
@@ -123,13 +123,13 @@ fn a_listener_may_answer_with_a_sample() {
             .unwrap();
         for round in 0..ROUNDS {
             ping.write(&Block64 { data: [round; 64] }).unwrap();
-            let sample = pong.recv_timeout(PATIENCE).unwrap().expect("an answer");
+            let sample = pong.recv_timeout(TIMEOUT).unwrap().expect("an answer");
             assert_eq!(sample.data.data, [round; 64], "{way:?}");
         }
     }
 }
 
-/// A listener answers each of `rounds` questions with more than a window holds.
+/// A listener replies to each of `rounds` requests with more than a window holds.
 fn answers_more_than_a_window_holds(way: (Transports, Backend), rounds: u32) {
     const BURST: u32 = 60;
     let (near, far) = pair(way);
@@ -137,8 +137,8 @@ fn answers_more_than_a_window_holds(way: (Transports, Backend), rounds: u32) {
     let answers = near.reader::<KeyedSeq>("answers", &all()).unwrap();
     let heard = far.reader::<Block64>("ask", &all()).unwrap();
     let back = far.writer::<KeyedSeq>("answers", &all()).unwrap();
-    ask.wait_for_readers(1, PATIENCE).unwrap();
-    back.wait_for_readers(1, PATIENCE).unwrap();
+    ask.wait_for_readers(1, TIMEOUT).unwrap();
+    back.wait_for_readers(1, TIMEOUT).unwrap();
     heard
         .on_data(move |reader| {
             while reader.take().unwrap().is_some() {
@@ -151,7 +151,7 @@ fn answers_more_than_a_window_holds(way: (Transports, Backend), rounds: u32) {
     for round in 0..rounds {
         ask.write(&Block64 { data: [0; 64] }).unwrap();
         for seq in 0..BURST {
-            let sample = answers.recv_timeout(PATIENCE).unwrap().expect("an answer").data;
+            let sample = answers.recv_timeout(TIMEOUT).unwrap().expect("an answer").data;
             let found = (sample.seq, sample.baggage.len());
             assert_eq!(found, (seq, 50_000), "{way:?} in round {round}");
         }
@@ -197,12 +197,12 @@ fn what_waits_already_is_found_and_nothing_is_called_afterwards() {
         let topic = RawTopic::new("raw", "bench::Raw", false);
         let reader = far.raw_reader(&topic, &all()).unwrap();
         let writer = near.raw_writer(&topic, &all()).unwrap();
-        writer.wait_for_readers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
         let write = |byte: u8| {
             writer.write(&[0, 1, 0, 0, byte, 0, 0, 0], tidewire_bus::now_ns(), None).unwrap();
         };
         write(1);
-        reader.wait_for_writers(1, PATIENCE).unwrap();
+        reader.wait_for_writers(1, TIMEOUT).unwrap();
         let (found, heard) = mpsc::channel();
         let listen = |found: mpsc::Sender<u8>| {
             reader.on_data(move |reader| {
@@ -212,14 +212,14 @@ fn what_waits_already_is_found_and_nothing_is_called_afterwards() {
             })
         };
         listen(found.clone()).unwrap();
-        assert_eq!(heard.recv_timeout(PATIENCE), Ok(1), "{way:?}");
+        assert_eq!(heard.recv_timeout(TIMEOUT), Ok(1), "{way:?}");
         // Another one in its place, then none.
         listen(found).unwrap();
         write(2);
-        assert_eq!(heard.recv_timeout(PATIENCE), Ok(2), "{way:?}");
+        assert_eq!(heard.recv_timeout(TIMEOUT), Ok(2), "{way:?}");
         reader.no_listener();
         write(3);
-        let sample = reader.recv_timeout(PATIENCE).unwrap().expect("for whoever takes");
+        let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("for a plain take");
         assert_eq!((sample.payload[4], heard.try_recv().is_err()), (3, true), "{way:?}");
     }
 }
@@ -228,7 +228,7 @@ fn what_waits_already_is_found_and_nothing_is_called_afterwards() {
 fn a_reader_may_go_while_its_listener_runs_or_inside_it() {
     for way in ways() {
         let (near, far) = pair(way);
-        // A topic each, so that nobody takes the last one's reader for this one's.
+        // One topic each, so that the previous round's reader cannot be matched.
         for topic in ["first", "second", "third"] {
             let writer = near.writer::<Block64>(topic, &all()).unwrap();
             let reader = Arc::new(far.reader::<Block64>(topic, &all()).unwrap());
@@ -246,10 +246,10 @@ fn a_reader_may_go_while_its_listener_runs_or_inside_it() {
                     }
                 })
                 .unwrap();
-            writer.wait_for_readers(1, PATIENCE).unwrap();
+            writer.wait_for_readers(1, TIMEOUT).unwrap();
             drop(reader);
             writer.write(&Block64 { data: [1; 64] }).unwrap();
-            heard.recv_timeout(PATIENCE).unwrap();
+            heard.recv_timeout(TIMEOUT).unwrap();
             assert!(calls.load(Ordering::Relaxed) >= 1);
         }
     }
@@ -261,7 +261,7 @@ fn a_listener_that_panics_is_called_no_more_and_nothing_else_suffers() {
         let (near, far) = pair(way);
         let reader = far.reader::<Block64>("blocks", &all()).unwrap();
         let writer = near.writer::<Block64>("blocks", &all()).unwrap();
-        writer.wait_for_readers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
         let (found, heard) = mpsc::channel();
         reader
             .on_data(move |reader| {
@@ -272,9 +272,9 @@ fn a_listener_that_panics_is_called_no_more_and_nothing_else_suffers() {
             })
             .unwrap();
         writer.write(&Block64 { data: [1; 64] }).unwrap();
-        heard.recv_timeout(PATIENCE).unwrap();
+        heard.recv_timeout(TIMEOUT).unwrap();
         writer.write(&Block64 { data: [2; 64] }).unwrap();
-        let sample = reader.recv_timeout(PATIENCE).unwrap().expect("delivered all the same");
+        let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("delivered all the same");
         assert_eq!(sample.data.data[0], 2, "{way:?}");
     }
 }

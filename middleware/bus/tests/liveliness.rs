@@ -36,7 +36,7 @@ fn as_the_other_process() {
     let bus = Participant::builder().domain(domain).transports(transports).build().unwrap();
     let qos = Qos { ownership_strength: 9, ..lively() };
     let writer = bus.writer::<Temperature>(TOPIC, &qos).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     writer.write(&temperature(1.0)).unwrap();
     // A loaded machine may make it lose some before.
     let before = writer.liveliness_lost().total;
@@ -44,7 +44,7 @@ fn as_the_other_process() {
     wait("its liveliness to be lost", || writer.liveliness_lost().total > before);
     writer.write(&temperature(3.0)).unwrap();
     println!("lost");
-    std::thread::sleep(2 * PATIENCE);
+    std::thread::sleep(2 * TIMEOUT);
 }
 
 struct Other {
@@ -86,13 +86,13 @@ impl Drop for Other {
     }
 }
 
-/// Everything the reader is told, in order: a value, or the end of the instance.
-fn told(reader: &Reader<Temperature>) -> Option<Result<f64, InstanceState>> {
+/// Everything the reader receives, in order: a value, or the end of the instance.
+fn next_change(reader: &Reader<Temperature>) -> Option<Result<f64, InstanceState>> {
     match reader.take_change().unwrap()? {
         Change::Data(sample) => Some(Ok(sample.data.celsius)),
         Change::Ended { info, key } => {
             assert_eq!(info.key, tidewire_idl::TypeSupport::key_hash(&temperature(0.0)));
-            assert!(key.is_none(), "nobody sent it");
+            assert!(key.is_none(), "no key was sent");
             Some(Err(info.state))
         }
     }
@@ -111,7 +111,7 @@ fn a_stopped_process_is_noticed(transports: Transports, name: &str) {
     let mut all = Vec::new();
     let mut next = |what: &str, expected| {
         wait(what, || {
-            all.extend(told(&reader));
+            all.extend(next_change(&reader));
             all.last() == Some(&expected)
         });
     };
@@ -119,12 +119,12 @@ fn a_stopped_process_is_noticed(transports: Transports, name: &str) {
     wait("it to be alive", || counts() == (1, 0));
 
     other.signal("-STOP");
-    // Nobody asks for the status: the reader looks for itself.
+    // The status is never read, so the reader must detect this itself.
     next("the end of its instance", Err(InstanceState::Unregistered));
     assert_eq!(counts(), (0, 1));
     assert!(reader.liveliness_changed().last.is_some());
     let weak = bus.writer::<Temperature>(TOPIC, &lively()).unwrap();
-    weak.wait_for_readers(1, PATIENCE).unwrap();
+    weak.wait_for_readers(1, TIMEOUT).unwrap();
     weak.write(&temperature(2.0)).unwrap();
     next("the weaker writer", Ok(2.0));
 

@@ -8,10 +8,10 @@ use tidewire_idl::{PlainCdr, TypeSupport};
 use tidewire_qos::{DataRepresentation, Qos};
 use tidewire_types::bench::{Block1K, Block64K};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+use crate::common::{BOTH, DDS, TIMEOUT, join};
 
 fn wait_for<T>(bus: &Participant, mut take: impl FnMut() -> Option<T>) -> T {
-    let deadline = std::time::Instant::now() + PATIENCE;
+    let deadline = std::time::Instant::now() + TIMEOUT;
     loop {
         if let Some(found) = take() {
             return found;
@@ -21,13 +21,6 @@ fn wait_for<T>(bus: &Participant, mut take: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-const BOTH: Transports = Transports { dds: true, shm: true };
-const DDS: Transports = Transports { dds: true, shm: false };
-
-fn join(domain: u16, name: &str, transports: Transports) -> Participant {
-    Participant::builder().domain(domain).name(name).transports(transports).build().unwrap()
-}
-
 /// Samples on loan from a writer to readers with these transports, which hold all of them at once.
 fn carried<T: Block>(writing: Transports, reading: &[Transports], qos: &Qos) {
     let domain = testing::free_domain();
@@ -35,7 +28,7 @@ fn carried<T: Block>(writing: Transports, reading: &[Transports], qos: &Qos) {
     let hosts: Vec<_> = reading.iter().map(|of| join(domain, "b", *of)).collect();
     let readers: Vec<_> = hosts.iter().map(|b| b.reader::<T>("blocks", qos).unwrap()).collect();
     let writer = a.writer::<T>("blocks", qos).unwrap();
-    writer.wait_for_readers(readers.len(), PATIENCE).unwrap();
+    writer.wait_for_readers(readers.len(), TIMEOUT).unwrap();
     for fill in 1..=20 {
         let mut loan = writer.loan().unwrap();
         loan.bytes().fill(fill);
@@ -91,7 +84,7 @@ fn a_payload_that_cannot_be_read_in_place_is_decoded_or_refused() {
     let reader = bus.reader::<Block1K>("blocks", &Qos::reliable()).unwrap();
     let topic = RawTopic::new("blocks", Block1K::TYPE_NAME, false);
     let writer = bus.raw_writer(&topic, &Qos::reliable()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     let mut big_endian = vec![0, 0, 0, 0];
     big_endian.extend([9; 1024]);
     writer.write(&big_endian, now_ns(), None).unwrap();
@@ -107,25 +100,25 @@ fn a_payload_that_cannot_be_read_in_place_is_decoded_or_refused() {
 }
 
 #[test]
-fn a_writer_gives_back_what_nobody_holds_and_writes_on() {
+fn a_writer_releases_unused_memory_and_continues() {
     const MIB: usize = 1 << 20;
     let bus = join(testing::free_domain(), "a", BOTH);
     let topic = RawTopic::new("frames", "test::Frame", false);
     let reader = bus.raw_reader(&topic, &Qos::reliable()).unwrap();
     let writer = bus.raw_writer(&topic, &Qos::reliable()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     let used =
         || bus.segments(&topic).unwrap().iter().map(|it| it.used).sum::<u64>() as usize / MIB;
     let frame = |fill: u8| [&[0, 1, 0, 0][..], &vec![fill; MIB]].concat();
     for round in [0, 100] {
         (1..=16).for_each(|fill| writer.write(&frame(round + fill), now_ns(), None).unwrap());
         let mut held: Vec<_> = (0..15).map(|_| wait_for(&bus, || reader.take().unwrap())).collect();
-        tidewire_bus::tidy_writers();
+        tidewire_bus::trim_writers();
         assert!(used() >= 16, "{} MiB", used());
         held.push(wait_for(&bus, || reader.take().unwrap()));
         assert!((1..).zip(&held).all(|(fill, sample)| sample.payload == frame(round + fill)));
         held.truncate(1);
-        tidewire_bus::tidy_writers();
+        tidewire_bus::trim_writers();
         assert!(used() <= 2, "{} MiB", used());
         assert!(held[0].payload == frame(round + 1));
     }
@@ -137,7 +130,7 @@ fn a_sample_that_outlives_its_reader_holds_no_writer_up() {
     let topic = RawTopic::new("frames", "test::Frame", false);
     let [gone, other] = [(); 2].map(|()| bus.raw_reader(&topic, &Qos::reliable()).unwrap());
     let writer = bus.raw_writer(&topic, &Qos::reliable()).unwrap();
-    writer.wait_for_readers(2, PATIENCE).unwrap();
+    writer.wait_for_readers(2, TIMEOUT).unwrap();
     let frame = |fill: u8| [&[0, 1, 0, 0][..], &vec![fill; 16 << 10]].concat();
     writer.write(&frame(1), now_ns(), None).unwrap();
     let kept = wait_for(&bus, || gone.take().unwrap());
@@ -155,7 +148,7 @@ fn samples_of_writers_that_came_and_went_wait_for_a_reader_that_did_not_look() {
     let (bus, topic) = (join(domain, "reader", BOTH), RawTopic::new("brief", "test::Word", false));
     let reader = bus.raw_reader(&topic, &Qos::reliable()).unwrap();
     for word in 1..=2 {
-        let linger = tidewire_shm::ShmOptions { linger: PATIENCE / 10, ..Default::default() };
+        let linger = tidewire_shm::ShmOptions { linger: TIMEOUT / 10, ..Default::default() };
         let brief = Participant::builder().domain(domain).shm_options(linger).build().unwrap();
         let writer = brief.raw_writer(&topic, &Qos::reliable()).unwrap();
         writer.write(&[0, 1, 0, 0, word, 0, 0, 0], now_ns(), None).unwrap();

@@ -33,7 +33,7 @@ fn every_name_has_a_topic_of_its_own(transports: Transports) {
         })
         .collect();
     for (i, (name, _, writer)) in pairs.iter().enumerate() {
-        writer.wait_for_readers(1, PATIENCE).unwrap_or_else(|error| panic!("{name}: {error}"));
+        writer.wait_for_readers(1, TIMEOUT).unwrap_or_else(|error| panic!("{name}: {error}"));
         writer.write(&payload(&[i as u32]), 0, None).unwrap();
     }
     for (i, (name, reader, _)) in pairs.iter().enumerate() {

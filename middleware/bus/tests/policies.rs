@@ -30,7 +30,7 @@ fn samples_whose_lifespan_is_over_are_not_delivered() {
         let qos = Qos { lifespan: Duration::from_millis(200), ..Qos::reliable() };
         let writer = a.writer::<Temperature>("short", &qos).unwrap();
         let reader = b.reader::<Temperature>("short", &Qos::reliable()).unwrap();
-        writer.wait_for_readers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
         let far = now_ns() + 3_600_000_000_000;
         writer.write(&temperature("p", 1.0)).unwrap();
         writer.write_at(&temperature("p", 2.0), far).unwrap();
@@ -76,7 +76,7 @@ fn a_reader_by_source_time_passes_over_what_comes_late() {
         let writer = a.writer::<Temperature>("ordered", &qos).unwrap();
         let ordered = b.reader::<Temperature>("ordered", &qos).unwrap();
         let plain = b.reader::<Temperature>("ordered", &Qos::reliable()).unwrap();
-        writer.wait_for_readers(2, PATIENCE).unwrap();
+        writer.wait_for_readers(2, TIMEOUT).unwrap();
         let sent = [("p", 10), ("p", 30), ("q", 20), ("p", 25), ("p", 30), ("q", 19), ("p", 40)];
         for (point, time) in sent {
             writer
@@ -132,7 +132,7 @@ fn a_reader_with_a_deadline_that_never_takes_still_holds_its_writer_back() {
     };
     let reader = b.reader::<Temperature>("held", &qos).unwrap();
     let writer = a.writer::<Temperature>("held", &qos).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     let full = (0..20_000).position(|i| writer.write(&temperature("p", f64::from(i))).is_err());
     let written = full.expect("the reader's queue and its memory are bounded");
     let mut got = 0;
@@ -154,15 +154,15 @@ fn the_instance_with_key_zero_is_one_like_others() {
         let reader = b.reader::<KeyedSeq>("zero", &requested).unwrap();
         let writers = [(); 2].map(|()| {
             let writer = a.writer::<KeyedSeq>("zero", &Qos { liveliness, ..everything() }).unwrap();
-            writer.wait_for_readers(1, PATIENCE).unwrap();
+            writer.wait_for_readers(1, TIMEOUT).unwrap();
             writer
         });
-        reader.wait_for_writers(2, PATIENCE).unwrap();
+        reader.wait_for_writers(2, TIMEOUT).unwrap();
         for (seq, keyval) in [(1, 0), (2, 1), (3, 0)] {
             writers[seq as usize % 2].write(&KeyedSeq { seq, keyval, baggage: vec![] }).unwrap();
             writers[0].write(&KeyedSeq { seq: 9, keyval, baggage: vec![] }).unwrap();
         }
-        writers.iter().for_each(|writer| assert!(writer.wait_for_acknowledgments(PATIENCE)));
+        writers.iter().for_each(|writer| assert!(writer.wait_for_acknowledgments(TIMEOUT)));
         settle();
         drop(writers);
         let (mut got, mut ended) = (Vec::new(), BTreeSet::new());
@@ -195,7 +195,7 @@ fn the_last_value_comes_before_the_end_of_its_instance() {
             let qos = Qos { history, time_based_filter: HOUR, ..everything() };
             let reader = b.reader::<Temperature>("ending", &qos).unwrap();
             let writer = a.writer::<Temperature>("ending", &everything()).unwrap();
-            writer.wait_for_readers(1, PATIENCE).unwrap();
+            writer.wait_for_readers(1, TIMEOUT).unwrap();
             for celsius in [1.0, 2.0, 3.0] {
                 writer.write(&temperature("p", celsius)).unwrap();
             }
@@ -228,9 +228,9 @@ fn the_newest_value_comes_last_whichever_way_it_came() {
     let reader = b.reader::<Temperature>("both", &last).unwrap();
     let [over_shm, over_dds] =
         [&near, &far].map(|of| of.writer::<Temperature>("both", &qos).unwrap());
-    over_shm.wait_for_readers(1, PATIENCE).unwrap();
-    over_dds.wait_for_readers(1, PATIENCE).unwrap();
-    reader.wait_for_writers(2, PATIENCE).unwrap();
+    over_shm.wait_for_readers(1, TIMEOUT).unwrap();
+    over_dds.wait_for_readers(1, TIMEOUT).unwrap();
+    reader.wait_for_writers(2, TIMEOUT).unwrap();
     let mut time = now_ns();
     // Whichever the reader asks first.
     for round in 0..4 {
@@ -238,7 +238,7 @@ fn the_newest_value_comes_last_whichever_way_it_came() {
             assert!(reader.take().unwrap().is_none());
         }
         over_dds.write_at(&temperature("p", 1.0), time + 1).unwrap();
-        assert!(over_dds.wait_for_acknowledgments(PATIENCE));
+        assert!(over_dds.wait_for_acknowledgments(TIMEOUT));
         settle();
         // Of the future, so that it has not waited.
         time += 3_600_000_000_000;
@@ -252,7 +252,7 @@ const HOUR: Duration = Duration::from_secs(3600);
 
 /// What a raw writer does not say of its instances, a reader that knows the type finds out.
 #[test]
-fn instances_of_raw_writers_are_told_apart() {
+fn instances_of_raw_writers_are_distinguished() {
     let (a, b) = pair(SHM);
     let newest = Qos { history: History::KeepLast(1), ..everything() };
     let reader = b.reader::<Temperature>("raw", &newest).unwrap();
@@ -261,7 +261,7 @@ fn instances_of_raw_writers_are_told_apart() {
     let passing = Qos { time_based_filter: HOUR, ..everything() };
     let filtered = b.reader::<Temperature>("raw", &passing).unwrap();
     let writer = a.raw_writer(&topic, &everything()).unwrap();
-    writer.wait_for_readers(3, PATIENCE).unwrap();
+    writer.wait_for_readers(3, TIMEOUT).unwrap();
     for (point, celsius) in [("p", 1.0), ("q", 2.0), ("p", 3.0)] {
         let mut payload = Vec::new();
         temperature(point, celsius).encode(Encoding::XCDR1, &mut payload);

@@ -1,22 +1,12 @@
 //! Two processes: this test runs its own binary again as the other side.
 
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use crate::common::*;
 use tidewire_bus::{Participant, Transports};
 use tidewire_types::sensor::Temperature;
 
 const COUNT: u32 = 2_000;
-
-/// Kills the other side if the test fails.
-struct Other(Child);
-
-impl Drop for Other {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 fn parse(transports: &str) -> Transports {
     match transports {
@@ -38,12 +28,12 @@ fn as_the_other_process() {
         .build()
         .unwrap();
     let writer = bus.writer::<Temperature>("plant/temperature", &everything()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     for i in 0..COUNT {
         let point = format!("pump{}", i % 3);
         writer.write(&Temperature { point, celsius: f64::from(i) }).unwrap();
     }
-    writer.wait_for_acknowledgments(PATIENCE);
+    writer.wait_for_acknowledgments(TIMEOUT);
     if transports == "both" {
         assert_eq!(writer.dds_data_written(), 0);
     }
@@ -67,7 +57,7 @@ fn receive(transports: &str) {
             .unwrap(),
     );
     for i in 0..COUNT {
-        let sample = reader.recv_timeout(PATIENCE).unwrap().expect("a sample of the other process");
+        let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("a sample of the other process");
         assert_eq!(sample.data.celsius, f64::from(i));
         if transports != "dds" {
             assert_eq!(&*sample.info.point, "other/process");

@@ -79,7 +79,7 @@ fn half_a_profile_is_no_participant_without_security() {
 #[cfg(feature = "cyclone")]
 mod cyclone {
     use std::path::Path;
-    use std::process::{Child, Command, Stdio};
+    use std::process::{Command, Stdio};
 
     use tidewire_types::sensor::Temperature;
 
@@ -88,15 +88,6 @@ mod cyclone {
     const KEYS: &str = "TIDEWIRE_TEST_KEYS";
     const DOMAIN: &str = "TIDEWIRE_TEST_DOMAIN";
     const COUNT: u32 = 200;
-
-    struct Other(Child);
-
-    impl Drop for Other {
-        fn drop(&mut self) {
-            let _ = self.0.kill();
-            let _ = self.0.wait();
-        }
-    }
 
     fn secured(domain: u16, folder: &Path, name: &str) -> Participant {
         let builder = Participant::builder().domain(domain).name(name).dds(Backend::Cyclone);
@@ -110,7 +101,7 @@ mod cyclone {
         let domain = std::env::var(DOMAIN).unwrap().parse().unwrap();
         let bus = secured(domain, Path::new(&folder), "plant/secured");
         let writer = bus.writer::<Temperature>("plant/temperature", &everything()).unwrap();
-        writer.wait_for_readers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
         for i in 0..COUNT {
             let point = format!("pump{}", i % 3);
             writer.write(&Temperature { point, celsius: f64::from(i) }).unwrap();
@@ -125,7 +116,7 @@ mod cyclone {
         let domain = testing::free_domain();
         let us = secured(domain, &keys.folder("us"), "plant/us");
         let reader = us.reader::<Temperature>("plant/temperature", &everything()).unwrap();
-        // Nobody without a certificate is heard or hears, whatever the way.
+        // A participant without a certificate neither sends nor receives, on any transport.
         let strangers = [Backend::RustDds, Backend::Cyclone].map(|backend| {
             let builder = Participant::builder().domain(domain).name(backend.name());
             builder.dds(backend).build().unwrap()
@@ -136,7 +127,7 @@ mod cyclone {
             .map(|bus| bus.writer::<Temperature>("plant/temperature", &everything()).unwrap());
         let point = "stranger".to_owned();
         for writer in &writers {
-            writer.wait_for_readers(2, PATIENCE).unwrap();
+            writer.wait_for_readers(2, TIMEOUT).unwrap();
             writer.write(&Temperature { point: point.clone(), celsius: -1.0 }).unwrap();
         }
         let _other = Other(
@@ -149,7 +140,7 @@ mod cyclone {
                 .unwrap(),
         );
         for i in 0..COUNT {
-            let sample = reader.recv_timeout(PATIENCE).unwrap().expect("a sample of the other");
+            let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("a sample of the other");
             assert_eq!(sample.data.celsius, f64::from(i));
         }
         for writer in &writers {
@@ -157,7 +148,7 @@ mod cyclone {
         }
         for reader in &readers {
             for _ in 0..4 {
-                let sample = reader.recv_timeout(PATIENCE).unwrap().expect("what strangers wrote");
+                let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("what strangers wrote");
                 assert_eq!(sample.data.point, "stranger");
             }
         }

@@ -1,25 +1,15 @@
 //! A process that is stopped and goes on: this test runs its own binary again as that process.
 
-use std::process::{Child, Command};
+use std::process::Command;
 
 use crate::common::*;
 use rustix::process::{Pid, Signal, kill_process};
 use tidewire_bus::Participant;
 use tidewire_types::sensor::Temperature;
 
-/// Killed if the test fails.
-struct Other(Child);
-
 impl Other {
     fn signal(&self, signal: Signal) {
         kill_process(Pid::from_child(&self.0), signal).unwrap();
-    }
-}
-
-impl Drop for Other {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
     }
 }
 
@@ -31,10 +21,10 @@ fn as_the_stopped_process() {
     let bus = Participant::builder().domain(domain).transports(DDS).build().unwrap();
     let reader = bus.reader::<Temperature>("there", &everything()).unwrap();
     let writer = bus.writer::<Temperature>("back", &everything()).unwrap();
-    // VOLATILE: an answer before is for nobody.
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    // VOLATILE: an earlier reply would be lost.
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     loop {
-        if let Some(sample) = reader.recv_timeout(PATIENCE).unwrap() {
+        if let Some(sample) = reader.recv_timeout(TIMEOUT).unwrap() {
             writer.write(&sample.data).unwrap();
         }
     }
@@ -52,12 +42,12 @@ fn goes_on_reading_and_writing() {
     let bus = Participant::builder().domain(domain).transports(DDS).build().unwrap();
     let writer = bus.writer::<Temperature>("there", &everything()).unwrap();
     let reader = bus.reader::<Temperature>("back", &everything()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
-    reader.wait_for_writers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    reader.wait_for_writers(1, TIMEOUT).unwrap();
     for round in 0..4 {
         let sent = Temperature { point: "p".into(), celsius: f64::from(round) };
         writer.write(&sent).unwrap();
-        let back = reader.recv_timeout(PATIENCE).unwrap().expect("an answer");
+        let back = reader.recv_timeout(TIMEOUT).unwrap().expect("an answer");
         assert_eq!(back.data, sent, "after {round} stops");
         other.signal(Signal::STOP);
         std::thread::sleep(std::time::Duration::from_millis(100));
@@ -71,11 +61,11 @@ fn as_the_killed_process() {
     let Ok(domain) = std::env::var("TIDEWIRE_TEST_KILLED") else { return };
     let bus = Participant::builder().domain(domain.parse().unwrap()).build().unwrap();
     let _reader = bus.reader::<Temperature>("there", &everything()).unwrap();
-    std::thread::sleep(PATIENCE * 4);
+    std::thread::sleep(TIMEOUT * 4);
 }
 
-/// A killed process is not heard of for its lease, 50 s on RustDDS, in which RELIABLE writers wait for
-/// its readers. Those who shared memory with it know better, and say so.
+/// A killed process stays matched for its lease, 50 s on RustDDS, while RELIABLE writers wait for
+/// its readers. Processes that shared memory with it detect its death and dispose it.
 #[test]
 fn a_killed_process_is_gone_for_those_elsewhere() {
     let domain = tidewire_bus::testing::free_domain();
@@ -89,7 +79,7 @@ fn a_killed_process_is_gone_for_those_elsewhere() {
             .env("TIDEWIRE_TEST_KILLED", domain.to_string())
             .spawn();
         let other = Other(other.unwrap());
-        writer.wait_for_readers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
         // The reader may be found before the one that only stands beside it.
         wait(&format!("all three in round {round}"), || elsewhere.participants().len() == 3);
         drop(other);

@@ -1,6 +1,6 @@
-//! What is not used costs nothing: no thread looks after statuses that nobody waits for.
+//! Unused features cost nothing: no thread monitors statuses unless a wait set needs them.
 //!
-//! That a sample takes no allocation more is told by `launch/bench/tests/allocations.rs`.
+//! `launch/bench/tests/allocations.rs` checks that a sample needs no extra allocation.
 
 use crate::common::*;
 use tidewire_bus::{States, StatusMask};
@@ -13,13 +13,13 @@ fn threads(name: &str) -> usize {
 }
 
 #[test]
-fn statuses_and_caches_run_nothing_until_somebody_asks() {
+fn statuses_and_caches_start_no_thread_until_used() {
     let (a, b) = pair(BOTH);
     let reader = b.reader::<Block64>("quiet", &everything()).unwrap();
     let writer = a.writer::<Block64>("quiet", &everything()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     writer.write(&Block64::default()).unwrap();
-    assert!(reader.recv_timeout(PATIENCE).unwrap().is_some());
+    assert!(reader.recv_timeout(TIMEOUT).unwrap().is_some());
     wait("the match", || reader.subscription_matched().current == 1);
     let (set, guard) = (b.wait_set(), b.guard_condition());
     set.attach(&guard).unwrap();

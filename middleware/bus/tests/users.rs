@@ -6,7 +6,7 @@ use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use crate::common::*;
 use parking_lot::Mutex;
@@ -18,17 +18,17 @@ const USER: u32 = 54_321;
 /// The other side: answers what it reads until it reads a last one, when this process was started for
 /// it, else does nothing.
 #[test]
-fn as_somebody_else() {
+fn as_the_other_user() {
     let Ok(domain) = std::env::var("TIDEWIRE_TEST_ELSE") else { return };
     let bus = Participant::builder().domain(domain.parse().unwrap()).build().unwrap();
     let shares = std::env::var("TIDEWIRE_TEST_SHARES").unwrap() == "true";
     assert_eq!(bus.transports().shm, shares, "shared memory of its own");
     let reader = bus.reader::<Temperature>("there", &everything()).unwrap();
     let writer = bus.writer::<Temperature>("back", &everything()).unwrap();
-    // VOLATILE: an answer before is for nobody.
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    // VOLATILE: an earlier reply would be lost.
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     loop {
-        let sample = reader.recv_timeout(PATIENCE).unwrap().expect("a sample");
+        let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("a sample");
         writer.write(&sample.data).unwrap();
         if sample.data.celsius < 0.0 {
             // The reader goes first: it has taken the answer then.
@@ -46,8 +46,8 @@ fn is_root() -> bool {
     root
 }
 
-/// One at a time copies or starts: a process that is forked while another thread writes a copy holds it open,
-/// and nobody can run it then (ETXTBSY).
+/// Serialises copying and spawning. A process forked while another thread writes a copy holds it
+/// open, so running the copy fails (ETXTBSY).
 static ONE: Mutex<()> = Mutex::new(());
 
 /// This binary where other users may run it.
@@ -72,7 +72,7 @@ impl Program {
         let _one = ONE.lock();
         let child = command
             .arg(&self.path)
-            .args(["--exact", "users::as_somebody_else", "--nocapture"])
+            .args(["--exact", "users::as_the_other_user", "--nocapture"])
             .env("TIDEWIRE_TEST_ELSE", domain.to_string())
             .env("TIDEWIRE_TEST_SHARES", shares.to_string())
             .current_dir("/")
@@ -83,21 +83,12 @@ impl Program {
     }
 }
 
-struct Other(Child);
-
 impl Other {
     /// Its success, and what it said on standard error.
     fn end(mut self) -> (bool, String) {
         let mut said = String::new();
         self.0.stderr.take().unwrap().read_to_string(&mut said).unwrap();
         (self.0.wait().unwrap().success(), said)
-    }
-}
-
-impl Drop for Other {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
     }
 }
 
@@ -129,15 +120,15 @@ fn bus(domain: u16) -> Participant {
 fn exchange(bus: &Participant, other: Other) {
     let writer = bus.writer::<Temperature>("there", &everything()).unwrap();
     let reader = bus.reader::<Temperature>("back", &everything()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
-    reader.wait_for_writers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
+    reader.wait_for_writers(1, TIMEOUT).unwrap();
     let topics = bus.topics();
     let theirs = topics.iter().flat_map(|topic| topic.writers.iter().chain(&topic.readers));
     assert!(theirs.filter(|endpoint| !endpoint.own).all(|endpoint| !endpoint.local));
     for celsius in [1.0, 2.0, 3.0, -1.0] {
         let sent = Temperature { point: "p".into(), celsius };
         writer.write(&sent).unwrap();
-        let back = reader.recv_timeout(PATIENCE).unwrap().expect("an answer");
+        let back = reader.recv_timeout(TIMEOUT).unwrap().expect("an answer");
         assert_eq!(back.data, sent);
     }
     assert!(writer.dds_data_written() >= 4);
@@ -151,7 +142,7 @@ fn exchange(bus: &Participant, other: Other) {
 }
 
 #[test]
-fn another_user_is_met_over_dds_whoever_comes_first() {
+fn another_user_is_matched_over_dds_in_either_order() {
     if !is_root() {
         return;
     }

@@ -19,7 +19,7 @@ pub struct Graph {
     /// There as long as the topic has a writer.
     reader: Option<RawReader>,
     writers: Vec<Guid>,
-    /// What each writer said last.
+    /// The last message of each writer.
     listed: BTreeMap<Guid, Vec<Entities>>,
     /// Also of endpoints that have ended: their samples may still be on their way.
     nodes: HashMap<Guid, Arc<str>>,
@@ -102,7 +102,7 @@ mod tests {
         let domain = tidewire_bus::testing::free_domain();
         let join = |name: &str| Participant::builder().domain(domain).name(name).build().unwrap();
         let ((here, there), (topic, qos)) = ((join("here"), join("there")), entities::topic());
-        // One that says nothing, as one that hangs.
+        // A silent writer, like that of a node that hangs.
         let _silent = there.raw_writer(&topic, &qos).unwrap();
         let writer = there.raw_writer(&topic, &qos).unwrap();
         let (mut graph, mut readers) = (Graph::default(), Vec::new());

@@ -10,7 +10,7 @@ use tidewire_qos::names::ROS_GRAPH;
 
 use crate::entities;
 
-/// Between two looks for a participant of ROS 2.
+/// How often to check for a ROS 2 participant.
 const INTERVAL: Duration = Duration::from_millis(50);
 
 /// Lists some writers as those of one node, until it is dropped.

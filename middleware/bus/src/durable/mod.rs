@@ -1,12 +1,12 @@
 //! TRANSIENT and PERSISTENT durability (DDS 1.4, 2.2.3.4): samples that outlive their writers.
 //!
-//! A [`DurabilityService`] keeps them. Each reader that requests such durability opens a reader more,
-//! on a topic named after itself: discovery thus tells the service who wants history. The service
-//! answers with a writer of its own on that topic, so that nobody else hears of it, and says where the
-//! history ends. Until then the reader keeps back what comes from the writers themselves: history
-//! first, each sample once. `docs/decisions/0008-durability-service.md` tells why.
+//! A [`DurabilityService`] stores them. A reader that requests such durability opens a second
+//! reader on a topic named after its GUID, so the service learns of the request through discovery.
+//! The service responds on that private topic and marks the end of the history. Until then the
+//! reader withholds live samples: history comes first, and each sample once. See
+//! `docs/decisions/0008-durability-service.md`.
 
-mod ask;
+mod client;
 mod service;
 
 use std::collections::BTreeSet;
@@ -24,16 +24,16 @@ use crate::error::BusError;
 use crate::followers;
 use crate::participant::{Core, RawTopic};
 
-pub(crate) use ask::{Ask, Progress};
+pub(crate) use client::{HistoryClient, Progress};
 pub use service::{AnswerError, DurabilityService, HistoryRequest};
 
-/// A durability service has a writer on this topic, which carries nothing: it tells who is one.
+/// A durability service announces itself with a writer on this topic, which carries no data.
 const SERVICES: &str = "_tidewire/durability";
 
-/// Topics that carry the answer to one reader begin so; its GUID follows.
+/// Prefix of the response topics. The GUID of the requesting reader follows.
 const HISTORY: &str = "_tidewire/history/";
 
-/// Whether a topic serves the bus itself, and nobody's samples.
+/// Whether a topic is internal to the durability protocol.
 pub(crate) fn is_service_topic(topic: &str) -> bool {
     topic == SERVICES || topic.starts_with(HISTORY) || followers::is_marker(topic)
 }
@@ -43,8 +43,7 @@ fn history_topic(reader: &Guid) -> RawTopic {
     RawTopic::new(format!("{HISTORY}{guid}"), "tidewire::History", false)
 }
 
-/// Whose history a topic carries, if it carries any.
-fn asked_by(topic: &str) -> Option<Guid> {
+fn requester_of(topic: &str) -> Option<Guid> {
     let digits = topic.strip_prefix(HISTORY)?.as_bytes();
     if digits.len() != 32 || !digits.iter().all(u8::is_ascii_hexdigit) {
         return None;
@@ -56,7 +55,7 @@ fn asked_by(topic: &str) -> Option<Guid> {
     Some(Guid(guid))
 }
 
-/// How answers travel: nothing is lost, whoever comes first.
+/// The QoS of responses: lossless, whichever side is created first.
 fn history_qos() -> Qos {
     Qos {
         reliability: Reliability::Reliable { max_blocking_time: Duration::from_secs(10) },
@@ -66,7 +65,7 @@ fn history_qos() -> Qos {
     }
 }
 
-/// Refuses what nobody could serve: services and the readers that ask them meet by DDS discovery.
+/// Rejects endpoints that no service could serve: services and readers meet through DDS discovery.
 pub(crate) fn check(core: &Core, spec: &EndpointSpec, role: &'static str) -> Result<(), BusError> {
     if spec.qos.durability <= Durability::TransientLocal || core.dds.is_some() {
         return Ok(());
@@ -81,17 +80,15 @@ pub(crate) fn check(core: &Core, spec: &EndpointSpec, role: &'static str) -> Res
     })
 }
 
-/// The durability services of the domain.
 #[derive(Default)]
 pub(crate) struct Services {
-    /// Whether there is one: nearly always there is none.
+    /// Fast path: usually there is no service.
     any: AtomicBool,
     /// Their writers on [`SERVICES`].
     writers: RwLock<BTreeSet<Guid>>,
 }
 
 impl Services {
-    /// Discovery has news.
     pub fn note(&self, event: &DdsEvent) {
         match event {
             DdsEvent::WriterFound(writer) if writer.topic == SERVICES => self.add(writer.guid),
@@ -118,7 +115,7 @@ impl Services {
         self.any.store(!writers.is_empty(), Ordering::Release);
     }
 
-    /// Those that are there: one that died on this host is known to be gone before its lease is over.
+    /// The live services. One that died on this host is excluded before its lease expires.
     pub fn present(&self, core: &Arc<Core>) -> BTreeSet<Prefix> {
         if !self.any() {
             return BTreeSet::new();
@@ -128,7 +125,7 @@ impl Services {
     }
 }
 
-/// Whether a participant that discovery knows lives, as far as this host can tell.
+/// Whether a discovered participant is alive, as far as this host knows.
 pub(crate) fn is_present(core: &Core, prefix: &Prefix) -> bool {
     match &core.shm {
         Some(shm) if shm.is_local(prefix) => shm.locals().iter().any(|l| l.prefix == *prefix),
@@ -141,13 +138,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_topic_tells_whose_history_it_carries() {
+    fn a_response_topic_names_its_reader() {
         let reader = Guid([0xab; 16]);
-        assert_eq!(asked_by(&history_topic(&reader).name), Some(reader));
+        assert_eq!(requester_of(&history_topic(&reader).name), Some(reader));
         for other in ["plant/history", "_tidewire/history/", "_tidewire/history/zz", "\u{e9}"] {
-            assert_eq!(asked_by(other), None, "{other}");
+            assert_eq!(requester_of(other), None, "{other}");
         }
-        assert_eq!(asked_by(&format!("{HISTORY}{}", "+1".repeat(16))), None, "no sign is a digit");
+        assert_eq!(
+            requester_of(&format!("{HISTORY}{}", "+1".repeat(16))),
+            None,
+            "no sign is a digit"
+        );
     }
 
     #[test]

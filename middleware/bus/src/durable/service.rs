@@ -1,4 +1,4 @@
-//! The service's side: who wants history, and the answer.
+//! The service's side: lists history requests and responds to them.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -8,18 +8,17 @@ use tidewire_idl::{Guid, Sample};
 use tidewire_qos::Qos;
 use tidewire_transport::history::Message;
 
-use super::{SERVICES, asked_by, history_qos, history_topic, is_present};
+use super::{SERVICES, history_qos, history_topic, is_present, requester_of};
 use crate::error::{BusError, WriteError};
 use crate::participant::{EndpointInfo, Participant, RawTopic};
 use crate::writer::RawWriter;
 
-/// Between a reader's coming and the answer: writers meet it meanwhile, so that what they write
-/// after the answer was made reaches it by itself.
-const GREETING: Duration = Duration::from_millis(100);
+/// Delay between discovering a reader and responding. Writers match the reader meanwhile, so that
+/// samples written after the response reach it directly.
+const RESPONSE_DELAY: Duration = Duration::from_millis(100);
 
-/// A durability service (DDS 1.4, 2.2.3.4): answers readers that request TRANSIENT or PERSISTENT with
-/// samples it has kept. What to keep, and where, is its owner's business: `tidewire-capture` serves
-/// from a recording.
+/// A durability service (DDS 1.4, 2.2.3.4): sends stored samples to readers that request TRANSIENT
+/// or PERSISTENT. The caller provides the storage: `tidewire-capture` serves from a recording.
 ///
 /// ```
 /// use std::time::Duration;
@@ -28,27 +27,27 @@ const GREETING: Duration = Duration::from_millis(100);
 ///
 /// let domain = tidewire_bus::testing::free_domain();
 /// let bus = |name: &str| Participant::builder().domain(domain).name(name).build();
-/// let (plant, desk, keeper) = (bus("plant")?, bus("desk")?, bus("keeper")?);
+/// let (plant, console, server) = (bus("plant")?, bus("console")?, bus("server")?);
 /// let topic = RawTopic::new("state", "State", false);
 /// let qos = Qos { durability: Durability::Transient, ..Qos::event() };
 ///
 /// let writer = plant.raw_writer(&topic, &qos)?;
-/// let recorder = keeper.raw_reader(&topic, &Qos::event())?;
+/// let recorder = server.raw_reader(&topic, &Qos::event())?;
 /// writer.write(b"\0\x01\0\0\x2a\0\0\0", tidewire_bus::now_ns(), None)?;
 /// let kept = recorder.recv_timeout(Duration::from_secs(10))?.expect("just written");
 /// drop(writer);
 ///
-/// let service = DurabilityService::new(&keeper)?;
-/// let late = desk.raw_reader(&topic, &qos)?;
+/// let service = DurabilityService::new(&server)?;
+/// let late = console.raw_reader(&topic, &qos)?;
 /// std::thread::scope(|scope| -> Result<(), Box<dyn std::error::Error>> {
-///     let told = scope.spawn(|| late.wait_for_historical_data(Duration::from_secs(20)));
-///     while !told.is_finished() {
+///     let waiter = scope.spawn(|| late.wait_for_historical_data(Duration::from_secs(20)));
+///     while !waiter.is_finished() {
 ///         for request in service.requests().iter().filter(|r| r.topic == "state") {
 ///             service.answer(request, [(kept.clone(), 0)])?;
 ///         }
 ///         std::thread::sleep(Duration::from_millis(10));
 ///     }
-///     assert!(told.join().expect("no panic")?);
+///     assert!(waiter.join().expect("no panic")?);
 ///     Ok(())
 /// })?;
 /// assert_eq!(late.take()?.expect("kept").payload, kept.payload);
@@ -57,34 +56,33 @@ const GREETING: Duration = Duration::from_millis(100);
 pub struct DurabilityService {
     participant: Participant,
     marker: RawWriter,
-    known: Mutex<HashMap<Guid, Known>>,
+    known: Mutex<HashMap<Guid, Requester>>,
 }
 
-/// A reader that wants history.
-struct Known {
+struct Requester {
     since: Instant,
-    /// Carries the answer for as long as the reader listens.
+    /// The writer of the response, kept while the reader is subscribed.
     answer: Option<RawWriter>,
 }
 
-/// A reader that waits for an answer.
+/// A reader that is waiting for history.
 #[derive(Clone, Debug)]
 pub struct HistoryRequest {
-    /// Its GUID.
+    /// The reader's GUID.
     pub reader: Guid,
-    /// Its topic.
+    /// The reader's topic.
     pub topic: String,
-    /// Its type name.
+    /// The reader's type name.
     pub type_name: String,
-    /// What it requests: it is to get samples of writers that it would match, and no others.
+    /// The requested QoS. Send only samples of writers that would match it.
     pub qos: Qos,
 }
 
 impl DurabilityService {
-    /// From now on readers wait for answers.
+    /// Announces the service. From now on, readers wait for its responses.
     ///
     /// # Errors
-    /// As for a writer.
+    /// The same as for creating a writer.
     pub fn new(participant: &Participant) -> Result<Self, BusError> {
         let topic = RawTopic::new(SERVICES, "tidewire::DurabilityService", false);
         let marker = participant.raw_writer(&topic, &history_qos())?;
@@ -92,16 +90,16 @@ impl DurabilityService {
         Ok(Self { participant: participant.clone(), marker, known: Mutex::default() })
     }
 
-    /// The readers that have not been answered. Each is to be, if with nothing: it waits for that.
+    /// The pending requests. Respond to each, even with no samples, because the reader is waiting.
     pub fn requests(&self) -> Vec<HistoryRequest> {
-        let asking = self.asking();
+        let asking = self.requesters();
         let mut known = self.known.lock();
         known.retain(|reader, _| asking.contains(reader));
         let mut requests = Vec::new();
         for guid in asking {
             let asked = known.entry(guid);
-            let asked = asked.or_insert_with(|| Known { since: Instant::now(), answer: None });
-            if asked.answer.is_some() || asked.since.elapsed() < GREETING {
+            let asked = asked.or_insert_with(|| Requester { since: Instant::now(), answer: None });
+            if asked.answer.is_some() || asked.since.elapsed() < RESPONSE_DELAY {
                 continue;
             }
             if let Some((topic, reader)) = self.reader(&guid) {
@@ -112,8 +110,8 @@ impl DurabilityService {
         requests
     }
 
-    /// Sends `samples`, oldest first, each with the time after which it is not to be delivered (ns
-    /// since the Unix epoch, 0 for never), and that these are all.
+    /// Sends the complete history: `samples`, oldest first, each with its expiry time (ns since the
+    /// Unix epoch, 0 for never).
     ///
     /// # Errors
     /// [`WriteError::Timeout`] if the reader does not keep up.
@@ -139,16 +137,16 @@ impl DurabilityService {
         Ok(())
     }
 
-    /// Readers whose topic of history has a reader.
-    fn asking(&self) -> Vec<Guid> {
+    /// The readers that have subscribed to their response topic.
+    fn requesters(&self) -> Vec<Guid> {
         let core = &self.participant.core;
         let ours = core.readers();
         let mut asking: Vec<Guid> =
-            ours.iter().filter_map(|reader| asked_by(&reader.spec.topic)).collect();
+            ours.iter().filter_map(|reader| requester_of(&reader.spec.topic)).collect();
         if let Some(dds) = &core.dds {
             asking.extend(dds.with_discovered(|known| -> Vec<Guid> {
                 let readers = known.readers.values();
-                readers.filter_map(|reader| asked_by(&reader.topic)).collect()
+                readers.filter_map(|reader| requester_of(&reader.topic)).collect()
             }));
         }
         asking.retain(|reader| is_present(core, &reader.prefix()));
@@ -157,7 +155,6 @@ impl DurabilityService {
         asking
     }
 
-    /// Where a reader reads, and what it requests.
     fn reader(&self, guid: &Guid) -> Option<(String, EndpointInfo)> {
         self.participant.topics().into_iter().find_map(|topic| {
             let reader = topic.readers.into_iter().find(|reader| reader.guid == *guid)?;
@@ -173,13 +170,13 @@ impl Drop for DurabilityService {
     }
 }
 
-/// An answer could not be sent.
+/// A response could not be sent.
 #[derive(Debug, thiserror::Error)]
 pub enum AnswerError {
-    /// No writer for it.
+    /// The response writer could not be created.
     #[error(transparent)]
     Writer(#[from] BusError),
-    /// The writer failed.
+    /// The write failed.
     #[error(transparent)]
     Write(#[from] WriteError),
 }

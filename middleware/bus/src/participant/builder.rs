@@ -1,4 +1,4 @@
-//! How a participant is set up.
+//! Participant configuration.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -8,12 +8,12 @@ use tidewire_shm::{ShmDomain, ShmOptions};
 use tidewire_transport::dds::DdsOptions;
 
 use super::core::Core;
-use super::{Participant, interfaces, obituary};
+use super::{Participant, dispose, interfaces};
 use crate::backend::{Backend, DdsParticipant};
 use crate::error::BusError;
 use crate::support;
 
-/// Which ways samples may go.
+/// The transports that a participant uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Transports {
     /// Between hosts, and to programs that are not Tidewire.
@@ -28,7 +28,7 @@ impl Default for Transports {
     }
 }
 
-/// Set-up of a [`Participant`].
+/// Configures a [`Participant`].
 #[derive(Clone, Debug, Default)]
 pub struct Builder {
     domain: u16,
@@ -61,7 +61,8 @@ impl Builder {
         self
     }
 
-    /// Which DDS to use. Default: what [`Backend::chosen`] says, RustDDS unless the program or its environment chose.
+    /// The DDS backend. Default: [`Backend::chosen`], which is RustDDS unless the program or its
+    /// environment selects another.
     pub fn dds(mut self, backend: Backend) -> Self {
         self.backend = Some(backend);
         self
@@ -74,34 +75,34 @@ impl Builder {
         self
     }
 
-    /// Keep DDS on this host: loopback only.
+    /// Restricts DDS to the loopback interface.
     pub fn loopback_only(self) -> Self {
         self.interface("127.0.0.1".to_owned())
     }
 
-    /// Unicast discovery peers by address; multicast is off then. The RustDDS backend has none beyond
-    /// this host and refuses others.
+    /// Unicast discovery peers, by address. This turns multicast off. The RustDDS backend rejects
+    /// peers on other hosts.
     pub fn peers(mut self, peers: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.peers.extend(peers.into_iter().map(Into::into));
         self
     }
 
-    /// Joins under DDS Security: samples go to and come from those alone who can prove who they are and
-    /// what they may do. The Cyclone backend has it; RustDDS refuses. Shared memory knows nothing of
-    /// certificates, so that it is left out, and refused where it was asked for.
+    /// Enables DDS Security: only authenticated participants with the right permissions exchange
+    /// samples. It needs the Cyclone backend. Shared memory has no authentication, so it is
+    /// disabled, and requesting it is an error.
     pub fn security(mut self, security: impl Into<Option<Security>>) -> Self {
         self.security = security.into();
         self
     }
 
-    /// What a profile says of the participant itself: DDS Security, if it has the properties. What
-    /// [`security`](Self::security) was given goes before it. Other policies are refused.
+    /// Applies the participant section of a profile: its DDS Security properties, if any.
+    /// [`security`](Self::security) takes precedence. Other policies are rejected.
     pub fn profile(mut self, profile: impl Into<Option<Profile>>) -> Self {
         self.profile = profile.into();
         self
     }
 
-    /// Where and how shared memory is set up.
+    /// Options of the shared-memory transport.
     pub fn shm_options(mut self, options: ShmOptions) -> Self {
         self.shm = options;
         self
@@ -110,9 +111,9 @@ impl Builder {
     /// Joins the domain.
     ///
     /// # Errors
-    /// [`BusError::Dds`] if the ports of the domain cannot be used, or DDS Security keeps the participant
-    /// out: it never joins without. If shared memory fails while DDS runs, a warning is logged and DDS
-    /// carries everything.
+    /// [`BusError::Dds`] if the domain's ports are unavailable, or DDS Security rejects the
+    /// participant: it never falls back to plain DDS. If shared memory fails while DDS runs, a
+    /// warning is logged and DDS carries everything.
     pub fn build(self) -> Result<Participant, BusError> {
         let name: Arc<str> = self.name.unwrap_or_else(default_name).into();
         if let Some(profile) = &self.profile {
@@ -163,7 +164,7 @@ impl Builder {
                 Ok(shm) => {
                     if dds.is_some() {
                         let (domain, chosen) = (self.domain, chosen.clone());
-                        shm.observe_deaths(move |dead| obituary::send(domain, &chosen, dead));
+                        shm.observe_deaths(move |dead| dispose::send(domain, &chosen, dead));
                     }
                     Some(shm)
                 }
@@ -191,7 +192,7 @@ fn default_name() -> String {
     format!("{program}-{}", std::process::id())
 }
 
-/// Unique enough on one host: no DDS is there to give one.
+/// A GUID prefix for a participant without DDS, unique enough on one host.
 fn random_prefix() -> [u8; 12] {
     use std::hash::{BuildHasher, RandomState};
     let mut prefix = [0; 12];

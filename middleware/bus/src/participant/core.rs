@@ -1,4 +1,4 @@
-//! What a participant's endpoints share.
+//! The state that a participant's endpoints share.
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
@@ -13,43 +13,44 @@ use tidewire_transport::dds::{DdsError, DdsEvent, DdsStatus};
 use tidewire_transport::{EndpointSpec, Prefix, now_ns};
 use tokio::sync::Notify;
 
-use super::busy::{Busy, Kept, Ring};
 use super::discovery::{self, Event, TopicInfo, to_event};
+use super::heartbeat::Heartbeat;
 use super::points::Points;
-use super::pulse::Pulse;
+use super::thread_refs::{EndpointRefs, ThreadRefs, WaiterNotifier};
 use super::wake::Wake;
 use crate::backend::DdsParticipant;
 use crate::durable::Services;
 use crate::error::BusError;
 use crate::followers::Followers;
 use crate::reader::ReaderCore;
-use crate::support::Ways;
+use crate::support::ActiveTransports;
 use crate::writer::WriterCore;
 
-/// How often durable writers look for late joiners on shared memory.
+/// How often durable writers check for late joiners on shared memory.
 const HISTORY_PERIOD: Duration = Duration::from_millis(20);
 
-/// How often deadlines and the liveliness of others are looked after.
-const WATCH_PERIOD: Duration = Duration::from_millis(5);
+/// How often deadlines and the liveliness of writers are checked.
+const MONITOR_PERIOD: Duration = Duration::from_millis(5);
 
-/// How long the threads that call listeners and tell async readers sleep at most: a participant that goes waits no
-/// longer.
+/// The longest sleep of the listener and async-notifier threads, which bounds a participant's
+/// shutdown.
 const LISTEN_PERIOD: Duration = Duration::from_millis(20);
 
-/// Events a subscriber may fall behind by before it misses some.
+/// How many events a subscriber may fall behind before it misses some.
 const EVENT_BACKLOG: usize = 4096;
 
-/// A reader or writer of ours, for discovery listings and match updates.
+/// An endpoint of this participant, for discovery listings and match updates.
 pub(crate) enum OwnEndpoint {
     Reader(Weak<ReaderCore>),
     Writer(Weak<WriterCore>, OwnWriter),
 }
 
-/// What readers must know of a writer of ours, without keeping it: it might go where they ask.
+/// What readers need of a writer of this participant. It holds no reference, so the writer is never
+/// dropped inside a reader.
 #[derive(Clone, Copy)]
 pub(crate) struct OwnWriter {
     pub guid: Guid,
-    /// In ns; `None` for ever.
+    /// In ns; `None` if infinite.
     pub lifespan: Option<i64>,
     pub strength: i32,
 }
@@ -81,21 +82,20 @@ pub(crate) struct Core {
     pub followers: Followers,
     pub dds: Option<DdsParticipant>,
     pub shm: Option<ShmDomain>,
-    /// Those that DDS uses; all if empty.
+    /// The interfaces that DDS uses; all if empty.
     pub interfaces: Vec<IpAddr>,
     endpoints: Mutex<Vec<OwnEndpoint>>,
     subscribers: Mutex<Vec<Sender<Event>>>,
-    /// Counts what DDS discovery has told.
-    told: AtomicU64,
+    discovery_count: AtomicU64,
     next_entity: AtomicU32,
     history: OnceLock<()>,
     watch: OnceLock<()>,
-    pub(super) pulse: Pulse,
+    pub(super) heartbeat: Heartbeat,
     listening: OnceLock<()>,
     notify: OnceLock<Arc<Notify>>,
-    pub busy: Arc<Busy>,
-    /// What DDS has of it.
-    ring: OnceLock<Arc<Ring>>,
+    pub thread_refs: Arc<ThreadRefs>,
+    /// The DDS backend holds a weak reference to this.
+    notifier: OnceLock<Arc<WaiterNotifier>>,
 }
 
 impl Core {
@@ -114,15 +114,15 @@ impl Core {
             followers: Followers::default(),
             endpoints: Mutex::default(),
             subscribers: Mutex::default(),
-            told: AtomicU64::new(0),
+            discovery_count: AtomicU64::new(0),
             next_entity: AtomicU32::new(1),
             history: OnceLock::new(),
             watch: OnceLock::new(),
-            pulse: Pulse::default(),
+            heartbeat: Heartbeat::default(),
             listening: OnceLock::new(),
             notify: OnceLock::new(),
-            busy: Arc::default(),
-            ring: OnceLock::new(),
+            thread_refs: Arc::default(),
+            notifier: OnceLock::new(),
             name: name.clone(),
             domain,
             prefix,
@@ -132,19 +132,20 @@ impl Core {
         });
         core.points.set(prefix, name);
         if let Some(dds) = &core.dds {
-            let (weak, busy) = (Arc::downgrade(&core), core.busy.clone());
-            let ring =
-                core.ring.get_or_init(|| Ring { core: weak.clone(), busy: busy.clone() }.into());
-            let ring: Weak<Ring> = Arc::downgrade(ring);
-            dds.attend(ring);
+            let (weak, thread_refs) = (Arc::downgrade(&core), core.thread_refs.clone());
+            let notifier = core.notifier.get_or_init(|| {
+                WaiterNotifier { core: weak.clone(), thread_refs: thread_refs.clone() }.into()
+            });
+            let notifier: Weak<WaiterNotifier> = Arc::downgrade(notifier);
+            dds.set_waiters(notifier);
             dds.observe(move |event| {
-                busy.with(&weak, |core| core.discovered(event));
+                thread_refs.with(&weak, |core| core.discovered(event));
             });
         }
         core
     }
 
-    /// On the DDS receive thread.
+    /// Runs on the DDS receive thread.
     fn discovered(&self, event: &DdsEvent) {
         if let DdsEvent::ParticipantFound(participant) = event
             && participant.prefix != self.prefix
@@ -158,7 +159,7 @@ impl Core {
             if let DdsEvent::Incompatible { local, remote, offered, requested } = event
                 && writer.guid == *local
             {
-                writer.statuses.misfit(*remote, offered, requested);
+                writer.statuses.add_incompatible(*remote, offered, requested);
             }
         }
         for reader in self.readers().iter() {
@@ -177,7 +178,7 @@ impl Core {
                             is_alive: Some(is_alive),
                             ..
                         },
-                } if reader.guid() == *local => reader.heard_of(*writer, *is_alive),
+                } if reader.guid() == *local => reader.on_liveliness_changed(*writer, *is_alive),
                 _ => {}
             }
         }
@@ -189,26 +190,26 @@ impl Core {
                 )
             });
         }
-        self.told.fetch_add(1, Ordering::Release);
+        self.discovery_count.fetch_add(1, Ordering::Release);
         self.wake.wake();
     }
 
-    /// Counts what has come and gone: see [`Participant::changes`](super::Participant::changes).
+    /// See [`Participant::changes`](super::Participant::changes).
     pub fn changes(&self) -> u64 {
         let near = self.shm.as_ref().map_or(0, ShmDomain::generation);
-        near.wrapping_add(self.told.load(Ordering::Acquire))
+        near.wrapping_add(self.discovery_count.load(Ordering::Acquire))
     }
 
     /// Blocks until the epoch is no longer `seen`, or `timeout` has passed (then false).
     pub fn wait_since(&self, seen: u32, timeout: Duration) -> bool {
-        let Some(dds) = self.dds.as_ref().filter(|dds| dds.is_attended()) else {
+        let Some(dds) = self.dds.as_ref().filter(|dds| dds.is_polled_by_waiters()) else {
             return self.wake.wait_since(seen, timeout);
         };
-        let attending = self.wake.attend();
-        dds.answer();
+        let attending = self.wake.register_poller();
+        dds.poll_before_wait();
         let woken = self.wake.wait_since(seen, timeout);
         drop(attending);
-        dds.collect();
+        dds.poll_after_wait();
         woken || self.wake.epoch() != seen
     }
 
@@ -223,21 +224,22 @@ impl Core {
         receiver
     }
 
-    /// Which ways the samples of our endpoints may take.
-    pub fn ways(&self) -> Ways {
-        Ways { dds: self.dds.as_ref().map(DdsParticipant::backend), shm: self.shm.is_some() }
+    /// The transports of this participant's endpoints.
+    pub fn transports(&self) -> ActiveTransports {
+        ActiveTransports {
+            dds: self.dds.as_ref().map(DdsParticipant::backend),
+            shm: self.shm.is_some(),
+        }
     }
 
     pub fn check(&self) -> Result<(), DdsError> {
         self.dds.as_ref().map_or(Ok(()), DdsParticipant::check)
     }
 
-    /// Whether samples of `prefix` come by shared memory.
     pub fn is_local(&self, prefix: &Prefix) -> bool {
         self.shm.as_ref().is_some_and(|shm| shm.is_local(prefix))
     }
 
-    /// The collection point of what `prefix` writes.
     pub fn point(&self, prefix: &Prefix) -> Arc<str> {
         self.points.of(prefix, self.shm.as_ref(), self.dds.as_ref())
     }
@@ -264,7 +266,6 @@ impl Core {
         endpoints.push(endpoint);
     }
 
-    /// One of our own writers, if it is there.
     pub fn own_writer(&self, guid: &Guid) -> Option<OwnWriter> {
         self.endpoints.lock().iter().find_map(|endpoint| match endpoint {
             OwnEndpoint::Writer(writer, known) if known.guid == *guid => {
@@ -274,16 +275,16 @@ impl Core {
         })
     }
 
-    /// Starts the thread that sends history to late joiners on shared memory; once.
+    /// Starts the thread that sends history to late joiners on shared memory, unless it is running.
     pub fn start_history(self: &Arc<Self>) -> Result<(), BusError> {
-        self.every(HISTORY_PERIOD, "tidewire-late", &self.history, |core| {
+        self.spawn_periodic(HISTORY_PERIOD, "tidewire-late", &self.history, |core| {
             core.writers().iter().for_each(|writer| writer.serve_late_joiners());
         })
     }
 
-    /// Starts the thread that looks after deadlines and the liveliness of others; once.
-    pub fn start_watch(self: &Arc<Self>) -> Result<(), BusError> {
-        self.every(WATCH_PERIOD, "tidewire-watch", &self.watch, |core| {
+    /// Starts the thread that checks deadlines and liveliness, unless it is running.
+    pub fn start_monitor(self: &Arc<Self>) -> Result<(), BusError> {
+        self.spawn_periodic(MONITOR_PERIOD, "tidewire-watch", &self.watch, |core| {
             let now = now_ns();
             let mut missed = false;
             for reader in core.readers().iter() {
@@ -297,9 +298,9 @@ impl Core {
         })
     }
 
-    /// Starts a thread that runs `task` as long as the participant lives, unless `started` says that
-    /// there is one.
-    pub(super) fn every(
+    /// Runs `task` periodically on a new thread while the participant lives, unless `started` is
+    /// set.
+    pub(super) fn spawn_periodic(
         self: &Arc<Self>,
         period: Duration,
         name: &str,
@@ -309,11 +310,11 @@ impl Core {
         if started.set(()).is_err() {
             return Ok(());
         }
-        let (weak, busy) = (Arc::downgrade(self), self.busy.clone());
+        let (weak, thread_refs) = (Arc::downgrade(self), self.thread_refs.clone());
         std::thread::Builder::new().name(name.into()).spawn(move || {
             loop {
                 std::thread::sleep(period);
-                if !busy.with(&weak, task) {
+                if !thread_refs.with(&weak, task) {
                     return;
                 }
             }
@@ -321,34 +322,34 @@ impl Core {
         Ok(())
     }
 
-    /// Starts the thread that calls listeners for what comes over shared memory; once.
+    /// Starts the thread that calls listeners for shared-memory samples, unless it is running.
     pub fn start_listening(self: &Arc<Self>) -> Result<(), BusError> {
         if self.listening.set(()).is_err() {
             return Ok(());
         }
-        let (weak, busy) = (Arc::downgrade(self), self.busy.clone());
+        let (weak, thread_refs) = (Arc::downgrade(self), self.thread_refs.clone());
         let mut seen = self.wake.epoch();
-        let mut look = move |core: &Self| {
+        let mut step = move |core: &Self| {
             core.wait_since(seen, LISTEN_PERIOD);
-            // Read before they look: what comes from here on ends the next wait.
+            // Read the epoch first, so that later arrivals end the next wait.
             seen = core.wake.epoch();
             core.readers().iter().for_each(|reader| reader.notice());
         };
-        let run = move || while busy.with(&weak, |core| look(core)) {};
+        let run = move || while thread_refs.with(&weak, |core| step(core)) {};
         std::thread::Builder::new().name("tidewire-listen".into()).spawn(run)?;
         Ok(())
     }
 
-    /// Ours. Collected, so that what is done with them may take the list's lock, and none of them goes under
-    /// it, which may have to wait for what is being delivered.
-    pub fn readers(&self) -> Kept<ReaderCore> {
+    /// A snapshot of this participant's readers. The caller may then take the list's lock, and no
+    /// reader is dropped under that lock, which could wait for a delivery in progress.
+    pub fn readers(&self) -> EndpointRefs<ReaderCore> {
         let endpoints = self.endpoints.lock();
-        self.busy.keep(endpoints.iter().filter_map(OwnEndpoint::reader))
+        self.thread_refs.keep(endpoints.iter().filter_map(OwnEndpoint::reader))
     }
 
-    pub fn writers(&self) -> Kept<WriterCore> {
+    pub fn writers(&self) -> EndpointRefs<WriterCore> {
         let endpoints = self.endpoints.lock();
-        self.busy.keep(endpoints.iter().filter_map(OwnEndpoint::writer))
+        self.thread_refs.keep(endpoints.iter().filter_map(OwnEndpoint::writer))
     }
 
     /// What async readers wait on: one thread per participant turns wake-ups into notifications.
@@ -360,14 +361,15 @@ impl Core {
         if self.notify.set(notify.clone()).is_err() {
             return self.notify();
         }
-        let (weak, busy, told) = (Arc::downgrade(self), self.busy.clone(), notify.clone());
+        let (weak, thread_refs, discovery_count) =
+            (Arc::downgrade(self), self.thread_refs.clone(), notify.clone());
         let mut seen = self.wake.epoch();
-        let mut look = move |core: &Self| {
+        let mut step = move |core: &Self| {
             core.wait_since(seen, LISTEN_PERIOD);
             seen = core.wake.epoch();
-            told.notify_waiters();
+            discovery_count.notify_waiters();
         };
-        let run = move || while busy.with(&weak, |core| look(core)) {};
+        let run = move || while thread_refs.with(&weak, |core| step(core)) {};
         std::thread::Builder::new().name("tidewire-async".into()).spawn(run)?;
         Ok(notify)
     }

@@ -1,4 +1,4 @@
-//! Who is in the domain: participants, topics, endpoints, and why some do not match.
+//! Discovery results: participants, topics, endpoints and incompatible QoS.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,28 +22,28 @@ pub struct EndpointInfo {
     pub guid: Guid,
     /// Its type name.
     pub type_name: String,
-    /// What stands for its type (its minimal TypeObject, DDS-XTypes 1.3, 7.3.4.2): of endpoints
-    /// elsewhere that announce it, on the Cyclone backend.
+    /// The hash of its minimal TypeObject (DDS-XTypes 1.3, 7.3.4.2). Only the Cyclone backend has
+    /// it, for remote endpoints that announce it.
     pub type_hash: Option<TypeHash>,
     /// Name of its participant, or eight hex digits where it has none.
     pub participant_name: Arc<str>,
-    /// Whether samples go by shared memory.
+    /// Whether it is reached through shared memory.
     pub local: bool,
-    /// Whether it is one of this participant's own.
+    /// Whether it belongs to this participant.
     pub own: bool,
-    /// Its policies. Of others' endpoints history and resource limits are unknown: DDS does not
-    /// announce them, and the standard's defaults stand there.
+    /// Its policies. DDS does not announce history and resource limits, so other participants'
+    /// endpoints show the defaults for those.
     pub qos: Qos,
 }
 
-/// A topic and who is on it.
+/// A topic and its endpoints.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicInfo {
     /// Topic name.
     pub name: String,
-    /// Type name, of a writer if there is one.
+    /// The type name, from a writer if there is one.
     pub type_name: String,
-    /// Whether it has instances, of a writer if there is one.
+    /// Whether the type has a key, according to a writer if there is one.
     pub keyed: bool,
     /// Writers by GUID.
     pub writers: Vec<EndpointInfo>,
@@ -51,14 +51,14 @@ pub struct TopicInfo {
     pub readers: Vec<EndpointInfo>,
 }
 
-/// A member of the domain.
+/// A participant in the domain.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ParticipantInfo {
-    /// What its GUIDs begin with.
+    /// Its GUID prefix.
     pub prefix: Prefix,
     /// Its name, or eight hex digits where it has none.
     pub name: Arc<str>,
-    /// Whether it shares memory with us.
+    /// Whether it shares memory with this participant.
     pub local: bool,
     /// Whether it is this participant.
     pub own: bool,
@@ -66,21 +66,21 @@ pub struct ParticipantInfo {
     pub vendor: Option<[u8; 2]>,
 }
 
-/// What discovery has just learned.
+/// A discovery event.
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// A participant came.
+    /// A participant joined.
     ParticipantFound(ParticipantInfo),
-    /// A participant left, or was not heard of for its lease.
+    /// A participant left, or its lease expired.
     ParticipantLost(Prefix),
-    /// A writer came to a topic.
+    /// A writer was discovered.
     WriterFound {
         /// The topic.
         topic: String,
         /// The writer.
         writer: EndpointInfo,
     },
-    /// A reader came to a topic.
+    /// A reader was discovered.
     ReaderFound {
         /// The topic.
         topic: String,
@@ -89,19 +89,19 @@ pub enum Event {
     },
     /// A reader or writer is gone.
     EndpointLost(Guid),
-    /// One of ours and one of theirs exchange samples.
+    /// An endpoint of this participant has matched a remote one.
     Matched {
-        /// Ours.
+        /// This participant's endpoint.
         local: Guid,
-        /// Theirs.
+        /// The other endpoint.
         remote: Guid,
     },
-    /// One of ours and one of theirs are on the same topic, but their policies do not fit:
-    /// `tidewire_qos::check(offered, requested)` names them all.
+    /// Two endpoints share a topic, but their policies are incompatible.
+    /// `tidewire_qos::check(offered, requested)` lists the mismatches.
     Incompatible {
-        /// Ours.
+        /// This participant's endpoint.
         local: Guid,
-        /// Theirs.
+        /// The other endpoint.
         remote: Guid,
         /// What the writer offers.
         offered: Box<Qos>,
@@ -123,7 +123,7 @@ fn remote(core: &Core, endpoint: &RemoteEndpoint) -> EndpointInfo {
     }
 }
 
-/// One that shared memory tells of.
+/// An endpoint discovered through shared memory.
 fn local(core: &Core, endpoint: &LocalEndpoint) -> EndpointInfo {
     EndpointInfo {
         guid: endpoint.guid,
@@ -174,12 +174,12 @@ pub(crate) fn topics(core: &Core) -> Vec<TopicInfo> {
     for reader in core.readers().iter() {
         put(&reader.spec.topic, own(core, &reader.spec, reader.guid()), false);
     }
-    // Of participants that DDS knows it tells more; shared memory tells of those that have no DDS.
-    let mut told: BTreeSet<Prefix> = BTreeSet::from([core.prefix]);
+    // DDS discovery has more detail. Shared memory adds the participants that have no DDS.
+    let mut listed: BTreeSet<Prefix> = BTreeSet::from([core.prefix]);
     if let Some(dds) = &core.dds {
         let known = dds.discovered();
         let others = |endpoint: &&RemoteEndpoint| endpoint.guid.prefix() != core.prefix;
-        told.extend(known.participants.keys());
+        listed.extend(known.participants.keys());
         for writer in known.writers.values().filter(others) {
             put(&writer.topic, remote(core, writer), true);
         }
@@ -188,7 +188,7 @@ pub(crate) fn topics(core: &Core) -> Vec<TopicInfo> {
         }
     }
     if let Some(shm) = &core.shm {
-        for endpoint in shm.endpoints().iter().filter(|e| !told.contains(&e.guid.prefix())) {
+        for endpoint in shm.endpoints().iter().filter(|e| !listed.contains(&e.guid.prefix())) {
             put(&endpoint.topic, local(core, endpoint), endpoint.writer);
         }
     }
@@ -200,21 +200,21 @@ pub(crate) fn topics(core: &Core) -> Vec<TopicInfo> {
     topics
 }
 
-/// The type of `topic` as others have announced it, writers asked first.
+/// The type of `topic` as other participants announce it. Writers are tried first.
 pub(crate) fn type_of(core: &Core, topic: &str, timeout: Duration) -> Result<TypeHandle, BusError> {
     let deadline = Instant::now() + timeout;
-    let nobody = BusError::NobodyThere {
+    let not_found = BusError::NobodyThere {
         what: "other writer or reader",
         topic: topic.to_owned(),
         waited: timeout,
         domain: core.domain,
     };
-    let Some(dds) = &core.dds else { return Err(nobody) };
+    let Some(dds) = &core.dds else { return Err(not_found) };
     let others: Vec<Guid> = dds.with_discovered(|known| {
         let all = known.writers.values().chain(known.readers.values());
         all.filter(|endpoint| endpoint.topic == topic).map(|endpoint| endpoint.guid).collect()
     });
-    let mut failed = nobody;
+    let mut failed = not_found;
     for endpoint in others {
         match dds.type_of(&endpoint, deadline.saturating_duration_since(Instant::now())) {
             Ok(descriptor) => return Ok(Arc::new(descriptor)),
@@ -253,7 +253,7 @@ fn participant(core: &Core, prefix: Prefix, vendor: Option<[u8; 2]>) -> Particip
     }
 }
 
-/// The event as the bus's users see it; `None` for what a participant discovers of itself.
+/// Converts a backend event. `None` for events about this participant itself.
 pub(crate) fn to_event(core: &Core, event: &DdsEvent) -> Option<Event> {
     let ours = |prefix: Prefix| prefix == core.prefix;
     Some(match event {

@@ -33,7 +33,6 @@ pub(crate) fn resolve(interface: &str) -> Result<Vec<IpAddr>, BusError> {
     Ok(found)
 }
 
-/// The IPv4 addresses of all interfaces.
 pub(crate) fn all() -> Vec<IpAddr> {
     addresses().into_iter().map(|it| it.address).collect()
 }
@@ -59,7 +58,6 @@ pub(crate) fn default_for_cyclone() -> Vec<IpAddr> {
     usable.iter().take(MAX_CYCLONE_INTERFACES).map(|it| it.address).collect()
 }
 
-/// Every interface that has IPv4.
 fn addresses() -> Vec<Interface> {
     let Ok(all) = nix::ifaddrs::getifaddrs() else {
         return Vec::new();

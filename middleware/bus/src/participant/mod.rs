@@ -1,4 +1,4 @@
-//! A member of a domain: makes readers and writers, waits for samples, knows who else is there.
+//! The domain participant: creates readers and writers, waits for samples, and reports discovery.
 //!
 //! ```
 //! use tidewire_bus::{Participant, Transports};
@@ -14,13 +14,13 @@
 //! ```
 
 mod builder;
-mod busy;
 mod core;
 mod discovery;
+mod dispose;
+mod heartbeat;
 mod interfaces;
-mod obituary;
 mod points;
-mod pulse;
+mod thread_refs;
 mod wake;
 
 use std::sync::{Arc, Weak};
@@ -35,10 +35,10 @@ use tidewire_transport::Waiting;
 use tidewire_transport::{EndpointSpec, Prefix};
 
 pub use builder::{Builder, Transports};
-pub(crate) use busy::{Borrowed, Busy};
 pub(crate) use core::{Core, OwnEndpoint, OwnWriter};
 pub use discovery::{EndpointInfo, Event, ParticipantInfo, TopicInfo};
 pub(crate) use points::LastPoint;
+pub(crate) use thread_refs::{CoreRef, ThreadRefs};
 
 use crate::error::BusError;
 use crate::reader::{CachedReader, RawCachedReader, RawReader, Reader};
@@ -52,38 +52,39 @@ pub struct RawTopic {
     pub name: String,
     /// DDS type name, for example `tidewire::sensor::Vibration`.
     pub type_name: String,
-    /// Whether the type has key members. RTPS keeps keyed and unkeyed endpoints apart: a reader that
-    /// says it wrong hears nothing. [`Participant::topics`] tells.
+    /// Whether the type has key members. Keyed and unkeyed endpoints never match in RTPS, so a
+    /// reader with the wrong value receives nothing. [`Participant::topics`] reports the right one.
     pub keyed: bool,
 }
 
 impl RawTopic {
-    /// Puts the three together.
+    /// Describes a topic.
     pub fn new(name: impl Into<String>, type_name: impl Into<String>, keyed: bool) -> Self {
         Self { name: name.into(), type_name: type_name.into(), keyed }
     }
 }
 
-/// A member of a domain. Cheap to clone; leaves when the last clone and the last endpoint are gone.
+/// A DDS domain participant. It is cheap to clone, and leaves the domain when the last clone and
+/// the last endpoint are dropped.
 #[derive(Clone)]
 pub struct Participant {
-    // Before `leaving`, which waits for it.
+    // Dropped before `_shutdown`, which waits for the remaining references.
     pub(crate) core: Arc<Core>,
-    _leaving: Leaving,
+    _shutdown: ShutdownGuard,
 }
 
-/// Ends when no thread of the bus keeps the participant any more.
+/// Its drop waits until no background thread holds the participant.
 #[derive(Clone)]
-struct Leaving {
+struct ShutdownGuard {
     core: Weak<Core>,
-    busy: Arc<Busy>,
+    thread_refs: Arc<ThreadRefs>,
 }
 
-impl Drop for Leaving {
+impl Drop for ShutdownGuard {
     fn drop(&mut self) {
-        if !self.busy.wait(&self.core) {
+        if !self.thread_refs.wait(&self.core) {
             tracing::warn!(
-                "a thread still has the participant: if the program ends now, its files stay"
+                "a thread still holds the participant: if the program exits now, its files are left behind"
             );
         }
     }
@@ -91,11 +92,12 @@ impl Drop for Leaving {
 
 impl Participant {
     pub(crate) fn new(core: Arc<Core>) -> Self {
-        let leaving = Leaving { core: Arc::downgrade(&core), busy: core.busy.clone() };
-        Self { core, _leaving: leaving }
+        let leaving =
+            ShutdownGuard { core: Arc::downgrade(&core), thread_refs: core.thread_refs.clone() };
+        Self { core, _shutdown: leaving }
     }
 
-    /// Domain 0, both transports, multicast discovery on all interfaces, unless told otherwise.
+    /// The defaults are domain 0, both transports, and multicast discovery on all interfaces.
     pub fn builder() -> Builder {
         Builder::default()
     }
@@ -111,11 +113,11 @@ impl Participant {
     }
 
     /// A reader of the samples of `T` that pass a filter: a content-filtered topic (DDS 1.4,
-    /// 2.2.2.3.3). The grammar is told by [`tidewire_filter`]; `parameters` are the values of `%0`,
+    /// 2.2.2.3.3). [`tidewire_filter`] documents the grammar. `parameters` are the values of `%0`,
     /// `%1`…, which [`Reader::set_expression_parameters`] changes.
     ///
     /// # Errors
-    /// [`BusError::Filter`] for a wrong expression or parameter, with place and remedy.
+    /// [`BusError::Filter`] for an invalid expression or parameter.
     pub fn reader_filtered<T: TypeSupport>(
         &self,
         topic: &str,
@@ -127,13 +129,13 @@ impl Participant {
         Reader::new(&self.core, topic, qos, Some(filter), false)
     }
 
-    /// A writer of payloads as they are.
+    /// A writer of serialised payloads.
     pub fn raw_writer(&self, topic: &RawTopic, qos: &Qos) -> Result<RawWriter, BusError> {
         RawWriter::new(&self.core, topic, None, qos)
     }
 
-    /// As [`raw_writer`](Self::raw_writer), of payloads of a known type, which is announced where the
-    /// DDS backend can (Cyclone).
+    /// Like [`raw_writer`](Self::raw_writer), for a known type. The Cyclone backend announces the
+    /// type.
     pub fn raw_writer_of(
         &self,
         topic: &RawTopic,
@@ -143,13 +145,13 @@ impl Participant {
         RawWriter::new(&self.core, topic, Some(ty), qos)
     }
 
-    /// A reader of payloads as they are. Instances are not told apart (the key hash of what comes
-    /// over DDS is zero): see [`raw_reader_of`](Self::raw_reader_of).
+    /// A reader of serialised payloads. It cannot distinguish instances: samples from DDS have a
+    /// zero key hash. See [`raw_reader_of`](Self::raw_reader_of).
     pub fn raw_reader(&self, topic: &RawTopic, qos: &Qos) -> Result<RawReader, BusError> {
         RawReader::new(&self.core, topic, None, qos, None, false)
     }
 
-    /// A reader of payloads as they are that knows the type, so that every sample has its key hash.
+    /// A reader of serialised payloads that knows the type, so that every sample has its key hash.
     pub fn raw_reader_of(
         &self,
         topic: &RawTopic,
@@ -159,11 +161,11 @@ impl Participant {
         RawReader::new(&self.core, topic, Some(ty), qos, None, false)
     }
 
-    /// As [`raw_reader_of`](Self::raw_reader_of), of the samples that pass a filter: see
+    /// Like [`raw_reader_of`](Self::raw_reader_of), with a content filter. See
     /// [`reader_filtered`](Self::reader_filtered).
     ///
     /// # Errors
-    /// [`BusError::Filter`] for a wrong expression or parameter, with place and remedy.
+    /// [`BusError::Filter`] for an invalid expression or parameter.
     pub fn raw_reader_filtered(
         &self,
         topic: &RawTopic,
@@ -176,8 +178,8 @@ impl Participant {
         RawReader::new(&self.core, topic, Some(ty), qos, Some(filter), false)
     }
 
-    /// A reader of `T` that keeps what it gets, to be read with states and by instance. It is the only
-    /// kind that keeps READER_DATA_LIFECYCLE.
+    /// A reader of `T` with a DDS reader cache: read or take by state and by instance. Only this
+    /// kind of reader supports READER_DATA_LIFECYCLE.
     pub fn cached_reader<T: TypeSupport>(
         &self,
         topic: &str,
@@ -186,10 +188,10 @@ impl Participant {
         Reader::new(&self.core, topic, qos, None, true)?.cached()
     }
 
-    /// As [`cached_reader`](Self::cached_reader), of payloads as they are. `ty` tells instances apart.
+    /// Like [`cached_reader`](Self::cached_reader), for serialised payloads. `ty` provides the key.
     ///
     /// # Errors
-    /// [`BusError::UnknownKey`] if the topic has a key and `ty` does not tell it.
+    /// [`BusError::UnknownKey`] if the topic has a key and `ty` does not provide it.
     pub fn raw_cached_reader(
         &self,
         topic: &RawTopic,
@@ -199,17 +201,17 @@ impl Participant {
         RawReader::new(&self.core, topic, ty, qos, None, true)?.cached()
     }
 
-    /// A set of conditions of this participant's entities to wait for.
+    /// A wait set for conditions of this participant's entities.
     pub fn wait_set(&self) -> WaitSet {
         WaitSet::new(&self.core)
     }
 
-    /// A condition that is true when the application says so.
+    /// A condition that the application triggers.
     pub fn guard_condition(&self) -> GuardCondition {
         GuardCondition::new(&self.core)
     }
 
-    /// Waits until `topic` is discovered and says what it is, for a reader that knows but the name.
+    /// Waits until `topic` is discovered and returns its description, for a reader that knows only the name.
     ///
     /// # Errors
     /// [`BusError::NobodyThere`] after `timeout`.
@@ -237,30 +239,30 @@ impl Participant {
     /// shared memory.
     ///
     /// # Errors
-    /// [`BusError::Shm`] if the topic's services cannot be looked at.
+    /// [`BusError::Shm`] if the topic's services cannot be opened.
     pub fn segments(&self, topic: &RawTopic) -> Result<Vec<Segment>, BusError> {
         let Some(shm) = &self.core.shm else { return Ok(Vec::new()) };
         let spec = EndpointSpec::new(&topic.name, &topic.type_name, topic.keyed);
         Ok(shm.segments(&spec)?)
     }
 
-    /// The type of `topic`, as a writer or reader of another participant has announced it, so that an
-    /// unknown topic can be decoded. Waits up to `timeout` for its description. The RustDDS backend does
-    /// not read types.
+    /// The type of `topic` as an endpoint of another participant announces it, for decoding unknown
+    /// topics. Waits up to `timeout` for the description. The RustDDS backend does not support
+    /// this.
     ///
     /// # Errors
-    /// [`BusError::Dds`] if nobody has announced it, or it is none that Tidewire can describe;
-    /// [`BusError::NobodyThere`] if nobody else is on the topic.
+    /// [`BusError::Dds`] if no endpoint announces the type, or Tidewire cannot describe it;
+    /// [`BusError::NobodyThere`] if no other participant is on the topic.
     pub fn discovered_type(&self, topic: &str, timeout: Duration) -> Result<TypeHandle, BusError> {
         discovery::type_of(&self.core, topic, timeout)
     }
 
-    /// Says that this participant is alive: its writers of MANUAL_BY_PARTICIPANT liveliness (DDS 1.4,
-    /// 2.2.3.11) are asserted together. So does a write of any of them.
+    /// Asserts all MANUAL_BY_PARTICIPANT writers of this participant (DDS 1.4, 2.2.3.11). A write
+    /// by any of them does the same.
     pub fn assert_liveliness(&self) {
-        let now = tidewire_shm::pulse_now();
+        let now = tidewire_shm::monotonic_ns();
         self.core.assert_liveliness(now);
-        self.core.tell_liveliness(now);
+        self.core.assert_over_dds(now);
     }
 
     /// Whether types are read from discovery, which depends on the DDS backend.
@@ -273,43 +275,42 @@ impl Participant {
         self.core.dds.is_none() || self.reads_types()
     }
 
-    /// Every topic of the domain with a writer or reader, by name: what DDS discovery and shared memory
-    /// have found, and our own.
+    /// Every topic that has a writer or reader in the domain, including this participant's, sorted
+    /// by name.
     pub fn topics(&self) -> Vec<TopicInfo> {
         self.core.topics()
     }
 
-    /// Another number whenever a participant, reader or writer has come or gone: whoever looks at
-    /// [`topics`](Self::topics) in a loop need not while it stays.
+    /// A counter that changes whenever a participant, reader or writer appears or disappears. While
+    /// it stays the same, so does [`topics`](Self::topics).
     pub fn changes(&self) -> u64 {
         self.core.changes()
     }
 
-    /// Whether the participant of an endpoint lives, as far as this host can tell: of those on this host
-    /// it knows before their lease is over.
+    /// Whether the endpoint's participant is alive, as far as this host knows. The death of a local
+    /// participant is detected before its lease expires.
     pub fn is_there(&self, endpoint: &Guid) -> bool {
         crate::durable::is_present(&self.core, &endpoint.prefix())
     }
 
-    /// The durability services of the domain, by what their GUIDs begin with: see
-    /// [`DurabilityService`](crate::DurabilityService).
+    /// The GUID prefixes of the domain's [`DurabilityService`](crate::DurabilityService)s.
     pub fn durability_services(&self) -> Vec<Prefix> {
         self.core.services.present(&self.core).into_iter().collect()
     }
 
-    /// Everyone in the domain, ourselves included.
+    /// All participants in the domain, including this one.
     pub fn participants(&self) -> Vec<ParticipantInfo> {
         discovery::participants(&self.core)
     }
 
-    /// Discovery events from now on: who came and left, what matched, what does not fit and why.
+    /// Subscribes to discovery events from now on.
     pub fn events(&self) -> Receiver<Event> {
         self.core.subscribe()
     }
 
-    /// Blocks until a reader of this participant may have samples, or `timeout` has passed (then
-    /// false). Made for one loop per thread: take from all readers until they are empty, wait, again.
-    /// What comes between the taking and the waiting ends the wait at once.
+    /// Blocks until a reader of this participant may have samples. Returns false on timeout. Use
+    /// one loop per thread: take from all readers until they are empty, then wait. A sample that
+    /// arrives between the two steps ends the wait at once.
     pub fn wait(&self, timeout: Duration) -> bool {
         self.core.wake.wait(|seen| self.wait_since(seen, timeout))
     }
@@ -319,8 +320,8 @@ impl Participant {
         self.core.wake.epoch()
     }
 
-    /// Blocks until [`epoch`](Self::epoch) differs from `epoch`, or `timeout` has passed (then false). It waits in the
-    /// way that the process has [chosen](Waiting::choose).
+    /// Blocks until [`epoch`](Self::epoch) differs from `epoch`, using the process's [wait
+    /// strategy](Waiting::choose). Returns false on timeout.
     pub fn wait_since(&self, epoch: u32, timeout: Duration) -> bool {
         match Waiting::chosen() {
             Waiting::Look | Waiting::Sleep => self.core.wait_since(epoch, timeout),
@@ -339,7 +340,7 @@ impl Participant {
         }
     }
 
-    /// Our name, which is the collection point of what we write unless the type says otherwise.
+    /// The participant's name. It is the collection point of its samples, unless their type names another.
     pub fn name(&self) -> &str {
         &self.core.name
     }
@@ -349,26 +350,26 @@ impl Participant {
         self.core.domain
     }
 
-    /// The 12 bytes every GUID of ours begins with.
+    /// The 12-byte prefix of this participant's GUIDs.
     pub fn guid_prefix(&self) -> Prefix {
         self.core.prefix
     }
 
-    /// Tells everybody in the domain that another participant was killed, for programs that know: its RELIABLE readers
-    /// would hold up their writers on other hosts until its lease ends. One that lives all the same is found anew.
+    /// Announces to the domain that another participant was killed. Otherwise its RELIABLE readers block
+    /// writers on other hosts until its lease expires. A participant that is in fact alive is rediscovered.
     pub fn declare_dead(&self, other: &Prefix) {
-        obituary::send(self.core.domain, &self.core.interfaces, other);
-        if let Err(error) = obituary::send_near(self.core.domain, other) {
-            tracing::debug!(%error, "cannot tell this host of a killed participant");
+        dispose::send(self.core.domain, &self.core.interfaces, other);
+        if let Err(error) = dispose::send_to_local_ports(self.core.domain, other) {
+            tracing::debug!(%error, "cannot announce a killed participant on this host");
         }
     }
 
-    /// Which transports run: shared memory may have failed to start, then DDS carries everything.
+    /// The active transports. If shared memory failed to start, DDS carries everything.
     pub fn transports(&self) -> Transports {
         Transports { dds: self.core.dds.is_some(), shm: self.core.shm.is_some() }
     }
 
-    /// Whether everything still runs.
+    /// Checks that the transports are still running.
     ///
     /// # Errors
     /// [`BusError::Dds`] if the DDS backend has died.

@@ -11,37 +11,36 @@ use tidewire_transport::Prefix;
 
 use crate::backend::DdsParticipant;
 
-/// How long a participant counts as unnamed before it is looked up again: somebody may ask for it when its first
-/// words have come, and its name not yet.
-const PATIENCE: Duration = Duration::from_millis(100);
+/// How long the fallback name is cached. A participant's first messages may arrive before its name.
+const FALLBACK_NAME_TTL: Duration = Duration::from_millis(100);
 
 /// Names by prefix, looked up once each.
 #[derive(Default)]
 pub(crate) struct Points {
-    names: RwLock<HashMap<Prefix, Known>>,
-    /// Counts names forgotten.
+    names: RwLock<HashMap<Prefix, CachedName>>,
+    /// Counts invalidations.
     version: AtomicU64,
 }
 
-/// A name; one that stands in for it holds for a while.
+/// A cached name. A fallback name expires at `until`.
 #[derive(Clone)]
-struct Known {
+struct CachedName {
     name: Arc<str>,
     until: Option<Instant>,
 }
 
-impl Known {
-    fn holds(&self) -> bool {
+impl CachedName {
+    fn is_valid(&self) -> bool {
         self.until.is_none_or(|until| Instant::now() < until)
     }
 }
 
-/// The name last asked for: samples come in runs.
+/// Caches the last name, because samples arrive in runs.
 #[derive(Default)]
-pub(crate) struct LastPoint(Option<(Prefix, u64, Known)>);
+pub(crate) struct LastPoint(Option<(Prefix, u64, CachedName)>);
 
 impl LastPoint {
-    /// As [`Points::of`], by `look_up` only where the last answer does not hold.
+    /// Like [`Points::of`], but calls `look_up` only on a cache miss.
     pub fn of(
         &mut self,
         points: &Points,
@@ -50,13 +49,13 @@ impl LastPoint {
     ) -> Arc<str> {
         let version = points.version.load(Ordering::Acquire);
         match &self.0 {
-            Some((last, at, known)) if last == prefix && *at == version && known.holds() => {
+            Some((last, at, known)) if last == prefix && *at == version && known.is_valid() => {
                 known.name.clone()
             }
             _ => {
                 let name = look_up();
                 let until = points.names.read().get(prefix).and_then(|known| known.until);
-                self.0 = Some((*prefix, version, Known { name: name.clone(), until }));
+                self.0 = Some((*prefix, version, CachedName { name: name.clone(), until }));
                 name
             }
         }
@@ -65,16 +64,15 @@ impl LastPoint {
 
 impl Points {
     pub fn set(&self, prefix: Prefix, name: Arc<str>) {
-        self.names.write().insert(prefix, Known { name, until: None });
+        self.names.write().insert(prefix, CachedName { name, until: None });
     }
 
-    /// Forgets what discovery has news of.
     pub fn forget(&self, prefix: &Prefix) {
         self.names.write().remove(prefix);
         self.version.fetch_add(1, Ordering::Release);
     }
 
-    /// The participant's name where it has told one, else eight hex digits of its prefix.
+    /// The participant's announced name, or else eight hex digits of its prefix.
     pub fn of(
         &self,
         prefix: &Prefix,
@@ -83,16 +81,16 @@ impl Points {
     ) -> Arc<str> {
         // DDS may find a participant of this host before shared memory does.
         let is_named_now = || shm.is_some_and(|shm| shm.name_of(prefix).is_some());
-        let known = self.names.read().get(prefix).filter(|known| known.holds()).cloned();
+        let known = self.names.read().get(prefix).filter(|known| known.is_valid()).cloned();
         if let Some(known) = known.filter(|known| known.until.is_none() || !is_named_now()) {
             return known.name;
         }
         let name = shm
             .and_then(|shm| shm.name_of(prefix))
             .or_else(|| dds?.with_discovered(|known| known.participants.get(prefix)?.name.clone()));
-        let until = name.is_none().then(|| Instant::now() + PATIENCE);
+        let until = name.is_none().then(|| Instant::now() + FALLBACK_NAME_TTL);
         let name = name.unwrap_or_else(|| unnamed(prefix));
-        self.names.write().insert(*prefix, Known { name: name.clone(), until });
+        self.names.write().insert(*prefix, CachedName { name: name.clone(), until });
         name
     }
 }
@@ -116,16 +114,16 @@ mod tests {
     }
 
     #[test]
-    fn who_was_asked_for_too_early_gets_a_name_all_the_same() {
+    fn a_fallback_name_is_replaced_later() {
         let (points, mut last) = (Points::default(), LastPoint::default());
         let prefix = [7; 12];
         assert_eq!(&*last.of(&points, &prefix, || points.of(&prefix, None, None)), "07070707");
-        std::thread::sleep(2 * PATIENCE);
+        std::thread::sleep(2 * FALLBACK_NAME_TTL);
         assert_eq!(&*last.of(&points, &prefix, || "plant/arm".into()), "plant/arm");
     }
 
     #[test]
-    fn a_name_is_looked_up_again_when_discovery_has_news() {
+    fn a_name_is_looked_up_again_after_a_discovery_event() {
         let (points, mut last) = (Points::default(), LastPoint::default());
         let prefix = [7; 12];
         let mut name = |now: &str| last.of(&points, &prefix, || now.into());

@@ -1,4 +1,4 @@
-//! Waking whoever waits for samples: by the shared-memory futex, or inside the process alone.
+//! Wakes threads that wait for samples, through the shared-memory futex or a condition variable.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -8,55 +8,55 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 use tidewire_shm::ShmDomain;
 
-/// As good as for ever, and no clock ends before.
-const LONG: Duration = Duration::from_secs(1 << 30);
+/// Effectively infinite, yet too short to overflow an `Instant`.
+const MAX_WAIT: Duration = Duration::from_secs(1 << 30);
 
-/// Counts arrivals, wakes sleepers.
+/// An event count: an epoch, and the threads that sleep until it changes.
 pub(crate) struct Wake {
     id: u64,
-    /// Threads that wait and see to what has rung meanwhile.
-    attending: AtomicU32,
-    way: Way,
+    /// The number of waiting threads that poll the DDS backend when they wake.
+    pollers: AtomicU32,
+    mechanism: Mechanism,
 }
 
-enum Way {
+enum Mechanism {
     Shared(ShmDomain),
     Process { epoch: AtomicU32, lock: Mutex<()>, changed: Condvar },
 }
 
 thread_local! {
-    /// Where each thread's last `wait` on each participant ended. Per thread, as one thread's taking
-    /// says nothing of another's readers.
+    /// The epoch at which this thread's last `wait` on each participant ended. It is per thread,
+    /// because each thread takes from its own readers.
     static SEEN: RefCell<HashMap<u64, u32>> = RefCell::new(HashMap::new());
 }
 
 impl Wake {
     pub fn new(shm: Option<&ShmDomain>) -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
-        let way = match shm {
-            Some(shm) => Way::Shared(shm.clone()),
-            None => Way::Process {
+        let mechanism = match shm {
+            Some(shm) => Mechanism::Shared(shm.clone()),
+            None => Mechanism::Process {
                 epoch: AtomicU32::new(1),
                 lock: Mutex::new(()),
                 changed: Condvar::new(),
             },
         };
-        Self { id: NEXT.fetch_add(1, Ordering::Relaxed), attending: AtomicU32::new(0), way }
+        Self { id: NEXT.fetch_add(1, Ordering::Relaxed), pollers: AtomicU32::new(0), mechanism }
     }
 
     pub fn epoch(&self) -> u32 {
-        match &self.way {
-            Way::Shared(shm) => shm.epoch(),
-            Way::Process { epoch, .. } => epoch.load(Ordering::Acquire),
+        match &self.mechanism {
+            Mechanism::Shared(shm) => shm.epoch(),
+            Mechanism::Process { epoch, .. } => epoch.load(Ordering::Acquire),
         }
     }
 
     pub fn wake(&self) {
-        match &self.way {
-            Way::Shared(shm) => shm.wake_self(),
-            Way::Process { epoch, lock, changed } => {
+        match &self.mechanism {
+            Mechanism::Shared(shm) => shm.wake_self(),
+            Mechanism::Process { epoch, lock, changed } => {
                 epoch.fetch_add(1, Ordering::Release);
-                // Taken so that no sleeper is between its look at the epoch and its sleep.
+                // Taking the lock ensures that no waiter is between checking the epoch and sleeping.
                 drop(lock.lock());
                 changed.notify_all();
             }
@@ -64,10 +64,10 @@ impl Wake {
     }
 
     pub fn wait_since(&self, seen: u32, timeout: Duration) -> bool {
-        match &self.way {
-            Way::Shared(shm) => shm.wait(seen, timeout),
-            Way::Process { epoch, lock, changed } => {
-                let deadline = Instant::now() + timeout.min(LONG);
+        match &self.mechanism {
+            Mechanism::Shared(shm) => shm.wait(seen, timeout),
+            Mechanism::Process { epoch, lock, changed } => {
+                let deadline = Instant::now() + timeout.min(MAX_WAIT);
                 let mut guard = lock.lock();
                 while epoch.load(Ordering::Acquire) == seen {
                     if changed.wait_until(&mut guard, deadline).timed_out() {
@@ -79,38 +79,38 @@ impl Wake {
         }
     }
 
-    /// From here on somebody looks what has [rung](Self::ring) before it sleeps and after that.
-    pub fn attend(&self) -> impl Drop + '_ {
-        self.attending.fetch_add(1, Ordering::SeqCst);
-        Attending(self)
+    /// Registers a thread that polls the DDS backend before and after it sleeps, until the guard is dropped.
+    pub fn register_poller(&self) -> impl Drop + '_ {
+        self.pollers.fetch_add(1, Ordering::SeqCst);
+        PollerGuard(self)
     }
 
-    /// `wait` since the end of this thread's last wait; the first returns at once.
+    /// Calls `wait` with the epoch of this thread's last wait. The first call returns at once.
     pub fn wait(&self, wait: impl FnOnce(u32) -> bool) -> bool {
         let seen = SEEN.with_borrow(|seen| seen.get(&self.id).copied());
         let woken = seen.is_none_or(wait);
-        // Read before the caller takes: what comes from here on ends the next wait.
+        // Read before the caller takes, so that later arrivals end the next wait.
         let epoch = self.epoch();
         SEEN.with_borrow_mut(|seen| seen.insert(self.id, epoch));
         woken
     }
 }
 
-struct Attending<'wake>(&'wake Wake);
+struct PollerGuard<'wake>(&'wake Wake);
 
-impl Drop for Attending<'_> {
+impl Drop for PollerGuard<'_> {
     fn drop(&mut self) {
-        self.0.attending.fetch_sub(1, Ordering::SeqCst);
+        self.0.pollers.fetch_sub(1, Ordering::SeqCst);
     }
 }
 
 impl Wake {
-    /// Wakes those who [attend](Self::attend); false if nobody does.
-    pub fn ring(&self) -> bool {
-        let attended = self.attending.load(Ordering::SeqCst) > 0;
-        if attended {
+    /// Wakes the [registered](Self::register_poller) threads. Returns false if there are none.
+    pub fn wake_pollers(&self) -> bool {
+        let has_pollers = self.pollers.load(Ordering::SeqCst) > 0;
+        if has_pollers {
             self.wake();
         }
-        attended
+        has_pollers
     }
 }

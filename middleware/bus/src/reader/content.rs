@@ -25,19 +25,19 @@ use tidewire_filter::{Filter, FilterError};
 use tidewire_idl::InstanceState;
 use tidewire_transport::Counter;
 
-/// A reader's filter, whose parameters may change while samples come.
-pub(crate) struct Content {
+/// A reader's content filter, whose parameters may change while samples arrive.
+pub(crate) struct ContentFilter {
     filter: RwLock<Filter>,
-    kept_back: Counter,
+    filtered: Counter,
 }
 
-impl Content {
+impl ContentFilter {
     pub fn new(filter: Filter) -> Self {
-        Self { filter: RwLock::new(filter), kept_back: Counter::default() }
+        Self { filter: RwLock::new(filter), filtered: Counter::default() }
     }
 
-    /// Whether a sample passes. What cannot be read passes: whoever decodes it says what is wrong.
-    /// The end of an instance is kept back only if its key alone tells that no sample of it passes.
+    /// Whether a sample passes. An undecodable one passes, so that decoding reports the error. A
+    /// dispose or unregister is filtered out only if its key alone excludes the instance.
     pub fn pass(&self, state: InstanceState, payload: &[u8]) -> bool {
         let filter = self.filter.read();
         let passes = match state {
@@ -46,7 +46,7 @@ impl Content {
         };
         drop(filter);
         if !passes {
-            self.kept_back.add(1);
+            self.filtered.add(1);
         }
         passes
     }
@@ -59,8 +59,7 @@ impl Content {
         self.filter.write().set_parameters(parameters)
     }
 
-    /// Samples that did not pass.
-    pub fn kept_back(&self) -> u64 {
-        self.kept_back.get()
+    pub fn filtered(&self) -> u64 {
+        self.filtered.get()
     }
 }

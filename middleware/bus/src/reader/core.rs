@@ -1,4 +1,4 @@
-//! What typed and raw readers share: both transports, each sample once.
+//! The core of typed and raw readers: merges both transports and delivers each sample once.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -9,15 +9,15 @@ use tidewire_filter::Filter;
 use tidewire_idl::{Guid, TypeDescriptor};
 use tidewire_qos::Qos;
 use tidewire_qos::policy::Durability;
-use tidewire_shm::{ShmInlet, ShmReader, pulse_now};
+use tidewire_shm::{ShmReader, SubscriberPort, monotonic_ns};
 use tidewire_transport::dds::{DdsError, HEADER};
 use tidewire_transport::latency::{Stage, Stopwatch};
 use tidewire_transport::{Counter, EndpointSpec, Latch, now_ns};
 
 use super::cache::Cache;
-use super::content::Content;
+use super::content::ContentFilter;
+use super::dedup::Tracks;
 use super::incoming::Incoming;
-use super::track::Tracks;
 use crate::backend::DdsReader;
 use crate::durable;
 use crate::error::{BusError, ReadError};
@@ -27,40 +27,38 @@ use crate::participant::{Core, LastPoint, OwnEndpoint};
 use crate::status::Statuses;
 use crate::support::{self, Role};
 
-/// How often a reader that waits for history looks whether it is to go on waiting.
-const HOLDING: Duration = Duration::from_millis(100);
+/// How often a reader that waits for history checks for the timeout.
+const HISTORY_POLL_PERIOD: Duration = Duration::from_millis(100);
 
 pub(crate) struct ReaderCore {
     pub spec: EndpointSpec,
     pub(super) guid: Guid,
     pub core: Arc<Core>,
     pub(super) incoming: Arc<Incoming>,
-    /// Of `state.shm`, for samples that live longer than the lock.
-    pub(super) inlet: Option<Arc<ShmInlet>>,
+    /// The port of `state.shm`, for samples that outlive the lock.
+    pub(super) port: Option<Arc<SubscriberPort>>,
     pub(super) state: Latch<State>,
     pub(super) received: Counter,
-    /// Whether history is for this reader too.
+    /// Whether the reader requests history.
     pub(super) durable: bool,
-    /// Whether it is looked after if samples come in time, or their writers are alive.
+    /// Whether it has a deadline or a lease to monitor.
     pub(super) timed: bool,
-    /// Whether their writers are.
-    pub(super) mortal: bool,
-    /// Whether only the last samples of an instance are kept.
+    /// Whether it requests a finite lease.
+    pub(super) has_lease: bool,
     pub(super) keeps_last: bool,
-    /// Whether samples of shared memory wait in `incoming`.
+    /// Whether shared-memory samples are queued in `incoming`.
     pub(super) behind: AtomicBool,
-    /// Takes in a row that found nothing: more than one, and somebody polls.
+    /// Consecutive empty takes. More than one means that the application is polling.
     pub(super) idle: AtomicU32,
-    /// Whether who takes must fetch samples off the wire: a writer elsewhere is matched, and no other thread does.
-    pub(super) fetches: AtomicBool,
+    /// Whether `take` must poll the DDS backend: a remote writer is matched, and the backend does not push.
+    pub(super) polls_dds: AtomicBool,
     pub(super) dds: Option<DdsReader>,
-    /// Held while it is found out who is matched: what was found earlier must not be noted later.
+    /// Serialises match updates, so that an older result never overwrites a newer one.
     matching: Mutex<()>,
-    pub(super) content: Option<Arc<Content>>,
+    pub(super) content: Option<Arc<ContentFilter>>,
     pub statuses: Box<Statuses>,
-    /// What a cached reader keeps.
     pub(super) cache: OnceLock<Box<Cache>>,
-    /// Times samples that are written after this instant, ns since the Unix epoch: earlier ones are history.
+    /// Measures latency, and from when (ns since the Unix epoch). Earlier samples are history.
     pub(super) stopwatch: Option<(Stopwatch, i64)>,
 }
 
@@ -68,7 +66,7 @@ pub(super) struct State {
     pub(super) shm: Option<ShmReader>,
     pub(super) tracks: Tracks,
     pub(super) point: LastPoint,
-    /// Which transport to ask first next time, so that neither starves the other.
+    /// Which transport to try first next time, so that neither starves the other.
     pub(super) dds_first: bool,
 }
 
@@ -80,23 +78,23 @@ impl ReaderCore {
         content: Option<Filter>,
         cached: bool,
     ) -> Result<Arc<Self>, BusError> {
-        // RustDDS keeps what it received by number: of large samples fewer.
+        // RustDDS limits its cache by sample count, so it needs the size to bound its memory.
         spec.max_payload = ty.and_then(TypeDescriptor::usual_size).map(|size| size + HEADER);
         if cached {
-            // The cache keeps READER_DATA_LIFECYCLE.
+            // The cache implements READER_DATA_LIFECYCLE.
             let qos = Qos { reader_data_lifecycle: Default::default(), ..spec.qos.clone() };
-            support::check(&spec.topic, &qos, Role::Reader, core.ways())?;
+            support::check(&spec.topic, &qos, Role::Reader, core.transports())?;
         } else {
-            support::check(&spec.topic, &spec.qos, Role::Reader, core.ways())?;
+            support::check(&spec.topic, &spec.qos, Role::Reader, core.transports())?;
             support::check_limits(&spec)?;
         }
         durable::check(core, &spec, "a reader")?;
         let keys = Keys::of(ty.filter(|_| spec.keyed));
         support::check_instances(&spec, keys.known())?;
-        let content = content.map(|filter| Arc::new(Content::new(filter)));
+        let content = content.map(|filter| Arc::new(ContentFilter::new(filter)));
         let incoming = Arc::new(Incoming::new(core, keys, &spec, content.clone(), cached));
-        // Shared memory first: a writer that then hears of the DDS reader finds it there already. It
-        // gets its name when DDS has given one.
+        // Shared memory first, so that a writer that discovers the DDS reader already finds it
+        // there. It gets its GUID once DDS has assigned one.
         let unnamed =
             if core.dds.is_some() { Guid::default() } else { core.own_guid(&spec, false) };
         let shm = core.shm.as_ref().map(|shm| shm.reader(&spec, unnamed)).transpose()?;
@@ -106,14 +104,14 @@ impl ReaderCore {
             shm.identify(guid);
         }
         if let Some(shm) = &shm {
-            incoming.vitals().lock().watch(shm.watch());
+            incoming.tracker().lock().watch(shm.watch());
         }
         let joined = shm.as_ref().map_or(0, ShmReader::joined);
         let reader = Arc::new(Self {
             guid,
             core: core.clone(),
             incoming,
-            inlet: shm.as_ref().map(ShmReader::inlet),
+            port: shm.as_ref().map(ShmReader::port),
             state: Latch::new(State {
                 shm,
                 tracks: Tracks::new(spec.qos.reliability.is_reliable(), joined),
@@ -123,11 +121,11 @@ impl ReaderCore {
             received: Counter::default(),
             durable: spec.qos.durability > Durability::Volatile,
             timed: !(spec.qos.deadline.is_infinite() && spec.qos.liveliness.lease.is_infinite()),
-            mortal: !spec.qos.liveliness.lease.is_infinite(),
+            has_lease: !spec.qos.liveliness.lease.is_infinite(),
             keeps_last: spec.qos.history.depth().is_some(),
             behind: AtomicBool::new(false),
             idle: AtomicU32::new(0),
-            fetches: AtomicBool::new(false),
+            polls_dds: AtomicBool::new(false),
             dds,
             matching: Mutex::default(),
             content,
@@ -137,12 +135,12 @@ impl ReaderCore {
             spec,
         });
         core.register(OwnEndpoint::Reader(Arc::downgrade(&reader)));
-        if reader.timed || reader.incoming.judge.holds() {
-            core.start_watch()?;
+        if reader.timed || reader.incoming.shared_filters.holds() {
+            core.start_monitor()?;
         }
-        // What comes in between is noted already: history does not bring it again.
-        if let Some(ask) = &reader.incoming.ask {
-            ask.begin(core, &reader.guid)?;
+        // Live samples are already being recorded, so history does not duplicate them.
+        if let Some(history_client) = &reader.incoming.history_client {
+            history_client.begin(core, &reader.guid)?;
         }
         // A writer may have matched before the reader was registered.
         reader.rematch();
@@ -153,18 +151,16 @@ impl ReaderCore {
         Ok(reader)
     }
 
-    /// Samples go into a cache from now on.
     pub fn keep_cache(&self) -> Result<(), BusError> {
         let keys = self.incoming.keys();
         if self.spec.keyed && keys.is_none() {
             return Err(BusError::UnknownKey(self.spec.topic.clone()));
         }
         self.cache.get_or_init(|| Box::new(Cache::new(&self.spec.qos, keys)));
-        self.incoming.notes_all();
-        self.core.start_watch()
+        self.incoming.records_filtered();
+        self.core.start_monitor()
     }
 
-    /// Discovery has news.
     pub fn rematch(&self) {
         self.incoming.rematch();
         if self.incoming.awaits_history() && self.core.services.any() {
@@ -174,47 +170,45 @@ impl ReaderCore {
             let alone = self.matching.lock();
             let mut remotes = dds.matched();
             remotes.retain(|writer| !self.core.is_local(&writer.prefix()));
-            self.fetches.store(dds.is_fetched() && !remotes.is_empty(), Ordering::Relaxed);
-            self.incoming.vitals().lock().remotes(&remotes);
+            self.polls_dds.store(dds.needs_polling() && !remotes.is_empty(), Ordering::Relaxed);
+            self.incoming.tracker().lock().remotes(&remotes);
             drop(alone);
-            self.statuses.tell();
+            self.statuses.invalidate();
         }
-        self.look();
+        self.refresh_matches();
     }
 
-    /// Brings the matching statuses up to date, and wakes whoever waits if they have changed.
-    pub fn look(&self) {
+    /// Updates the match statuses, and wakes waiters if they changed.
+    pub fn refresh_matches(&self) {
         let over_dds = || self.dds.as_ref().map(DdsReader::matched).unwrap_or_default();
-        if self.statuses.look(&self.core, &self.spec, false, over_dds) {
+        if self.statuses.refresh_matches(&self.core, &self.spec, false, over_dds) {
             self.core.wake.wake();
         }
     }
 
-    /// DDS tells whether a writer is alive; those on this host tell so themselves.
-    pub fn heard_of(&self, writer: Guid, is_alive: bool) {
+    /// Applies a liveliness change from DDS. Local writers are checked through shared memory instead.
+    pub fn on_liveliness_changed(&self, writer: Guid, is_alive: bool) {
         if !self.core.is_local(&writer.prefix()) {
-            self.incoming.vitals().lock().report(writer, is_alive);
+            self.incoming.tracker().lock().report(writer, is_alive);
         }
     }
 
-    /// LIVELINESS_CHANGED as it is now.
     pub fn liveliness(&self) -> LivelinessChanged {
-        let mut vitals = self.incoming.vitals().lock();
-        vitals.look(pulse_now());
-        vitals.changed()
+        let mut tracker = self.incoming.tracker().lock();
+        tracker.check(monotonic_ns());
+        tracker.changed()
     }
 
     pub fn guid(&self) -> Guid {
         self.guid
     }
 
-    /// Its policies and that writer's do not fit.
     pub fn block(&self, writer: Guid, offered: &Qos, requested: &Qos) {
         self.incoming.block(writer);
-        self.statuses.misfit(writer, offered, requested);
+        self.statuses.add_incompatible(writer, offered, requested);
     }
 
-    /// `attempt` until it gives something or `timeout` has passed.
+    /// Repeats `attempt` until it returns a value or `timeout` has passed.
     pub fn until<R>(
         &self,
         timeout: Duration,
@@ -230,13 +224,14 @@ impl ReaderCore {
             if left.is_zero() {
                 return Ok(None);
             }
-            // A durability service that says nothing wakes nobody.
-            let left = if self.incoming.is_holding() { left.min(HOLDING) } else { left };
+            // A silent durability service causes no wake-up.
+            let left =
+                if self.incoming.is_holding() { left.min(HISTORY_POLL_PERIOD) } else { left };
             self.core.wait_since(epoch, left);
         }
     }
 
-    /// `attempt` until it gives something, without blocking the thread.
+    /// Repeats `attempt` until it returns a value, without blocking the thread.
     pub async fn until_async<R>(
         &self,
         mut attempt: impl FnMut() -> Result<Option<R>, ReadError>,
@@ -245,7 +240,7 @@ impl ReaderCore {
         loop {
             let notified = notify.notified();
             tokio::pin!(notified);
-            // Listening before looking: what comes in between is not missed.
+            // Register before checking, so that no wake-up is missed.
             notified.as_mut().enable();
             if let Some(found) = attempt()? {
                 return Ok(found);
@@ -254,7 +249,6 @@ impl ReaderCore {
         }
     }
 
-    /// What it lets pass, if not everything.
     pub fn filter(&self) -> Option<Filter> {
         self.content.as_ref().map(|content| content.filter())
     }
@@ -267,7 +261,7 @@ impl ReaderCore {
     }
 
     pub fn filtered(&self) -> u64 {
-        self.content.as_ref().map_or(0, |content| content.kept_back())
+        self.content.as_ref().map_or(0, |content| content.filtered())
     }
 
     pub fn received(&self) -> u64 {
@@ -318,12 +312,12 @@ impl ReaderCore {
 
 impl Drop for ReaderCore {
     fn drop(&mut self) {
-        // What the listener has captured goes here, not where the transport lets go of its sink.
+        // Drop the listener's captures here, not on the transport thread that drops the sink.
         self.incoming.listener.set(None);
-        // The reader of history goes before this one: DDS must not be asked to delete one while it
-        // deletes the other, whose queue holds the first.
-        if let Some(ask) = &self.incoming.ask {
-            ask.end();
+        // Delete the history reader first. DDS must not delete one reader while it deletes another
+        // whose queue owns the first.
+        if let Some(history_client) = &self.incoming.history_client {
+            history_client.end();
         }
     }
 }

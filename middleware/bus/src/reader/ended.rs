@@ -1,14 +1,14 @@
-//! Instances that have ended, which the policies need not know for ever.
+//! Expires the policy state of instances that are no longer alive.
 
 use std::collections::{HashMap, VecDeque};
 
 use tidewire_idl::KeyHash;
 
-/// How long an instance that has ended keeps its last source time, in ns, and its owner once that is gone: samples
-/// that come late by less are told as such.
-pub(super) const KEPT: i64 = 60_000_000_000;
+/// How long an ended instance keeps its last source time, and its owner after that has left.
+/// Samples that are late by less are still detected.
+pub(super) const RETENTION_NS: i64 = 60_000_000_000;
 
-/// What ended, oldest first, as long as it is not written again.
+/// Ended instances that have not been written again, oldest first.
 #[derive(Default)]
 pub(super) struct Ended {
     since: HashMap<KeyHash, i64>,
@@ -21,7 +21,6 @@ impl Ended {
         self.order.push_back((now, key));
     }
 
-    /// It is written again.
     pub fn revive(&mut self, key: &KeyHash) {
         if !self.since.is_empty() {
             self.since.remove(key);
@@ -33,13 +32,12 @@ impl Ended {
         self.order.len()
     }
 
-    /// Those that others know of, too.
-    pub fn look_back(&mut self, past: Self) {
+    pub fn merge_history(&mut self, past: Self) {
         past.since.into_iter().for_each(|(key, since)| self.end(key, since));
     }
 
-    /// One that ended longer than `kept` ago and can be forgotten.
-    pub fn forgotten(&mut self, now: i64, kept: i64) -> Option<KeyHash> {
+    /// Pops an instance that ended more than `kept` ago.
+    pub fn pop_expired(&mut self, now: i64, kept: i64) -> Option<KeyHash> {
         while self.order.front().is_some_and(|(since, _)| now.saturating_sub(*since) > kept) {
             let (since, key) = self.order.pop_front()?;
             // Not if it ended again meanwhile.

@@ -1,4 +1,4 @@
-//! What a durability service sends, before what writers do: see [`crate::durable`].
+//! Delivers history from a durability service before live samples. See [`crate::durable`].
 
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
@@ -8,151 +8,161 @@ use parking_lot::MutexGuard;
 use tidewire_idl::KeyHash;
 use tidewire_transport::now_ns;
 
-use super::arrived::{Arrived, Standing};
 use super::core::{ReaderCore, State};
-use super::filter::{Change, Gates, Verdict};
 use super::incoming::Incoming;
-use super::take::Fault;
-use crate::durable::{Ask, Progress};
+use super::policy_filters::{Change, PolicyFilters, Verdict};
+use super::queued::{FilterState, QueuedSample};
+use super::take::BoxedError;
+use crate::durable::{HistoryClient, Progress};
 use crate::error::ReadError;
 
-/// Samples on shared memory that are taken off it to wait for history; then their writers wait.
-const HELD: usize = 65_536;
+/// Shared-memory samples that are queued while history is pending. Beyond that, their writers block.
+const MAX_WITHHELD_SAMPLES: usize = 65_536;
 
 impl ReaderCore {
-    /// Takes from the durability services; true while what comes from writers is kept back.
-    pub(super) fn align(&self, state: &mut State) -> Result<bool, Fault> {
-        let Some(ask) = self.incoming.ask.as_ref().filter(|ask| ask.is_open()) else {
+    /// Takes history from the durability services. Returns true while live samples are withheld.
+    pub(super) fn align(&self, state: &mut State) -> Result<bool, BoxedError> {
+        let Some(history_client) =
+            self.incoming.history_client.as_ref().filter(|history_client| history_client.is_open())
+        else {
             return Ok(false);
         };
-        match ask.collect(&self.core, &self.core.services) {
-            Progress::Alone => Ok(false),
-            Progress::Holding => {
-                self.park_up_to(HELD, state)?;
+        match history_client.collect(&self.core, &self.core.services) {
+            Progress::NoService => Ok(false),
+            Progress::Pending => {
+                self.park_up_to(MAX_WITHHELD_SAMPLES, state)?;
                 Ok(true)
             }
             Progress::Complete(history) => {
-                self.park_up_to(HELD, state)?;
-                self.incoming.put_first(history, ask);
+                self.park_up_to(MAX_WITHHELD_SAMPLES, state)?;
+                self.incoming.put_first(history, history_client);
                 Ok(false)
             }
         }
     }
 
-    /// Says whether the next take is to look at what waits first, or at history.
+    /// Decides whether the next take starts with the queue or with history.
     pub(super) fn catch_up(&self) {
         self.behind.store(self.incoming.waits(), Ordering::SeqCst);
-        // After that: a service found meanwhile has set it, or is seen here.
+        // This comes second: a service discovered meanwhile has either set the flag or is seen here.
         if self.incoming.awaits_history() && !self.core.services.present(&self.core).is_empty() {
             self.behind.store(true, Ordering::SeqCst);
         }
     }
 
-    /// Waits until the durability services have said that this is all.
+    /// Waits until the durability services have sent the complete history.
     pub fn wait_for_historical_data(&self, timeout: Duration) -> Result<bool, ReadError> {
-        let Some(ask) = &self.incoming.ask else { return Ok(true) };
+        let Some(history_client) = &self.incoming.history_client else { return Ok(true) };
         let over = || {
             let mut state = self.state.lock();
             self.align(&mut state).map_err(|error| *error)?;
             self.catch_up();
-            Ok((!ask.is_open()).then_some(()))
+            Ok((!history_client.is_open()).then_some(()))
         };
         Ok(self.until(timeout, over)?.is_some())
     }
 }
 
 impl Incoming {
-    /// Whether history may come from a durability service.
     pub fn awaits_history(&self) -> bool {
-        self.ask.as_ref().is_some_and(Ask::is_open)
+        self.history_client.as_ref().is_some_and(HistoryClient::is_open)
     }
 
-    /// Whether samples wait for history to come first.
     pub fn is_holding(&self) -> bool {
-        self.ask.as_ref().is_some_and(Ask::is_holding)
+        self.history_client.as_ref().is_some_and(HistoryClient::is_holding)
     }
 
-    /// Notes a sample of a writer; false if history has brought it.
-    pub fn hear(&self, change: &Change, payload: &[u8]) -> bool {
+    /// Records a live sample. Returns false if it was already delivered as history.
+    pub fn record_live(&self, change: &Change, payload: &[u8]) -> bool {
         let Change { state, key, writer, source_time, .. } = *change;
         let name = (writer, source_time, state, key);
-        self.ask.as_ref().is_none_or(|ask| ask.hear(name, payload))
+        self.history_client
+            .as_ref()
+            .is_none_or(|history_client| history_client.record_live(name, payload))
     }
 
-    /// A noted sample of the instance is kept back: it will not be taken.
-    pub fn unhear(&self, key: &KeyHash) {
-        if let Some(ask) = &self.ask {
-            ask.unhear(key);
+    /// Discounts a recorded live sample of the instance that was filtered out.
+    pub fn discount(&self, key: &KeyHash) {
+        if let Some(history_client) = &self.history_client {
+            history_client.discount(key);
         }
     }
 
-    /// One that was will be after all.
-    pub fn hear_again(&self, key: &KeyHash) {
-        if let Some(ask) = &self.ask {
-            ask.hear_again(key);
+    /// Counts a discounted sample again, because it will be delivered after all.
+    pub fn recount(&self, key: &KeyHash) {
+        if let Some(history_client) = &self.history_client {
+            history_client.recount(key);
         }
     }
 
-    /// Whether what comes now is judged after history that it waits for.
-    pub fn judges_later(&self) -> bool {
-        self.is_holding() && !self.judge.judges_arrivals()
+    /// Whether arriving samples are filtered only after the pending history.
+    pub fn filters_after_history(&self) -> bool {
+        self.is_holding() && !self.shared_filters.filters_on_arrival()
     }
 
-    /// Judges history, and what waits behind it once more.
-    fn judge_past(&self, gates: &mut Gates, history: &mut [Arrived], live: &mut [Arrived]) {
+    /// Filters the history, then filters the live samples behind it again.
+    fn filter_history(
+        &self,
+        filters: &mut PolicyFilters,
+        history: &mut [QueuedSample],
+        live: &mut [QueuedSample],
+    ) {
         let Some(core) = self.core() else { return };
-        let (mut past, writers, now) = (gates.anew(), self.writers(&core), now_ns());
-        let live = live.iter_mut().filter(|arrived| arrived.has_place());
-        let mut all: Vec<&mut Arrived> = history.iter_mut().chain(live).collect();
+        let (mut past, writers, now) = (filters.fresh_copy(), self.writers(&core), now_ns());
+        let live = live.iter_mut().filter(|arrived| arrived.counts_in_depth());
+        let mut all: Vec<&mut QueuedSample> = history.iter_mut().chain(live).collect();
         for place in 0..all.len() {
             let (before, rest) = all.split_at_mut(place);
             let arrived = &mut *rest[0];
             let verdict = past.pass(&arrived.change(), now, &writers);
-            arrived.standing = match verdict {
-                Verdict::Passes => Standing::Passed,
-                Verdict::KeptBack | Verdict::TooSoon => Standing::KeptBack,
+            arrived.filter_state = match verdict {
+                Verdict::Passes => FilterState::Passed,
+                Verdict::Filtered | Verdict::TooSoon => FilterState::Filtered,
             };
             if verdict == Verdict::TooSoon {
                 past.hold(arrived.clone(), now);
             }
             if verdict == Verdict::Passes && arrived.is_end() {
-                // What was held comes before it after all, where it stands.
-                let unjudged = Arrived { standing: Standing::Unjudged, ..arrived.clone() };
-                let name = |a: &Arrived| (a.sample.writer, a.sample.sequence, a.sample.source_time);
-                let held = past.release(&unjudged).map(|held| name(&held));
+                // The held sample does precede this one, so it passes in place.
+                let pending =
+                    QueuedSample { filter_state: FilterState::Pending, ..arrived.clone() };
+                let name =
+                    |a: &QueuedSample| (a.sample.writer, a.sample.sequence, a.sample.source_time);
+                let held = past.release(&pending).map(|held| name(&held));
                 let mut before = before.iter_mut().rev();
                 if let Some(last) = before.find(|before| Some(name(before)) == held) {
-                    last.standing = Standing::Passed;
+                    last.filter_state = FilterState::Passed;
                 }
             }
         }
-        gates.look_back(past);
+        filters.merge_history(past);
     }
 
-    /// Puts history in front of what waits, under the same depth.
-    pub fn put_first(&self, mut history: Vec<Arrived>, ask: &Ask) {
-        history.retain(|Arrived { sample, .. }| self.pass_content(sample.state, &sample.payload));
-        // Before the queue: a sample that has been noted is in it then.
-        let mut gates = self.judge.for_arrival();
+    /// Inserts history before the queued samples, under the same depth.
+    pub fn put_first(&self, mut history: Vec<QueuedSample>, history_client: &HistoryClient) {
+        history
+            .retain(|QueuedSample { sample, .. }| self.pass_content(sample.state, &sample.payload));
+        // Locked before the queue, so that every recorded sample is already in the queue.
+        let mut filters = self.shared_filters.for_arrival();
         let mut queue = self.queue.lock();
-        let mut live: Vec<Arrived> = queue.samples.drain(..).flatten().collect();
+        let mut live: Vec<QueuedSample> = queue.samples.drain(..).flatten().collect();
         let mut waiting: HashMap<KeyHash, usize> = HashMap::new();
-        for arrived in live.iter().filter(|arrived| arrived.has_place()) {
+        for arrived in live.iter().filter(|arrived| arrived.counts_in_depth()) {
             *waiting.entry(arrived.sample.key).or_default() += 1;
         }
         let before = live.len();
         let keeps_last = self.depth_by_key.is_some();
-        let mut history =
-            ask.settle(history, keeps_last, |key| waiting.get(key).copied().unwrap_or(0));
+        let mut history = history_client
+            .settle(history, keeps_last, |key| waiting.get(key).copied().unwrap_or(0));
         queue.clear();
-        if let Some(gates) = &mut gates {
-            // Discovery must not be asked under the lock. Nothing comes meanwhile.
-            let judge = || self.judge_past(gates, &mut history, &mut live);
-            MutexGuard::unlocked(&mut queue, judge);
+        if let Some(filters) = &mut filters {
+            // Discovery must not be queried under the queue's lock. No sample arrives meanwhile.
+            let filter = || self.filter_history(filters, &mut history, &mut live);
+            MutexGuard::unlocked(&mut queue, filter);
         }
         for arrived in history.into_iter().chain(live) {
-            // Of what came over DDS without an instance, each may be another's.
-            let known = self.told_apart || arrived.sample.key != KeyHash::default();
+            // DDS samples without a key hash may each belong to a different instance.
+            let known = self.knows_instances || arrived.sample.key != KeyHash::default();
             queue.push(arrived, self.depth_by_key.filter(|_| known));
         }
         let after = queue.samples.iter().flatten().count();
@@ -187,20 +197,20 @@ mod tests {
         }
     }
 
-    /// A filter by time holds what history and live samples leave as the last before an end.
+    /// TIME_BASED_FILTER delivers the last value before an end, whether it is history or live.
     #[test]
     fn the_last_value_comes_before_the_end_that_follows_history() {
         use InstanceState::{Alive, Disposed};
         let changes =
             [(50, Alive), (55, Alive), (56, Disposed), (80, Alive), (83, Alive), (85, Disposed)];
-        // By DDS it would find a durability service.
+        // Without DDS, so that it finds no durability service.
         let participant = Participant::builder()
             .domain(crate::testing::free_domain())
             .transports(Transports { dds: true, shm: false })
             .build()
             .unwrap();
         for history in [History::KeepAll, History::KeepLast(8)] {
-            // As many of them are history, and the others live.
+            // The first `past` changes are history, the others live.
             for past in 0..=changes.len() {
                 let core = &participant.core;
                 let mut spec = EndpointSpec::new("t", "T", false);
@@ -214,18 +224,18 @@ mod tests {
                 let incoming = &reader.incoming;
                 let (history, live) = changes.split_at(past);
                 live.iter().for_each(|(ms, state)| incoming.deliver(sample(*ms, *state)));
-                let history = history.iter().map(|(ms, state)| Arrived {
+                let history = history.iter().map(|(ms, state)| QueuedSample {
                     sample: sample(*ms, *state),
                     reception_time: now_ns(),
                     expires: 0,
-                    standing: Standing::Unjudged,
+                    filter_state: FilterState::Pending,
                     disposes: *state == Disposed,
                 });
-                let ask = incoming.ask.as_ref().unwrap();
-                incoming.put_first(history.collect(), ask);
+                let history_client = incoming.history_client.as_ref().unwrap();
+                incoming.put_first(history.collect(), history_client);
                 let next = || reader.take().unwrap().map(|(info, _)| info.source_time / 1_000_000);
                 let taken: Vec<i64> = std::iter::from_fn(next).collect();
-                // What was judged before the first end was taken may have taken the place of its last value.
+                // A sample filtered before the first end was taken may have replaced that end's last value.
                 let expected = [[50, 55, 56, 80, 83, 85].as_slice(), &[50, 56, 80, 83, 85]];
                 assert!(expected.contains(&&*taken), "{past}: {taken:?}");
             }

@@ -1,4 +1,4 @@
-//! What came over DDS and waits to be taken.
+//! The reader's queue of samples received over DDS.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -10,101 +10,97 @@ use tidewire_idl::{Guid, InstanceState, KeyHash, KeyReader};
 use tidewire_qos::{Durability, Ownership};
 use tidewire_transport::dds::{DdsSample, Sink};
 use tidewire_transport::{
-    Arrival, Counter, Crowd, EndpointSpec, Prefix, SampleMeta, SequenceGaps, now_ns,
+    Arrival, Counter, EndpointSpec, Prefix, PruneThreshold, SampleMeta, SequenceGaps, now_ns,
 };
 
-use super::arrived::{Arrived, Standing};
-use super::content::Content;
-use super::filter::{Change, Verdict};
-use super::judge::Judge;
+use super::content::ContentFilter;
 use super::listen::Listener;
+use super::policy_filters::{Change, Verdict};
+use super::queued::{FilterState, QueuedSample};
+use super::shared_filters::SharedFilters;
 use crate::deadline::Deadlines;
-use crate::durable::Ask;
+use crate::durable::HistoryClient;
 use crate::keys::Keys;
-use crate::liveliness::Vitals;
-use crate::participant::{Borrowed, Busy, Core};
+use crate::liveliness::LivelinessTracker;
+use crate::participant::{Core, CoreRef, ThreadRefs};
 
-/// Bytes a reader that keeps everything may queue before samples are lost.
-const MAX_BYTES: usize = 256 << 20;
+/// The queue limit of a KEEP_ALL reader. Further samples are lost.
+const MAX_QUEUE_BYTES: usize = 256 << 20;
 
-/// Entries beyond which changes that are kept back are not noted: a reader whose cache is full for long may then take
-/// an instance for unwritten that a weaker writer writes.
-const NOTED: usize = 65_536;
+/// Beyond this queue length, filtered-out changes are not recorded. A reader whose cache stays full
+/// may then report no writers for an instance that a weaker writer still writes.
+const MAX_FILTERED_ENTRIES: usize = 65_536;
 
-/// Holes that a queue may have, however short it is.
-const HOLES: usize = 64;
+/// A queue with no more holes than this is never compacted.
+const MIN_HOLES_TO_COMPACT: usize = 64;
 
-/// Participants of which is remembered whether they are on this host, and writers.
-const REMEMBERED: usize = 1024;
+/// The capacity of the caches of writers and of participant locality.
+const MAX_CACHED_PEERS: usize = 1024;
 
 /// The queue between the receive thread and `take`.
 ///
-/// KEEP_LAST replaces the oldest sample of the same instance, but no value by its end. KEEP_ALL cannot
-/// hold a DDS writer back (RustDDS acknowledges what its own cache has), so its limit is memory, and what
-/// exceeds it counts as lost.
+/// KEEP_LAST replaces the oldest sample of the same instance, but a dispose or unregister never
+/// replaces data. KEEP_ALL cannot apply back-pressure to a DDS writer, because RustDDS acknowledges
+/// what its own cache holds. Its limit is therefore memory, and the excess counts as lost.
 pub(crate) struct Incoming {
     core: std::sync::Weak<Core>,
-    busy: Arc<Busy>,
+    thread_refs: Arc<ThreadRefs>,
     keys: Keys,
     pub(super) keyed: bool,
     depth: Option<usize>,
-    /// Where each sample comes with its instance, as on shared memory.
+    /// The depth for samples that carry their key hash, as on shared memory.
     pub(super) depth_by_key: Option<usize>,
-    /// Whether the instance of every sample is known.
-    pub(super) told_apart: bool,
+    pub(super) knows_instances: bool,
     pub(super) queue: Mutex<Queue>,
     pub(super) waiting: AtomicUsize,
     local: RwLock<HashMap<Prefix, bool>>,
-    /// Counts news of discovery.
-    news: AtomicU32,
+    discovery_count: AtomicU32,
     blocked: RwLock<HashSet<Guid>>,
-    /// Whether `blocked` has any: it hardly ever does.
+    /// Fast path: `blocked` is almost always empty.
     blocks: AtomicBool,
     lost: Counter,
     deadlines: Option<Mutex<Deadlines>>,
-    vitals: Mutex<Vitals>,
-    /// Whether it matters who writes what comes over shared memory, and over DDS: an owner must be alive,
-    /// and if it is on this host it says so itself.
-    listens: bool,
-    listens_far: bool,
-    content: Option<Arc<Content>>,
-    pub(super) judge: Judge,
-    /// Whether changes that are kept back are noted all the same.
-    notes_all: AtomicBool,
-    /// Whether a gap in a writer's numbers is a loss.
+    tracker: Mutex<LivelinessTracker>,
+    /// Whether the writers of shared-memory and of DDS samples are tracked for liveliness. An owner
+    /// must be alive, but a local owner asserts that through shared memory.
+    tracks_local_writers: bool,
+    tracks_remote_writers: bool,
+    content: Option<Arc<ContentFilter>>,
+    pub(super) shared_filters: SharedFilters,
+    /// Whether filtered-out changes are recorded for the cache.
+    records_filtered: AtomicBool,
     gaps_are_loss: bool,
     pub(super) listener: Listener,
-    /// For history, where durability services are to have it.
-    pub ask: Option<Ask>,
+    /// The history request of a TRANSIENT or PERSISTENT reader.
+    pub history_client: Option<HistoryClient>,
 }
 
 #[derive(Default)]
 pub(super) struct Queue {
     /// Replaced samples leave a hole, so that positions stay.
-    pub(super) samples: VecDeque<Option<Arrived>>,
+    pub(super) samples: VecDeque<Option<QueuedSample>>,
     /// Position of the first entry of `samples`.
     first: u64,
     /// Positions by instance, under KEEP_LAST.
-    instances: HashMap<Place, VecDeque<u64>>,
+    instances: HashMap<HistoryKey, VecDeque<u64>>,
     bytes: usize,
-    /// Entries of `samples` that are none.
+    /// The number of `None` entries in `samples`.
     holes: usize,
     gaps: SequenceGaps,
-    crowd: Crowd,
-    sources: HashMap<Guid, Source>,
-    /// Of the sample that came last: they come in runs.
-    source: Option<Source>,
+    prune: PruneThreshold,
+    sources: HashMap<Guid, WriterInfo>,
+    /// The writer of the last sample, because samples arrive in runs.
+    source: Option<WriterInfo>,
 }
 
-/// What must be known of a writer for each of its samples.
+/// The cached properties of a writer that each of its samples needs.
 #[derive(Clone, Copy)]
-struct Source {
+struct WriterInfo {
     writer: Guid,
-    /// The news of discovery that this includes.
-    news: u32,
-    /// Whether its samples come by shared memory.
+    /// The discovery event count at which this was cached.
+    discovery_count: u32,
     is_local: bool,
-    /// How long they live, in ns, as it has announced.
+    /// The announced lifespan, in ns.
     lifespan: Option<i64>,
 }
 
@@ -113,53 +109,57 @@ impl Incoming {
         core: &Arc<Core>,
         keys: Keys,
         spec: &EndpointSpec,
-        content: Option<Arc<Content>>,
+        content: Option<Arc<ContentFilter>>,
         cached: bool,
     ) -> Self {
         let (qos, keyed) = (&spec.qos, spec.keyed);
-        // Without keys a keyed topic looks like one instance, which depth must not empty.
-        let told_apart = !keyed || keys.known();
-        let mortal = !qos.liveliness.lease.is_infinite();
+        // Without keys, a keyed topic looks like one instance, to which the depth must not apply.
+        let knows_instances = !keyed || keys.known();
+        let has_lease = !qos.liveliness.lease.is_infinite();
         Self {
             core: Arc::downgrade(core),
-            busy: core.busy.clone(),
+            thread_refs: core.thread_refs.clone(),
             keys,
             keyed,
-            depth: qos.history.depth().filter(|_| told_apart).map(|depth| depth as usize),
+            depth: qos.history.depth().filter(|_| knows_instances).map(|depth| depth as usize),
             depth_by_key: qos.history.depth().map(|depth| depth as usize),
-            told_apart,
+            knows_instances,
             queue: Mutex::default(),
             waiting: AtomicUsize::new(0),
             local: RwLock::default(),
-            news: AtomicU32::new(0),
+            discovery_count: AtomicU32::new(0),
             blocked: RwLock::default(),
             blocks: AtomicBool::new(false),
             lost: Counter::default(),
             deadlines: Deadlines::new(qos.deadline).map(Mutex::new),
-            vitals: Mutex::new(Vitals::new(keyed && told_apart && mortal)),
-            listens: mortal,
-            listens_far: mortal || qos.ownership == Ownership::Exclusive,
+            tracker: Mutex::new(LivelinessTracker::new(keyed && knows_instances && has_lease)),
+            tracks_local_writers: has_lease,
+            tracks_remote_writers: has_lease || qos.ownership == Ownership::Exclusive,
             content,
-            judge: Judge::new(qos, told_apart, core.shm.as_ref().map(|shm| shm.strengths(spec))),
-            notes_all: AtomicBool::new(cached),
+            shared_filters: SharedFilters::new(
+                qos,
+                knows_instances,
+                core.shm.as_ref().map(|shm| shm.strengths(spec)),
+            ),
+            records_filtered: AtomicBool::new(cached),
             gaps_are_loss: qos.durability == Durability::Volatile
                 || core.dds.as_ref().is_none_or(|dds| !dds.trims_history()),
             listener: Listener::default(),
-            ask: (qos.durability > Durability::TransientLocal).then(Ask::default),
+            history_client: (qos.durability > Durability::TransientLocal)
+                .then(HistoryClient::default),
         }
     }
 
-    /// The participant, if it is still there. The transport's threads are here, too.
-    pub(super) fn core(&self) -> Option<Borrowed> {
-        self.busy.borrow(&self.core)
+    /// The participant, if it still exists. Transport threads call this too.
+    pub(super) fn core(&self) -> Option<CoreRef> {
+        self.thread_refs.borrow(&self.core)
     }
 
-    /// What reads keys, if the type is known and has one.
     pub fn keys(&self) -> Option<KeyReader> {
         self.keys.reader()
     }
 
-    /// The instance of a change on shared memory, where a raw writer need not say it.
+    /// The key hash of a shared-memory change, which a raw writer may have left out.
     pub fn instance(&self, meta: &SampleMeta, payload: &[u8]) -> KeyHash {
         match meta.state {
             _ if meta.key != KeyHash::default() => meta.key,
@@ -168,36 +168,33 @@ impl Incoming {
         }
     }
 
-    /// Changes that are kept back are noted from now on.
-    pub fn notes_all(&self) {
-        self.notes_all.store(true, Ordering::Release);
+    pub fn records_filtered(&self) {
+        self.records_filtered.store(true, Ordering::Release);
     }
 
-    /// Whether policies, the filter or a misfit may keep samples back.
+    /// Whether a policy, the content filter or a blocked writer may filter samples out.
     #[inline]
-    pub fn keeps_back(&self) -> bool {
-        !self.judge.is_open() || self.content.is_some() || self.blocks_any()
+    pub fn may_filter(&self) -> bool {
+        !self.shared_filters.is_open() || self.content.is_some() || self.blocks_any()
     }
 
-    /// Whether the content filter lets a sample pass. What it keeps back leaves no trace on the
-    /// policies.
+    /// Whether a sample passes the content filter. One that does not has no effect on the policies.
     pub fn pass_content(&self, state: InstanceState, payload: &[u8]) -> bool {
         self.content.as_ref().is_none_or(|content| content.pass(state, payload))
     }
 
-    /// Whether there are samples to pop.
     #[inline]
     pub fn waits(&self) -> bool {
         self.waiting.load(Ordering::Acquire) > 0
     }
 
-    /// How many there are.
     pub fn waiting(&self) -> usize {
         self.waiting.load(Ordering::Acquire)
     }
 
-    /// The oldest waiting sample. Those of a blocked writer are dropped: they can arrive before discovery reports the mismatch.
-    pub fn pop(&self) -> Option<Arrived> {
+    /// The oldest queued sample. Those of a blocked writer are dropped: they can arrive before
+    /// discovery reports the mismatch.
+    pub fn pop(&self) -> Option<QueuedSample> {
         if !self.waits() {
             return None;
         }
@@ -206,7 +203,7 @@ impl Incoming {
             queue.first += 1;
             match entry {
                 Some(arrived) => {
-                    queue.leave(&arrived);
+                    queue.unindex(&arrived);
                     self.waiting.fetch_sub(1, Ordering::AcqRel);
                     if !self.is_blocked(&arrived.sample.writer) {
                         return Some(arrived);
@@ -218,8 +215,7 @@ impl Incoming {
         None
     }
 
-    /// Puts what was popped last back, to be taken next.
-    pub fn put_back(&self, arrived: Arrived) {
+    pub fn put_back(&self, arrived: QueuedSample) {
         self.queue.lock().put_back(arrived);
         self.waiting.fetch_add(1, Ordering::AcqRel);
     }
@@ -228,13 +224,11 @@ impl Incoming {
         self.lost.get()
     }
 
-    /// Nothing of this writer is delivered any more: its policies do not fit.
     pub fn block(&self, writer: Guid) {
         self.blocked.write().insert(writer);
         self.blocks.store(true, Ordering::Release);
     }
 
-    /// Whether any writer is.
     #[inline]
     pub fn blocks_any(&self) -> bool {
         self.blocks.load(Ordering::Acquire)
@@ -244,24 +238,23 @@ impl Incoming {
         self.blocks_any() && self.blocked.read().contains(writer)
     }
 
-    /// When samples are due, if there is a deadline.
     pub fn deadlines(&self) -> Option<&Mutex<Deadlines>> {
         self.deadlines.as_ref()
     }
 
-    /// What is known of the liveliness of the writers.
-    pub fn vitals(&self) -> &Mutex<Vitals> {
-        &self.vitals
+    pub fn tracker(&self) -> &Mutex<LivelinessTracker> {
+        &self.tracker
     }
 
-    /// A change of the instance came, over shared memory if `local`.
+    /// Renews deadline and liveliness for a change, which came through shared memory if `local`.
     pub fn renew(&self, change: &Change, local: bool, source_time: i64, now: i64) {
         let Change { key, state, writer, .. } = *change;
-        let listens = if local { self.listens } else { self.listens_far };
-        if listens {
-            let mut vitals = self.vitals.lock();
-            vitals.hear(writer, local);
-            vitals.register(writer, key, state);
+        let tracks_local_writers =
+            if local { self.tracks_local_writers } else { self.tracks_remote_writers };
+        if tracks_local_writers {
+            let mut tracker = self.tracker.lock();
+            tracker.on_sample(writer, local);
+            tracker.register(writer, key, state);
         }
         let Some(deadlines) = &self.deadlines else { return };
         match state {
@@ -270,8 +263,7 @@ impl Incoming {
         }
     }
 
-    /// An instance has lost its last live writer: told after everything that waits, and in no sample's
-    /// place.
+    /// Queues NOT_ALIVE_NO_WRITERS for an instance, behind all samples and replacing none.
     pub fn end(&self, writer: Guid, key: KeyHash, now: i64) {
         let sample = DdsSample {
             writer,
@@ -281,45 +273,46 @@ impl Incoming {
             state: InstanceState::Unregistered,
             payload: Bytes::new(),
         };
-        let standing = Standing::News;
+        let filter_state = FilterState::Synthetic;
         let arrived =
-            Arrived { sample, reception_time: now, expires: 0, standing, disposes: false };
+            QueuedSample { sample, reception_time: now, expires: 0, filter_state, disposes: false };
         self.queue.lock().push(arrived, None);
         self.waiting.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// Adds what came over shared memory to what waits, under the same history depth.
-    pub fn park(&self, arrived: Arrived) {
+    /// Queues a shared-memory sample, under the same history depth.
+    pub fn park(&self, arrived: QueuedSample) {
         if self.queue.lock().push(arrived, self.depth_by_key) == 0 {
             self.waiting.fetch_add(1, Ordering::AcqRel);
         }
     }
 
-    /// Discovery has news: a writer may have come, or announce other policies.
     pub fn rematch(&self) {
-        self.news.fetch_add(1, Ordering::AcqRel);
+        self.discovery_count.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// The queue, and what is known of a writer of whom it is about to get a sample.
-    fn queue_of(&self, writer: &Guid) -> (MutexGuard<'_, Queue>, Source) {
-        let news = self.news.load(Ordering::Acquire);
+    /// Locks the queue, and looks up the writer of an arriving sample.
+    fn queue_of(&self, writer: &Guid) -> (MutexGuard<'_, Queue>, WriterInfo) {
+        let discovery_count = self.discovery_count.load(Ordering::Acquire);
         let mut queue = self.queue.lock();
-        let known = |source: &&Source| source.writer == *writer && source.news == news;
+        let known = |source: &&WriterInfo| {
+            source.writer == *writer && source.discovery_count == discovery_count
+        };
         if let Some(last) = queue.source.as_ref().filter(known).copied() {
             return (queue, last);
         }
         let found = queue.sources.get(writer).filter(known).copied();
         let source = found.unwrap_or_else(|| {
-            // Discovery must not be asked under the lock.
+            // Discovery must not be queried under the lock.
             MutexGuard::unlocked(&mut queue, || {
                 let is_local = self.is_local(&writer.prefix());
                 let lifespan = self.lifespan(writer);
-                Source { writer: *writer, news, is_local, lifespan }
+                WriterInfo { writer: *writer, discovery_count, is_local, lifespan }
             })
         });
         if found.is_none() {
-            if queue.sources.len() >= REMEMBERED {
-                // The answers come the same again.
+            if queue.sources.len() >= MAX_CACHED_PEERS {
+                // Only a cache: the entries can be looked up again.
                 queue.sources.clear();
             }
             queue.sources.insert(*writer, source);
@@ -339,23 +332,23 @@ impl Incoming {
         i64::try_from(nanos).ok()
     }
 
-    /// Whether the samples of `prefix` come by shared memory. A participant is known there before its
-    /// first endpoint is discovered, so the first answer stands.
+    /// Whether the samples of `prefix` arrive through shared memory. A participant registers there
+    /// before DDS discovers its first endpoint, so the first result stays valid.
     fn is_local(&self, prefix: &Prefix) -> bool {
         if let Some(local) = self.local.read().get(prefix) {
             return *local;
         }
         let local = self.core().is_some_and(|core| core.is_local(prefix));
         let mut known = self.local.write();
-        if known.len() >= REMEMBERED {
-            // The answers come the same again.
+        if known.len() >= MAX_CACHED_PEERS {
+            // Only a cache: the entries can be looked up again.
             known.clear();
         }
         known.insert(*prefix, local);
         local
     }
 
-    /// Forgets the numbers of writers that discovery knows no more.
+    /// Drops the sequence numbers of writers that discovery no longer knows.
     #[cold]
     fn forget(&self) {
         let Some(core) = self.core() else { return };
@@ -363,35 +356,34 @@ impl Incoming {
         let there: HashSet<Guid> =
             dds.with_discovered(|known| known.writers.keys().copied().collect());
         let mut queue = self.queue.lock();
-        let Queue { gaps, crowd, .. } = &mut *queue;
+        let Queue { gaps, prune, .. } = &mut *queue;
         gaps.retain(|writer| writer.prefix() == core.prefix || there.contains(writer));
-        crowd.left(gaps.writers());
+        prune.reset(gaps.writers());
     }
 }
 
-/// What samples displace each other: values of an instance, and its ends apart from these, so that the last
-/// value stays.
-type Place = (KeyHash, bool);
+/// Samples with the same history key replace each other. An instance's data and its ends have
+/// different keys, so that the last value stays.
+type HistoryKey = (KeyHash, bool);
 
-fn place(arrived: &Arrived) -> Place {
+fn history_key(arrived: &QueuedSample) -> HistoryKey {
     (arrived.sample.key, arrived.is_end())
 }
 
-/// What a sample takes while it waits.
-fn room(payload: &Bytes) -> usize {
-    payload.len() + size_of::<Option<Arrived>>()
+fn queued_bytes(payload: &Bytes) -> usize {
+    payload.len() + size_of::<Option<QueuedSample>>()
 }
 
 impl Queue {
-    /// Adds a change that is kept back, behind the samples that came before it. Says whether it has: of a
-    /// writer that goes on the first is enough.
-    fn note(&mut self, mut change: Arrived) -> bool {
-        let name = |arrived: &Arrived| {
+    /// Appends a filtered-out change. Returns false if that is redundant: the first of a writer's
+    /// run is enough.
+    fn push_filtered(&mut self, mut change: QueuedSample) -> bool {
+        let name = |arrived: &QueuedSample| {
             let DdsSample { writer, key, state, .. } = arrived.sample;
-            (arrived.standing, writer, key, state)
+            (arrived.filter_state, writer, key, state)
         };
         let repeats = self.samples.back().and_then(Option::as_ref).map(name) == Some(name(&change));
-        let adds = !repeats && self.samples.len() < NOTED;
+        let adds = !repeats && self.samples.len() < MAX_FILTERED_ENTRIES;
         if adds {
             change.sample.payload = Bytes::new();
             self.push(change, None);
@@ -399,19 +391,18 @@ impl Queue {
         adds
     }
 
-    /// Nothing of it is left.
     pub(super) fn clear(&mut self) {
         self.samples.clear();
         self.instances.clear();
         (self.bytes, self.holes) = (0, 0);
     }
 
-    /// The entry before the first, this one, was taken.
-    fn leave(&mut self, taken: &Arrived) {
-        self.bytes -= room(&taken.sample.payload);
-        let place = place(taken);
+    /// Updates the index after the first entry was taken.
+    fn unindex(&mut self, taken: &QueuedSample) {
+        self.bytes -= queued_bytes(&taken.sample.payload);
+        let place = history_key(taken);
         let Some(positions) = self.instances.get_mut(&place) else { return };
-        // Not everything of an instance has a place there.
+        // Not every entry of an instance is in the index.
         if positions.front() == Some(&(self.first - 1)) {
             positions.pop_front();
         }
@@ -420,46 +411,45 @@ impl Queue {
         }
     }
 
-    /// As the first entry, which nothing displaces.
-    fn put_back(&mut self, arrived: Arrived) {
+    /// Reinserts the first entry, which can no longer be replaced.
+    fn put_back(&mut self, arrived: QueuedSample) {
         self.first -= 1;
-        self.bytes += room(&arrived.sample.payload);
+        self.bytes += queued_bytes(&arrived.sample.payload);
         self.samples.push_front(Some(arrived));
     }
 
-    pub(super) fn push(&mut self, arrived: Arrived, depth: Option<usize>) -> usize {
+    pub(super) fn push(&mut self, arrived: QueuedSample, depth: Option<usize>) -> usize {
         let position = self.first + self.samples.len() as u64;
         let mut replaced = 0;
-        if let Some(depth) = depth.filter(|_| arrived.has_place()) {
-            let positions = self.instances.entry(place(&arrived)).or_default();
+        if let Some(depth) = depth.filter(|_| arrived.counts_in_depth()) {
+            let positions = self.instances.entry(history_key(&arrived)).or_default();
             positions.push_back(position);
             if positions.len() > depth
                 && let Some(oldest) = positions.pop_front()
                 && let Some(old) = self.samples[(oldest - self.first) as usize].take()
             {
-                self.bytes -= room(&old.sample.payload);
+                self.bytes -= queued_bytes(&old.sample.payload);
                 self.holes += 1;
                 replaced = 1;
             }
         }
-        self.bytes += room(&arrived.sample.payload);
+        self.bytes += queued_bytes(&arrived.sample.payload);
         self.samples.push_back(Some(arrived));
-        // Holes at the front go at once, so that a queue nobody takes from stays short.
+        // Drop leading holes at once, so that the queue stays short even if the application never takes.
         while matches!(self.samples.front(), Some(None)) {
             self.samples.pop_front();
             self.first += 1;
             self.holes -= 1;
         }
-        // Behind a sample that stays, others may be replaced for ever.
-        if self.holes > HOLES && 2 * self.holes > self.samples.len() {
-            self.close_up();
+        // Holes can pile up without bound behind a sample that stays.
+        if self.holes > MIN_HOLES_TO_COMPACT && 2 * self.holes > self.samples.len() {
+            self.compact();
         }
         replaced
     }
 
-    /// Takes the holes out.
     #[cold]
-    fn close_up(&mut self) {
+    fn compact(&mut self) {
         let mut filled = 0;
         let moved: Vec<u64> = self
             .samples
@@ -492,7 +482,7 @@ impl Sink for Incoming {
     }
 
     fn deliver(&self, mut sample: DdsSample) {
-        let mut gates = self.judge.for_arrival();
+        let mut filters = self.shared_filters.for_arrival();
         let (mut queue, source) = self.queue_of(&sample.writer);
         if source.is_local || self.is_blocked(&sample.writer) {
             return;
@@ -505,7 +495,7 @@ impl Sink for Incoming {
             sample.key = KeyHash::default();
         }
         let expires = source.lifespan.map_or(0, |nanos| sample.source_time.saturating_add(nanos));
-        // Cyclone DDS does not tell the number of what comes from a writer of this participant.
+        // Cyclone DDS gives no sequence number for samples from this participant's own writers.
         if sample.sequence != 0 {
             match queue.gaps.observe(sample.writer, sample.sequence) {
                 Arrival::New { missed } if self.gaps_are_loss => self.lost.add(missed),
@@ -513,49 +503,51 @@ impl Sink for Incoming {
                 Arrival::Seen => return,
             }
         }
-        // Before the queue, where it would take the place of one that passes.
+        // Filter before queueing, or the sample could replace one that passes.
         if !self.pass_content(sample.state, &sample.payload) {
             return;
         }
         let change = Change::of_sample(&sample, expires);
-        if !self.hear(&change, &sample.payload) {
+        if !self.record_live(&change, &sample.payload) {
             return;
         }
-        if queue.bytes + room(&sample.payload) > MAX_BYTES {
+        if queue.bytes + queued_bytes(&sample.payload) > MAX_QUEUE_BYTES {
             self.lost.add(1);
             return;
         }
-        // First: whoever writes is alive, and may own the instance.
+        // First, because a write asserts the writer's liveliness, which ownership depends on.
         self.renew(&change, false, reception_time, reception_time);
-        let core = gates.as_ref().and_then(|_| self.core());
-        let verdict = gates.as_mut().zip(core).map(|(gates, core)| {
+        let core = filters.as_ref().and_then(|_| self.core());
+        let verdict = filters.as_mut().zip(core).map(|(filters, core)| {
             let writers = self.writers(&core);
-            // These ask discovery, as for the source.
-            MutexGuard::unlocked(&mut queue, || gates.pass(&change, reception_time, &writers))
+            // The policies query discovery, which needs the lock released.
+            MutexGuard::unlocked(&mut queue, || filters.pass(&change, reception_time, &writers))
         });
-        let standing = match verdict {
-            None => Standing::Unjudged,
-            Some(Verdict::Passes) => Standing::Passed,
-            Some(Verdict::KeptBack | Verdict::TooSoon) => {
-                self.unhear(&change.key);
-                Standing::KeptBack
+        let filter_state = match verdict {
+            None => FilterState::Pending,
+            Some(Verdict::Passes) => FilterState::Passed,
+            Some(Verdict::Filtered | Verdict::TooSoon) => {
+                self.discount(&change.key);
+                FilterState::Filtered
             }
         };
         let disposes = sample.state == InstanceState::Disposed;
-        let arrived = Arrived { sample, reception_time, expires, standing, disposes };
+        let arrived = QueuedSample { sample, reception_time, expires, filter_state, disposes };
         if verdict == Some(Verdict::TooSoon)
-            && let Some(gates) = &mut gates
+            && let Some(filters) = &mut filters
         {
-            gates.hold(arrived.clone(), reception_time);
+            filters.hold(arrived.clone(), reception_time);
         }
-        let adds = match standing {
-            Standing::KeptBack => self.notes_all.load(Ordering::Acquire) && queue.note(arrived),
-            // One came; those it replaced went.
+        let adds = match filter_state {
+            FilterState::Filtered => {
+                self.records_filtered.load(Ordering::Acquire) && queue.push_filtered(arrived)
+            }
+            // The queue grows only if the sample replaced none.
             _ => queue.push(arrived, self.depth) == 0,
         };
-        let crowded = queue.crowd.is(queue.gaps.writers());
+        let needs_pruning = queue.prune.is_exceeded(queue.gaps.writers());
         drop(queue);
-        if crowded {
+        if needs_pruning {
             self.forget();
         }
         if adds {
@@ -564,7 +556,7 @@ impl Sink for Incoming {
     }
 
     fn flush(&self) {
-        // Who waits finds nothing where a listener has taken everything.
+        // No need to wake waiters if a listener has taken everything.
         if self.listener.arrived() && !self.waits() {
             return;
         }
@@ -593,7 +585,7 @@ mod tests {
         }
     }
 
-    /// A reader of so many samples of each instance, which nothing but the test brings it.
+    /// A KEEP_LAST reader that only the test feeds.
     fn keeping_last(depth: u32) -> Arc<ReaderCore> {
         let core = Core::start("p".into(), 1, [1; 12], None, None, Vec::new());
         let mut spec = EndpointSpec::new("t", "T", true);
@@ -604,7 +596,7 @@ mod tests {
     }
 
     #[test]
-    fn the_queue_stays_short_behind_an_instance_that_nobody_writes_any_more() {
+    fn the_queue_stays_short_behind_an_idle_instance() {
         let reader = keeping_last(2);
         let incoming = &reader.incoming;
         incoming.deliver(alive(1, 1, 1));
@@ -614,7 +606,7 @@ mod tests {
         {
             let queue = incoming.queue.lock();
             assert!(queue.samples.len() < 200, "{}", queue.samples.len());
-            assert_eq!(queue.bytes, 7 * room(&alive(1, 1, 1).payload));
+            assert_eq!(queue.bytes, 7 * queued_bytes(&alive(1, 1, 1).payload));
         }
         incoming.deliver(alive(1, 10_000, 1));
         incoming.deliver(alive(1, 10_001, 1));
@@ -641,7 +633,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_comes_between_what_was_judged_and_what_it_goes_behind() {
+    fn nothing_is_queued_between_filtering_and_queueing() {
         let core = Core::start("p".into(), 1, [1; 12], None, None, Vec::new());
         let mut spec = EndpointSpec::new("t", "T", false);
         spec.qos = tidewire_qos::Qos::reliable();
@@ -650,13 +642,13 @@ mod tests {
         let reader = ReaderCore::new(&core, spec, None, None, false).unwrap();
         let incoming = &reader.incoming;
         let change = Change::of_sample(&alive(1, 1, 0), 0);
-        let judged = incoming.judge(&change, now_ns(), &core, || unreachable!());
-        assert!(matches!(judged, Some(Some(_))));
+        let filter_guard = incoming.apply_filters(&change, now_ns(), &core, || unreachable!());
+        assert!(matches!(filter_guard, Some(Some(_))));
         std::thread::scope(|scope| {
             let delivery = scope.spawn(|| incoming.deliver(alive(2, 1, 0)));
             std::thread::sleep(std::time::Duration::from_millis(50));
             assert_eq!(incoming.waiting(), 0, "it waits until the other is there");
-            drop(judged);
+            drop(filter_guard);
             delivery.join().unwrap();
         });
         assert_eq!(incoming.waiting(), 1);
@@ -685,12 +677,12 @@ mod tests {
     }
 
     #[test]
-    fn what_is_known_of_a_writer_holds_until_discovery_has_news() {
+    fn writer_info_is_cached_until_a_discovery_event() {
         let core = Core::start("p".into(), 1, [1; 12], None, None, Vec::new());
         let mut spec = EndpointSpec::new("t", "T", false);
         let reader = ReaderCore::new(&core, spec.clone(), None, None, false).unwrap();
         spec.qos.lifespan = tidewire_qos::Duration::from_secs(3600);
-        // The next that is numbered is the writer.
+        // The writer gets the next entity id.
         let mut guid = core.own_guid(&spec, true);
         guid.0[14] += 1;
         let expires = |sequence| {
@@ -704,7 +696,7 @@ mod tests {
             });
             reader.incoming.pop().unwrap().expires
         };
-        assert_eq!(expires(1), 0, "nobody knows the writer");
+        assert_eq!(expires(1), 0, "the writer is unknown");
         let writer = WriterCore::new(&core, spec).unwrap();
         assert_eq!(writer.guid, guid);
         reader.rematch();

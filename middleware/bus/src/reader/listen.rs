@@ -1,4 +1,4 @@
-//! Listeners: called where samples arrive, instead of waking a thread that waits for them.
+//! Listeners: callbacks on the thread that receives the samples, which saves a wake-up.
 //!
 //! ```
 //! use std::sync::mpsc;
@@ -36,10 +36,9 @@ use crate::error::BusError;
 
 type Call = Box<dyn FnMut() + Send>;
 
-/// What is called when samples arrive, if anything is.
 #[derive(Default)]
 pub(super) struct Listener {
-    /// Whether there is one: all that a reader without pays for.
+    /// Fast path: a reader without a listener pays only for this flag.
     set: AtomicBool,
     /// Arrivals that no call has been made for yet.
     pending: AtomicU32,
@@ -48,9 +47,9 @@ pub(super) struct Listener {
 
 #[derive(Default)]
 struct Slot {
-    /// Away while it runs.
+    /// `None` while it runs.
     call: Option<Call>,
-    /// Tells whether another was set meanwhile.
+    /// Detects that the listener was replaced during a call.
     generation: u64,
 }
 
@@ -61,19 +60,19 @@ impl Listener {
         self.set.store(call.is_some(), Ordering::Release);
         let before = std::mem::replace(&mut slot.call, call);
         drop(slot);
-        // What it has captured may be anything: not under the lock.
+        // Its captures may run arbitrary code when dropped, so not under the lock.
         drop(before);
     }
 
-    /// Samples may have arrived: calls the listener, or leaves that to the thread that is inside it. False
-    /// if there is none.
+    /// Calls the listener, or leaves that to the thread that is already inside it. Returns false if
+    /// none is set.
     #[inline]
     pub fn arrived(&self) -> bool {
         self.set.load(Ordering::Acquire) && self.run()
     }
 
     fn run(&self) -> bool {
-        // One call at a time. What comes during one makes another follow, and nobody waits.
+        // One call at a time, without blocking: an arrival during a call triggers another call.
         if self.pending.fetch_add(1, Ordering::AcqRel) > 0 {
             return true;
         }
@@ -95,7 +94,7 @@ impl Listener {
         let ended = catch_unwind(AssertUnwindSafe(&mut call));
         let mut slot = self.slot.lock();
         if slot.generation != generation {
-            // Another one was set, or none.
+            // The listener was replaced or removed.
             drop(slot);
             drop(call);
         } else if ended.is_ok() {
@@ -115,15 +114,15 @@ impl ReaderCore {
         if self.core.shm.is_some() {
             self.core.start_listening()?;
         }
-        let (weak, busy) = (Arc::downgrade(self), self.core.busy.clone());
+        let (weak, thread_refs) = (Arc::downgrade(self), self.core.thread_refs.clone());
         self.incoming.listener.set(Some(Box::new(move || {
-            let _hold = busy.hold();
+            let _hold = thread_refs.hold();
             if let Some(reader) = weak.upgrade() {
                 call(reader);
             }
         })));
         self.set_called(true);
-        // For what came before.
+        // For samples that arrived earlier.
         self.notice();
         Ok(())
     }
@@ -139,25 +138,24 @@ impl ReaderCore {
         }
     }
 
-    /// Samples may have come over shared memory.
+    /// Calls the listener for samples that may have arrived through shared memory.
     pub fn notice(&self) {
         self.incoming.listener.arrived();
     }
 }
 
 impl<T: TypeSupport> Reader<T> {
-    /// Calls `listener` when samples may have arrived: `on_data_available` of a DataReaderListener (DDS
-    /// 1.4, 2.2.2.5.7). It replaces the one before it, and is called once right away. It takes until
-    /// nothing is left; a call may find nothing. Calls never overlap.
+    /// Calls `listener` when samples may have arrived: `on_data_available` of a DataReaderListener
+    /// (DDS 1.4, 2.2.2.5.7). It replaces the previous listener, and is called once immediately. It
+    /// should take until nothing is left, and may find nothing. Calls never overlap.
     ///
-    /// Over DDS it runs on the thread that took the samples off the wire, so that no other need be woken;
-    /// all readers of the participant share that thread. It must therefore be brief, and wait for nothing
-    /// that other samples or acknowledgments must come for: a RELIABLE write in it that finds no room gives
-    /// up only after `max_blocking_time`. For shared memory the participant has a thread that waits and
-    /// calls.
+    /// For DDS samples it runs on the receive thread, which all readers of the participant share.
+    /// It must therefore be brief, and must not wait for samples or acknowledgments: a RELIABLE
+    /// write that finds its window full fails only after `max_blocking_time`. For shared memory, a
+    /// thread of the participant calls it.
     ///
     /// # Errors
-    /// [`BusError::Io`] if that thread cannot be started.
+    /// [`BusError::Thread`] if that thread cannot be started.
     pub fn on_data(
         &self,
         mut listener: impl FnMut(&Self) + Send + 'static,
@@ -165,7 +163,7 @@ impl<T: TypeSupport> Reader<T> {
         self.core.listen(move |core| listener(&Self::of(core)))
     }
 
-    /// Ends [`on_data`](Self::on_data). A call that runs on another thread may last longer.
+    /// Removes the listener. A call in progress on another thread may still finish.
     pub fn no_listener(&self) {
         self.core.no_listener();
     }
@@ -175,7 +173,7 @@ impl RawReader {
     /// As [`Reader::on_data`].
     ///
     /// # Errors
-    /// The same.
+    /// As for [`Reader::on_data`].
     pub fn on_data(
         &self,
         mut listener: impl FnMut(&Self) + Send + 'static,

@@ -1,4 +1,4 @@
-//! Plain samples read where the writer put them.
+//! Zero-copy reads of plain samples.
 //!
 //! ```
 //! use std::time::Duration;
@@ -28,8 +28,8 @@ use tidewire_idl::typed::plain_ref;
 use tidewire_idl::{InstanceState, PlainCdr, SampleInfo};
 use tidewire_transport::dds::HEADER;
 
-use super::arrived::Arrived;
 use super::core::ReaderCore;
+use super::queued::QueuedSample;
 use super::take::Shm;
 use super::typed::Reader;
 use crate::error::ReadError;
@@ -37,8 +37,8 @@ use crate::error::ReadError;
 /// CDR_LE without options: the body is the value's memory (RTPS 2.5, 10.2).
 const CDR_LE: [u8; 2] = [0, 1];
 
-/// A sample on loan: it lies in the writer's shared memory until this is dropped, or where DDS put it
-/// together. Of shared memory a reader holds at most 64 samples of a writer at a time.
+/// A loaned sample. It stays in the writer's shared memory, or in the DDS receive buffer, until it
+/// is dropped. A reader can hold at most 64 shared-memory samples per writer.
 pub struct LoanedSample<'reader, T> {
     value: NonNull<T>,
     hold: Hold<'reader, T>,
@@ -46,12 +46,11 @@ pub struct LoanedSample<'reader, T> {
     reader: &'reader ReaderCore,
 }
 
-/// What `value` points into.
 enum Hold<'reader, T> {
     Shm(Shm<'reader>),
-    Wire(Box<Arrived>),
-    /// A sample that came another way, or in another byte order. Not a `Box`, which may not be
-    /// pointed into while it moves.
+    Wire(Box<QueuedSample>),
+    /// A decoded copy, if the payload cannot be used in place. Not a `Box`, since moving one
+    /// invalidates pointers into it.
     Other(Arc<(SampleInfo, T)>),
 }
 
@@ -61,11 +60,11 @@ unsafe impl<T: Send + Sync> Send for LoanedSample<'_, T> {}
 unsafe impl<T: Sync> Sync for LoanedSample<'_, T> {}
 
 impl<T: PlainCdr> Reader<T> {
-    /// The next sample, if one is there, without a copy where shared memory carries it. Ends of
-    /// instances are passed over.
+    /// Takes the next sample, without a copy if it is in shared memory. Disposes and unregisters
+    /// are skipped.
     ///
     /// # Errors
-    /// [`ReadError::Decode`] for a payload that is none of `T`; the next call goes on after it.
+    /// [`ReadError::Decode`] for a payload that is not a valid `T`. The next call continues after it.
     #[inline]
     pub fn take_loaned(&self) -> Result<Option<LoanedSample<'_, T>>, ReadError> {
         loop {
@@ -118,7 +117,7 @@ impl<T: PlainCdr> Reader<T> {
     }
 }
 
-/// The value where it lies; `None` if it must be decoded.
+/// The value in place; `None` if it must be decoded.
 #[inline]
 fn body<T: PlainCdr>(payload: &[u8]) -> Option<&T> {
     if cfg!(target_endian = "big") || !payload.starts_with(&CDR_LE) {
@@ -128,7 +127,7 @@ fn body<T: PlainCdr>(payload: &[u8]) -> Option<&T> {
 }
 
 impl<T> LoanedSample<'_, T> {
-    /// Who wrote it, when, which instance.
+    /// Writer, time and instance.
     pub fn info(&self) -> SampleInfo {
         match &self.hold {
             Hold::Shm(sample) => self.reader.info_of(&sample.meta(), self.reception_time),
@@ -145,8 +144,8 @@ impl<T: PlainCdr> Deref for LoanedSample<'_, T> {
 
     #[inline]
     fn deref(&self) -> &T {
-        // SAFETY: made from a reference into what `hold` keeps; neither a sample on shared memory nor a
-        // payload nor a counted value moves or changes while it is held.
+        // SAFETY: `value` points into memory that `hold` owns. A shared-memory sample, a payload
+        // and an `Arc` all stay in place and unchanged while they are held.
         unsafe { self.value.as_ref() }
     }
 }

@@ -23,35 +23,35 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-mod arrived;
 mod cache;
 mod cached;
 mod content;
 mod core;
+mod dedup;
 mod ended;
-mod filter;
 mod history;
 mod incoming;
-mod judge;
 mod listen;
 mod loaned;
+mod monitor;
+mod policy_filters;
+mod queued;
 mod raw;
-mod separation;
+mod shared_filters;
 mod status;
 mod stream;
 mod take;
-mod track;
+mod time_filter;
 mod typed;
-mod watch;
 
-pub(crate) use arrived::{Arrived, Standing};
 pub use cache::{
     CachedSample, InstanceStateKind, SampleStateKind, SampleStates, States, ViewStateKind,
 };
-pub(crate) use cache::{Query, Which};
+pub(crate) use cache::{InstanceScope, Query};
 pub use cached::{CachedReader, RawCachedReader};
 pub(crate) use core::ReaderCore;
 pub use loaned::LoanedSample;
+pub(crate) use queued::{FilterState, QueuedSample};
 pub use raw::RawReader;
 pub use stream::ReaderStatus;
 pub use typed::{Change, Reader, TypedSample};

@@ -1,4 +1,4 @@
-//! Reading payloads as they are.
+//! Reading serialised payloads.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +13,8 @@ use super::status::reader_statuses;
 use crate::error::{BusError, ReadError};
 use crate::participant::{Core, RawTopic};
 
-/// Reads serialised samples, encapsulation header included, without knowing their type. Disposes and
-/// unregisters come as samples whose `info.state` says so; their payload is the serialised key.
+/// Reads serialised samples, including the encapsulation header, without knowing their type. Disposes and
+/// unregisters arrive as samples with that `info.state`, and with the serialised key as payload.
 pub struct RawReader {
     pub(super) core: Arc<ReaderCore>,
 }
@@ -33,17 +33,17 @@ impl RawReader {
         Ok(Self { core: ReaderCore::new(core, spec, ty.map(|ty| &**ty), filter, cached)? })
     }
 
-    /// The next sample, if one is there.
+    /// Takes the next sample, if any.
     ///
     /// # Errors
-    /// [`ReadError::Dds`] when nothing is there and the DDS backend has died.
+    /// [`ReadError::Dds`] if no sample is queued and the DDS backend has died.
     pub fn take(&self) -> Result<Option<Sample>, ReadError> {
         let taken = self.core.take()?;
         Ok(taken.map(|(info, payload)| Sample { info, payload: payload.into_bytes() }))
     }
 
-    /// Appends up to `max` samples to `out` and says how many. Errors end it early and are logged; the
-    /// next [`take`](Self::take) or call tells them again if they last.
+    /// Appends up to `max` samples to `out` and returns their number. An error stops it early and
+    /// is logged. If the error persists, the next [`take`](Self::take) returns it.
     pub fn take_into(&self, out: &mut Vec<Sample>, max: usize) -> usize {
         for taken in 0..max {
             match self.take() {
@@ -69,7 +69,7 @@ impl RawReader {
     }
 }
 
-/// What typed and raw readers tell of themselves.
+/// The methods that typed and raw readers share.
 macro_rules! reader_state {
     ($($head:tt)*) => {
         $($head)* {
@@ -83,7 +83,7 @@ macro_rules! reader_state {
                 &self.core.spec.topic
             }
 
-            /// The policies it was made with.
+            /// The policies it was created with.
             pub fn qos(&self) -> &Qos {
                 &self.core.spec.qos
             }
@@ -93,24 +93,24 @@ macro_rules! reader_state {
                 self.core.received()
             }
 
-            /// Samples that were written while matched but never came: gaps in the writers' sequence
-            /// numbers, and what a full queue had no room for.
+            /// Samples that were written while matched but never arrived: sequence gaps and queue
+            /// overflows.
             pub fn lost(&self) -> u64 {
                 self.core.lost()
             }
 
-            /// The content filter it was made with, and the parameters now in force.
+            /// The content filter, with its current parameters.
             pub fn filter(&self) -> Option<Filter> {
                 self.core.filter()
             }
 
-            /// Gives the content filter other parameters, for samples not taken yet (DDS 1.4,
-            /// 2.2.2.3.3.2). Over DDS samples are filtered as they come: those that wait to be
-            /// taken have passed the old ones.
+            /// Sets the content filter's parameters for samples not taken yet (DDS 1.4,
+            /// 2.2.2.3.3.2). DDS samples are filtered on arrival, so those already queued have
+            /// passed the old parameters.
             ///
             /// # Errors
-            /// [`BusError::Filter`] for parameters that do not fit the expression, which then keeps
-            /// the old ones; [`BusError::NoFilter`] if the reader has none.
+            /// [`BusError::Filter`] if the parameters do not fit the expression, in which case the
+            /// old ones stay; [`BusError::NoFilter`] if the reader has no filter.
             pub fn set_expression_parameters(
                 &self,
                 parameters: &[&str],
@@ -118,7 +118,7 @@ macro_rules! reader_state {
                 self.core.set_expression_parameters(parameters)
             }
 
-            /// Samples the content filter kept back. They are neither received nor lost.
+            /// Samples that the content filter dropped. They count as neither received nor lost.
             pub fn filtered(&self) -> u64 {
                 self.core.filtered()
             }
@@ -128,11 +128,11 @@ macro_rules! reader_state {
                 self.core.foreign()
             }
 
-            /// Waits for history of a TRANSIENT or PERSISTENT topic (DDS 1.4, 2.2.2.5.3.33): until the
-            /// durability services of the domain have handed over what they keep for this reader,
-            /// or it has been given up. False if `timeout` passed first, as it does where there is
-            /// no service. Whoever takes after it gets history first. Readers that request less
-            /// are told true at once: TRANSIENT_LOCAL writers do not say where their history ends.
+            /// Waits until the durability services have sent this reader the history of a TRANSIENT
+            /// or PERSISTENT topic, or the request is abandoned (DDS 1.4, 2.2.2.5.3.33). Later
+            /// takes return the history first. Returns false on timeout, which also happens if
+            /// there is no service. With lower durability it returns true at once, because
+            /// TRANSIENT_LOCAL writers do not mark the end of their history.
             ///
             /// # Errors
             /// As for `take`.
@@ -143,7 +143,7 @@ macro_rules! reader_state {
                 self.core.wait_for_historical_data(timeout)
             }
 
-            /// Writers matched now, on this host and elsewhere.
+            /// The number of matched writers, local and remote.
             pub fn matched_writers(&self) -> usize {
                 self.core.matched_writers()
             }

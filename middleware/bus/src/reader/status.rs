@@ -9,17 +9,17 @@ use crate::status::{IncompatibleQos, Matched, SampleLost, SampleRejected, Status
 
 impl ReaderCore {
     pub fn subscription_matched(&self) -> Matched {
-        self.look();
+        self.refresh_matches();
         self.statuses.read_matched()
     }
 
     pub fn matched_publications(&self) -> Vec<Guid> {
-        self.look();
+        self.refresh_matches();
         self.statuses.peers()
     }
 
     pub fn requested_incompatible_qos(&self) -> IncompatibleQos {
-        self.look();
+        self.refresh_matches();
         self.statuses.read_incompatible()
     }
 
@@ -39,17 +39,17 @@ impl ReaderCore {
         self.statuses.read_liveliness(self.liveliness())
     }
 
-    /// What has changed since it was last read, of what may be in `mask`.
+    /// The statuses in `mask` that changed since they were last read.
     pub fn status_changes(&self, mask: StatusMask) -> StatusMask {
         let mut changes = StatusMask::NONE;
         // Before the matches: a writer that matches in between must not show as alive but unmatched.
         if mask.contains(StatusMask::LIVELINESS_CHANGED) {
-            let news = self.statuses.is_liveliness_new(self.liveliness().changes);
-            changes |= StatusMask::LIVELINESS_CHANGED.when(news);
+            let changed = self.statuses.is_liveliness_new(self.liveliness().changes);
+            changes |= StatusMask::LIVELINESS_CHANGED.when(changed);
         }
         let of_matching = StatusMask::SUBSCRIPTION_MATCHED | StatusMask::REQUESTED_INCOMPATIBLE_QOS;
         if !(mask & of_matching).is_empty() {
-            self.look();
+            self.refresh_matches();
             let (matched, incompatible) = self.statuses.is_new();
             changes |= StatusMask::SUBSCRIPTION_MATCHED.when(matched);
             changes |= StatusMask::REQUESTED_INCOMPATIBLE_QOS.when(incompatible);
@@ -72,22 +72,22 @@ impl ReaderCore {
         changes & mask
     }
 
-    /// Whether a cached reader has got something since it was last read; of others, whether something
-    /// waits, though the policies may keep it back.
+    /// For a cached reader, whether a sample arrived since the last read. Otherwise, whether one is
+    /// queued, even if the policies will filter it out.
     fn has_data(&self) -> bool {
         match self.cache.get() {
-            Some(cache) => cache.is_news(self),
+            Some(cache) => cache.has_new_data(self),
             None => self.waits(),
         }
     }
 }
 
-/// The statuses that all readers tell.
+/// The status methods of all readers.
 macro_rules! reader_statuses {
     ($($head:tt)*) => {
         $($head)* {
-            /// SUBSCRIPTION_MATCHED: how many writers were and are matched, on this host and elsewhere.
-            /// Reading resets what is new in it.
+            /// SUBSCRIPTION_MATCHED: the total and current counts of matched writers. Reading
+            /// resets the change counts.
             pub fn subscription_matched(&self) -> crate::Matched {
                 self.core.subscription_matched()
             }
@@ -97,36 +97,34 @@ macro_rules! reader_statuses {
                 self.core.matched_publications()
             }
 
-            /// REQUESTED_INCOMPATIBLE_QOS: writers that do not offer what this reader requests. Reading
-            /// resets what is new in it. `tidewire why` and [`Event::Incompatible`](crate::Event) tell
-            /// more.
+            /// REQUESTED_INCOMPATIBLE_QOS: writers that do not offer what this reader requests.
+            /// Reading resets the change count. `tidewire why` and
+            /// [`Event::Incompatible`](crate::Event) give details.
             pub fn requested_incompatible_qos(&self) -> crate::IncompatibleQos {
                 self.core.requested_incompatible_qos()
             }
 
-            /// SAMPLE_LOST: as [`lost`](Self::lost), and what of it is new. Reading resets that.
+            /// SAMPLE_LOST: the count of [`lost`](Self::lost). Reading resets the change count.
             pub fn sample_lost(&self) -> crate::SampleLost {
                 self.core.sample_lost()
             }
 
-            /// SAMPLE_REJECTED: samples that RESOURCE_LIMITS left no room for. None unless the reader
-            /// is a cached one: others hold their writers back instead. Reading resets what is new in
-            /// it.
+            /// SAMPLE_REJECTED: samples that exceeded RESOURCE_LIMITS. Only cached readers reject
+            /// samples; the others block their writers. Reading resets the change count.
             pub fn sample_rejected(&self) -> crate::SampleRejected {
                 self.core.sample_rejected()
             }
 
-            /// REQUESTED_DEADLINE_MISSED: deadlines that passed without a sample. Reading resets what
-            /// is new in it. [`Participant::wait`](crate::Participant::wait) ends when there are new
-            /// ones.
+            /// REQUESTED_DEADLINE_MISSED: deadlines that passed without a sample. Reading resets
+            /// the change count. A new miss ends [`Participant::wait`](crate::Participant::wait).
             pub fn requested_deadline_missed(&self) -> crate::DeadlineMissed {
                 self.core.requested_deadline_missed()
             }
 
-            /// LIVELINESS_CHANGED: writers that are alive, and those that have fallen silent. If the
-            /// reader requests a lease, [`Participant::wait`](crate::Participant::wait) ends when there
-            /// is news; if not, short silence between two calls of this may go unseen. Reading resets
-            /// what is new in it.
+            /// LIVELINESS_CHANGED: the counts of alive and not alive writers. If the reader
+            /// requests a lease, a change ends [`Participant::wait`](crate::Participant::wait).
+            /// Otherwise a short lapse between two calls may go unnoticed. Reading resets the
+            /// change counts.
             pub fn liveliness_changed(&self) -> crate::LivelinessChanged {
                 self.core.liveliness_changed()
             }
@@ -136,17 +134,17 @@ macro_rules! reader_statuses {
                 self.core.status_changes(crate::StatusMask::ALL)
             }
 
-            /// A condition that is true while one of `mask` has changed and was not read since: for a
-            /// [`WaitSet`](crate::WaitSet).
+            /// A condition for a [`WaitSet`](crate::WaitSet) that is true while a status in `mask`
+            /// has an unread change.
             pub fn status_condition(&self, mask: crate::StatusMask) -> crate::StatusCondition {
                 crate::StatusCondition::of_reader(&self.core, mask)
             }
 
-            /// The statuses of `mask` as they change, without end; giving one reads it. Data that is
-            /// available is told by the streams of samples, not here.
+            /// An endless stream of the changes of the statuses in `mask`. Yielding a status reads
+            /// it. For DATA_AVAILABLE, use the stream of samples.
             ///
             /// # Errors
-            /// [`BusError::Thread`](crate::BusError) if a thread that notices them cannot be started.
+            /// [`BusError::Thread`](crate::BusError::Thread) if a background thread cannot be started.
             pub fn status_stream(
                 &self,
                 mask: crate::StatusMask,

@@ -15,7 +15,7 @@ use crate::liveliness::LivelinessChanged;
 use crate::status::{IncompatibleQos, Matched, SampleLost, SampleRejected, StatusMask};
 use crate::stream::Polled;
 
-/// A status of a reader that has changed, as `status_stream` gives it.
+/// A changed reader status, as `status_stream` yields it.
 ///
 /// ```
 /// use std::{future::poll_fn, pin::Pin, time::Duration};
@@ -60,7 +60,6 @@ pub enum ReaderStatus {
 }
 
 impl ReaderCore {
-    /// Reads one of `mask` that has changed.
     fn next_status(&self, mask: StatusMask) -> Option<ReaderStatus> {
         let changes = self.status_changes(mask);
         let is = |status| changes.contains(status);
@@ -85,17 +84,17 @@ impl ReaderCore {
         &self,
         mask: StatusMask,
     ) -> Result<impl Stream<Item = ReaderStatus> + Unpin + use<'_>, BusError> {
-        self.core.start_watch()?;
+        self.core.start_monitor()?;
         Ok(Polled::new(self.core.notify()?, move || self.next_status(mask)))
     }
 }
 
 impl<T: TypeSupport> Reader<T> {
-    /// The samples as they come, without end. Ends of instances are passed over.
+    /// An endless stream of samples. Disposes and unregisters are skipped.
     ///
     /// # Errors
-    /// [`BusError::Thread`] if the thread that wakes async code cannot be started. An item is an error
-    /// as those of [`take`](Self::take) are; the next goes on.
+    /// [`BusError::Thread`] if the async notifier thread cannot be started. Items fail as
+    /// [`take`](Self::take) does, and the stream continues.
     pub fn stream(
         &self,
     ) -> Result<impl Stream<Item = Result<TypedSample<T>, ReadError>> + Unpin + use<'_, T>, BusError>
@@ -105,11 +104,11 @@ impl<T: TypeSupport> Reader<T> {
 }
 
 impl RawReader {
-    /// The samples and ends of instances as they come, without end.
+    /// An endless stream of samples, disposes and unregisters.
     ///
     /// # Errors
-    /// [`BusError::Thread`] if the thread that wakes async code cannot be started. An item is an error
-    /// as those of [`take`](Self::take) are; the next goes on.
+    /// [`BusError::Thread`] if the async notifier thread cannot be started. Items fail as
+    /// [`take`](Self::take) does, and the stream continues.
     pub fn stream(
         &self,
     ) -> Result<impl Stream<Item = Result<Sample, ReadError>> + Unpin + use<'_>, BusError> {
@@ -118,11 +117,11 @@ impl RawReader {
 }
 
 impl<T: TypeSupport> CachedReader<T> {
-    /// Takes samples in these states as they come, without end.
+    /// An endless stream that takes the samples in these states.
     ///
     /// # Errors
-    /// [`BusError::Thread`] if the thread that wakes async code cannot be started. An item is an error
-    /// as those of [`take`](Self::take) are; the next goes on.
+    /// [`BusError::Thread`] if the async notifier thread cannot be started. Items fail as
+    /// [`take`](Self::take) does, and the stream continues.
     pub fn stream(
         &self,
         states: States,
@@ -134,11 +133,11 @@ impl<T: TypeSupport> CachedReader<T> {
 }
 
 impl RawCachedReader {
-    /// Takes samples in these states as they come, without end.
+    /// An endless stream that takes the samples in these states.
     ///
     /// # Errors
-    /// [`BusError::Thread`] if the thread that wakes async code cannot be started. An item is an error
-    /// as those of [`take`](Self::take) are; the next goes on.
+    /// [`BusError::Thread`] if the async notifier thread cannot be started. Items fail as
+    /// [`take`](Self::take) does, and the stream continues.
     pub fn stream(
         &self,
         states: States,

@@ -1,4 +1,4 @@
-//! Taking: which transport has the next sample, and whether it is delivered.
+//! The take path: picks the transport with the next sample, and applies the filters.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -6,32 +6,31 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use tidewire_idl::SampleInfo;
-use tidewire_shm::{ShmError, ShmInlet, ShmReader, ShmSample};
+use tidewire_shm::{ShmError, ShmReader, ShmSample, SubscriberPort};
 use tidewire_transport::buffer;
 use tidewire_transport::dds::DdsSample;
 use tidewire_transport::{Prefix, SampleMeta, now_ns};
 
-use super::arrived::{Arrived, Standing};
 use super::core::{ReaderCore, State};
-use super::filter::Change;
-use super::judge::Judged;
-use super::track::Tracks;
-use super::watch::PARKED;
+use super::dedup::Tracks;
+use super::monitor::MAX_PARKED_SAMPLES;
+use super::policy_filters::Change;
+use super::queued::{FilterState, QueuedSample};
+use super::shared_filters::FilterGuard;
 use crate::backend::DdsReader;
 use crate::error::ReadError;
 use crate::participant::LastPoint;
 
-/// A sample that is taken this soon after it was written, in ns, has not waited: to look for newer ones
-/// that displace it would cost every reader that keeps up.
-const PROMPT: i64 = 100_000;
+/// A sample taken this soon after it was written has not been queued, so KEEP_LAST skips the search
+/// for newer ones. That search would slow every reader that keeps up.
+const NO_BACKLOG_NS: i64 = 100_000;
 
-/// A sample on shared memory.
-pub(super) type Shm<'reader> = ShmSample<&'reader ShmInlet>;
+pub(super) type Shm<'reader> = ShmSample<&'reader SubscriberPort>;
 
-/// A sample on shared memory, when we saw it, and what it was judged by.
-pub(super) type Found<'reader> = (Shm<'reader>, i64, Judged<'reader>);
+/// A shared-memory sample, its reception time, and the lock of the filters that it passed.
+pub(super) type FilteredShm<'reader> = (Shm<'reader>, i64, FilterGuard<'reader>);
 
-/// A payload where it lies.
+/// A payload, not yet copied.
 pub(crate) enum Payload<'reader> {
     Shm(Shm<'reader>),
     Dds(Bytes),
@@ -79,13 +78,13 @@ impl ReaderCore {
         taken.map_err(|error| *error)
     }
 
-    /// The next change, as `shm` or `dds` make of it; whichever transport has one, in turns.
+    /// The next change, converted by `shm` or `dds`. The transports take turns.
     #[inline(always)]
     pub fn take_as<'reader, R>(
         &'reader self,
         shm: impl FnOnce(Shm<'reader>, i64, &mut LastPoint) -> R,
-        dds: impl FnOnce(Arrived, &mut LastPoint) -> R,
-    ) -> Result<Option<R>, Fault> {
+        dds: impl FnOnce(QueuedSample, &mut LastPoint) -> R,
+    ) -> Result<Option<R>, BoxedError> {
         let mut state = self.state.lock();
         if self.behind.load(Ordering::Relaxed) {
             return self.take_newest(&mut state, dds);
@@ -97,22 +96,22 @@ impl ReaderCore {
         {
             return Ok(Some(self.arrived(arrived, &mut state, dds)));
         }
-        if let Some((sample, time, judged)) = self.take_shm(&mut state)? {
-            if self.is_behind(&sample, time, &judged) {
-                self.park(&sample, time, judged);
+        if let Some((sample, time, filter_guard)) = self.take_shm(&mut state)? {
+            if self.is_behind(&sample, time, &filter_guard) {
+                self.park(&sample, time, filter_guard);
                 return self.take_newest(&mut state, dds);
             }
-            drop(judged);
+            drop(filter_guard);
             // Under the lock of `state`.
             self.received.step();
             return Ok(Some(shm(sample, time, &mut state.point)));
         }
         if !self.incoming.waits() {
-            if self.fetches.load(Ordering::Relaxed) {
+            if self.polls_dds.load(Ordering::Relaxed) {
                 drop(state);
                 self.poll_dds();
                 state = self.state.lock();
-            } else if !self.incoming.judge.holds() {
+            } else if !self.incoming.shared_filters.holds() {
                 return self.nothing();
             }
         }
@@ -122,30 +121,30 @@ impl ReaderCore {
         }
     }
 
-    /// Whether a sample on shared memory is to go behind those that wait: newer ones may displace it under
-    /// KEEP_LAST, what was judged before it comes first, and so does the last sample of an instance that
-    /// ends.
+    /// Whether a shared-memory sample must go through the queue: newer samples may replace it under
+    /// KEEP_LAST, and samples filtered earlier precede it, as does the held sample of an instance
+    /// that ends.
     #[inline]
-    fn is_behind(&self, sample: &Shm<'_>, time: i64, judged: &Judged<'_>) -> bool {
-        let has_waited = || time.saturating_sub(sample.source_time()) > PROMPT;
-        (self.keeps_last && (has_waited() || (judged.is_some() && self.incoming.waits())))
-            || (self.incoming.judge.holds() && !sample.is_alive())
+    fn is_behind(&self, sample: &Shm<'_>, time: i64, filter_guard: &FilterGuard<'_>) -> bool {
+        let has_waited = || time.saturating_sub(sample.source_time()) > NO_BACKLOG_NS;
+        (self.keeps_last && (has_waited() || (filter_guard.is_some() && self.incoming.waits())))
+            || (self.incoming.shared_filters.holds() && !sample.is_alive())
     }
 
-    /// Under KEEP_LAST, when samples have waited: the newest of each instance displace older ones in
-    /// the queue of what came over DDS, and all are taken from there.
+    /// Under KEEP_LAST with a backlog: moves shared-memory samples into the DDS queue, where the
+    /// newest of each instance replace older ones, and takes from there.
     #[cold]
     fn take_newest<R>(
         &self,
         state: &mut State,
-        dds: impl FnOnce(Arrived, &mut LastPoint) -> R,
-    ) -> Result<Option<R>, Fault> {
+        dds: impl FnOnce(QueuedSample, &mut LastPoint) -> R,
+    ) -> Result<Option<R>, BoxedError> {
         if self.align(state)? {
             return self.nothing();
         }
-        // Of what displaces nothing a few: beyond them its writers wait, as elsewhere.
-        let most = if self.keeps_last { usize::MAX } else { PARKED };
-        self.park_up_to(most, state)?;
+        // Samples that replace nothing are limited. Beyond that their writers block, as usual.
+        let max = if self.keeps_last { usize::MAX } else { MAX_PARKED_SAMPLES };
+        self.park_up_to(max, state)?;
         let taken = self.take_dds().or_else(|| self.take_due());
         self.catch_up();
         match taken {
@@ -154,38 +153,43 @@ impl ReaderCore {
         }
     }
 
-    /// Until so many wait.
-    pub(super) fn park_up_to(&self, most: usize, state: &mut State) -> Result<(), Fault> {
-        while self.incoming.waiting() < most
-            && let Some((sample, time, judged)) = self.take_shm(state)?
+    /// Moves shared-memory samples into the queue until it has `max` entries.
+    pub(super) fn park_up_to(&self, max: usize, state: &mut State) -> Result<(), BoxedError> {
+        while self.incoming.waiting() < max
+            && let Some((sample, time, filter_guard)) = self.take_shm(state)?
         {
-            self.park(&sample, time, judged);
+            self.park(&sample, time, filter_guard);
         }
         Ok(())
     }
 
-    pub(super) fn park(&self, sample: &Shm<'_>, reception_time: i64, judged: Judged<'_>) {
+    pub(super) fn park(
+        &self,
+        sample: &Shm<'_>,
+        reception_time: i64,
+        filter_guard: FilterGuard<'_>,
+    ) {
         let mut arrived = self.copied(&sample.meta(), sample, reception_time);
-        if self.incoming.judges_later() {
-            arrived.standing = Standing::Unjudged;
+        if self.incoming.filters_after_history() {
+            arrived.filter_state = FilterState::Pending;
         }
         self.incoming.park(arrived);
-        drop(judged);
+        drop(filter_guard);
     }
 
-    /// A sample on shared memory that has passed, in memory of our own.
-    fn copied(&self, meta: &SampleMeta, payload: &[u8], reception_time: i64) -> Arrived {
+    /// Copies a shared-memory sample that passed the filters.
+    fn copied(&self, meta: &SampleMeta, payload: &[u8], reception_time: i64) -> QueuedSample {
         let SampleMeta { writer, sequence, source_time, state, expires, .. } = *meta;
         let key = self.incoming.instance(meta, payload);
         let payload = buffer::copied(payload);
         let sample = DdsSample { writer, sequence, source_time, key, state, payload };
-        let (standing, disposes) = (Standing::Passed, meta.disposes());
-        Arrived { sample, reception_time, expires, standing, disposes }
+        let (filter_state, disposes) = (FilterState::Passed, meta.disposes());
+        QueuedSample { sample, reception_time, expires, filter_state, disposes }
     }
 
-    /// There is no sample; or the DDS side has stopped.
+    /// The result of an empty take: `None`, or an error if the DDS backend has stopped.
     #[inline]
-    fn nothing<R>(&self) -> Result<Option<R>, Fault> {
+    fn nothing<R>(&self) -> Result<Option<R>, BoxedError> {
         match self.core.check() {
             Ok(()) => Ok(None),
             Err(error) => Err(Box::new(error.into())),
@@ -195,17 +199,17 @@ impl ReaderCore {
     #[cold]
     fn arrived<R>(
         &self,
-        arrived: Arrived,
+        arrived: QueuedSample,
         state: &mut State,
-        dds: impl FnOnce(Arrived, &mut LastPoint) -> R,
+        dds: impl FnOnce(QueuedSample, &mut LastPoint) -> R,
     ) -> R {
         self.idle.store(0, Ordering::Relaxed);
         self.received.step();
         dds(arrived, &mut state.point)
     }
 
-    /// Looks for samples off the wire itself if somebody polls: the receive thread would have to be
-    /// scheduled first. Whoever waits to be woken finds them in the queue.
+    /// Polls the DDS backend if the application is polling, which saves waiting for the receive
+    /// thread. A blocking reader finds its samples in the queue.
     fn poll_dds(&self) {
         if self.idle.fetch_add(1, Ordering::Relaxed) > 0
             && let Some(dds) = &self.dds
@@ -214,41 +218,46 @@ impl ReaderCore {
         }
     }
 
-    /// Has what came off the wire put into the queue. Whether all that has arrived can be taken now.
+    /// Moves received DDS samples into the queue. Returns whether all of them can be taken now.
     pub(super) fn pump(&self) -> bool {
         self.dds.as_ref().is_none_or(DdsReader::pump_all)
     }
 
-    /// The next sample on shared memory and when we saw it.
+    /// The next shared-memory sample and its reception time.
     #[inline(always)]
-    pub(super) fn take_shm(&self, state: &mut State) -> Result<Option<Found<'_>>, Fault> {
-        let (Some(inlet), State { shm: Some(shm), tracks, .. }) = (&self.inlet, state) else {
+    pub(super) fn take_shm(
+        &self,
+        state: &mut State,
+    ) -> Result<Option<FilteredShm<'_>>, BoxedError> {
+        let (Some(port), State { shm: Some(shm), tracks, .. }) = (&self.port, state) else {
             return Ok(None);
         };
-        let guarded = self.timed || self.durable || self.incoming.keeps_back();
-        while let Some(sample) = shm.take_from(inlet).map_err(|error| fault(*error))? {
+        let guarded = self.timed || self.durable || self.incoming.may_filter();
+        while let Some(sample) = shm.take_from(port).map_err(|error| boxed(*error))? {
             let now = now_ns();
             if !guarded && sample.is_ordinary() {
                 return Ok(Some((sample, now, None)));
             }
-            if let Some(judged) = self.judge((shm, tracks), &sample.meta(), &sample, now) {
-                return Ok(Some((sample, now, judged)));
+            if let Some(filter_guard) =
+                self.apply_filters((shm, tracks), &sample.meta(), &sample, now)
+            {
+                return Ok(Some((sample, now, filter_guard)));
             }
         }
-        if tracks.are_crowded() {
+        if tracks.needs_pruning() {
             tracks.forget(|writer| shm.is_there(writer));
         }
         Ok(None)
     }
 
     /// Whether a sample on shared memory is delivered at `now`.
-    fn judge(
+    fn apply_filters(
         &self,
         (shm, tracks): (&ShmReader, &mut Tracks),
         meta: &SampleMeta,
         payload: &[u8],
         now: i64,
-    ) -> Option<Judged<'_>> {
+    ) -> Option<FilterGuard<'_>> {
         let new = match self.durable {
             true => tracks.is_new(meta, || shm.generation()),
             false => !meta.is_history(),
@@ -261,40 +270,40 @@ impl ReaderCore {
         }
         let mut change = Change::of(meta);
         change.key = self.incoming.instance(meta, payload);
-        if !self.incoming.hear(&change, payload) {
+        if !self.incoming.record_live(&change, payload) {
             return None;
         }
         self.incoming.renew(&change, true, meta.source_time, now);
-        if self.incoming.judges_later() {
+        if self.incoming.filters_after_history() {
             return Some(None);
         }
         let copy = || self.copied(meta, payload, now);
-        let judged = self.incoming.judge(&change, now, &self.core, copy);
-        if judged.is_none() {
-            self.incoming.unhear(&change.key);
-            self.set_aside(&change);
+        let filter_guard = self.incoming.apply_filters(&change, now, &self.core, copy);
+        if filter_guard.is_none() {
+            self.incoming.discount(&change.key);
+            self.record_filtered(&change);
         }
-        judged
+        filter_guard
     }
 
-    fn take_dds(&self) -> Option<Arrived> {
+    fn take_dds(&self) -> Option<QueuedSample> {
         while let Some(arrived) = self.incoming.pop() {
             let change = arrived.change();
-            let passes = match arrived.standing {
-                Standing::KeptBack => false,
-                Standing::Unjudged if !self.incoming.judge.is_open() => {
+            let passes = match arrived.filter_state {
+                FilterState::Filtered => false,
+                FilterState::Pending if !self.incoming.shared_filters.is_open() => {
                     let copy = || arrived.clone();
-                    self.incoming.judge(&change, now_ns(), &self.core, copy).is_some()
+                    self.incoming.apply_filters(&change, now_ns(), &self.core, copy).is_some()
                 }
                 _ => {
                     arrived.expires == 0 || !tidewire_transport::is_over(arrived.expires, now_ns())
                 }
             };
             if !passes {
-                self.set_aside(&change);
+                self.record_filtered(&change);
                 continue;
             }
-            return Some(match self.incoming.judge.holds() && arrived.is_end() {
+            return Some(match self.incoming.shared_filters.holds() && arrived.is_end() {
                 true => self.last_or(arrived),
                 false => arrived,
             });
@@ -302,44 +311,43 @@ impl ReaderCore {
         None
     }
 
-    /// The last sample before the end of an instance, which goes back until it is taken; or that.
+    /// Returns the instance's held sample and requeues `end`, or returns `end` if none is held.
     #[cold]
-    fn last_or(&self, mut end: Arrived) -> Arrived {
-        let last = self.incoming.judge.release(&end);
+    fn last_or(&self, mut end: QueuedSample) -> QueuedSample {
+        let last = self.incoming.shared_filters.release(&end);
         match last.filter(|last| !tidewire_transport::is_over(last.expires, now_ns())) {
             Some(last) => {
-                end.standing = Standing::Passed;
+                end.filter_state = FilterState::Passed;
                 self.incoming.put_back(end);
                 self.behind.store(true, Ordering::Relaxed);
-                self.incoming.hear_again(&last.sample.key);
+                self.incoming.recount(&last.sample.key);
                 last
             }
             None => end,
         }
     }
 
-    /// A sample that came too soon and was the last. Only where nothing else is left to be taken: that
-    /// might be newer.
-    fn take_due(&self) -> Option<Arrived> {
-        if !self.incoming.judge.holds() {
+    /// Takes a held sample that is due. Call it only when nothing else is queued, since that might
+    /// be newer.
+    fn take_due(&self) -> Option<QueuedSample> {
+        if !self.incoming.shared_filters.holds() {
             return None;
         }
         let now = now_ns();
-        while let Some(arrived) = self.incoming.judge.due(now, || self.incoming.waits()) {
+        while let Some(arrived) = self.incoming.shared_filters.due(now, || self.incoming.waits()) {
             if !tidewire_transport::is_over(arrived.expires, now) {
-                self.incoming.hear_again(&arrived.sample.key);
+                self.incoming.recount(&arrived.sample.key);
                 return Some(arrived);
             }
         }
         None
     }
 
-    /// What is told of a sample on shared memory.
     pub fn info_of(&self, meta: &SampleMeta, reception_time: i64) -> SampleInfo {
         info_of(meta, reception_time, self.core.point(&meta.writer.prefix()))
     }
 
-    /// As [`info_of`](Self::info_of), where the point of the last sample is at hand.
+    /// Like [`info_of`](Self::info_of), with the cached collection point of the last sample.
     pub(super) fn info_at(
         &self,
         meta: &SampleMeta,
@@ -354,15 +362,14 @@ impl ReaderCore {
     }
 }
 
-/// An error that is moved as one word.
-pub(super) type Fault = Box<ReadError>;
+/// Boxed, so that the error moves as one word.
+pub(super) type BoxedError = Box<ReadError>;
 
 #[cold]
-fn fault(error: ShmError) -> Fault {
+fn boxed(error: ShmError) -> BoxedError {
     Box::new(ReadError::Shm(error))
 }
 
-/// What a reader tells of a sample on shared memory.
 fn info_of(meta: &SampleMeta, reception_time: i64, point: Arc<str>) -> SampleInfo {
     SampleInfo {
         source_time: meta.source_time,

@@ -15,23 +15,23 @@ use super::status::reader_statuses;
 use crate::error::{BusError, ReadError};
 use crate::participant::Core;
 
-/// A decoded sample and what is known of it.
+/// A decoded sample and its metadata.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TypedSample<T> {
     /// The value.
     pub data: T,
-    /// Who wrote it, when, which instance.
+    /// Writer, time and instance.
     pub info: SampleInfo,
 }
 
-/// Everything a reader can be told.
+/// A sample, or a change of an instance's state.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Change<T> {
     /// A sample.
     Data(TypedSample<T>),
     /// An instance was disposed or unregistered, as `info.state` says.
     Ended {
-        /// By whom, when, which instance.
+        /// Writer, time and instance.
         info: SampleInfo,
         /// The key members, with defaults in all others; `None` where the writer sent only a hash.
         key: Option<T>,
@@ -63,11 +63,11 @@ impl<T: TypeSupport> Reader<T> {
         Self { core, of: PhantomData }
     }
 
-    /// The next sample, if one is there. Ends of instances are passed over: see
+    /// Takes the next sample, if any. Disposes and unregisters are skipped: see
     /// [`take_change`](Self::take_change).
     ///
     /// # Errors
-    /// [`ReadError::Decode`] for a payload that is none of `T`; the next call goes on after it.
+    /// [`ReadError::Decode`] for a payload that is not a valid `T`. The next call continues after it.
     pub fn take(&self) -> Result<Option<TypedSample<T>>, ReadError> {
         loop {
             match self.take_change()? {
@@ -78,7 +78,7 @@ impl<T: TypeSupport> Reader<T> {
         }
     }
 
-    /// The next sample or end of an instance, if one is there.
+    /// Takes the next sample, dispose or unregister, if any.
     pub fn take_change(&self) -> Result<Option<Change<T>>, ReadError> {
         let Some((info, payload)) = self.core.take()? else {
             return Ok(None);

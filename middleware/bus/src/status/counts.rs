@@ -1,11 +1,11 @@
-//! What the statuses say (DDS 1.4, 2.2.4.1). Each has what it counted since the endpoint was made
-//! and, in `*_change`, what of that is new since it was last read.
+//! The status structures (DDS 1.4, 2.2.4.1). Each has cumulative counts, and in `*_change` their
+//! change since the last read.
 
 use tidewire_idl::{Guid, KeyHash};
 use tidewire_qos::Policy;
 
-/// SUBSCRIPTION_MATCHED of a reader, PUBLICATION_MATCHED of a writer. Somebody on this host counts
-/// once, though shared memory and DDS both know him.
+/// SUBSCRIPTION_MATCHED of a reader, PUBLICATION_MATCHED of a writer. A local endpoint counts once,
+/// although both shared memory and DDS discover it.
 ///
 /// ```
 /// use tidewire_bus::{Matched, Participant};
@@ -22,15 +22,15 @@ use tidewire_qos::Policy;
 /// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Matched {
-    /// Endpoints of the other side that were ever matched.
+    /// Cumulative count of matched endpoints.
     pub total: u64,
-    /// Of these, new ones.
+    /// The change in `total` since the status was last read.
     pub total_change: u64,
-    /// Matched now.
+    /// The number of endpoints matched now.
     pub current: u64,
-    /// How many more, or fewer, than when last read.
+    /// The change in that count since the status was last read.
     pub current_change: i64,
-    /// Who was matched last, or gone last if that was later.
+    /// The endpoint that was matched or unmatched last.
     pub last: Option<Guid>,
 }
 
@@ -54,26 +54,26 @@ pub struct Matched {
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct IncompatibleQos {
-    /// Endpoints on the topic that were ever found not to fit.
+    /// Cumulative count of incompatible endpoints on the topic.
     pub total: u64,
-    /// Of these, new ones.
+    /// The change in `total` since the status was last read.
     pub total_change: u64,
-    /// A policy that kept the last of them away.
+    /// A policy that was incompatible in the last of them.
     pub last_policy: Option<Policy>,
-    /// How many each policy has kept away, in the order of the policies' ids.
+    /// The count for each policy, ordered by policy id.
     pub policies: Vec<(Policy, u64)>,
 }
 
-/// SAMPLE_LOST: samples that were written while matched and never came.
+/// SAMPLE_LOST: samples that were written while matched and never arrived.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SampleLost {
-    /// All of them.
+    /// Cumulative count.
     pub total: u64,
-    /// New ones.
+    /// The change in `total` since the status was last read.
     pub total_change: u64,
 }
 
-/// SAMPLE_REJECTED: samples for which a cached reader had no room.
+/// SAMPLE_REJECTED: samples that exceeded the resource limits of a cached reader.
 ///
 /// ```
 /// use std::time::Duration;
@@ -98,25 +98,25 @@ pub struct SampleLost {
 /// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SampleRejected {
-    /// All of them.
+    /// Cumulative count.
     pub total: u64,
-    /// New ones.
+    /// The change in `total` since the status was last read.
     pub total_change: u64,
-    /// Why the last one was.
+    /// Why the last sample was rejected.
     pub last_reason: RejectedReason,
     /// The instance of the last one; all zero on topics without a key.
     pub last_instance: KeyHash,
 }
 
-/// Which limit of RESOURCE_LIMITS a sample met (`SampleRejectedStatusKind`).
+/// The limit of RESOURCE_LIMITS that a sample exceeded (`SampleRejectedStatusKind`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RejectedReason {
     /// None was rejected.
     #[default]
     NotRejected,
-    /// `max_instances`. The sample is gone.
+    /// `max_instances`. The sample is dropped.
     ByInstancesLimit,
-    /// `max_samples`. RELIABLE: the sample waits until something is taken, and its writer with it.
+    /// `max_samples`. If RELIABLE, the sample and its writer wait until the application takes.
     BySamplesLimit,
     /// `max_samples_per_instance`. RELIABLE: as above.
     BySamplesPerInstanceLimit,

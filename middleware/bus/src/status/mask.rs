@@ -19,43 +19,43 @@ macro_rules! statuses {
     ($($bit:literal $name:ident, $doc:literal;)*) => {
         impl StatusMask {
             $(#[doc = $doc] pub const $name: Self = Self(1 << $bit);)*
-            /// All of them.
+            /// All statuses.
             pub const ALL: Self = Self($(1 << $bit)|*);
             const NAMES: &[(Self, &str)] = &[$((Self::$name, stringify!($name))),*];
         }
     };
 }
 
-// INCONSISTENT_TOPIC (bit 0) and DATA_ON_READERS (bit 9) are of entities that the bus has not.
+// INCONSISTENT_TOPIC (bit 0) and DATA_ON_READERS (bit 9) belong to entities that the bus lacks.
 statuses! {
     1 OFFERED_DEADLINE_MISSED, "A writer did not write an instance in time.";
     2 REQUESTED_DEADLINE_MISSED, "A reader did not get a sample of an instance in time.";
     5 OFFERED_INCOMPATIBLE_QOS, "A reader requests what a writer does not offer.";
     6 REQUESTED_INCOMPATIBLE_QOS, "A writer does not offer what a reader requests.";
-    7 SAMPLE_LOST, "A sample never came.";
-    8 SAMPLE_REJECTED, "A cached reader had no room for a sample.";
+    7 SAMPLE_LOST, "A sample never arrived.";
+    8 SAMPLE_REJECTED, "A sample exceeded a cached reader's resource limits.";
     10 DATA_AVAILABLE, "There is something to read.";
     11 LIVELINESS_LOST, "A writer did not assert its liveliness in time.";
     12 LIVELINESS_CHANGED, "A writer's liveliness was lost or came back.";
-    13 PUBLICATION_MATCHED, "A writer and a reader have met or parted.";
-    14 SUBSCRIPTION_MATCHED, "A reader and a writer have met or parted.";
+    13 PUBLICATION_MATCHED, "A writer and a reader were matched or unmatched.";
+    14 SUBSCRIPTION_MATCHED, "A reader and a writer were matched or unmatched.";
 }
 
 impl StatusMask {
-    /// None of them.
+    /// No status.
     pub const NONE: Self = Self(0);
 
-    /// Whether all of `other` are in it.
+    /// Whether it contains all of `other`.
     pub const fn contains(self, other: Self) -> bool {
         self.0 & other.0 == other.0
     }
 
-    /// Whether there is none in it.
+    /// Whether it contains no status.
     pub const fn is_empty(self) -> bool {
         self.0 == 0
     }
 
-    /// As the standard numbers the bits.
+    /// The bits, as the standard numbers them.
     pub const fn bits(self) -> u32 {
         self.0
     }

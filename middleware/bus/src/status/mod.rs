@@ -1,8 +1,7 @@
-//! Communication statuses (DDS 1.4, 2.2.4.1): what has become of a reader's or writer's dealings with
-//! others.
+//! Communication statuses of readers and writers (DDS 1.4, 2.2.4.1).
 //!
-//! Each status is read by a method of its endpoint, which resets its `*_change` parts;
-//! `status_changes` tells which have something new, without resetting anything. To wait for them:
+//! Each status has a method on its endpoint, which resets its `*_change` fields. `status_changes`
+//! reports which statuses changed, without resetting them. To wait for a change, use a
 //! [`WaitSet`](crate::WaitSet), or `status_stream` in async code.
 //!
 //! ```
@@ -22,10 +21,10 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-mod book;
 mod counts;
 mod endpoint;
 mod mask;
+mod matches;
 
 pub use counts::{IncompatibleQos, Matched, RejectedReason, SampleLost, SampleRejected};
 pub(crate) use endpoint::Statuses;

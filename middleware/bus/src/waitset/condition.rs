@@ -1,4 +1,4 @@
-//! What can be waited for (DDS 1.4, 2.2.2.1.7 to 2.2.2.1.9, 2.2.2.5.8 and 2.2.2.5.9).
+//! Conditions for wait sets (DDS 1.4, 2.2.2.1.7 to 2.2.2.1.9, 2.2.2.5.8 and 2.2.2.5.9).
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -7,13 +7,13 @@ use parking_lot::RwLock;
 use tidewire_filter::{Filter, FilterError};
 
 use crate::participant::Core;
-use crate::reader::{Query, ReaderCore, States, Which};
+use crate::reader::{InstanceScope, Query, ReaderCore, States};
 use crate::status::StatusMask;
 use crate::writer::WriterCore;
 
 /// True while a status of an endpoint has changed and was not read since.
 ///
-/// Made by `status_condition` of readers and writers. When the endpoint is gone it is false.
+/// Created by `status_condition` of a reader or writer. It is false once the endpoint is dropped.
 ///
 /// ```
 /// use tidewire_bus::{Participant, StatusMask};
@@ -33,15 +33,15 @@ use crate::writer::WriterCore;
 /// # Ok::<(), tidewire_bus::BusError>(())
 /// ```
 #[derive(Clone, Debug)]
-pub struct StatusCondition(Arc<OfStatus>);
+pub struct StatusCondition(Arc<StatusInner>);
 
 #[derive(Debug)]
-struct OfStatus {
+struct StatusInner {
     entity: Entity,
     mask: StatusMask,
 }
 
-/// Not counted: a condition does not keep its entity.
+/// Weak: a condition does not keep its entity alive.
 enum Entity {
     Reader(Weak<ReaderCore>),
     Writer(Weak<WriterCore>),
@@ -58,19 +58,19 @@ impl std::fmt::Debug for Entity {
 
 impl StatusCondition {
     pub(crate) fn of_reader(reader: &Arc<ReaderCore>, mask: StatusMask) -> Self {
-        Self(Arc::new(OfStatus { entity: Entity::Reader(Arc::downgrade(reader)), mask }))
+        Self(Arc::new(StatusInner { entity: Entity::Reader(Arc::downgrade(reader)), mask }))
     }
 
     pub(crate) fn of_writer(writer: &Arc<WriterCore>, mask: StatusMask) -> Self {
-        Self(Arc::new(OfStatus { entity: Entity::Writer(Arc::downgrade(writer)), mask }))
+        Self(Arc::new(StatusInner { entity: Entity::Writer(Arc::downgrade(writer)), mask }))
     }
 
-    /// The statuses it looks at.
+    /// The enabled statuses.
     pub fn enabled(&self) -> StatusMask {
         self.0.mask
     }
 
-    /// Those of them that have changed.
+    /// The enabled statuses that have changed.
     pub fn changes(&self) -> StatusMask {
         let mask = self.0.mask;
         match &self.0.entity {
@@ -88,11 +88,11 @@ impl StatusCondition {
     }
 }
 
-/// True while a cached reader has samples in certain states, and with certain content if it was made by
-/// `query_condition` (the standard's QueryCondition).
+/// True while a cached reader has samples in certain states. One from `query_condition` (the
+/// standard's QueryCondition) also filters by content.
 ///
-/// Made by cached readers, which also `read_with` and `take_with` it. When the reader is gone it is
-/// false.
+/// Created by a cached reader, and accepted by its `read_with` and `take_with`. It is false once
+/// the reader is dropped.
 ///
 /// ```
 /// use tidewire_bus::{Participant, States};
@@ -108,15 +108,15 @@ impl StatusCondition {
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug)]
-pub struct ReadCondition(Arc<OfSamples>);
+pub struct ReadCondition(Arc<ReadInner>);
 
-struct OfSamples {
+struct ReadInner {
     reader: Weak<ReaderCore>,
     states: States,
     filter: Option<RwLock<Filter>>,
 }
 
-impl std::fmt::Debug for OfSamples {
+impl std::fmt::Debug for ReadInner {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let filter = self.filter.as_ref().map(|filter| filter.read().clone());
         f.debug_struct("OfSamples").field("states", &self.states).field("filter", &filter).finish()
@@ -126,7 +126,7 @@ impl std::fmt::Debug for OfSamples {
 impl ReadCondition {
     pub(crate) fn new(reader: &Arc<ReaderCore>, states: States, filter: Option<Filter>) -> Self {
         let reader = Arc::downgrade(reader);
-        Self(Arc::new(OfSamples { reader, states, filter: filter.map(RwLock::new) }))
+        Self(Arc::new(ReadInner { reader, states, filter: filter.map(RwLock::new) }))
     }
 
     /// The states that samples must have.
@@ -134,16 +134,16 @@ impl ReadCondition {
         self.0.states
     }
 
-    /// The expression that samples must match, with the parameters now in force.
+    /// The expression that samples must match, with its current parameters.
     pub fn filter(&self) -> Option<Filter> {
         self.0.filter.as_ref().map(|filter| filter.read().clone())
     }
 
-    /// Gives the expression other parameters (`set_query_parameters`, DDS 1.4, 2.2.2.5.9.2).
+    /// Sets the expression's parameters (`set_query_parameters`, DDS 1.4, 2.2.2.5.9.2).
     ///
     /// # Errors
-    /// [`FilterError`] for parameters that do not fit; the old ones stay. Without an expression there
-    /// are none to give, and none may be given.
+    /// [`FilterError`] if the parameters do not fit, in which case the old ones stay. A condition
+    /// without an expression accepts no parameters.
     pub fn set_query_parameters(&self, parameters: &[&str]) -> Result<(), FilterError> {
         match &self.0.filter {
             Some(filter) => filter.write().set_parameters(parameters),
@@ -157,20 +157,19 @@ impl ReadCondition {
         let filter = self.filter();
         let Self(condition) = self;
         reader.has(&Query {
-            which: Which::All,
+            which: InstanceScope::All,
             states: condition.states,
             filter: filter.as_ref(),
             max: 1,
         })
     }
 
-    /// Whether it is of this reader.
     pub(crate) fn is_of(&self, reader: &Arc<ReaderCore>) -> bool {
         std::ptr::eq(self.0.reader.as_ptr(), Arc::as_ptr(reader))
     }
 }
 
-/// True when the application says so.
+/// A condition that the application triggers.
 ///
 /// ```
 /// use tidewire_bus::Participant;
@@ -184,9 +183,9 @@ impl ReadCondition {
 /// # Ok::<(), tidewire_bus::BusError>(())
 /// ```
 #[derive(Clone)]
-pub struct GuardCondition(Arc<OfApplication>);
+pub struct GuardCondition(Arc<GuardInner>);
 
-struct OfApplication {
+struct GuardInner {
     core: Weak<Core>,
     value: AtomicBool,
 }
@@ -200,10 +199,10 @@ impl std::fmt::Debug for GuardCondition {
 impl GuardCondition {
     pub(crate) fn new(core: &Arc<Core>) -> Self {
         let value = AtomicBool::new(false);
-        Self(Arc::new(OfApplication { core: Arc::downgrade(core), value }))
+        Self(Arc::new(GuardInner { core: Arc::downgrade(core), value }))
     }
 
-    /// Makes it true or false. True wakes whoever waits for it.
+    /// Sets the trigger value. Setting it to true wakes the wait sets that it is attached to.
     pub fn set_trigger_value(&self, value: bool) {
         self.0.value.store(value, Ordering::Release);
         if value && let Some(core) = self.0.core.upgrade() {
@@ -211,7 +210,7 @@ impl GuardCondition {
         }
     }
 
-    /// What it was made last.
+    /// The value that was set last.
     pub fn trigger_value(&self) -> bool {
         self.0.value.load(Ordering::Acquire)
     }
@@ -224,7 +223,7 @@ pub enum Condition {
     Status(StatusCondition),
     /// There are samples to read.
     Read(ReadCondition),
-    /// The application says so.
+    /// The application has triggered it.
     Guard(GuardCondition),
 }
 

@@ -1,4 +1,4 @@
-//! Waiting for several things at once (DDS 1.4, 2.2.2.1.6 and 2.2.4.4).
+//! Wait sets (DDS 1.4, 2.2.2.1.6 and 2.2.4.4).
 
 mod condition;
 
@@ -12,8 +12,8 @@ use crate::participant::Core;
 
 pub use condition::{Condition, GuardCondition, ReadCondition, StatusCondition};
 
-/// Waits until one of its conditions is true. They are of the entities of one participant, whose wake-up
-/// word it sleeps on; see [`Participant::wait_set`](crate::Participant::wait_set).
+/// Waits until one of its conditions is true. All conditions must belong to one participant, on
+/// whose futex it sleeps. See [`Participant::wait_set`](crate::Participant::wait_set).
 ///
 /// ```
 /// use std::time::Duration;
@@ -54,12 +54,11 @@ impl WaitSet {
         Self { core: core.clone(), conditions: Mutex::default() }
     }
 
-    /// Adds a condition. One that is there already stays there once. A thread that waits looks at it
-    /// at once.
+    /// Adds a condition, unless it is already attached. A waiting thread evaluates it at once.
     ///
     /// # Errors
-    /// [`BusError::OtherParticipant`] if its entity is of another participant, [`BusError::Gone`] if
-    /// that is no more.
+    /// [`BusError::OtherParticipant`] if its entity belongs to another participant,
+    /// [`BusError::Gone`] if the entity was dropped.
     pub fn attach(&self, condition: impl Into<Condition>) -> Result<(), BusError> {
         let condition = condition.into();
         let core = condition.core().ok_or(BusError::Gone)?;
@@ -70,8 +69,8 @@ impl WaitSet {
             });
         }
         if matches!(condition, Condition::Status(_)) {
-            // Shared memory wakes nobody when endpoints come and go: it is looked after.
-            core.start_watch()?;
+            // Shared memory sends no wake-up when endpoints come and go, so the monitor thread polls for that.
+            core.start_monitor()?;
         }
         let mut conditions = self.conditions.lock();
         if !conditions.contains(&condition) {
@@ -82,7 +81,7 @@ impl WaitSet {
         Ok(())
     }
 
-    /// Removes a condition; says whether it was there.
+    /// Removes a condition. Returns whether it was attached.
     pub fn detach(&self, condition: impl Into<Condition>) -> bool {
         let condition = condition.into();
         let mut conditions = self.conditions.lock();
@@ -91,12 +90,12 @@ impl WaitSet {
         conditions.len() < before
     }
 
-    /// The conditions attached, in the order in which they were.
+    /// The attached conditions, in the order of attachment.
     pub fn conditions(&self) -> Vec<Condition> {
         self.conditions.lock().clone()
     }
 
-    /// The conditions that are true, once at least one is; none if `timeout` has passed.
+    /// Waits until a condition is true, and returns all that are. The result is empty on timeout.
     pub fn wait(&self, timeout: Duration) -> Vec<Condition> {
         let deadline = Instant::now().checked_add(timeout);
         loop {
@@ -109,11 +108,11 @@ impl WaitSet {
             if !active.is_empty() || left.is_zero() {
                 return active;
             }
-            self.core.wait_since(epoch, left.min(A_WHILE));
+            self.core.wait_since(epoch, left.min(WAIT_SLICE));
         }
     }
 
-    /// As [`wait`](Self::wait) without end, for async code.
+    /// Like [`wait`](Self::wait) without a timeout, for async code.
     ///
     /// # Errors
     /// [`BusError::Thread`] if the thread that wakes async code cannot be started.
@@ -122,7 +121,7 @@ impl WaitSet {
         loop {
             let notified = notify.notified();
             tokio::pin!(notified);
-            // Listening before looking: what comes in between is not missed.
+            // Register before checking, so that no wake-up is missed.
             notified.as_mut().enable();
             let active = self.active();
             if !active.is_empty() {
@@ -133,13 +132,13 @@ impl WaitSet {
     }
 
     fn active(&self) -> Vec<Condition> {
-        // Looking takes locks of readers: not under ours.
+        // Evaluating a condition locks its reader, so release our lock first.
         self.conditions().into_iter().filter(Condition::trigger_value).collect()
     }
 }
 
-/// A wait without end is made of these.
-const A_WHILE: Duration = Duration::from_secs(3600);
+/// An unlimited wait is a series of waits of this length.
+const WAIT_SLICE: Duration = Duration::from_secs(3600);
 
 impl std::fmt::Debug for WaitSet {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -1,4 +1,4 @@
-//! What typed and raw writers share: numbering, both transports, history for late joiners.
+//! The core of typed and raw writers: sequence numbers, both transports, and history for late joiners.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tidewire_idl::{Encoding, Endian, Guid, InstanceState, KeyHash, Representation};
 use tidewire_qos::Qos;
 use tidewire_qos::policy::{DataRepresentation, Durability, LivelinessKind, Reliability};
-use tidewire_shm::{Delivered, ReaderId, ShmError, ShmWriter, pulse_now};
+use tidewire_shm::{Delivered, ReaderId, ShmError, ShmWriter, monotonic_ns};
 use tidewire_transport::buffer::{self, LEAD};
 use tidewire_transport::{
     Counter, DISPOSES, EndpointSpec, HISTORY, HISTORY_START, SampleMeta, now_ns,
@@ -27,38 +27,38 @@ use crate::participant::{Core, OwnEndpoint, OwnWriter};
 use crate::status::Statuses;
 use crate::support::{self, Role};
 
-/// Bytes from which on a payload is not copied for DDS.
-const HANDED_OVER: usize = 4096;
+/// Payloads of at least this size are handed to DDS without a copy.
+const MIN_ZERO_COPY_BYTES: usize = 4096;
 
 pub(crate) struct WriterCore {
     pub spec: EndpointSpec,
     pub guid: Guid,
     pub core: Arc<Core>,
     pub(super) dds: Option<DdsWriter>,
-    /// Whether a sample must go onto the wire: a matched reader elsewhere, or durability.
+    /// Whether samples must go over DDS: a remote reader is matched, or the writer is durable.
     wire: AtomicBool,
-    /// Held while that is decided: what was found out earlier must not be written down later.
+    /// Serialises match updates, so that an older result never overwrites a newer one.
     deciding: Mutex<()>,
     written: Counter,
-    /// Of them those that went to nobody.
+    /// How many of the written changes reached no reader.
     unread: Counter,
-    /// When somebody first asked whether all [followers](crate::followers) read the topic.
-    pub asked: OnceLock<Instant>,
-    /// How long samples live, in ns; `None` for ever.
+    /// When the application first checked for the topic's [followers](crate::followers).
+    pub first_check: OnceLock<Instant>,
+    /// In ns; `None` if infinite.
     lifespan: Option<i64>,
     encoding: Encoding,
-    /// How long it is alive without being asserted; `None` for ever.
+    /// `None` if infinite.
     pub(super) lease: Option<Arc<Lease>>,
     /// `max_blocking_time`, or an hour.
-    patience: Duration,
+    blocking_time: Duration,
     pub(super) state: Mutex<State>,
     pub statuses: Box<Statuses>,
     pub(super) registered: Registered,
-    /// Those it has, if there is a limit. Not in `state`, which a loan holds.
+    /// The known instances, if they are limited. Not in `state`, which a loan keeps locked.
     instances: Option<Mutex<Instances>>,
 }
 
-/// What one write at a time may touch.
+/// The state that a write locks.
 pub(crate) struct State {
     pub shm: Option<ShmWriter>,
     pub sequence: u64,
@@ -68,26 +68,26 @@ pub(crate) struct State {
     pub key: (Vec<u8>, KeyHash),
     history: Option<History>,
     pub(super) deadlines: Option<Deadlines>,
-    /// Whether a write matters to a policy of time: a deadline, or a lease that it renews.
+    /// Whether a write must renew a deadline or a lease.
     timed: bool,
     served: Served,
-    /// The last change failed, and nobody got it.
+    /// The last change failed, and reached no reader.
     unsent: bool,
 }
 
-/// The readers on shared memory that have had the history.
+/// The shared-memory readers that have received the history.
 #[derive(Default)]
 struct Served {
     readers: Vec<ReaderId>,
     /// The generation of the domain in which they were looked up.
     generation: Option<u64>,
-    /// The same, for live samples: [`SampleMeta::looked`].
+    /// That generation as flags for live samples: see [`SampleMeta::looked`].
     looked: u32,
 }
 
 impl WriterCore {
     pub fn new(core: &Arc<Core>, spec: EndpointSpec) -> Result<Arc<Self>, BusError> {
-        support::check(&spec.topic, &spec.qos, Role::Writer, core.ways())?;
+        support::check(&spec.topic, &spec.qos, Role::Writer, core.transports())?;
         durable::check(core, &spec, "a writer")?;
         let dds = match &core.dds {
             Some(dds) => Some(dds.writer(&spec)?),
@@ -113,10 +113,10 @@ impl WriterCore {
             dds,
             written: Counter::default(),
             unread: Counter::default(),
-            asked: OnceLock::new(),
+            first_check: OnceLock::new(),
             lifespan: spec.qos.lifespan.nanos().and_then(|nanos| i64::try_from(nanos).ok()),
             encoding: encoding(&spec.qos),
-            patience: patience(&spec.qos),
+            blocking_time: blocking_time(&spec.qos),
             state: Mutex::new(State {
                 history: serves.then(|| History::new(&spec.qos)),
                 deadlines: Deadlines::new(spec.qos.deadline),
@@ -140,7 +140,7 @@ impl WriterCore {
             strength: writer.spec.qos.ownership_strength,
         };
         core.register(OwnEndpoint::Writer(Arc::downgrade(&writer), known));
-        super::tidy::enrol(&writer);
+        super::trim::register_for_trim(&writer);
         // A reader may have matched before the writer was registered.
         writer.rematch();
         writer.statuses.review(core, &writer.spec, true);
@@ -148,26 +148,26 @@ impl WriterCore {
             core.start_history()?;
         }
         if writer.is_timed() {
-            core.start_watch()?;
+            core.start_monitor()?;
         }
         if let Some(lease) = &writer.lease {
-            core.start_pulse(lease)?;
+            core.start_heartbeat(lease)?;
         }
         Ok(writer)
     }
 
-    /// Discovery has news: decide anew whether DDS must carry samples.
+    /// Decides again, after a discovery event, whether DDS must carry samples.
     pub fn rematch(&self) {
         if self.dds.is_some() {
             self.matched_over_dds();
-            self.statuses.tell();
+            self.statuses.invalidate();
         }
-        self.look();
+        self.refresh_matches();
     }
 
-    /// The readers that DDS has matched. From here on samples go onto the wire if one of them is
-    /// elsewhere: whoever is told of a reader may rely on that, though discovery's own call of
-    /// [`rematch`](Self::rematch) is still to come.
+    /// The readers that DDS has matched. If one is remote, this enables DDS sending at once: a
+    /// caller that sees the match may rely on delivery before discovery has called
+    /// [`rematch`](Self::rematch).
     pub(super) fn matched_over_dds(&self) -> Vec<Guid> {
         let Some(dds) = &self.dds else { return Vec::new() };
         let _alone = self.deciding.lock();
@@ -178,7 +178,7 @@ impl WriterCore {
         matched
     }
 
-    /// Sends one change, both ways. `payload` is the sample, or the serialised key.
+    /// Sends one change on both transports. `payload` is the sample, or the serialised key.
     pub fn send(
         &self,
         state: &mut State,
@@ -191,8 +191,8 @@ impl WriterCore {
         self.send_as(state, (change, key, source_time), payload, owned)
     }
 
-    /// Sends one sample out of `buffer`, where it follows the lead, both ways. DDS is given the buffer itself
-    /// where a copy would cost more than a new one, which is made by `another`.
+    /// Sends the sample that follows the lead in `buffer` on both transports. If a copy would cost
+    /// more than a new buffer, DDS gets the buffer itself and `another` allocates its replacement.
     pub fn send_buffer(
         &self,
         state: &mut State,
@@ -203,7 +203,7 @@ impl WriterCore {
     ) -> Result<(), WriteError> {
         let change = (InstanceState::Alive, key, source_time);
         let sent;
-        if buffer.len() >= HANDED_OVER && self.needs_wire() {
+        if buffer.len() >= MIN_ZERO_COPY_BYTES && self.needs_wire() {
             let payload = buffer::freeze(buffer);
             sent = self.send_as(state, change, &payload, || payload.clone());
             buffer = another(payload.len());
@@ -235,7 +235,7 @@ impl WriterCore {
         if let Some(history) = &mut state.history {
             history.keep(meta, owned());
         }
-        // Who came while it was sent has not taken it: it comes again, with the rest.
+        // A reader that joined during the send has dropped the sample. It gets it again with the history.
         self.serve(state);
         let reached = shared.as_ref().is_ok_and(|delivered| *delivered != Delivered::default());
         let sent = shared.map(drop).and(wired);
@@ -245,7 +245,7 @@ impl WriterCore {
         Ok(())
     }
 
-    /// As [`RawWriter::take_back`](super::RawWriter::take_back).
+    /// See [`RawWriter::take_back`](super::RawWriter::take_back).
     pub(super) fn take_back(&self) -> bool {
         let mut state = self.state.lock();
         let unsent = std::mem::take(&mut state.unsent);
@@ -253,7 +253,7 @@ impl WriterCore {
         unsent
     }
 
-    /// An instance that is new needs room under `max_instances`. Says whether it is and has some.
+    /// Checks `max_instances`. Returns whether the instance is new.
     #[inline]
     pub(super) fn admit(&self, change: InstanceState, key: KeyHash) -> Result<bool, WriteError> {
         let Some(instances) = &self.instances else { return Ok(false) };
@@ -264,7 +264,7 @@ impl WriterCore {
         })
     }
 
-    /// How it went with a change of an instance that was admitted, which may have been `new`.
+    /// Updates the instance count with the result of an admitted change.
     #[inline]
     pub(super) fn admitted(
         &self,
@@ -276,7 +276,7 @@ impl WriterCore {
         let Some(instances) = &self.instances else { return };
         let leaves = match sent {
             Ok(()) => change == InstanceState::Unregistered,
-            // Somebody has it.
+            // Some reader has received it.
             Err(WriteError::Timeout { .. }) => false,
             Err(_) => new,
         };
@@ -285,7 +285,6 @@ impl WriterCore {
         }
     }
 
-    /// The header of the next change.
     #[inline]
     pub(super) fn next(
         &self,
@@ -315,7 +314,7 @@ impl WriterCore {
         if lifecycle.autodispose_unregistered_instances { DISPOSES } else { 0 }
     }
 
-    /// Policies of time: the instance has its sample, and the writer is alive.
+    /// Renews the instance's deadline and the writer's lease.
     #[cold]
     fn renew(&self, state: &mut State, change: InstanceState, key: KeyHash) {
         if let Some(deadlines) = &mut state.deadlines {
@@ -326,7 +325,7 @@ impl WriterCore {
             }
         }
         if let Some(lease) = &self.lease {
-            let now = pulse_now();
+            let now = monotonic_ns();
             self.renew_lease(lease, now);
             if let Some(shm) = &state.shm {
                 shm.assert_alive(now);
@@ -334,7 +333,7 @@ impl WriterCore {
         }
     }
 
-    /// Onto the wire, if anyone there needs it.
+    /// Sends over DDS, if that is needed.
     pub(super) fn send_wire(
         &self,
         meta: &SampleMeta,
@@ -372,7 +371,6 @@ impl WriterCore {
         }
     }
 
-    /// How typed samples are encoded.
     #[inline]
     pub(super) fn encoding(&self) -> Encoding {
         self.encoding
@@ -384,7 +382,7 @@ impl WriterCore {
         self.encoding.representation == Representation::Xcdr1 && cfg!(target_endian = "little")
     }
 
-    /// Counts a change that has `reached` readers on this host or not; `state` is locked.
+    /// Counts a change, and whether it `reached` a local reader. `state` must be locked.
     #[inline]
     pub(super) fn count(&self, reached: bool) {
         self.written.step();
@@ -393,9 +391,9 @@ impl WriterCore {
         }
     }
 
-    /// Sends history to readers on shared memory that have come since: also when nobody writes.
+    /// Sends history to new shared-memory readers, even while the writer is idle.
     pub fn serve_late_joiners(&self) {
-        // A writer in the middle of a write serves them itself, and must not hold up the others.
+        // A write in progress serves them itself, and must not block the other writers.
         if self.spec.qos.durability > Durability::Volatile
             && let Some(mut state) = self.state.try_lock()
         {
@@ -414,7 +412,7 @@ impl WriterCore {
         let State { shm: Some(shm), history: Some(history), served, .. } = state else {
             return;
         };
-        // Before looking: who comes meanwhile is found in a later one.
+        // Read the generation first, so that a reader that joins meanwhile is found in a later one.
         let generation = shm.generation();
         if served.generation == Some(generation) {
             return;
@@ -427,10 +425,10 @@ impl WriterCore {
             for (meta, payload) in history.in_order().filter(|(meta, _)| !meta.is_expired(now)) {
                 let meta = SampleMeta { flags: meta.flags | flags, ..meta };
                 if let Err(error) = shm.send(&meta, &payload) {
-                    // A reader that is stopped misses what the newcomer gets; it is waited for once.
-                    // If nobody got it, the next is the first.
+                    // A stalled reader misses what the late joiner gets, and is waited for only
+                    // once. If no reader got the sample, the next one starts the history.
                     let other = matches!(error, ShmError::WriteTimeout { .. });
-                    if other && start.elapsed() <= 2 * self.patience {
+                    if other && start.elapsed() <= 2 * self.blocking_time {
                         continue;
                     }
                     tracing::warn!(
@@ -446,7 +444,6 @@ impl WriterCore {
         *served = Served { readers, generation: Some(generation), looked };
     }
 
-    /// Readers matched: on this host by shared memory, elsewhere by DDS.
     pub fn matched_readers(&self) -> usize {
         let shared = self.state.lock().shm.as_ref().map_or(0, ShmWriter::matched);
         let matched = self.matched_over_dds();
@@ -471,7 +468,7 @@ impl WriterCore {
                     domain: self.core.domain,
                 });
             }
-            // Shared memory does not wake writers when a reader comes.
+            // Shared memory does not wake writers when a reader joins.
             self.core.wait_since(epoch, left.min(Duration::from_millis(5)));
         }
     }
@@ -496,7 +493,7 @@ impl WriterCore {
             if left.is_zero() {
                 return false;
             }
-            // Shared memory does not wake writers when a reader comes.
+            // Shared memory does not wake writers when a reader joins.
             self.core.wait_since(epoch, left.min(Duration::from_millis(5)));
         }
     }
@@ -505,13 +502,13 @@ impl WriterCore {
         self.dds.as_ref().map_or(0, DdsWriter::written)
     }
 
-    /// Waits until every matched RELIABLE reader elsewhere has acknowledged everything.
+    /// Waits until every matched remote RELIABLE reader has acknowledged everything.
     pub fn wait_for_acknowledgments(&self, timeout: Duration) -> bool {
         !self.needs_wire()
             || self.dds.as_ref().is_none_or(|dds| dds.wait_for_acknowledgments(timeout))
     }
 
-    /// Waits until every matched RELIABLE reader has taken everything, or elsewhere acknowledged it.
+    /// Waits until local RELIABLE readers have taken everything, and remote ones have acknowledged it.
     pub fn wait_until_taken(&self, timeout: Duration) -> bool {
         let start = Instant::now();
         let taken = match &mut self.state.lock().shm {
@@ -522,12 +519,11 @@ impl WriterCore {
     }
 }
 
-/// How long a write may wait.
-fn patience(qos: &Qos) -> Duration {
-    const LONG: Duration = Duration::from_secs(3600);
+fn blocking_time(qos: &Qos) -> Duration {
+    const MAX_BLOCKING_TIME: Duration = Duration::from_secs(3600);
     match qos.reliability {
         Reliability::Reliable { max_blocking_time } => {
-            max_blocking_time.to_std().map_or(LONG, |time| time.min(LONG))
+            max_blocking_time.to_std().map_or(MAX_BLOCKING_TIME, |time| time.min(MAX_BLOCKING_TIME))
         }
         Reliability::BestEffort => Duration::ZERO,
     }

@@ -7,7 +7,7 @@ use tidewire_idl::KeyHash;
 use tidewire_qos::Qos;
 use tidewire_transport::SampleMeta;
 
-/// Samples kept over all instances when the QoS sets no limit: late joiners get them in one burst.
+/// The limit across all instances if the QoS sets none. Late joiners get them in one burst.
 const MAX_SAMPLES: usize = 65_536;
 
 pub(crate) struct History {
@@ -29,7 +29,7 @@ impl History {
         }
     }
 
-    /// Keeps a change, in place of the instance's oldest if it has its depth.
+    /// Stores a change, replacing the instance's oldest if it is at its depth.
     pub fn keep(&mut self, meta: SampleMeta, payload: Bytes) {
         let instance = self.instances.entry(meta.key).or_default();
         if instance.len() >= self.depth
@@ -50,7 +50,6 @@ impl History {
         }
     }
 
-    /// Everything kept, in the order it was written.
     pub fn in_order(&self) -> impl Iterator<Item = (SampleMeta, Bytes)> {
         self.samples.values().cloned()
     }

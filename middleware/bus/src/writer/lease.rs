@@ -1,7 +1,7 @@
-//! Saying that a writer is alive (LIVELINESS, DDS 1.4, 2.2.3.11).
+//! Asserting a writer's liveliness (LIVELINESS, DDS 1.4, 2.2.3.11).
 
 use tidewire_qos::policy::LivelinessKind;
-use tidewire_shm::pulse_now;
+use tidewire_shm::monotonic_ns;
 
 use super::core::WriterCore;
 use crate::error::WriteError;
@@ -15,12 +15,12 @@ impl WriterCore {
         }
     }
 
-    /// Says that the writer is alive, though it has nothing to write (DDS 1.4, 2.2.2.4.2.22).
+    /// Asserts liveliness without a write (DDS 1.4, 2.2.2.4.2.22).
     pub fn assert_liveliness(&self) -> Result<(), WriteError> {
         if self.spec.qos.liveliness.kind == LivelinessKind::Automatic {
             return Ok(());
         }
-        let now = pulse_now();
+        let now = monotonic_ns();
         if let Some(lease) = &self.lease {
             self.renew_lease(lease, now);
             if let Some(shm) = &self.state.lock().shm {
@@ -35,8 +35,7 @@ impl WriterCore {
         }
     }
 
-    /// LIVELINESS_LOST as it is now.
-    pub fn silences(&self) -> LivelinessLost {
+    pub fn liveliness_losses(&self) -> LivelinessLost {
         self.lease.as_ref().map_or_else(Default::default, |lease| lease.lost())
     }
 }

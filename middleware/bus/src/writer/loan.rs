@@ -1,4 +1,4 @@
-//! Filling a plain sample where its readers will find it.
+//! Zero-copy writes of plain samples.
 
 use std::ops::{Deref, DerefMut};
 use std::ptr::NonNull;
@@ -16,8 +16,8 @@ use crate::error::WriteError;
 /// Encapsulation header of a plain sample: XCDR1, little endian, no options.
 const HEADER: [u8; 4] = [0, 1, 0, 0];
 
-/// A sample to be filled in place; see [`Writer::loan`](crate::Writer::loan). Its content is arbitrary until it is filled.
-/// No other write on this writer goes on while it lives.
+/// A sample to fill in place; see [`Writer::loan`](crate::Writer::loan). Its initial content is
+/// arbitrary. Other writes on this writer block while it exists.
 ///
 /// ```
 /// use tidewire_bus::Participant;
@@ -37,13 +37,13 @@ const HEADER: [u8; 4] = [0, 1, 0, 0];
 pub struct Loan<'writer, T: PlainCdr> {
     writer: &'writer WriterCore,
     state: MutexGuard<'writer, State>,
-    place: Place<T>,
+    storage: Storage<T>,
 }
 
-enum Place<T> {
+enum Storage<T> {
     /// In the bytes `state.shm` has reserved, after the encapsulation header.
     Reserved(NonNull<T>),
-    /// In a payload of our own, whose buffer is not touched otherwise.
+    /// In a payload buffer that nothing else touches.
     Payload(NonNull<T>, Vec<u8>),
     Heap(Box<T>),
 }
@@ -53,22 +53,22 @@ impl<'writer, T: PlainCdr> Loan<'writer, T> {
     pub(super) fn new(core: &'writer WriterCore) -> Result<Self, WriteError> {
         let mut state = core.state.lock();
         core.serve(&mut state);
-        let place = match &mut state.shm {
-            _ if !core.plain() => Place::Heap(plain_boxed()),
+        let storage = match &mut state.shm {
+            _ if !core.plain() => Storage::Heap(plain_boxed()),
             Some(shm) if !core.needs_wire() || shm.matched() > 0 => {
                 shm.reserve(HEADER.len() + size_of::<T>())
                     .map_err(|e| WriteError::shm(&core.spec.topic, e))?;
                 match in_payload(shm.reserved_mut()) {
-                    Some(value) => Place::Reserved(value),
-                    None => Place::Heap(plain_boxed()),
+                    Some(value) => Storage::Reserved(value),
+                    None => Storage::Heap(plain_boxed()),
                 }
             }
-            _ => Place::payload(std::mem::take(&mut state.buffer)),
+            _ => Storage::payload(std::mem::take(&mut state.buffer)),
         };
-        Ok(Self { writer: core, state, place })
+        Ok(Self { writer: core, state, storage })
     }
 
-    /// Sends it as of now.
+    /// Sends the sample with the current time.
     ///
     /// # Errors
     /// As for [`Writer::write`](crate::Writer::write).
@@ -80,15 +80,15 @@ impl<'writer, T: PlainCdr> Loan<'writer, T> {
     /// Sends it as written at `source_time`, ns since the Unix epoch.
     #[inline]
     pub fn send_at(self, source_time: i64) -> Result<(), WriteError> {
-        let Self { writer, mut state, place } = self;
-        let value = match place {
-            Place::Reserved(value) => value,
-            Place::Payload(value, buffer) => {
+        let Self { writer, mut state, storage } = self;
+        let value = match storage {
+            Storage::Reserved(value) => value,
+            Storage::Payload(value, buffer) => {
                 // SAFETY: as in `deref`; the buffer is as it was.
                 let key = key_of(unsafe { value.as_ref() });
                 return writer.send_buffer(&mut state, key, source_time, buffer, buffer::filled);
             }
-            Place::Heap(value) => return Self::send_encoded(writer, state, &value, source_time),
+            Storage::Heap(value) => return Self::send_encoded(writer, state, &value, source_time),
         };
         // SAFETY: as in `deref`; the guard is in `state` still.
         let key = key_of(unsafe { value.as_ref() });
@@ -96,7 +96,7 @@ impl<'writer, T: PlainCdr> Loan<'writer, T> {
         let meta = writer.next(&mut state, InstanceState::Alive, key, source_time);
         let keeps = writer.needs_wire() || WriterCore::keeps_history(&state);
         let Some(shm) = &mut state.shm else { return Ok(()) };
-        // Whoever needs the bytes apart from shared memory gets a copy before they are gone.
+        // DDS and the history need a copy, made before the chunk is handed over.
         let copy = keeps.then(|| buffer::copied(shm.reserved()));
         let shared = shm.commit(&meta).map_err(|e| WriteError::shm(&writer.spec.topic, e));
         let mut wired = Ok(());
@@ -104,7 +104,7 @@ impl<'writer, T: PlainCdr> Loan<'writer, T> {
             wired = writer.send_wire(&meta, || copy.clone());
             writer.keep(&mut state, meta, copy);
         }
-        // For who came while it was filled.
+        // For readers that joined while the loan was being filled.
         writer.serve(&mut state);
         let reached = shared.as_ref().is_ok_and(|delivered| *delivered != Delivered::default());
         let sent = shared.map(drop).and(wired);
@@ -114,7 +114,7 @@ impl<'writer, T: PlainCdr> Loan<'writer, T> {
         Ok(())
     }
 
-    /// Big-endian hosts and XCDR2: no body in memory is the one on the wire.
+    /// For big-endian hosts and XCDR2, where the memory layout differs from the encoding.
     fn send_encoded(
         writer: &WriterCore,
         mut state: MutexGuard<'_, State>,
@@ -130,12 +130,12 @@ impl<'writer, T: PlainCdr> Loan<'writer, T> {
         } else {
             value.encode(writer.encoding(), &mut payload);
         }
-        writer.send_buffer(&mut state, key_of(value), source_time, payload, buffer::with_room)
+        writer.send_buffer(&mut state, key_of(value), source_time, payload, buffer::with_capacity)
     }
 }
 
-impl<T: PlainCdr> Place<T> {
-    /// In that buffer, or another if it is too small; in none where the allocator does not align.
+impl<T: PlainCdr> Storage<T> {
+    /// Uses `buffer`, or a larger one. Falls back to the heap if the allocation is misaligned.
     fn payload(mut buffer: Vec<u8>) -> Self {
         let length = HEADER.len() + size_of::<T>();
         if buffer.capacity() < LEAD + length {
@@ -167,21 +167,21 @@ impl<T: PlainCdr> Deref for Loan<'_, T> {
     type Target = T;
 
     fn deref(&self) -> &T {
-        match &self.place {
-            // SAFETY: `in_payload` checked length and alignment, `T` takes any bytes, and the bytes stay
-            // reserved for as long as `state` is locked, or lie in a buffer that nobody else touches.
-            Place::Reserved(value) | Place::Payload(value, _) => unsafe { value.as_ref() },
-            Place::Heap(value) => value,
+        match &self.storage {
+            // SAFETY: `in_payload` checked length and alignment, and any bytes are a valid `T`. The bytes
+            // stay reserved while `state` is locked, or are in a buffer that only this loan touches.
+            Storage::Reserved(value) | Storage::Payload(value, _) => unsafe { value.as_ref() },
+            Storage::Heap(value) => value,
         }
     }
 }
 
 impl<T: PlainCdr> DerefMut for Loan<'_, T> {
     fn deref_mut(&mut self) -> &mut T {
-        match &mut self.place {
+        match &mut self.storage {
             // SAFETY: as in `deref`; `&mut self` is the only access.
-            Place::Reserved(value) | Place::Payload(value, _) => unsafe { value.as_mut() },
-            Place::Heap(value) => value,
+            Storage::Reserved(value) | Storage::Payload(value, _) => unsafe { value.as_mut() },
+            Storage::Heap(value) => value,
         }
     }
 }

@@ -24,12 +24,12 @@ mod loan;
 mod raw;
 mod registered;
 mod status;
-mod tidy;
+mod trim;
 mod typed;
 
 pub(crate) use core::WriterCore;
 pub use loan::Loan;
 pub use raw::RawWriter;
 pub use status::WriterStatus;
-pub use tidy::tidy_writers;
+pub use trim::trim_writers;
 pub use typed::Writer;

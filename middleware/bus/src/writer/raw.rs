@@ -1,4 +1,4 @@
-//! Writing payloads as they are.
+//! Writing serialised payloads.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,12 +32,12 @@ impl RawWriter {
         Ok(Self { core: WriterCore::new(core, spec)? })
     }
 
-    /// Writes `payload` as written at `source_time` (ns since the Unix epoch). `key` is the instance's
-    /// hash for readers on this host; without it, and elsewhere, those that know the type compute their
-    /// own. The payload's encoding must be the one the QoS announces (`data_representation`, XCDR1 unless set).
+    /// Writes `payload` with `source_time` (ns since the Unix epoch). `key` is the key hash for
+    /// local readers. Without it, and over DDS, readers that know the type compute it. The payload
+    /// must have the encoding that the QoS announces (`data_representation`, by default XCDR1).
     ///
     /// # Errors
-    /// [`WriteError::Timeout`] if RELIABLE and a reader makes no room within `max_blocking_time`.
+    /// [`WriteError::Timeout`] if a RELIABLE reader's queue stays full for `max_blocking_time`.
     pub fn write(
         &self,
         payload: &[u8],
@@ -47,8 +47,8 @@ impl RawWriter {
         self.send(InstanceState::Alive, payload, source_time, key)
     }
 
-    /// Gives the number of a change back that timed out, if no reader got it: for those who write it again. Else
-    /// readers would count a loss. Says whether it did.
+    /// Rolls back the sequence number of a write that timed out and reached no reader, so that a
+    /// retry is not counted as a loss. Returns whether it did.
     pub fn take_back(&self) -> bool {
         self.core.take_back()
     }
@@ -92,7 +92,7 @@ impl RawWriter {
     }
 }
 
-/// What typed and raw writers tell of themselves.
+/// The methods that typed and raw writers share.
 macro_rules! writer_state {
     ($($head:tt)*) => {
         $($head)* {
@@ -106,21 +106,21 @@ macro_rules! writer_state {
                 &self.core.spec.topic
             }
 
-            /// The policies it was made with.
+            /// The policies it was created with.
             pub fn qos(&self) -> &Qos {
                 &self.core.spec.qos
             }
 
-            /// Says that the writer is alive, though it has nothing to write: for MANUAL liveliness
-            /// (DDS 1.4, 2.2.3.11). Every write says so, too.
+            /// Asserts MANUAL liveliness without writing (DDS 1.4, 2.2.3.11). Every write also
+            /// asserts it.
             ///
             /// # Errors
-            /// [`WriteError::Dds`] if readers elsewhere could not be told.
+            /// [`WriteError::Dds`] if the assertion could not be sent to remote readers.
             pub fn assert_liveliness(&self) -> Result<(), WriteError> {
                 self.core.assert_liveliness()
             }
 
-            /// Readers matched now, on this host and elsewhere.
+            /// The number of matched readers, local and remote.
             pub fn matched_readers(&self) -> usize {
                 self.core.matched_readers()
             }
@@ -137,15 +137,15 @@ macro_rules! writer_state {
                 self.core.wait_for_readers(count, timeout)
             }
 
-            /// Whether everybody reads the topic who is there and is to read it: readers that have been
-            /// discovered, and programs that read such topics as they appear
-            /// ([`Participant::follow_topics`](crate::Participant::follow_topics)), as a recorder does. Who
-            /// has a first sample to write asks until it is true: a VOLATILE reader gets nothing from before
-            /// it was matched.
+            /// Whether all expected readers are matched: those already discovered, and programs
+            /// that follow new topics
+            /// ([`Participant::follow_topics`](crate::Participant::follow_topics)), such as a
+            /// recorder. Wait for this before the first sample, because a VOLATILE reader gets
+            /// nothing from before its match.
             ///
-            /// A participant that has just joined takes half a second to learn by DDS who is there. After that
-            /// it is true at once where nobody follows the topic, and within some 50 ms where somebody does.
-            /// It is true after 5 s at the latest; then a warning names who does not read the topic.
+            /// A new participant needs half a second for DDS discovery. After that this is true at
+            /// once if the topic has no follower, and within about 50 ms otherwise. After 5 s it is
+            /// true regardless, and a warning names the missing followers.
             pub fn is_followed(&self) -> bool {
                 crate::followers::all_read(&self.core)
             }
@@ -160,27 +160,27 @@ macro_rules! writer_state {
                 self.core.written()
             }
 
-            /// Changes written so far that went to nobody: no reader was matched. None on topics whose
-            /// durability is more than VOLATILE, as they are kept for readers that come later.
+            /// Changes written while no reader was matched. Always 0 above VOLATILE durability,
+            /// which keeps them for late joiners.
             pub fn unread(&self) -> u64 {
                 self.core.unread()
             }
 
-            /// Changes that went onto the wire as DDS data: none while every reader is on this host
-            /// and durability is VOLATILE.
+            /// Changes sent as DDS data. It stays 0 while every reader is on this host and
+            /// durability is VOLATILE.
             pub fn dds_data_written(&self) -> u64 {
                 self.core.dds_data_written()
             }
 
-            /// Waits until every matched RELIABLE reader elsewhere has acknowledged everything
-            /// written; false after `timeout`.
+            /// Waits until every matched remote RELIABLE reader has acknowledged everything
+            /// written. Returns false on timeout.
             pub fn wait_for_acknowledgments(&self, timeout: Duration) -> bool {
                 self.core.wait_for_acknowledgments(timeout)
             }
 
-            /// Waits until the RELIABLE readers are done with everything written: those on this host have
-            /// taken it and looked for more since, and those elsewhere have acknowledged it. False after
-            /// `timeout`. Nobody else can write with it meanwhile.
+            /// Waits until the RELIABLE readers are done with everything written: local ones have
+            /// taken it and polled again, and remote ones have acknowledged it. Returns false on
+            /// timeout. Other writes on this writer block meanwhile.
             pub fn wait_until_taken(&self, timeout: Duration) -> bool {
                 self.core.wait_until_taken(timeout)
             }

@@ -1,4 +1,4 @@
-//! Instances a writer was told of (`register_instance`, DDS 1.4, 2.2.2.4.2.5), and how many it may have.
+//! A writer's registered instances (`register_instance`, DDS 1.4, 2.2.2.4.2.5) and its instance limit.
 
 use std::collections::{HashMap, HashSet};
 
@@ -7,8 +7,8 @@ use parking_lot::Mutex;
 use tidewire_idl::{InstanceState, KeyHash};
 use tidewire_transport::EndpointSpec;
 
-/// Serialised keys by handle. What is written without having been registered is not in here: that
-/// would cost every write a look-up.
+/// Serialised keys by handle. Implicitly registered instances are left out, to save a look-up per
+/// write.
 #[derive(Default)]
 pub(crate) struct Registered(Mutex<HashMap<KeyHash, Bytes>>);
 
@@ -26,21 +26,21 @@ impl Registered {
     }
 }
 
-/// The instances of a writer that may have only so many (RESOURCE_LIMITS max_instances, DDS 1.4, 2.2.3.19).
+/// Enforces RESOURCE_LIMITS `max_instances` on a writer (DDS 1.4, 2.2.3.19).
 pub(crate) struct Instances {
     pub limit: usize,
     known: HashSet<KeyHash>,
 }
 
 impl Instances {
-    /// `None` if there is no limit, or one instance alone.
+    /// `None` if there is no limit, or the topic has no key.
     pub fn new(spec: &EndpointSpec) -> Option<Self> {
         let limit = spec.qos.resource_limits.max_instances.filter(|_| spec.keyed)?;
         Some(Self { limit: limit as usize, known: HashSet::new() })
     }
 
-    /// Whether a change is the first of its instance, which then is known; `None` if it may not be
-    /// written, as there is no room for another.
+    /// Adds the change's instance and returns whether it is new. `None` if it would exceed the
+    /// limit.
     pub fn admit(&mut self, change: InstanceState, key: KeyHash) -> Option<bool> {
         if change == InstanceState::Unregistered || self.known.contains(&key) {
             return Some(false);
@@ -48,7 +48,6 @@ impl Instances {
         (self.known.len() < self.limit).then(|| self.known.insert(key))
     }
 
-    /// It makes room for another.
     pub fn leave(&mut self, key: &KeyHash) {
         self.known.remove(key);
     }

@@ -11,47 +11,45 @@ use crate::status::{IncompatibleQos, Matched, StatusMask};
 use crate::stream::Polled;
 
 impl WriterCore {
-    /// Brings the matching statuses up to date, and wakes whoever waits if they have changed.
-    pub fn look(&self) {
-        if self.statuses.look(&self.core, &self.spec, true, || self.matched_over_dds()) {
+    /// Updates the match statuses, and wakes waiters if they changed.
+    pub fn refresh_matches(&self) {
+        if self.statuses.refresh_matches(&self.core, &self.spec, true, || self.matched_over_dds()) {
             self.core.wake.wake();
         }
     }
 
-    /// Whether samples have a deadline.
     pub fn is_timed(&self) -> bool {
         !self.spec.qos.deadline.is_infinite()
     }
 
-    /// Deadlines that passed without a write.
     pub fn deadline_missed(&self) -> DeadlineMissed {
         self.state.lock().deadlines.as_ref().map_or_else(Default::default, Deadlines::missed)
     }
 
-    /// Looks after statuses and deadlines; says whether whoever waits is to be woken.
+    /// Checks statuses and deadlines. Returns whether to wake waiters.
     pub fn watch(&self, now: i64) -> bool {
-        self.look();
+        self.refresh_matches();
         self.is_timed() && self.watch_deadlines(now)
     }
 
     fn watch_deadlines(&self, now: i64) -> bool {
-        // A write that waits for a reader renews what it is about when it is done.
+        // A blocked write renews its instance's deadline when it completes.
         let Some(mut state) = self.state.try_lock() else { return false };
         state.deadlines.as_mut().is_some_and(|deadlines| deadlines.check(now))
     }
 
     pub fn publication_matched(&self) -> Matched {
-        self.look();
+        self.refresh_matches();
         self.statuses.read_matched()
     }
 
     pub fn matched_subscriptions(&self) -> Vec<Guid> {
-        self.look();
+        self.refresh_matches();
         self.statuses.peers()
     }
 
     pub fn offered_incompatible_qos(&self) -> IncompatibleQos {
-        self.look();
+        self.refresh_matches();
         self.statuses.read_incompatible()
     }
 
@@ -60,15 +58,15 @@ impl WriterCore {
     }
 
     pub fn liveliness_lost(&self) -> LivelinessLost {
-        self.statuses.read_fallen_silent(self.silences())
+        self.statuses.read_liveliness_lost(self.liveliness_losses())
     }
 
-    /// What has changed since it was last read, of what may be in `mask`.
+    /// The statuses in `mask` that changed since they were last read.
     pub fn status_changes(&self, mask: StatusMask) -> StatusMask {
         let mut changes = StatusMask::NONE;
         let of_matching = StatusMask::PUBLICATION_MATCHED | StatusMask::OFFERED_INCOMPATIBLE_QOS;
         if !(mask & of_matching).is_empty() {
-            self.look();
+            self.refresh_matches();
             let (matched, incompatible) = self.statuses.is_new();
             changes |= StatusMask::PUBLICATION_MATCHED.when(matched);
             changes |= StatusMask::OFFERED_INCOMPATIBLE_QOS.when(incompatible);
@@ -78,14 +76,14 @@ impl WriterCore {
             changes |= StatusMask::OFFERED_DEADLINE_MISSED.when(missed);
         }
         if mask.contains(StatusMask::LIVELINESS_LOST) {
-            let news = self.statuses.is_silence_new(self.silences().total);
-            changes |= StatusMask::LIVELINESS_LOST.when(news);
+            let is_new = self.statuses.is_liveliness_lost_new(self.liveliness_losses().total);
+            changes |= StatusMask::LIVELINESS_LOST.when(is_new);
         }
         changes & mask
     }
 }
 
-/// A status of a writer that has changed, as `status_stream` gives it.
+/// A changed writer status, as `status_stream` yields it.
 ///
 /// ```
 /// use std::{future::poll_fn, pin::Pin};
@@ -120,7 +118,6 @@ pub enum WriterStatus {
 }
 
 impl WriterCore {
-    /// Reads one of `mask` that has changed.
     fn next_status(&self, mask: StatusMask) -> Option<WriterStatus> {
         let changes = self.status_changes(mask);
         let is = |status| changes.contains(status);
@@ -141,17 +138,17 @@ impl WriterCore {
         &self,
         mask: StatusMask,
     ) -> Result<impl Stream<Item = WriterStatus> + Unpin + use<'_>, BusError> {
-        self.core.start_watch()?;
+        self.core.start_monitor()?;
         Ok(Polled::new(self.core.notify()?, move || self.next_status(mask)))
     }
 }
 
-/// The statuses that typed and raw writers tell.
+/// The status methods of typed and raw writers.
 macro_rules! writer_statuses {
     ($($head:tt)*) => {
         $($head)* {
-            /// PUBLICATION_MATCHED: how many readers were and are matched, on this host and elsewhere.
-            /// Reading resets what is new in it.
+            /// PUBLICATION_MATCHED: the total and current counts of matched readers. Reading resets
+            /// the change counts.
             pub fn publication_matched(&self) -> crate::Matched {
                 self.core.publication_matched()
             }
@@ -161,22 +158,21 @@ macro_rules! writer_statuses {
                 self.core.matched_subscriptions()
             }
 
-            /// OFFERED_INCOMPATIBLE_QOS: readers that request what this writer does not offer. Reading
-            /// resets what is new in it. `tidewire why` and [`Event::Incompatible`](crate::Event) tell
-            /// more.
+            /// OFFERED_INCOMPATIBLE_QOS: readers that request what this writer does not offer.
+            /// Reading resets the change count. `tidewire why` and
+            /// [`Event::Incompatible`](crate::Event) give details.
             pub fn offered_incompatible_qos(&self) -> crate::IncompatibleQos {
                 self.core.offered_incompatible_qos()
             }
 
-            /// OFFERED_DEADLINE_MISSED: deadlines that passed without a write. Reading resets what is
-            /// new in it.
+            /// OFFERED_DEADLINE_MISSED: deadlines that passed without a write. Reading resets the
+            /// change count.
             pub fn offered_deadline_missed(&self) -> crate::DeadlineMissed {
                 self.core.offered_deadline_missed()
             }
 
-            /// LIVELINESS_LOST: how often it was not asserted within its lease.
-            /// [`Participant::wait`](crate::Participant::wait) ends when it happens. Reading resets
-            /// what is new in it.
+            /// LIVELINESS_LOST: how often the writer was not asserted within its lease. A loss ends
+            /// [`Participant::wait`](crate::Participant::wait). Reading resets the change count.
             pub fn liveliness_lost(&self) -> crate::LivelinessLost {
                 self.core.liveliness_lost()
             }
@@ -186,16 +182,16 @@ macro_rules! writer_statuses {
                 self.core.status_changes(crate::StatusMask::ALL)
             }
 
-            /// A condition that is true while one of `mask` has changed and was not read since: for a
-            /// [`WaitSet`](crate::WaitSet).
+            /// A condition for a [`WaitSet`](crate::WaitSet) that is true while a status in `mask`
+            /// has an unread change.
             pub fn status_condition(&self, mask: crate::StatusMask) -> crate::StatusCondition {
                 crate::StatusCondition::of_writer(&self.core, mask)
             }
 
-            /// The statuses of `mask` as they change, without end; giving one reads it.
+            /// An endless stream of the changes of the statuses in `mask`. Yielding a status reads it.
             ///
             /// # Errors
-            /// [`BusError::Thread`](crate::BusError) if a thread that notices them cannot be started.
+            /// [`BusError::Thread`](crate::BusError::Thread) if a background thread cannot be started.
             pub fn status_stream(
                 &self,
                 mask: crate::StatusMask,

@@ -30,12 +30,12 @@ impl<T: TypeSupport> Writer<T> {
         Ok(Self { core: WriterCore::new(core, spec)?, of: PhantomData })
     }
 
-    /// Writes `value` as of now.
+    /// Writes `value` with the current time.
     ///
     /// # Errors
-    /// [`WriteError::Timeout`] if RELIABLE and a reader makes no room within `max_blocking_time`,
-    /// [`WriteError::Invalid`] if a string or sequence is longer than the type allows,
-    /// [`WriteError::Instances`] if the instance is one more than `max_instances`.
+    /// [`WriteError::Timeout`] if a RELIABLE reader's queue stays full for `max_blocking_time`,
+    /// [`WriteError::Invalid`] if a string or sequence exceeds its bound, [`WriteError::Instances`]
+    /// if a new instance exceeds `max_instances`.
     pub fn write(&self, value: &T) -> Result<(), WriteError> {
         self.write_at(value, now_ns())
     }
@@ -52,7 +52,7 @@ impl<T: TypeSupport> Writer<T> {
         buffer.clear();
         buffer.resize(LEAD, 0);
         value.encode(self.core.encoding(), &mut buffer);
-        self.core.send_buffer(&mut state, key, source_time, buffer, buffer::with_room)
+        self.core.send_buffer(&mut state, key, source_time, buffer, buffer::with_capacity)
     }
 
     /// Disposes the instance `value` belongs to; only its key members count.
@@ -66,10 +66,10 @@ impl<T: TypeSupport> Writer<T> {
         self.end(value, InstanceState::Unregistered)
     }
 
-    /// Says that this writer is going to write the instance `value` belongs to, and gives its handle:
-    /// the key hash, by which readers know it too. Writing does so by itself, but then
-    /// [`lookup_instance`](Self::lookup_instance) does not know it: remembering would cost every write
-    /// a look-up. Nothing is sent.
+    /// Registers the instance of `value` and returns its handle: the key hash, which readers use
+    /// too. Nothing is sent. A write registers implicitly, but
+    /// [`lookup_instance`](Self::lookup_instance) does not find such instances, to save a look-up
+    /// per write.
     ///
     /// # Errors
     /// [`WriteError::NoKey`] on a topic without a key, [`WriteError::Instances`] beyond `max_instances`.
@@ -109,7 +109,7 @@ impl<T: TypeSupport> Writer<T> {
         Ok(())
     }
 
-    /// The instance, hashed anew only when it is another than last time.
+    /// The key hash of `value`, cached for the last key.
     fn key(&self, state: &mut State, value: &T) -> KeyHash {
         if !T::KEYED {
             return KeyHash::default();
@@ -127,11 +127,11 @@ impl<T: TypeSupport> Writer<T> {
 }
 
 impl<T: PlainCdr> Writer<T> {
-    /// A sample to be filled in place: in shared memory where a reader on this host waits for it, or in the
-    /// bytes that DDS puts into packets. [`Loan::send`] sends it, dropping it does not.
+    /// Loans a sample to fill in place: in shared memory if a local reader is matched, otherwise in
+    /// the DDS send buffer. [`Loan::send`] sends it; dropping it does not.
     ///
     /// # Errors
-    /// [`WriteError::Shm`] if shared memory has no room.
+    /// [`WriteError::Shm`] if shared memory is exhausted.
     pub fn loan(&self) -> Result<Loan<'_, T>, WriteError> {
         Loan::new(&self.core)
     }

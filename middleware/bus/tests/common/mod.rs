@@ -1,15 +1,15 @@
 //! What the tests of the bus share.
-#![allow(dead_code)]
 
 pub mod writing;
 
+use std::process::Child;
 use std::time::{Duration, Instant};
 
 use tidewire_bus::{Participant, RawTopic, Sample, Transports, testing};
 use tidewire_qos::Qos;
 
 /// Long enough for a loaded machine; nothing waits it out unless it fails.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub const DDS: Transports = Transports { dds: true, shm: false };
 pub const SHM: Transports = Transports { dds: false, shm: true };
@@ -22,21 +22,32 @@ pub fn pair(transports: Transports) -> (Participant, Participant) {
 
 pub fn pair_of(a: Transports, b: Transports) -> (Participant, Participant) {
     let domain = testing::free_domain();
-    let make = |name: &str, transports| {
-        Participant::builder().domain(domain).name(name).transports(transports).build().unwrap()
-    };
-    (make("plant/a", a), make("plant/b", b))
+    (join(domain, "plant/a", a), join(domain, "plant/b", b))
+}
+
+pub fn join(domain: u16, name: &str, transports: Transports) -> Participant {
+    Participant::builder().domain(domain).name(name).transports(transports).build().unwrap()
+}
+
+/// A child process that is killed when this is dropped.
+pub struct Other(pub Child);
+
+impl Drop for Other {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
 }
 
 pub fn wait(what: &str, mut done: impl FnMut() -> bool) {
     let start = Instant::now();
     while !done() {
-        assert!(start.elapsed() < PATIENCE, "waited {PATIENCE:?} for {what}");
+        assert!(start.elapsed() < TIMEOUT, "waited {TIMEOUT:?} for {what}");
         std::thread::sleep(Duration::from_millis(2));
     }
 }
 
-/// Nothing more may come: long enough that what is on its way arrives.
+/// Waits long enough for samples in flight to arrive, before asserting that no more do.
 pub fn settle() {
     std::thread::sleep(Duration::from_millis(300));
 }

@@ -1,4 +1,4 @@
-//! Typed and raw writers behind one face.
+//! Typed and raw writers behind one interface.
 
 use tidewire_bus::{RawWriter, WriteError, Writer, now_ns};
 use tidewire_idl::{Encoding, Endian, Representation, TypeSupport};
@@ -7,7 +7,7 @@ use tidewire_qos::policy::DataRepresentation;
 use tidewire_types::bench::Block64;
 use tidewire_types::sensor::Temperature;
 
-use crate::common::PATIENCE;
+use crate::common::TIMEOUT;
 
 pub enum W {
     Keyed(Writer<Temperature>),
@@ -34,12 +34,12 @@ fn encoding(qos: &Qos) -> Encoding {
 }
 
 impl W {
-    /// By all readers elsewhere.
+    /// Waits until all remote readers have acknowledged.
     pub fn is_acknowledged(&self) {
         assert!(match self {
-            Self::Keyed(writer) => writer.wait_for_acknowledgments(PATIENCE),
-            Self::Plain(writer) => writer.wait_for_acknowledgments(PATIENCE),
-            Self::Raw(writer, _) => writer.wait_for_acknowledgments(PATIENCE),
+            Self::Keyed(writer) => writer.wait_for_acknowledgments(TIMEOUT),
+            Self::Plain(writer) => writer.wait_for_acknowledgments(TIMEOUT),
+            Self::Raw(writer, _) => writer.wait_for_acknowledgments(TIMEOUT),
         });
     }
 
@@ -89,9 +89,9 @@ impl W {
 
     pub fn meets(&self, readers: usize) {
         match self {
-            Self::Keyed(writer) => writer.wait_for_readers(readers, PATIENCE),
-            Self::Plain(writer) => writer.wait_for_readers(readers, PATIENCE),
-            Self::Raw(writer, _) => writer.wait_for_readers(readers, PATIENCE),
+            Self::Keyed(writer) => writer.wait_for_readers(readers, TIMEOUT),
+            Self::Plain(writer) => writer.wait_for_readers(readers, TIMEOUT),
+            Self::Raw(writer, _) => writer.wait_for_readers(readers, TIMEOUT),
         }
         .unwrap();
     }

@@ -5,11 +5,11 @@ use tidewire_qos::policy::Policy;
 
 use crate::common::everything;
 use crate::conformance::cases::Found;
-use crate::conformance::face::Combination;
+use crate::conformance::harness::Combination;
 use crate::conformance::refusals::refused;
 
 /// Each side finds what the other has announced, whatever bytes they are.
-fn told(
+fn announced_data(
     c: &Combination<'_>,
     policy: Policy,
     set: fn(&mut Qos, Vec<u8>),
@@ -33,13 +33,23 @@ fn told(
 }
 
 pub fn user_data(c: &Combination<'_>) -> Found {
-    told(c, Policy::UserData, |qos, octets| qos.user_data = octets, |qos| &qos.user_data)
+    announced_data(c, Policy::UserData, |qos, octets| qos.user_data = octets, |qos| &qos.user_data)
 }
 
 pub fn topic_data(c: &Combination<'_>) -> Found {
-    told(c, Policy::TopicData, |qos, octets| qos.topic_data = octets, |qos| &qos.topic_data)
+    announced_data(
+        c,
+        Policy::TopicData,
+        |qos, octets| qos.topic_data = octets,
+        |qos| &qos.topic_data,
+    )
 }
 
 pub fn group_data(c: &Combination<'_>) -> Found {
-    told(c, Policy::GroupData, |qos, octets| qos.group_data = octets, |qos| &qos.group_data)
+    announced_data(
+        c,
+        Policy::GroupData,
+        |qos, octets| qos.group_data = octets,
+        |qos| &qos.group_data,
+    )
 }

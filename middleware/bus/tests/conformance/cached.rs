@@ -1,4 +1,4 @@
-//! What only cached readers keep.
+//! Policies that only cached readers support.
 
 use tidewire_bus::{BusError, CachedReader, RawCachedReader, RejectedReason, States};
 use tidewire_idl::TypeSupport;
@@ -8,7 +8,7 @@ use tidewire_types::sensor::Temperature;
 
 use crate::common::{everything, wait};
 use crate::conformance::cases::Found;
-use crate::conformance::face::{Combination, W};
+use crate::conformance::harness::{Combination, W};
 
 enum C {
     Keyed(CachedReader<Temperature>),
@@ -27,7 +27,7 @@ macro_rules! each {
 }
 
 impl C {
-    /// A raw one is told the type: without it a keyed topic's instances are not told apart.
+    /// A raw reader is given the type, which it needs to distinguish instances.
     fn new(c: &Combination<'_>, name: &str, qos: &Qos) -> Result<Self, BusError> {
         let (bus, topic) = (c.reading(), c.raw(name));
         Ok(match (c.typed, c.keyed) {
@@ -80,7 +80,7 @@ pub fn autopurge(c: &Combination<'_>) -> Found {
     Found::kept()
 }
 
-/// What has no room is rejected, waits until there is some, and is not lost.
+/// A sample beyond the limits is rejected, waits for capacity, and is not lost.
 pub fn rejects(c: &Combination<'_>) -> Found {
     let mut few = everything();
     few.resource_limits.max_samples_per_instance = Some(2);

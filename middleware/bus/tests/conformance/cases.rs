@@ -3,7 +3,7 @@
 use tidewire_qos::policy::Policy;
 use tidewire_qos::support::Support;
 
-use crate::conformance::face::Combination;
+use crate::conformance::harness::Combination;
 use crate::conformance::{
     announced, cached, delivery, durable, lifecycle, liveliness, matching, ownership, partition,
     refusals,

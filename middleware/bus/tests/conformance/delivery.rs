@@ -10,11 +10,11 @@ use tidewire_qos::{Duration, Qos};
 
 use crate::common::{everything, settle, wait};
 use crate::conformance::cases::Found;
-use crate::conformance::face::Combination;
+use crate::conformance::harness::Combination;
 
 pub fn reliable(c: &Combination<'_>) -> Found {
     let (writer, reader) = c.matched("all", &everything(), &everything()).unwrap();
-    // The first tell how large the others will be: RustDDS keeps by number what nobody has taken yet.
+    // The first samples let RustDDS size its cache, which is limited by count.
     for all in [1..=500, 501..=2_500] {
         std::thread::scope(|scope| {
             scope.spawn(|| {
@@ -37,11 +37,11 @@ pub fn best_effort(c: &Combination<'_>) -> Found {
     // Sockets may be full still of what others of this suite send.
     wait("one after the burst", || {
         writer.put(0, 5_001);
-        got.extend(reader.drain().iter().map(|told| told.value));
+        got.extend(reader.drain().iter().map(|it| it.value));
         got.contains(&5_001)
     });
     assert!(got.is_sorted(), "{got:?}");
-    // Over DDS a reader that does not know the key cannot tell which samples are replaced.
+    // Over DDS a reader that does not know the key cannot know which samples are replaced.
     assert!(got.len() < 5_001 || (c.keyed && !c.typed && !c.is_shm()), "nothing was replaced");
     Found::kept()
 }
@@ -170,7 +170,7 @@ pub fn lifespan(c: &Combination<'_>) -> Found {
 }
 
 pub fn time_based_filter(c: &Combination<'_>) -> Found {
-    // Longer than a thread is likely to be without a processor: what is held is not due in between.
+    // Longer than a thread is likely to be preempted, so that no held sample becomes due in between.
     let separation = Duration::from_secs(1);
     for (topic, history) in [("slow", History::KeepAll), ("slow/last", History::KeepLast(8))] {
         let slow = Qos { time_based_filter: separation, history, ..everything() };
@@ -202,7 +202,7 @@ pub fn by_source(c: &Combination<'_>) -> Found {
         writer.put_at(1, value, start + ns);
     }
     assert_eq!(reader.up_to(5), [1, 2, 4, 5], "the third is late");
-    // Late ones displace nothing, where the last sample is kept and nobody takes.
+    // Late samples replace nothing in an idle KEEP_LAST reader.
     let last = Qos { history: History::KeepLast(1), ..ordered.clone() };
     let (writer, reader) = c.matched("ordered/last", &ordered, &last).unwrap();
     for (value, ns) in [(1, 10), (2, 30), (3, 20)] {
@@ -222,7 +222,7 @@ pub fn transport_priority(c: &Combination<'_>) -> Found {
     Found::hint("packets are not marked")
 }
 
-/// Two writers of one instance, and both are heard.
+/// Two writers of one instance are both delivered.
 pub fn shared(c: &Combination<'_>) -> Found {
     let (first, reader) = c.matched("shared", &everything(), &everything()).unwrap();
     let second = c.writer("shared", &everything()).unwrap();
@@ -234,11 +234,11 @@ pub fn shared(c: &Combination<'_>) -> Found {
     first.put(1, 3);
     let mut got = Vec::new();
     wait("all three", || {
-        got.extend(reader.drain().iter().map(|told| told.value));
+        got.extend(reader.drain().iter().map(|it| it.value));
         got.len() >= 3
     });
     settle();
-    got.extend(reader.drain().iter().map(|told| told.value));
+    got.extend(reader.drain().iter().map(|it| it.value));
     got.sort_unstable();
     assert_eq!(got, [1, 2, 3]);
     Found::kept()

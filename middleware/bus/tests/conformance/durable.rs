@@ -8,7 +8,7 @@ use tidewire_qos::policy::{Durability, History};
 
 use crate::common::{everything, settle, wait};
 use crate::conformance::cases::Found;
-use crate::conformance::face::{Combination, Hosts};
+use crate::conformance::harness::{Combination, Hosts};
 
 pub fn transient(c: &Combination<'_>) -> Found {
     outlives(c, Durability::Transient)
@@ -18,9 +18,9 @@ pub fn persistent(c: &Combination<'_>) -> Found {
     outlives(c, Durability::Persistent)
 }
 
-/// Answers whoever asks about `topic` until told to stop.
-fn serve(keeper: &Participant, topic: &str, kept: &[Sample], stop: &AtomicBool) {
-    let service = DurabilityService::new(keeper).unwrap();
+/// Responds to history requests for `topic` until `stop`.
+fn serve(server: &Participant, topic: &str, kept: &[Sample], stop: &AtomicBool) {
+    let service = DurabilityService::new(server).unwrap();
     while !stop.load(Ordering::Acquire) {
         for request in service.requests() {
             let here = if request.topic == topic { kept } else { &[] };
@@ -31,9 +31,9 @@ fn serve(keeper: &Participant, topic: &str, kept: &[Sample], stop: &AtomicBool) 
 }
 
 fn outlives(c: &Combination<'_>, durability: Durability) -> Found {
-    // Without DDS nobody finds the service.
+    // The service is discovered only over DDS.
     let hosts = Hosts::discovering(c);
-    let keeper = hosts.another("plant/keeper");
+    let server = hosts.another("plant/keeper");
     let alone = c.is_shm().then(|| c.reader("alone", &Qos { durability, ..everything() }));
     assert!(alone.is_none_or(|refused| refused.is_err()), "a participant that finds no service");
     let c = &c.on(&hosts);
@@ -42,7 +42,7 @@ fn outlives(c: &Combination<'_>, durability: Durability) -> Found {
 
     let early = c.reader("kept", &qos).unwrap();
     let topic = c.raw("kept");
-    let recorder = keeper
+    let recorder = server
         .raw_reader(&topic, &Qos { durability: Durability::TransientLocal, ..everything() })
         .unwrap();
     let first = c.writer("kept", &qos).unwrap();
@@ -59,7 +59,7 @@ fn outlives(c: &Combination<'_>, durability: Durability) -> Found {
 
     let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
-        scope.spawn(|| serve(&keeper, &topic.name, &kept, &stop));
+        scope.spawn(|| serve(&server, &topic.name, &kept, &stop));
         // Also when an assertion fails.
         let _stop = Stop(&stop);
         let late = c.reader("kept", &qos).unwrap();

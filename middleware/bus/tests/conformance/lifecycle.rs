@@ -8,7 +8,7 @@ use tidewire_qos::{Duration, Qos};
 
 use crate::common::{everything, wait};
 use crate::conformance::cases::Found;
-use crate::conformance::face::{Combination, Told, instance};
+use crate::conformance::harness::{Combination, Received, instance};
 
 /// A writer that goes is no longer matched.
 pub fn automatic(c: &Combination<'_>) -> Found {
@@ -20,9 +20,9 @@ pub fn automatic(c: &Combination<'_>) -> Found {
     Found::kept()
 }
 
-/// Both sides count the periods in which an instance had no sample, whether or not anybody takes.
+/// Both sides count the periods in which an instance had no sample, even if the reader never takes.
 pub fn deadline(c: &Combination<'_>) -> Found {
-    // Over DDS more threads may have to wait for a processor.
+    // Over DDS, more threads may have to wait for a CPU.
     let period: u64 = if c.is_shm() { 500 } else { 1_500 };
     let timed = Qos { deadline: Duration::from_millis(period), ..everything() };
     if !c.typed && c.keyed {
@@ -68,7 +68,7 @@ pub fn deadline(c: &Combination<'_>) -> Found {
         writer.end(1, true).unwrap();
         wait("both ends", || {
             got.extend(reader.drain());
-            got.iter().filter(|told| told.state != InstanceState::Alive).count() == 2
+            got.iter().filter(|it| it.state != InstanceState::Alive).count() == 2
         });
         let ended = (writer.missed().total, reader.missed().total);
         std::thread::sleep(Span::from_millis(period * 7 / 5));
@@ -82,7 +82,7 @@ pub fn deadline(c: &Combination<'_>) -> Found {
     }
     wait("every sample, as waiting for the deadline loses nothing", || {
         got.extend(reader.drain());
-        got.iter().filter(|told| told.state == InstanceState::Alive).count() == puts.get()
+        got.iter().filter(|it| it.state == InstanceState::Alive).count() == puts.get()
     });
     Found::kept()
 }
@@ -99,10 +99,10 @@ pub fn autodispose(c: &Combination<'_>) -> Found {
         let mut got = Vec::new();
         wait("the other instance", || {
             got.extend(reader.drain());
-            got.last().is_some_and(|told: &Told| told.value == 6)
+            got.last().is_some_and(|it: &Received| it.value == 6)
         });
-        let states: Vec<_> = got.iter().map(|told| (told.instance, told.state)).collect();
-        // Shared memory tells unregistering from disposing; over DDS both bits are set in one.
+        let states: Vec<_> = got.iter().map(|it| (it.instance, it.state)).collect();
+        // Shared memory distinguishes unregister from dispose. Over DDS one change has both bits set.
         let ended = match states[1] {
             (1, InstanceState::Disposed) => InstanceState::Disposed,
             (1, InstanceState::Unregistered) if !dispose => InstanceState::Unregistered,

@@ -1,4 +1,4 @@
-//! Writers that say that they are alive, and those that do not (DDS 1.4, 2.2.3.11).
+//! Writers that assert their liveliness, and those that do not (DDS 1.4, 2.2.3.11).
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration as Span, Instant};
@@ -9,7 +9,7 @@ use tidewire_qos::{Duration, Liveliness, Qos};
 
 use crate::common::{everything, wait};
 use crate::conformance::cases::Found;
-use crate::conformance::face::{Combination, R, W};
+use crate::conformance::harness::{Combination, R, W};
 use crate::conformance::refusals::refused;
 
 /// Long enough for a loaded machine, which on the way over DDS delays more threads.
@@ -28,8 +28,8 @@ fn counts(reader: &R) -> (u32, u32) {
     (status.alive_count, status.not_alive_count)
 }
 
-/// Does `assert` often for more than a lease. What `see` says after the first time and at the end, if all that was
-/// in time: the machine may have kept us from it, three times.
+/// Calls `assert` repeatedly for more than a lease. Returns `see` after the first call and at the
+/// end, or `None` if the machine delayed the calls in all three attempts.
 fn keep_up<T>(lease: Span, mut assert: impl FnMut(), see: impl Fn() -> T) -> Option<[T; 2]> {
     (0..3).find_map(|_| try_to_keep_up(lease, &mut assert, &see))
 }
@@ -45,7 +45,7 @@ fn try_to_keep_up<T>(lease: Span, mut assert: impl FnMut(), see: impl Fn() -> T)
     let over = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let ends = Ends(&over);
-        // Others' threads may be late as well: some that do nothing else tell of it.
+        // Other threads may be delayed too. Idle witness threads detect that.
         let witnesses: Vec<_> = (0..8)
             .map(|_| scope.spawn(|| longest_gap(|| !over.load(Ordering::Relaxed), || {})))
             .collect();
@@ -72,7 +72,7 @@ fn longest_gap(mut goes_on: impl FnMut() -> bool, mut act: impl FnMut()) -> Span
     longest
 }
 
-/// AUTOMATIC: nobody need do anything, and a lease that is too long is a misfit.
+/// AUTOMATIC needs no assertions, and a lease that is too long is incompatible.
 pub fn lease(c: &Combination<'_>) -> Found {
     let qos = lively(LivelinessKind::Automatic, lease_of(c));
     if c.is_rustdds() {
@@ -136,10 +136,10 @@ pub fn manual_by_topic(c: &Combination<'_>) -> Found {
         wait("the end of the instance", || {
             weak.assert_liveliness();
             got.extend(reader.drain());
-            got.last().is_some_and(|told| told.state == InstanceState::Unregistered)
+            got.last().is_some_and(|it| it.state == InstanceState::Unregistered)
         });
-        assert_eq!(got.last().map(|told| told.instance), Some(1));
-        let lived = got.iter().rev().skip(1).all(|told| told.state == InstanceState::Alive);
+        assert_eq!(got.last().map(|it| it.instance), Some(1));
+        let lived = got.iter().rev().skip(1).all(|it| it.state == InstanceState::Alive);
         assert!(lived || kept_up.is_none());
     } else {
         reader.drain();
@@ -156,7 +156,7 @@ pub fn manual_by_topic(c: &Combination<'_>) -> Found {
             writer.put(1, 3);
             weak.put(1, 4);
             settle_briefly();
-            reader.drain().iter().map(|told| told.value).eq([3])
+            reader.drain().iter().map(|it| it.value).eq([3])
         });
     }
     assert_eq!(reader.lost(), 0);

@@ -8,7 +8,7 @@ use tidewire_qos::{Duration, Qos};
 
 use crate::common::{everything, settle};
 use crate::conformance::cases::Found;
-use crate::conformance::face::Combination;
+use crate::conformance::harness::Combination;
 
 /// The stronger side is served by the stronger, the weaker by both.
 fn ordered(c: &Combination<'_>, weak: &Qos, strong: &Qos) -> Found {

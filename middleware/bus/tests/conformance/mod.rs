@@ -11,7 +11,7 @@ mod cached;
 mod cases;
 mod delivery;
 mod durable;
-mod face;
+mod harness;
 mod lifecycle;
 mod liveliness;
 mod matching;
@@ -25,7 +25,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use tidewire_qos::support::{Entry, Support};
 
 use cases::{CASES, Found};
-use face::{Combination, Hosts};
+use harness::{Combination, Hosts};
 
 #[test]
 fn the_support_table_is_what_the_suite_finds() {

@@ -1,4 +1,4 @@
-//! Several writers of one instance, of which one is heard.
+//! Several writers of one instance, of which only the owner is delivered.
 
 use tidewire_qos::Qos;
 use tidewire_qos::policy::{History, Ownership};
@@ -6,7 +6,7 @@ use tidewire_qos::support::Support;
 
 use crate::common::{everything, settle, wait};
 use crate::conformance::cases::Found;
-use crate::conformance::face::{Combination, R};
+use crate::conformance::harness::{Combination, R};
 
 fn exclusively(strength: i32) -> Qos {
     Qos { ownership: Ownership::Exclusive, ownership_strength: strength, ..everything() }
@@ -14,7 +14,7 @@ fn exclusively(strength: i32) -> Qos {
 
 fn values(reader: &R) -> Vec<u32> {
     settle();
-    reader.drain().iter().map(|told| told.value).collect()
+    reader.drain().iter().map(|it| it.value).collect()
 }
 
 /// Readers that cannot tell instances apart are refused.
@@ -27,7 +27,7 @@ fn refused(c: &Combination<'_>) -> Option<Found> {
     })
 }
 
-/// While a stronger writer lives, a weaker one is not heard; on instances of its own it is.
+/// While a stronger writer is alive, a weaker one is delivered only on its own instances.
 pub fn exclusive(c: &Combination<'_>) -> Found {
     if let Some(refused) = refused(c) {
         return refused;
@@ -51,7 +51,7 @@ pub fn exclusive(c: &Combination<'_>) -> Found {
     Found::kept()
 }
 
-/// What is not heard displaces nothing, where the last sample of an instance is kept and nobody takes.
+/// A non-owner's sample replaces nothing in an idle KEEP_LAST reader.
 fn of_the_last(c: &Combination<'_>) {
     let last = Qos { history: History::KeepLast(1), ..exclusively(0) };
     let (strong, reader) = c.matched("owned/last", &exclusively(2), &last).unwrap();

@@ -5,7 +5,7 @@ use tidewire_qos::policy::Policy;
 
 use crate::common::{everything, settle};
 use crate::conformance::cases::Found;
-use crate::conformance::face::Combination;
+use crate::conformance::harness::Combination;
 use crate::conformance::refusals::refused;
 
 fn within(names: &[&str]) -> Qos {

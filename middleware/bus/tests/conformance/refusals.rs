@@ -7,7 +7,7 @@ use tidewire_qos::{Duration, Qos};
 
 use crate::common::everything;
 use crate::conformance::cases::Found;
-use crate::conformance::face::Combination;
+use crate::conformance::harness::Combination;
 
 /// Both sides must refuse, or the one that the policy is of.
 pub fn refused(c: &Combination<'_>, policy: Policy, qos: &Qos, sides: &str) -> Found {

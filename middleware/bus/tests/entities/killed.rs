@@ -1,13 +1,13 @@
 //! A writer that is killed: this test runs its own binary again as that writer.
 
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use tidewire_bus::{InstanceStateKind, Participant, States, StatusMask, Transports};
 use tidewire_types::sensor::Temperature;
 
 use crate::common::*;
-use crate::entities::face::temperature;
+use crate::entities::harness::temperature;
 
 /// Over DDS a participant that says nothing more is there until its lease is over: up to a minute.
 const LEASE: Duration = Duration::from_secs(120);
@@ -17,15 +17,6 @@ fn transports() -> Transports {
         DDS
     } else {
         SHM
-    }
-}
-
-struct Other(Child);
-
-impl Drop for Other {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
     }
 }
 
@@ -40,7 +31,7 @@ fn as_the_writer_to_be_killed() {
         .build()
         .unwrap();
     let writer = bus.writer::<Temperature>("killed", &everything()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     (1..=3).for_each(|value| writer.write(&temperature(1, value)).unwrap());
     loop {
         std::thread::park();

@@ -8,7 +8,7 @@ use tidewire_qos::policy::{History, Policy};
 use tidewire_qos::{Duration, Qos};
 
 use crate::common::*;
-use crate::entities::face::*;
+use crate::entities::harness::*;
 
 fn all_of(reader: &R, last: u32) -> Vec<u32> {
     let mut got = Vec::new();
@@ -89,16 +89,16 @@ fn instances_beyond_the_limit_are_rejected_for_good() {
     });
 }
 
-/// The reader keeps the last of each instance whether or not anybody reads, and holds no writer back.
+/// The reader keeps the last sample of each instance even while idle, and blocks no writer.
 #[test]
-fn keep_last_goes_on_while_nobody_reads() {
+fn keep_last_applies_while_the_reader_is_idle() {
     of_all_kinds(|bench| {
         let last = Qos { history: History::KeepLast(2), ..everything() };
         let (writer, reader) = bench.matched("last", &everything(), &last);
         let put = |values: std::ops::RangeInclusive<u32>| {
             values.for_each(|value| writer.put((value % 2) as u8, value));
         };
-        // What RustDDS has room for of a type nobody knows, until it has seen how large the samples are.
+        // As many as RustDDS caches of an unknown type before it has seen their size.
         put(1..=300);
         wait("the first", || values(&reader.read(States::ANY)).contains(&300));
         // Far more than a queue on shared memory holds.

@@ -1,4 +1,4 @@
-//! Statuses of readers and writers (DDS 1.4, 2.2.4.1): each counts once, whichever transport tells.
+//! Statuses of readers and writers (DDS 1.4, 2.2.4.1): each event counts once, whichever transport reports it.
 
 use tidewire_bus::{Matched, StatusMask, now_ns};
 use tidewire_qos::policy::{History, Policy};
@@ -7,18 +7,18 @@ use tidewire_types::bench::Block64;
 use tidewire_types::sensor::Temperature;
 
 use crate::common::*;
-use crate::entities::face::*;
+use crate::entities::harness::*;
 
 #[test]
-fn who_is_matched_counts_once() {
+fn a_match_counts_once() {
     on_all(|a, b, transports| {
         let (topic, qos) = (raw("matched", true), everything());
         let reader = b.raw_reader(&topic, &qos).unwrap();
         assert_eq!(reader.subscription_matched(), Matched::default());
         let writer = a.raw_writer(&topic, &qos).unwrap();
-        writer.wait_for_readers(1, PATIENCE).unwrap();
-        reader.wait_for_writers(1, PATIENCE).unwrap();
-        // The other transport may tell later.
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
+        reader.wait_for_writers(1, TIMEOUT).unwrap();
+        // The other transport may report it later.
         settle();
         let one = |last| Matched {
             total: 1,
@@ -48,7 +48,7 @@ fn who_is_matched_counts_once() {
         let left = Matched { current: 0, current_change: -1, last: Some(gone), ..seen };
         assert_eq!(reader.subscription_matched(), left, "{transports:?}");
         let next = a.raw_writer(&topic, &qos).unwrap();
-        reader.wait_for_writers(1, PATIENCE).unwrap();
+        reader.wait_for_writers(1, TIMEOUT).unwrap();
         settle();
         let matched = reader.subscription_matched();
         assert_eq!((matched.total, matched.total_change, matched.current), (2, 1, 1));
@@ -61,8 +61,8 @@ fn endpoints_of_one_participant_match_too() {
     on_all(|a, _, transports| {
         let writer = a.writer::<Temperature>("own", &everything()).unwrap();
         let reader = a.reader::<Temperature>("own", &everything()).unwrap();
-        reader.wait_for_writers(1, PATIENCE).unwrap();
-        writer.wait_for_readers(1, PATIENCE).unwrap();
+        reader.wait_for_writers(1, TIMEOUT).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
         settle();
         assert_eq!(reader.subscription_matched().total, 1, "{transports:?}");
         assert_eq!(writer.publication_matched().last, Some(reader.guid()), "{transports:?}");
@@ -84,7 +84,7 @@ fn another_type_on_the_topic_is_no_match() {
 }
 
 #[test]
-fn what_does_not_fit_is_told_once_by_policy() {
+fn incompatible_qos_is_reported_once_by_policy() {
     on_all(|a, b, transports| {
         let topic = raw("misfit", false);
         let reader = b.raw_reader(&topic, &Qos::event()).unwrap();
@@ -118,10 +118,10 @@ fn lost_samples_are_a_status() {
     let qos = Qos { history: History::KeepLast(1), ..Qos::sensor_data() };
     let reader = b.reader::<Block64>("lossy", &qos).unwrap();
     let writer = a.writer::<Block64>("lossy", &qos).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     // What is lost before the first sample comes is not known to have been.
     writer.write(&block(0)).unwrap();
-    assert!(reader.recv_timeout(PATIENCE).unwrap().is_some());
+    assert!(reader.recv_timeout(TIMEOUT).unwrap().is_some());
     for round in 1..=2 {
         (0..1_000).for_each(|value| writer.write(&block(value)).unwrap());
         while reader.take().unwrap().is_some() {}
@@ -140,8 +140,8 @@ fn missed_deadlines_are_a_status_of_both_sides() {
         let timed = Qos { deadline: Duration::from_millis(100), ..everything() };
         let reader = b.reader::<Temperature>("timed", &timed).unwrap();
         let writer = a.writer::<Temperature>("timed", &timed).unwrap();
-        writer.wait_for_readers(1, PATIENCE).unwrap();
-        reader.wait_for_writers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
+        reader.wait_for_writers(1, TIMEOUT).unwrap();
         writer.write_at(&temperature(1, 1), now_ns()).unwrap();
         wait("both to miss", || {
             reader.status_changes().contains(StatusMask::REQUESTED_DEADLINE_MISSED)

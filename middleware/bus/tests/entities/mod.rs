@@ -3,7 +3,7 @@
 
 use crate::common::writing;
 
-mod face;
+mod harness;
 mod killed;
 mod limits;
 mod matching;

@@ -10,7 +10,7 @@ use tidewire_qos::{Duration, Qos};
 use tidewire_types::sensor::Temperature;
 
 use crate::common::*;
-use crate::entities::face::*;
+use crate::entities::harness::*;
 
 fn until(reader: &R, what: &str, enough: impl Fn(&R) -> bool) {
     wait(what, || enough(reader));
@@ -79,7 +79,11 @@ fn instances_end_and_come_back() {
         assert_eq!(values(&seen).len(), 2);
         assert_eq!(seen.iter().filter(|s| s.value.is_none()).count(), 2, "both instances ended");
         assert!(seen.iter().all(|s| s.states.instance_state == Is::NotAliveNoWriters));
-        assert_eq!((reader.lookup(1), reader.lookup(2)), (None, None), "taken to the last");
+        assert_eq!(
+            (reader.lookup(1), reader.lookup(2)),
+            (None, None),
+            "all its samples were taken"
+        );
         let gone = reader.read_instance(bench.handle(1));
         assert!(matches!(gone, Err(ReadError::Instance { .. })), "{gone:?}");
     });
@@ -132,7 +136,7 @@ fn reader_writers(reader: &R) -> u64 {
 #[test]
 fn an_instance_is_not_left_while_a_weaker_writer_writes_it() {
     of_all_kinds(|bench| {
-        // Under KEEP_LAST what comes over DDS is judged as it comes, else when it is taken.
+        // Under KEEP_LAST, DDS samples are filtered on arrival. Other samples are filtered later.
         for history in [History::KeepAll, History::KeepLast(8)] {
             a_weaker_writer_writes_on(bench, history);
         }
@@ -212,7 +216,7 @@ fn what_was_written_before_the_end_comes_before_it() {
 }
 
 #[test]
-fn unregistering_ends_an_instance_that_nobody_else_writes() {
+fn unregistering_the_last_writer_ends_an_instance() {
     of_all_kinds(|bench| {
         if !bench.keyed {
             return;
@@ -281,15 +285,15 @@ fn a_key_must_be_known() {
     assert!(matches!(refused, BusError::UnknownKey(topic) if topic == "unknown"));
 }
 
-/// What cannot be decoded is told once and costs nothing else.
+/// An undecodable sample is reported once, and affects no other.
 #[test]
 fn a_broken_sample_is_dropped_with_an_error() {
     on_all(|a: &Participant, b: &Participant, _| {
         let topic = tidewire_bus::RawTopic::new("broken", Temperature::TYPE_NAME, true);
         let writer = a.raw_writer(&topic, &everything()).unwrap();
         let reader = b.reader::<Temperature>("broken", &everything()).unwrap().cached().unwrap();
-        writer.wait_for_readers(1, PATIENCE).unwrap();
-        reader.wait_for_writers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
+        reader.wait_for_writers(1, TIMEOUT).unwrap();
         let value = temperature(1, 5);
         let (mut good, hash) = (Vec::new(), Some(value.key_hash()));
         value.encode(Default::default(), &mut good);

@@ -8,7 +8,7 @@ use tidewire_bus::{ReaderStatus, States, StatusMask, WriterStatus};
 use tidewire_types::sensor::Temperature;
 
 use crate::common::*;
-use crate::entities::face::*;
+use crate::entities::harness::*;
 
 async fn next<S: Stream + Unpin>(stream: &mut S) -> S::Item {
     poll_fn(|cx| Pin::new(&mut *stream).poll_next(cx)).await.expect("it has no end")
@@ -16,7 +16,7 @@ async fn next<S: Stream + Unpin>(stream: &mut S) -> S::Item {
 
 fn block_on<R>(future: impl Future<Output = R>) -> R {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
-    runtime.block_on(async { tokio::time::timeout(PATIENCE, future).await.expect("in time") })
+    runtime.block_on(async { tokio::time::timeout(TIMEOUT, future).await.expect("in time") })
 }
 
 #[test]
@@ -40,7 +40,7 @@ fn samples_and_statuses_come_as_streams() {
                 readers = found.current;
             }
         });
-        plain.wait_for_writers(1, PATIENCE).unwrap();
+        plain.wait_for_writers(1, TIMEOUT).unwrap();
         let (mut of_plain, mut of_cached) =
             (plain.stream().unwrap(), cached.stream(States::ANY).unwrap());
         std::thread::scope(|scope| {

@@ -8,10 +8,10 @@ use tidewire_qos::{Duration, Qos};
 use tidewire_types::sensor::Temperature;
 
 use crate::common::*;
-use crate::entities::face::*;
+use crate::entities::harness::*;
 
 #[test]
-fn data_and_matches_wake_whoever_waits() {
+fn data_and_matches_wake_waiters() {
     on_all(|a, b, transports| {
         let reader = b.cached_reader::<Temperature>("wake", &everything()).unwrap();
         let set = b.wait_set();
@@ -21,7 +21,7 @@ fn data_and_matches_wake_whoever_waits() {
         set.attach(&fresh).unwrap();
         assert!(set.wait(Span::from_millis(5)).is_empty(), "nothing has happened");
         let writer = std::thread::scope(|scope| {
-            let waiting = scope.spawn(|| set.wait(PATIENCE));
+            let waiting = scope.spawn(|| set.wait(TIMEOUT));
             std::thread::sleep(Span::from_millis(20));
             let writer = a.writer::<Temperature>("wake", &everything()).unwrap();
             let active = waiting.join().unwrap();
@@ -29,9 +29,9 @@ fn data_and_matches_wake_whoever_waits() {
             writer
         });
         assert_eq!(reader.subscription_matched().current, 1);
-        writer.wait_for_readers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
         std::thread::scope(|scope| {
-            let waiting = scope.spawn(|| set.wait(PATIENCE));
+            let waiting = scope.spawn(|| set.wait(TIMEOUT));
             std::thread::sleep(Span::from_millis(20));
             writer.write(&temperature(1, 5)).unwrap();
             let active = waiting.join().unwrap();
@@ -42,27 +42,27 @@ fn data_and_matches_wake_whoever_waits() {
         // Both at once.
         writer.write(&temperature(1, 6)).unwrap();
         drop(writer);
-        wait("both", || set.wait(PATIENCE).len() == 2);
-        assert_eq!(set.wait(PATIENCE), [Condition::from(&matched), Condition::from(&fresh)]);
+        wait("both", || set.wait(TIMEOUT).len() == 2);
+        assert_eq!(set.wait(TIMEOUT), [Condition::from(&matched), Condition::from(&fresh)]);
     });
 }
 
-/// Nobody writes when a filter by time gives up the last sample.
+/// TIME_BASED_FILTER releases the last sample without a further write.
 #[test]
-fn the_last_sample_of_a_filter_by_time_wakes_whoever_waits() {
+fn the_last_sample_of_a_time_filter_wakes_waiters() {
     on_all(|a, b, _| {
         let time_based_filter = Duration::from_millis(300);
         let requested = Qos { time_based_filter, ..everything() };
         let reader = b.cached_reader::<Temperature>("last", &requested).unwrap();
         let writer = a.writer::<Temperature>("last", &everything()).unwrap();
-        writer.wait_for_readers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
         (1..=3).for_each(|value| writer.write(&temperature(1, value)).unwrap());
         wait("the first", || reader.read(9, States::NOT_READ).unwrap().len() == 1);
         let (set, fresh) = (b.wait_set(), reader.read_condition(States::NOT_READ));
         set.attach(&fresh).unwrap();
         let (woken, heard) = std::sync::mpsc::channel();
         std::thread::spawn(move || woken.send(set.wait(Span::from_secs(3600)).len()));
-        assert_eq!(heard.recv_timeout(PATIENCE), Ok(1));
+        assert_eq!(heard.recv_timeout(TIMEOUT), Ok(1));
         let seen = reader.read(9, States::NOT_READ).unwrap();
         assert_eq!(seen[0].data, Some(temperature(1, 3)));
     });
@@ -73,8 +73,8 @@ fn queries_look_at_values_and_states() {
     on_all(|a, b, _| {
         let reader = b.cached_reader::<Temperature>("query", &everything()).unwrap();
         let writer = a.writer::<Temperature>("query", &everything()).unwrap();
-        writer.wait_for_readers(1, PATIENCE).unwrap();
-        reader.wait_for_writers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
+        reader.wait_for_writers(1, TIMEOUT).unwrap();
         let hot = reader.query_condition(States::NOT_READ, "celsius > %0", &["50"]).unwrap();
         let set = b.wait_set();
         set.attach(&hot).unwrap();
@@ -84,7 +84,7 @@ fn queries_look_at_values_and_states() {
         });
         assert!(set.wait(Span::from_millis(20)).is_empty(), "none is hot");
         writer.write(&temperature(2, 60)).unwrap();
-        assert!(set.wait(PATIENCE)[0] == hot);
+        assert!(set.wait(TIMEOUT)[0] == hot);
         let taken = reader.take_with(&hot, 9).unwrap();
         assert_eq!(
             taken.iter().map(|s| s.data.as_ref().unwrap().celsius).collect::<Vec<_>>(),
@@ -103,16 +103,16 @@ fn queries_look_at_values_and_states() {
     });
 }
 
-/// Who sleeps hears of what another thread has come upon.
+/// A sleeping thread is woken for what another thread detects.
 #[test]
-fn rejections_losses_and_ends_wake_whoever_waits() {
+fn rejections_losses_and_ends_wake_waiters() {
     on_all(|a, b, transports| {
         let mut few = everything();
         few.resource_limits.max_samples = Some(16);
         let reader = b.cached_reader::<Temperature>("rejects", &few).unwrap();
         let writer = a.writer::<Temperature>("rejects", &everything()).unwrap();
-        writer.wait_for_readers(1, PATIENCE).unwrap();
-        reader.wait_for_writers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(1, TIMEOUT).unwrap();
+        reader.wait_for_writers(1, TIMEOUT).unwrap();
         let (rejected, ended) = (
             reader.status_condition(StatusMask::SAMPLE_REJECTED),
             reader.read_condition(States::NOT_ALIVE),
@@ -121,7 +121,7 @@ fn rejections_losses_and_ends_wake_whoever_waits() {
             let set = b.wait_set();
             set.attach(condition.clone()).unwrap();
             std::thread::scope(|scope| {
-                let waiting = scope.spawn(|| set.wait(PATIENCE));
+                let waiting = scope.spawn(|| set.wait(TIMEOUT));
                 std::thread::sleep(Span::from_millis(20));
                 act();
                 assert!(waiting.join().unwrap() == [condition], "{transports:?}");
@@ -142,14 +142,14 @@ fn rejections_losses_and_ends_wake_whoever_waits() {
     let qos = Qos { history: History::KeepLast(1), ..Qos::sensor_data() };
     let reader = b.reader::<Temperature>("lossy", &qos).unwrap();
     let writer = a.writer::<Temperature>("lossy", &qos).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     writer.write(&temperature(1, 0)).unwrap();
-    assert!(reader.recv_timeout(PATIENCE).unwrap().is_some());
+    assert!(reader.recv_timeout(TIMEOUT).unwrap().is_some());
     (0..1_000).for_each(|value| writer.write(&temperature(1, value)).unwrap());
     let set = b.wait_set();
     set.attach(&reader.status_condition(StatusMask::SAMPLE_LOST)).unwrap();
     std::thread::scope(|scope| {
-        let waiting = scope.spawn(|| set.wait(PATIENCE));
+        let waiting = scope.spawn(|| set.wait(TIMEOUT));
         std::thread::sleep(Span::from_millis(20));
         while reader.take().unwrap().is_some() {}
         assert_eq!(waiting.join().unwrap().len(), 1);
@@ -164,7 +164,7 @@ fn a_guard_is_the_applications() {
         set.attach(&guard).unwrap();
         assert_eq!(set.conditions().len(), 1, "once");
         std::thread::scope(|scope| {
-            let waiting = scope.spawn(|| set.wait(PATIENCE));
+            let waiting = scope.spawn(|| set.wait(TIMEOUT));
             std::thread::sleep(Span::from_millis(10));
             guard.set_trigger_value(true);
             assert!(waiting.join().unwrap()[0] == guard);
@@ -180,7 +180,7 @@ fn a_guard_is_the_applications() {
         assert!(
             matches!(&refused, BusError::OtherParticipant { theirs, .. } if theirs == "plant/a")
         );
-        assert!(refused.to_string().contains("for each participant"), "{refused}");
+        assert!(refused.to_string().contains("one wait set per participant"), "{refused}");
     });
 }
 
@@ -190,7 +190,7 @@ fn a_condition_attached_to_a_waiting_set_counts_at_once() {
     let (guard, set) = (a.guard_condition(), a.wait_set());
     guard.set_trigger_value(true);
     std::thread::scope(|scope| {
-        let waiting = scope.spawn(|| set.wait(PATIENCE));
+        let waiting = scope.spawn(|| set.wait(TIMEOUT));
         std::thread::sleep(Span::from_millis(20));
         set.attach(&guard).unwrap();
         assert!(waiting.join().unwrap()[0] == guard);
@@ -202,27 +202,27 @@ fn conditions_do_not_keep_their_entities() {
     let (a, b) = pair(SHM);
     let writer = a.writer::<Temperature>("gone", &everything()).unwrap();
     let reader = b.cached_reader::<Temperature>("gone", &everything()).unwrap();
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     let (set, any) = (b.wait_set(), reader.read_condition(States::ANY));
     set.attach(&any).unwrap();
     writer.write(&temperature(1, 1)).unwrap();
-    assert!(set.wait(PATIENCE)[0] == any);
+    assert!(set.wait(TIMEOUT)[0] == any);
     drop(reader);
     wait("the reader's end", || writer.matched_readers() == 0);
     assert!(set.wait(Span::from_millis(5)).is_empty());
     assert!(matches!(set.attach(&any), Err(BusError::Gone)));
 }
 
-/// Plain readers have DATA_AVAILABLE while something waits, cached ones until somebody reads.
+/// Plain readers have DATA_AVAILABLE while a sample is queued, cached ones until the next read.
 #[test]
 fn available_data_is_a_status() {
     on_all(|a, b, transports| {
         let plain = b.reader::<Temperature>("available", &everything()).unwrap();
         let cached = b.cached_reader::<Temperature>("available", &everything()).unwrap();
         let writer = a.writer::<Temperature>("available", &everything()).unwrap();
-        writer.wait_for_readers(2, PATIENCE).unwrap();
-        plain.wait_for_writers(1, PATIENCE).unwrap();
-        cached.wait_for_writers(1, PATIENCE).unwrap();
+        writer.wait_for_readers(2, TIMEOUT).unwrap();
+        plain.wait_for_writers(1, TIMEOUT).unwrap();
+        cached.wait_for_writers(1, TIMEOUT).unwrap();
         let set = b.wait_set();
         let of_plain = plain.status_condition(StatusMask::DATA_AVAILABLE);
         let of_cached = cached.status_condition(StatusMask::DATA_AVAILABLE);
@@ -230,11 +230,11 @@ fn available_data_is_a_status() {
         set.attach(&of_cached).unwrap();
         assert!(set.wait(Span::from_millis(5)).is_empty());
         writer.write(&temperature(1, 1)).unwrap();
-        wait("both", || set.wait(PATIENCE).len() == 2);
+        wait("both", || set.wait(TIMEOUT).len() == 2);
         assert_eq!(of_plain.changes(), StatusMask::DATA_AVAILABLE);
         assert!(cached.read(9, States::ANY.samples(Ss::Read)).unwrap().is_empty());
         assert!(
-            set.wait(PATIENCE) == [Condition::from(&of_plain)],
+            set.wait(TIMEOUT) == [Condition::from(&of_plain)],
             "a read was made: {transports:?}"
         );
         assert!(plain.take().unwrap().is_some());

@@ -1,4 +1,4 @@
-//! One instance: its life (DDS 1.4, 2.2.2.5.1.4, the figures of its states) and its samples.
+//! One instance: its life cycle (DDS 1.4, 2.2.2.5.1.4) and its samples.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -7,25 +7,22 @@ use tidewire_idl::{Guid, InstanceState, SampleInfo};
 
 use super::kinds::{InstanceStateKind, ViewStateKind};
 
-/// A change on its way into the cache.
 #[derive(Clone, Debug)]
-pub(crate) struct Fresh {
+pub(crate) struct NewChange {
     pub info: SampleInfo,
     pub payload: Bytes,
-    /// When it is no longer to be shown; 0 for never.
+    /// The expiry time; 0 for never.
     pub expires: i64,
     /// Whether it ends the instance for all writers.
     pub disposes: bool,
 }
 
-/// A sample in the cache.
 #[derive(Debug)]
-pub(super) struct Kept {
+pub(super) struct Entry {
     pub info: SampleInfo,
-    /// Without a value it is a change of state.
+    /// `None` for a state change without data.
     pub payload: Option<Bytes>,
     pub expires: i64,
-    /// Place in the order of arrival.
     pub order: u64,
     pub read: bool,
     pub disposed_generation: u32,
@@ -38,12 +35,12 @@ pub(super) struct Instance {
     pub view: ViewStateKind,
     pub disposed_generation: u32,
     pub no_writers_generation: u32,
-    /// Who has registered it, by writing or disposing, and not unregistered it since.
+    /// The writers that have registered it, by writing or disposing, and not unregistered it since.
     pub writers: BTreeSet<Guid>,
-    pub samples: VecDeque<Kept>,
-    /// Samples with a value: HISTORY and RESOURCE_LIMITS count these.
+    pub samples: VecDeque<Entry>,
+    /// The number of samples with data, which HISTORY and RESOURCE_LIMITS limit.
     pub values: usize,
-    /// When it got the state in which it has ended, ns since the Unix epoch.
+    /// When it entered its current NOT_ALIVE state, in ns since the Unix epoch.
     pub ended: i64,
     /// Its serialised key, where it is known.
     pub key: Option<Bytes>,
@@ -66,9 +63,8 @@ impl Instance {
         }
     }
 
-    /// Takes a change in at `now`.
-    pub fn take_in(&mut self, fresh: Fresh, order: u64, now: i64) {
-        let Fresh { info, payload, expires, disposes } = fresh;
+    pub fn insert(&mut self, new_change: NewChange, order: u64, now: i64) {
+        let NewChange { info, payload, expires, disposes } = new_change;
         self.last = info.clone();
         match info.state {
             InstanceState::Alive => {
@@ -92,8 +88,8 @@ impl Instance {
         }
     }
 
-    /// `writer` is gone. Says whether that has ended the instance.
-    pub fn lose(&mut self, writer: &Guid, order: u64, now: i64) -> bool {
+    /// Removes a writer that is gone. Returns true if that ends an instance.
+    pub fn remove_writer(&mut self, writer: &Guid, order: u64, now: i64) -> bool {
         let ends = self.writers.remove(writer)
             && self.writers.is_empty()
             && self.state == InstanceStateKind::Alive;
@@ -111,7 +107,7 @@ impl Instance {
         ends
     }
 
-    /// A sample came: another generation begins if the instance had ended.
+    /// Starts a new generation if the instance was not alive.
     fn revive(&mut self) {
         match self.state {
             InstanceStateKind::Alive => return,
@@ -127,13 +123,13 @@ impl Instance {
             return;
         }
         (self.state, self.ended) = (state, now);
-        // Of changes without a value only the last says anything still.
-        self.samples.retain(|kept| kept.payload.is_some());
+        // Only the last state change without data is kept.
+        self.samples.retain(|entry| entry.payload.is_some());
         self.keep(info, None, 0, order);
     }
 
     fn keep(&mut self, info: SampleInfo, payload: Option<Bytes>, expires: i64, order: u64) {
-        self.samples.push_back(Kept {
+        self.samples.push_back(Entry {
             info,
             payload,
             expires,
@@ -144,16 +140,15 @@ impl Instance {
         });
     }
 
-    /// Makes room for one more value: the oldest goes.
     pub fn drop_oldest_value(&mut self) {
-        if let Some(oldest) = self.samples.iter().position(|kept| kept.payload.is_some()) {
+        if let Some(oldest) = self.samples.iter().position(|entry| entry.payload.is_some()) {
             self.samples.remove(oldest);
             self.values -= 1;
         }
     }
 
-    /// Drops these; how many values that were. Those at the front, the usual case, go without a look at
-    /// the others.
+    /// Removes these samples and returns how many had data. Removing from the front, the usual
+    /// case, needs no scan.
     pub fn remove(&mut self, orders: &BTreeSet<u64>) -> usize {
         let (before, mut left) = (self.values, orders.len());
         while let Some(front) = self.samples.front()
@@ -164,35 +159,35 @@ impl Instance {
             left -= 1;
         }
         if left > 0 {
-            self.retain(|kept| !orders.contains(&kept.order));
+            self.retain(|entry| !orders.contains(&entry.order));
         }
         before - self.values
     }
 
-    /// Drops what `keep` does not want; how many values that were.
-    pub fn retain(&mut self, mut keep: impl FnMut(&Kept) -> bool) -> usize {
+    /// Removes the samples that `keep` rejects and returns how many had data.
+    pub fn retain(&mut self, mut keep: impl FnMut(&Entry) -> bool) -> usize {
         let before = self.values;
         let values = &mut self.values;
-        self.samples.retain(|kept| {
-            let stays = keep(kept);
-            *values -= usize::from(!stays && kept.payload.is_some());
+        self.samples.retain(|entry| {
+            let stays = keep(entry);
+            *values -= usize::from(!stays && entry.payload.is_some());
             stays
         });
         before - self.values
     }
 
-    /// Whether there is nothing left to know of it: it has ended for all, and all was taken.
-    pub fn is_over(&self) -> bool {
+    /// Whether the instance can be reclaimed: it has no writers and no samples left.
+    pub fn is_reclaimable(&self) -> bool {
         self.samples.is_empty() && self.writers.is_empty() && self.state != InstanceStateKind::Alive
     }
 
-    /// Disposed generations and generations without writers, together.
+    /// The sum of both generation counts.
     pub fn generation(&self) -> u32 {
         self.disposed_generation + self.no_writers_generation
     }
 }
 
-impl Kept {
+impl Entry {
     pub fn generation(&self) -> u32 {
         self.disposed_generation + self.no_writers_generation
     }

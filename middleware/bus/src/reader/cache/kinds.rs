@@ -1,37 +1,37 @@
-//! The states of samples and instances that a cached reader tells, and how to choose by them.
+//! Sample, view and instance states, and masks that select by them.
 
 use tidewire_idl::SampleInfo;
 
 /// Whether a sample was read before (`sample_state`, DDS 1.4, 2.2.2.5.1.3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum SampleStateKind {
-    /// It was.
+    /// It was returned by an earlier read.
     Read = 1,
-    /// It is shown for the first time.
+    /// It is returned for the first time.
     NotRead = 2,
 }
 
 /// Whether an instance is new to the reader (`view_state`, DDS 1.4, 2.2.2.5.1.5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ViewStateKind {
-    /// Nothing of it was read since it came, or came back to life.
+    /// No sample of the instance's current generation has been read.
     New = 1,
-    /// Something was.
+    /// A sample of its current generation has been read.
     NotNew = 2,
 }
 
-/// What has become of an instance (`instance_state`, DDS 1.4, 2.2.2.5.1.4).
+/// The state of an instance (`instance_state`, DDS 1.4, 2.2.2.5.1.4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum InstanceStateKind {
-    /// Somebody writes it.
+    /// It has a live writer.
     Alive = 1,
-    /// A writer has disposed it, and nobody has written it since.
+    /// A writer has disposed it, and it has not been written since.
     NotAliveDisposed = 2,
-    /// All who wrote it have unregistered it or are gone.
+    /// All its writers have unregistered it or are gone.
     NotAliveNoWriters = 4,
 }
 
-/// Which samples are meant, by their states: each kind must be among those allowed.
+/// A mask of sample, view and instance states. A sample is selected if all three of its states are in the mask.
 ///
 /// ```
 /// use tidewire_bus::{InstanceStateKind, SampleStateKind, States};
@@ -50,30 +50,30 @@ pub struct States {
 }
 
 impl States {
-    /// All of them.
+    /// All states.
     pub const ANY: Self = Self { samples: 3, views: 3, instances: 7 };
     /// Samples that were not read yet.
     pub const NOT_READ: Self = Self { samples: SampleStateKind::NotRead as u8, ..Self::ANY };
-    /// Samples of instances that somebody writes.
+    /// Samples of ALIVE instances.
     pub const ALIVE: Self = Self { instances: InstanceStateKind::Alive as u8, ..Self::ANY };
-    /// Samples of instances that have ended.
+    /// Samples of instances that are disposed or have no writers.
     pub const NOT_ALIVE: Self = Self {
         instances: InstanceStateKind::NotAliveDisposed as u8
             | InstanceStateKind::NotAliveNoWriters as u8,
         ..Self::ANY
     };
 
-    /// Only samples of this kind.
+    /// Restricts the mask to this sample state.
     pub const fn samples(self, kind: SampleStateKind) -> Self {
         Self { samples: kind as u8, ..self }
     }
 
-    /// Only of instances of this kind.
+    /// Restricts the mask to this view state.
     pub const fn views(self, kind: ViewStateKind) -> Self {
         Self { views: kind as u8, ..self }
     }
 
-    /// Only of instances in one of these states.
+    /// Restricts the mask to these instance states.
     pub fn instances(self, kinds: impl IntoIterator<Item = InstanceStateKind>) -> Self {
         let instances = kinds.into_iter().fold(0, |all, kind| all | kind as u8);
         Self { instances, ..self }
@@ -88,39 +88,39 @@ impl States {
     }
 }
 
-/// What is told of a sample beside [`SampleInfo`] (DDS 1.4, 2.2.2.5.1).
+/// The states and ranks that complete a sample's [`SampleInfo`] (DDS 1.4, 2.2.2.5.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SampleStates {
     /// Whether it was read before this call.
     pub sample_state: SampleStateKind,
     /// Whether its instance was new before this call.
     pub view_state: ViewStateKind,
-    /// What has become of its instance by now.
+    /// The current state of its instance.
     pub instance_state: InstanceStateKind,
-    /// How often the instance had come back after a dispose when the sample came.
+    /// How often the instance had become alive again after a dispose, when the sample arrived.
     pub disposed_generation_count: u32,
-    /// How often the instance had come back after it had no writers when the sample came.
+    /// How often the instance had become alive again after having no writers, when the sample arrived.
     pub no_writers_generation_count: u32,
-    /// Samples of the same instance that follow in what the call returned.
+    /// How many samples of the same instance follow in the returned collection.
     pub sample_rank: u32,
-    /// Generations between this sample and the last of its instance in what the call returned.
+    /// Generations between this sample and the last of its instance in the returned collection.
     pub generation_rank: u32,
-    /// Generations between this sample and the last of its instance that ever came.
+    /// Generations between this sample and the newest received sample of its instance.
     pub absolute_generation_rank: u32,
 }
 
-/// A sample as a cached reader shows it: `D` is the type, or [`Bytes`](bytes::Bytes) of a raw reader.
+/// A sample from a cached reader. `D` is the topic's type, or [`Bytes`](bytes::Bytes) for a raw reader.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CachedSample<D> {
     /// The value; `None` where only the state of the instance has changed (`valid_data` is false,
     /// DDS 1.4, 2.2.2.5.1.1).
     pub data: Option<D>,
-    /// Without a value: the key members, with defaults in all others; of a raw reader the serialised
-    /// key. `None` on topics without a key, and where the writer has sent only a hash.
+    /// For a sample without data: the key members, with defaults in all others, or the serialised
+    /// key for a raw reader. `None` on topics without a key, and if the writer sent only a hash.
     pub key: Option<D>,
-    /// Who wrote it, when, which instance. Where the writers are gone, this names the last of them,
-    /// the time at which that was noticed, and sequence number 0.
+    /// Writer, time and instance. For NOT_ALIVE_NO_WRITERS it has the last writer, the time of
+    /// detection, and sequence number 0.
     pub info: SampleInfo,
-    /// What has become of it and of its instance.
+    /// The states of the sample and its instance.
     pub states: SampleStates,
 }

@@ -1,7 +1,7 @@
-//! What a cached reader keeps: samples by instance, with the states of DDS 1.4, 2.2.2.5.1.
+//! The reader cache: samples by instance, with the states of DDS 1.4, 2.2.2.5.1.
 //!
-//! It stands behind `take`, which knows nothing of it: whoever reads, waits or watches first moves what
-//! has come into the [`Store`].
+//! It is a layer above the plain `take`. Each read, wait or periodic check first moves new samples
+//! into the [`Store`].
 
 mod instance;
 mod kinds;
@@ -19,38 +19,37 @@ use tidewire_qos::Qos;
 use tidewire_transport::now_ns;
 
 use super::core::ReaderCore;
-use super::filter::Change;
+use super::policy_filters::Change;
 use super::take::Payload;
 use crate::error::ReadError;
 use crate::status::{RejectedReason, SampleRejected};
 
-use instance::Fresh;
+use instance::NewChange;
 pub use kinds::{
     CachedSample, InstanceStateKind, SampleStateKind, SampleStates, States, ViewStateKind,
 };
-use select::Place;
-pub(crate) use select::{Query, Shown, Which};
+use select::EntryId;
+pub(crate) use select::{InstanceScope, Query, Selected};
 use store::Store;
 
-/// Samples that are moved into the cache at a time: a writer that never stops must not keep a reader
-/// from what is there.
-const BATCH: usize = 4096;
+/// Samples moved into the cache per call, so that a fast writer cannot starve the reader.
+const FILL_BATCH_SAMPLES: usize = 4096;
 
 pub(crate) struct Cache {
     inner: Mutex<Inner>,
     keys: Option<KeyReader>,
-    /// What the policies kept back and the instances must know of.
-    aside: Mutex<Vec<Change>>,
-    /// Whether something came since the last read or take (DATA_AVAILABLE).
-    news: AtomicBool,
-    /// Whether what has no room waits for it.
+    /// Filtered-out changes that still register or unregister their writers.
+    filtered: Mutex<Vec<Change>>,
+    /// Whether a sample arrived since the last read or take (DATA_AVAILABLE).
+    has_new_data: AtomicBool,
+    /// Whether a sample waits when the cache is full, instead of being dropped.
     reliable: bool,
 }
 
 struct Inner {
     store: Store,
-    /// RELIABLE: a sample that waits for room, and all that come after it wait for it.
-    waiting: Option<Fresh>,
+    /// RELIABLE only: a sample that waits for capacity, and blocks all later ones.
+    waiting: Option<NewChange>,
     rejected: SampleRejected,
 }
 
@@ -64,77 +63,73 @@ impl Cache {
                 rejected: SampleRejected::default(),
             }),
             keys,
-            aside: Mutex::default(),
-            news: AtomicBool::new(false),
+            filtered: Mutex::default(),
+            has_new_data: AtomicBool::new(false),
             reliable: qos.reliability.is_reliable(),
         }
     }
 
-    /// What `query` asks for, each as `decode` makes of it; read from now on, or gone if `take`.
+    /// Decodes the samples that `query` selects. They are marked as read, or removed if `take`.
     ///
     /// # Errors
-    /// Those of `decode`: the sample is dropped, and nothing else has changed.
+    /// The error of `decode`. That sample is dropped, and nothing else changes.
     pub fn get<R>(
         &self,
         reader: &ReaderCore,
         query: &Query<'_>,
         take: bool,
-        mut decode: impl FnMut(&Shown) -> Result<R, ReadError>,
+        mut decode: impl FnMut(&Selected) -> Result<R, ReadError>,
     ) -> Result<Vec<R>, ReadError> {
         let mut inner = self.up_to_date(reader)?;
-        if let Which::One(handle) = query.which
+        if let InstanceScope::One(handle) = query.which
             && !inner.store.instances.contains_key(&handle)
         {
             return Err(ReadError::Instance { topic: reader.spec.topic.clone(), handle });
         }
-        self.news.store(false, Ordering::Release);
-        let shown = inner.store.choose(query);
-        let mut made = Vec::with_capacity(shown.len());
-        for sample in &shown {
+        self.has_new_data.store(false, Ordering::Release);
+        let selected = inner.store.choose(query);
+        let mut made = Vec::with_capacity(selected.len());
+        for sample in &selected {
             match decode(sample) {
                 Ok(value) => made.push(value),
                 Err(error) => {
-                    let Place { handle, order } = sample.place;
+                    let EntryId { handle, order } = sample.id;
                     inner.store.remove_broken(handle, order, self.keys.is_some());
                     return Err(error);
                 }
             }
         }
         if take {
-            inner.store.take_out(&shown);
+            inner.store.remove_selected(&selected);
         } else {
-            inner.store.mark(&shown);
+            inner.store.mark(&selected);
         }
         Ok(made)
     }
 
-    /// Whether there is anything of what `query` asks for.
     pub fn has(&self, reader: &ReaderCore, query: &Query<'_>) -> bool {
-        // What cannot be taken is told to whoever reads.
+        // The next read reports the error.
         self.up_to_date(reader).is_ok_and(|inner| inner.store.has(query))
     }
 
-    /// Whether something came since it was last read.
-    pub fn is_news(&self, reader: &ReaderCore) -> bool {
-        // What cannot be taken is told to whoever reads.
+    pub fn has_new_data(&self, reader: &ReaderCore) -> bool {
+        // The next read reports the error.
         drop(self.up_to_date(reader));
-        self.news.load(Ordering::Acquire)
+        self.has_new_data.load(Ordering::Acquire)
     }
 
-    /// Whether the instance is known.
     pub fn knows(&self, reader: &ReaderCore, handle: KeyHash) -> Result<bool, ReadError> {
         Ok(self.up_to_date(reader)?.store.instances.contains_key(&handle))
     }
 
-    /// The serialised key of an instance.
     pub fn key(&self, reader: &ReaderCore, handle: KeyHash) -> Result<Option<Bytes>, ReadError> {
         let inner = self.up_to_date(reader)?;
         Ok(inner.store.instances.get(&handle).and_then(|instance| instance.key.clone()))
     }
 
-    /// Follows what happens while nobody reads.
+    /// Keeps the cache current between reads.
     pub fn watch(&self, reader: &ReaderCore, now: i64) {
-        // Whoever has it does the same. What cannot be taken is told to whoever reads.
+        // If the lock is held, its holder fills the cache. The next read reports any error.
         if let Some(mut inner) = self.inner.try_lock() {
             let _ = self.fill(&mut inner, reader, now);
         }
@@ -159,38 +154,39 @@ impl Cache {
         Ok(inner)
     }
 
-    /// Moves in what has come, then sees whose writers are gone.
+    /// Moves new samples in, then handles the writers that are gone.
     fn fill(&self, inner: &mut Inner, reader: &ReaderCore, now: i64) -> Result<(), ReadError> {
         let (mut came, rejected) = (false, inner.rejected.total);
         let mut all = self.drain(inner, reader, now, &mut came)?;
-        reader.look();
+        reader.refresh_matches();
         let writers = inner.store.writers();
         let gone: Vec<Guid> = writers.filter(|w| !reader.is_writing(w)).copied().collect();
         let (mut ended, mut held) = (false, false);
         if !gone.is_empty() {
-            // What they wrote before they went comes first, be it on its way through the backend.
+            // Their last samples come first, including those still in the backend.
             let arrived = reader.pump();
             all = self.drain(inner, reader, now, &mut came)? && arrived;
-            // And what a filter by time holds of theirs.
-            gone.iter().for_each(|writer| held |= all && reader.incoming.judge.hasten(writer));
+            // So do their samples that TIME_BASED_FILTER holds.
+            gone.iter()
+                .for_each(|writer| held |= all && reader.incoming.shared_filters.expedite(writer));
             all = all && (!held || self.drain(inner, reader, now, &mut came)?);
             if all {
-                gone.iter().for_each(|writer| ended |= inner.store.lose(writer, now));
+                gone.iter().for_each(|writer| ended |= inner.store.remove_writer(writer, now));
             }
         }
         let purged = inner.store.purge(now);
         if came || ended {
-            self.news.store(true, Ordering::Release);
+            self.has_new_data.store(true, Ordering::Release);
         }
-        // Others wait for what this thread has noticed. Samples themselves have woken them, unless there
-        // were too many for one turn.
+        // Wake other waiters for what this thread detected. Samples have woken them already, unless
+        // they exceeded one batch.
         if ended || held || purged || inner.rejected.total != rejected || (came && !all) {
             reader.core.wake.wake();
         }
         Ok(())
     }
 
-    /// Says in `came` whether anything came; gives whether that was all there is.
+    /// Sets `came` if any sample arrived. Returns whether the queue is now empty.
     fn drain(
         &self,
         inner: &mut Inner,
@@ -198,30 +194,30 @@ impl Cache {
         now: i64,
         came: &mut bool,
     ) -> Result<bool, ReadError> {
-        for _ in 0..BATCH {
+        for _ in 0..FILL_BATCH_SAMPLES {
             let waited = inner.waiting.take();
             let again = waited.is_some();
-            let fresh = match waited {
-                Some(fresh) => Some(fresh),
-                None => reader.take_fresh()?,
+            let new_change = match waited {
+                Some(new_change) => Some(new_change),
+                None => reader.take_new_change()?,
             };
-            // What was kept back on the way to it comes before it.
-            for change in self.aside.lock().drain(..) {
+            // Filtered-out changes that preceded this one are applied first.
+            for change in self.filtered.lock().drain(..) {
                 inner.store.note(&change, now);
             }
-            let Some(fresh) = fresh else { return Ok(true) };
-            match inner.store.room(&fresh) {
+            let Some(new_change) = new_change else { return Ok(true) };
+            match inner.store.check_limits(&new_change) {
                 Ok(()) => {
                     *came = true;
-                    inner.store.insert(fresh, now, |fresh| self.key_of(fresh));
+                    inner.store.insert(new_change, now, |new_change| self.key_of(new_change));
                 }
                 Err(reason) => {
                     if !again {
-                        inner.reject(reason, fresh.info.key);
+                        inner.reject(reason, new_change.info.key);
                     }
-                    // Instances do not go by taking: who waits for one may wait for ever.
+                    // Taking frees no instance, so waiting for one could last forever.
                     if self.reliable && reason != RejectedReason::ByInstancesLimit {
-                        inner.waiting = Some(fresh);
+                        inner.waiting = Some(new_change);
                         return Ok(false);
                     }
                 }
@@ -230,15 +226,15 @@ impl Cache {
         Ok(false)
     }
 
-    fn key_of(&self, fresh: &Fresh) -> Option<Bytes> {
-        match fresh.info.state {
+    fn key_of(&self, new_change: &NewChange) -> Option<Bytes> {
+        match new_change.info.state {
             InstanceState::Alive => {
-                self.keys.as_ref()?.key_payload(&fresh.payload).ok().map(Bytes::from)
+                self.keys.as_ref()?.key_payload(&new_change.payload).ok().map(Bytes::from)
             }
-            // A key that was sent as a hash only is no key.
-            _ => self.keys.as_ref()?.key_hash_of_key(&fresh.payload).ok().map(|_| {
-                // Not a slice of what the transport lent: it lives as long as the instance.
-                Bytes::copy_from_slice(&fresh.payload)
+            // Fails if the writer sent only the key hash.
+            _ => self.keys.as_ref()?.key_hash_of_key(&new_change.payload).ok().map(|_| {
+                // Copy it: the key lives as long as the instance, and must not pin the transport's buffer.
+                Bytes::copy_from_slice(&new_change.payload)
             }),
         }
     }
@@ -254,35 +250,34 @@ impl Inner {
 }
 
 impl ReaderCore {
-    /// A change that is not delivered: whoever wrote it is one of the instance's writers all the same.
+    /// Records a filtered-out change, whose writer still counts as a writer of the instance.
     #[cold]
-    pub(super) fn set_aside(&self, change: &Change) {
+    pub(super) fn record_filtered(&self, change: &Change) {
         if let Some(cache) = self.cache.get() {
-            cache.aside.lock().push(*change);
+            cache.filtered.lock().push(*change);
         }
     }
 
-    /// The next change, to be kept.
-    fn take_fresh(&self) -> Result<Option<Fresh>, ReadError> {
+    fn take_new_change(&self) -> Result<Option<NewChange>, ReadError> {
         let taken = self.take_as(
             |sample, reception_time, last| {
                 let meta = sample.meta();
                 let info = self.info_at(&meta, reception_time, last);
                 let (expires, disposes) = (meta.expires, meta.disposes());
-                Fresh { info, payload: Payload::Shm(sample).into_bytes(), expires, disposes }
+                NewChange { info, payload: Payload::Shm(sample).into_bytes(), expires, disposes }
             },
             |arrived, last| {
                 let point = self.point(last, &arrived.sample.writer.prefix());
                 let info = arrived.info(point);
                 let (expires, disposes) = (arrived.expires, arrived.disposes);
-                Fresh { info, payload: arrived.sample.payload, expires, disposes }
+                NewChange { info, payload: arrived.sample.payload, expires, disposes }
             },
         );
         taken.map_err(|error| *error)
     }
 
-    /// Whether a writer may still write what this reader gets. Not yet matched is not gone: its first
-    /// samples may come before the news of it.
+    /// Whether a writer may still send to this reader. One that is not matched yet counts, because
+    /// its first samples may precede its discovery.
     fn is_writing(&self, writer: &Guid) -> bool {
         if self.statuses.is_matched(writer) {
             return true;

@@ -1,5 +1,5 @@
-//! The instances of a cached reader under HISTORY, RESOURCE_LIMITS, LIFESPAN and READER_DATA_LIFECYCLE.
-//! Nothing in here knows of transports or threads.
+//! The instances of a cached reader under HISTORY, RESOURCE_LIMITS, LIFESPAN and
+//! READER_DATA_LIFECYCLE. This module is independent of transports and threads.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -8,8 +8,8 @@ use tidewire_idl::{Guid, InstanceState, KeyHash};
 use tidewire_qos::policy::{AccessScope, ReaderDataLifecycle, ResourceLimits};
 use tidewire_qos::{Duration, Qos};
 
-use super::super::filter::Change;
-use super::instance::{Fresh, Instance};
+use super::super::policy_filters::Change;
+use super::instance::{Instance, NewChange};
 use super::kinds::InstanceStateKind;
 use crate::status::RejectedReason;
 
@@ -21,11 +21,11 @@ pub(crate) struct Store {
     /// Whether samples of different instances stay in order (PRESENTATION, DDS 1.4, 2.2.3.6).
     pub(super) ordered: bool,
     pub(super) instances: BTreeMap<KeyHash, Instance>,
-    /// Samples with a value.
+    /// The number of samples with data.
     values: usize,
     /// How many instances each writer has registered.
     writers: HashMap<Guid, usize>,
-    /// Whether a sample with a lifespan has come.
+    /// Whether any sample had a lifespan.
     expires: bool,
     next: u64,
 }
@@ -47,13 +47,12 @@ impl Store {
         }
     }
 
-    /// Which limit leaves no room for a change, if one does (RESOURCE_LIMITS, DDS 1.4, 2.2.3.19).
-    /// Only values take room.
-    pub fn room(&self, fresh: &Fresh) -> Result<(), RejectedReason> {
-        let instance = self.instances.get(&fresh.info.key);
+    /// Checks a change against RESOURCE_LIMITS (DDS 1.4, 2.2.3.19). Only samples with data count.
+    pub fn check_limits(&self, new_change: &NewChange) -> Result<(), RejectedReason> {
+        let instance = self.instances.get(&new_change.info.key);
         let is_full = |limit: Option<u32>, held: usize| limit.is_some_and(|n| held >= n as usize);
         if instance.is_none()
-            && fresh.info.state != InstanceState::Unregistered
+            && new_change.info.state != InstanceState::Unregistered
             && is_full(self.limits.max_instances, self.instances.len())
         {
             return Err(RejectedReason::ByInstancesLimit);
@@ -61,7 +60,7 @@ impl Store {
         let held = instance.map_or(0, |instance| instance.values);
         // Under KEEP_LAST a new sample takes the place of the instance's oldest.
         let replaces = self.depth.is_some_and(|depth| held >= depth);
-        if fresh.info.state != InstanceState::Alive || replaces {
+        if new_change.info.state != InstanceState::Alive || replaces {
             return Ok(());
         }
         if is_full(self.limits.max_samples_per_instance, held) {
@@ -73,36 +72,43 @@ impl Store {
         Ok(())
     }
 
-    /// Takes in a change for which there is [`room`](Self::room), at `now`; `key` reads the key of
-    /// an instance.
-    pub fn insert(&mut self, fresh: Fresh, now: i64, key: impl FnOnce(&Fresh) -> Option<Bytes>) {
-        let handle = fresh.info.key;
+    /// Inserts a change that passed [`check_limits`](Self::check_limits). `key` extracts the
+    /// serialised key.
+    pub fn insert(
+        &mut self,
+        new_change: NewChange,
+        now: i64,
+        key: impl FnOnce(&NewChange) -> Option<Bytes>,
+    ) {
+        let handle = new_change.info.key;
         let order = self.order();
-        if fresh.info.state == InstanceState::Unregistered && !self.instances.contains_key(&handle)
+        if new_change.info.state == InstanceState::Unregistered
+            && !self.instances.contains_key(&handle)
         {
             return;
         }
-        let instance = self.instances.entry(handle).or_insert_with(|| Instance::new(&fresh.info));
+        let instance =
+            self.instances.entry(handle).or_insert_with(|| Instance::new(&new_change.info));
         if instance.key.is_none() {
-            instance.key = key(&fresh);
+            instance.key = key(&new_change);
         }
-        if fresh.info.state == InstanceState::Alive {
+        if new_change.info.state == InstanceState::Alive {
             if self.depth.is_some_and(|depth| instance.values >= depth) {
                 instance.drop_oldest_value();
                 self.values -= 1;
             }
             self.values += 1;
         }
-        self.expires |= fresh.expires != 0;
-        let writer = fresh.info.writer;
+        self.expires |= new_change.expires != 0;
+        let writer = new_change.info.writer;
         let before = instance.writers.contains(&writer);
-        instance.take_in(fresh, order, now);
+        instance.insert(new_change, order, now);
         match (before, instance.writers.contains(&writer)) {
             (false, true) => *self.writers.entry(writer).or_default() += 1,
             (true, false) => leave(&mut self.writers, &writer),
             _ => {}
         }
-        if instance.is_over() {
+        if instance.is_reclaimable() {
             self.instances.remove(&handle);
         }
     }
@@ -112,7 +118,7 @@ impl Store {
         self.writers.keys()
     }
 
-    /// A change that is kept back (by OWNERSHIP, say) says who writes a known instance, or does no more.
+    /// Updates the writers of a known instance for a change that was filtered out, for example by OWNERSHIP.
     pub fn note(&mut self, change: &Change, now: i64) {
         let Change { state, key, writer, .. } = *change;
         let order = self.order();
@@ -126,31 +132,31 @@ impl Store {
         if instance.writers.contains(&writer) {
             leave(&mut self.writers, &writer);
         }
-        instance.lose(&writer, order, now);
-        if instance.is_over() {
+        instance.remove_writer(&writer, order, now);
+        if instance.is_reclaimable() {
             self.instances.remove(&key);
         }
     }
 
-    /// `writer` is gone. Says whether an instance has ended by that.
-    pub fn lose(&mut self, writer: &Guid, now: i64) -> bool {
+    /// Removes a writer that is gone. Returns true if that ends an instance.
+    pub fn remove_writer(&mut self, writer: &Guid, now: i64) -> bool {
         let mut ended = false;
         let mut order = self.next;
         for instance in self.instances.values_mut() {
-            if instance.lose(writer, order, now) {
+            if instance.remove_writer(writer, order, now) {
                 ended = true;
                 order += 1;
             }
         }
         self.next = order;
         self.writers.remove(writer);
-        // Disposed ones of which nothing is left to take.
-        self.instances.retain(|_, instance| !instance.is_over());
+        // Reclaims disposed instances that have no samples left.
+        self.instances.retain(|_, instance| !instance.is_reclaimable());
         ended
     }
 
-    /// Drops what has expired (LIFESPAN) and what ended too long ago (READER_DATA_LIFECYCLE, DDS 1.4,
-    /// 2.2.3.22). Says whether an ended instance lost something.
+    /// Drops expired samples (LIFESPAN) and purges ended instances (READER_DATA_LIFECYCLE, DDS 1.4,
+    /// 2.2.3.22). Returns true if an ended instance was affected.
     pub fn purge(&mut self, now: i64) -> bool {
         let delays = self.delays;
         let is_kept = delays.autopurge_disposed_samples_delay.is_infinite()
@@ -164,7 +170,7 @@ impl Store {
         };
         let (values, mut purged) = (&mut self.values, false);
         self.instances.retain(|_, instance| {
-            *values -= instance.retain(|kept| !tidewire_transport::is_over(kept.expires, now));
+            *values -= instance.retain(|entry| !tidewire_transport::is_over(entry.expires, now));
             let delay = match instance.state {
                 InstanceStateKind::Alive => return true,
                 InstanceStateKind::NotAliveDisposed => delays.autopurge_disposed_samples_delay,
@@ -174,23 +180,22 @@ impl Store {
                 purged |= !instance.samples.is_empty();
                 *values -= instance.retain(|_| false);
             }
-            !instance.is_over()
+            !instance.is_reclaimable()
         });
         purged
     }
 
-    /// Drops these samples.
     pub fn remove(&mut self, handle: KeyHash, orders: &BTreeSet<u64>) {
         if let Some(instance) = self.instances.get_mut(&handle) {
             self.values -= instance.remove(orders);
-            if instance.is_over() {
+            if instance.is_reclaimable() {
                 self.instances.remove(&handle);
             }
         }
     }
 
-    /// Drops a sample that cannot be read. If `keyed` and nobody could read its key either, its instance
-    /// is none.
+    /// Drops an undecodable sample. If `keyed` and its key was unreadable too, it drops the
+    /// spurious instance.
     pub fn remove_broken(&mut self, handle: KeyHash, order: u64, keyed: bool) {
         self.remove(handle, &[order].into());
         let unread = |instance: &Instance| instance.key.is_none() && instance.samples.is_empty();
@@ -208,7 +213,6 @@ impl Store {
     }
 }
 
-/// A writer has one instance less.
 fn leave(writers: &mut HashMap<Guid, usize>, writer: &Guid) {
     if let Some(instances) = writers.get_mut(writer) {
         *instances -= 1;

@@ -1,5 +1,4 @@
-//! Readers that keep what they get: `read` beside `take`, with the states of samples and instances (DDS
-//! 1.4, 2.2.2.5).
+//! Cached readers: `read` as well as `take`, with sample and instance states (DDS 1.4, 2.2.2.5).
 
 mod reads;
 
@@ -12,7 +11,7 @@ use tidewire_filter::Filter;
 use tidewire_idl::{Guid, KeyHash, TypeHandle, TypeSupport};
 use tidewire_qos::Qos;
 
-use super::cache::{CachedSample, Query, Shown, States, Which};
+use super::cache::{CachedSample, InstanceScope, Query, Selected, States};
 use super::core::ReaderCore;
 use super::raw::{RawReader, reader_state};
 use super::status::reader_statuses;
@@ -21,11 +20,10 @@ use crate::error::{BusError, ReadError};
 use crate::waitset::ReadCondition;
 use reads::reads;
 
-/// Keeps what it gets of `T`: see [`Participant::cached_reader`](crate::Participant::cached_reader).
+/// A reader of `T` with a cache. See [`Participant::cached_reader`](crate::Participant::cached_reader).
 ///
-/// HISTORY, RESOURCE_LIMITS, LIFESPAN and READER_DATA_LIFECYCLE rule what is kept. Samples move into the
-/// cache when somebody reads or waits, and every 5 ms, so that writers do not wait for a reader that
-/// has room.
+/// HISTORY, RESOURCE_LIMITS, LIFESPAN and READER_DATA_LIFECYCLE limit the cache. Samples move into
+/// it on each read or wait, and every 5 ms, so writers do not block on a reader with free capacity.
 ///
 /// ```
 /// use std::time::Duration;
@@ -60,9 +58,8 @@ pub struct CachedReader<T> {
     of: PhantomData<fn() -> T>,
 }
 
-/// Keeps payloads as they are: see
-/// [`Participant::raw_cached_reader`](crate::Participant::raw_cached_reader). `data` and `key` of its
-/// samples are serialised.
+/// A cached reader whose samples have serialised `data` and `key`. See
+/// [`Participant::raw_cached_reader`](crate::Participant::raw_cached_reader).
 ///
 /// ```
 /// use std::time::Duration;
@@ -90,10 +87,10 @@ pub struct RawCachedReader {
 }
 
 impl<T: TypeSupport> Reader<T> {
-    /// Keeps from now on what it gets, to be read with states and by instance.
+    /// Converts this reader into a cached one, which reads by state and by instance.
     ///
     /// # Errors
-    /// [`BusError::Thread`] if the thread that looks after it cannot be started.
+    /// [`BusError::Thread`](crate::BusError::Thread) if a background thread cannot be started.
     pub fn cached(self) -> Result<CachedReader<T>, BusError> {
         self.core.keep_cache()?;
         Ok(CachedReader { core: self.core, of: PhantomData })
@@ -101,11 +98,11 @@ impl<T: TypeSupport> Reader<T> {
 }
 
 impl RawReader {
-    /// Keeps from now on what it gets, to be read with states and by instance.
+    /// Converts this reader into a cached one, which reads by state and by instance.
     ///
     /// # Errors
     /// [`BusError::UnknownKey`] if the topic has a key and the reader does not know the type;
-    /// [`BusError::Thread`] if the thread that looks after it cannot be started.
+    /// [`BusError::Thread`] if a background thread cannot be started.
     pub fn cached(self) -> Result<RawCachedReader, BusError> {
         self.core.keep_cache()?;
         Ok(RawCachedReader { core: self.core })
@@ -113,7 +110,6 @@ impl RawReader {
 }
 
 impl ReaderCore {
-    /// Whether the cache has anything of what `query` asks for.
     pub fn has(&self, query: &Query<'_>) -> bool {
         self.cache.get().is_some_and(|cache| cache.has(self, query))
     }
@@ -122,7 +118,7 @@ impl ReaderCore {
         &self,
         query: &Query<'_>,
         take: bool,
-        decode: impl FnMut(&Shown) -> Result<R, ReadError>,
+        decode: impl FnMut(&Selected) -> Result<R, ReadError>,
     ) -> Result<Vec<R>, ReadError> {
         match self.cache.get() {
             Some(cache) => cache.get(self, query, take, decode),
@@ -140,13 +136,13 @@ impl ReaderCore {
     }
 }
 
-/// A sample as it is shown, with `decode` for values and `decode_key` for keys.
+/// Builds the public sample, with `decode` for data and `decode_key` for keys.
 fn sample<D>(
-    shown: &Shown,
+    selected: &Selected,
     decode: impl FnOnce(&Bytes) -> Result<D, ReadError>,
     decode_key: impl FnOnce(&Bytes) -> Option<D>,
 ) -> Result<CachedSample<D>, ReadError> {
-    let Shown { info, payload, key, states, .. } = shown;
+    let Selected { info, payload, key, states, .. } = selected;
     Ok(CachedSample {
         data: payload.as_ref().map(decode).transpose()?,
         key: match payload {
@@ -159,15 +155,15 @@ fn sample<D>(
 }
 
 impl<T: TypeSupport> CachedReader<T> {
-    fn show(&self, shown: &Shown) -> Result<CachedSample<T>, ReadError> {
+    fn show(&self, selected: &Selected) -> Result<CachedSample<T>, ReadError> {
         let decode = |payload: &Bytes| {
             T::decode(payload).map_err(|error| ReadError::Decode {
                 topic: self.core.spec.topic.clone(),
-                writer: shown.info.writer,
+                writer: selected.info.writer,
                 reason: error.to_string(),
             })
         };
-        sample(shown, decode, |key| T::decode_key(key).ok())
+        sample(selected, decode, |key| T::decode_key(key).ok())
     }
 
     /// The handle of the instance `value` belongs to, if the reader knows it; only key members count.
@@ -181,11 +177,11 @@ impl<T: TypeSupport> CachedReader<T> {
         Ok(self.core.key_of(handle)?.and_then(|key| T::decode_key(&key).ok()))
     }
 
-    /// A condition that is true while there are samples in these states for which `expression` is true
-    /// (QueryCondition): the grammar is told by [`tidewire_filter`].
+    /// A QueryCondition: true while a sample in these states satisfies `expression`.
+    /// [`tidewire_filter`] documents the grammar.
     ///
     /// # Errors
-    /// [`BusError::Filter`] for a wrong expression or parameter, with place and remedy.
+    /// [`BusError::Filter`] for an invalid expression or parameter.
     pub fn query_condition(
         &self,
         states: States,
@@ -198,8 +194,8 @@ impl<T: TypeSupport> CachedReader<T> {
 }
 
 impl RawCachedReader {
-    fn show(&self, shown: &Shown) -> Result<CachedSample<Bytes>, ReadError> {
-        sample(shown, |payload| Ok(payload.clone()), |key| Some(key.clone()))
+    fn show(&self, selected: &Selected) -> Result<CachedSample<Bytes>, ReadError> {
+        sample(selected, |payload| Ok(payload.clone()), |key| Some(key.clone()))
     }
 
     /// The handle of the instance with this serialised key, header included, if the reader knows it.
@@ -214,11 +210,11 @@ impl RawCachedReader {
         self.core.key_of(handle)
     }
 
-    /// A condition that is true while there are samples in these states for which `expression` is true
-    /// (QueryCondition): the grammar is told by [`tidewire_filter`].
+    /// A QueryCondition: true while a sample in these states satisfies `expression`.
+    /// [`tidewire_filter`] documents the grammar.
     ///
     /// # Errors
-    /// [`BusError::Filter`] for a wrong expression or parameter, with place and remedy.
+    /// [`BusError::Filter`] for an invalid expression or parameter.
     pub fn query_condition(
         &self,
         ty: &TypeHandle,

@@ -1,42 +1,42 @@
-//! The calls that typed and raw cached readers have in common.
+//! The methods that typed and raw cached readers share.
 
-/// The ways to read that typed and raw cached readers have (DDS 1.4, 2.2.2.5.3).
+/// The read and take operations of DDS 1.4, 2.2.2.5.3.
 macro_rules! reads {
     ($item:ty; $($head:tt)*) => {
         $($head)* {
-            /// Up to `max` samples in these states, which are read from then on and stay. The samples of
-            /// an instance stand together, in the order in which they came; where PRESENTATION asks for
-            /// ordered access over instances, all stand in that order.
+            /// Returns up to `max` samples in these states, marks them as read, and leaves them in
+            /// the cache. They are grouped by instance in arrival order, or all in arrival order if
+            /// PRESENTATION requests ordered access across instances.
             ///
             /// # Errors
-            /// [`ReadError::Decode`] for a payload that is none of the type, which is dropped; nothing
-            /// else has changed, and the next call goes on.
+            /// [`ReadError::Decode`] for a payload that does not match the type. It is dropped,
+            /// nothing else changes, and the next call continues.
             pub fn read(&self, max: usize, states: States) -> Result<Vec<$item>, ReadError> {
-                self.get(Which::All, states, None, max, false)
+                self.get(InstanceScope::All, states, None, max, false)
             }
 
-            /// As [`read`](Self::read), and the samples go.
+            /// Like [`read`](Self::read), but removes the samples.
             ///
             /// # Errors
             /// As for [`read`](Self::read).
             pub fn take(&self, max: usize, states: States) -> Result<Vec<$item>, ReadError> {
-                self.get(Which::All, states, None, max, true)
+                self.get(InstanceScope::All, states, None, max, true)
             }
 
-            /// As [`read`](Self::read), of one instance. Topics without a key have one, of handle zero.
+            /// Like [`read`](Self::read), for one instance. A topic without a key has one instance, with handle zero.
             ///
             /// # Errors
-            /// As for [`read`](Self::read); [`ReadError::Instance`] if there is none of this handle.
+            /// As for [`read`](Self::read); [`ReadError::Instance`] if the handle is unknown.
             pub fn read_instance(
                 &self,
                 handle: KeyHash,
                 max: usize,
                 states: States,
             ) -> Result<Vec<$item>, ReadError> {
-                self.get(Which::One(handle), states, None, max, false)
+                self.get(InstanceScope::One(handle), states, None, max, false)
             }
 
-            /// As [`read_instance`](Self::read_instance), and the samples go.
+            /// Like [`read_instance`](Self::read_instance), but removes the samples.
             ///
             /// # Errors
             /// As for [`read_instance`](Self::read_instance).
@@ -46,11 +46,11 @@ macro_rules! reads {
                 max: usize,
                 states: States,
             ) -> Result<Vec<$item>, ReadError> {
-                self.get(Which::One(handle), states, None, max, true)
+                self.get(InstanceScope::One(handle), states, None, max, true)
             }
 
-            /// As [`read`](Self::read), of the first instance after `previous` that has such samples, in
-            /// the order of handles; of the first of all without. `previous` need not be there any more.
+            /// Like [`read`](Self::read), for the first instance after the handle `previous` that has
+            /// such samples. `None` starts at the beginning. `previous` need not exist any more.
             ///
             /// # Errors
             /// As for [`read`](Self::read).
@@ -60,10 +60,10 @@ macro_rules! reads {
                 max: usize,
                 states: States,
             ) -> Result<Vec<$item>, ReadError> {
-                self.get(Which::After(previous), states, None, max, false)
+                self.get(InstanceScope::After(previous), states, None, max, false)
             }
 
-            /// As [`read_next_instance`](Self::read_next_instance), and the samples go.
+            /// Like [`read_next_instance`](Self::read_next_instance), but removes the samples.
             ///
             /// # Errors
             /// As for [`read`](Self::read).
@@ -73,10 +73,10 @@ macro_rules! reads {
                 max: usize,
                 states: States,
             ) -> Result<Vec<$item>, ReadError> {
-                self.get(Which::After(previous), states, None, max, true)
+                self.get(InstanceScope::After(previous), states, None, max, true)
             }
 
-            /// As [`read`](Self::read), of what makes `condition` true (`read_w_condition`).
+            /// Reads the samples that satisfy `condition` (`read_w_condition`).
             ///
             /// # Errors
             /// As for [`read`](Self::read); [`ReadError::Condition`] if it is another reader's.
@@ -88,7 +88,7 @@ macro_rules! reads {
                 self.get_with(condition, max, false)
             }
 
-            /// As [`take`](Self::take), of what makes `condition` true (`take_w_condition`).
+            /// Takes the samples that satisfy `condition` (`take_w_condition`).
             ///
             /// # Errors
             /// As for [`read_with`](Self::read_with).
@@ -115,19 +115,19 @@ macro_rules! reads {
                     return Err(ReadError::Condition(self.core.spec.topic.clone()));
                 }
                 let filter = condition.filter();
-                self.get(Which::All, condition.states(), filter.as_ref(), max, take)
+                self.get(InstanceScope::All, condition.states(), filter.as_ref(), max, take)
             }
 
             fn get(
                 &self,
-                which: Which,
+                which: InstanceScope,
                 states: States,
                 filter: Option<&Filter>,
                 max: usize,
                 take: bool,
             ) -> Result<Vec<$item>, ReadError> {
                 let query = Query { which, states, filter, max };
-                self.core.get(&query, take, |shown| self.show(shown))
+                self.core.get(&query, take, |selected| self.show(selected))
             }
         }
     };

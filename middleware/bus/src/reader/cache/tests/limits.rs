@@ -1,10 +1,10 @@
-//! What is kept, and for how long.
+//! History depth, resource limits and expiry.
 
 use tidewire_idl::InstanceState;
 use tidewire_qos::policy::History;
 use tidewire_qos::{Duration, Qos};
 
-use super::{Cache, Fresh, Is, V, W, fresh, keep_all, values};
+use super::{Cache, Is, NewChange, V, W, keep_all, new_change, values};
 use crate::status::RejectedReason;
 
 #[test]
@@ -25,25 +25,26 @@ fn limits_reject_with_their_reason() {
     qos.resource_limits.max_samples = Some(4);
     qos.resource_limits.max_samples_per_instance = Some(3);
     let mut cache = Cache::new(&qos);
-    let room = |cache: &Cache, key| cache.0.room(&fresh(InstanceState::Alive, key, W, 0));
+    let check_limits =
+        |cache: &Cache, key| cache.0.check_limits(&new_change(InstanceState::Alive, key, W, 0));
     for key in [1, 1, 1, 2] {
         cache.write(key, W, key);
     }
-    assert_eq!(room(&cache, 1), Err(RejectedReason::BySamplesPerInstanceLimit));
-    assert_eq!(room(&cache, 2), Err(RejectedReason::BySamplesLimit));
-    assert_eq!(room(&cache, 3), Err(RejectedReason::ByInstancesLimit));
+    assert_eq!(check_limits(&cache, 1), Err(RejectedReason::BySamplesPerInstanceLimit));
+    assert_eq!(check_limits(&cache, 2), Err(RejectedReason::BySamplesLimit));
+    assert_eq!(check_limits(&cache, 3), Err(RejectedReason::ByInstancesLimit));
     cache.dispose(1, W);
     cache.take();
-    assert_eq!(room(&cache, 3), Err(RejectedReason::ByInstancesLimit), "it may come back");
-    cache.0.lose(&W, 100);
+    assert_eq!(check_limits(&cache, 3), Err(RejectedReason::ByInstancesLimit), "it may come back");
+    cache.0.remove_writer(&W, 100);
     cache.take();
-    assert_eq!(room(&cache, 3), Ok(()), "instances that are over make room");
-    // KEEP_LAST replaces: only another instance needs room.
+    assert_eq!(check_limits(&cache, 3), Ok(()), "reclaimed instances free capacity");
+    // KEEP_LAST replaces samples, so only a new instance needs capacity.
     let mut cache = Cache::new(&Qos { history: History::KeepLast(2), ..qos });
     for key in [1, 1, 1, 2, 2] {
         cache.write(key, W, key);
     }
-    assert_eq!((room(&cache, 1), room(&cache, 2)), (Ok(()), Ok(())));
+    assert_eq!((check_limits(&cache, 1), check_limits(&cache, 2)), (Ok(()), Ok(())));
 }
 
 #[test]
@@ -56,7 +57,7 @@ fn ended_instances_are_purged_when_their_time_has_come() {
     cache.write(2, V, 2);
     cache.write(3, W, 3);
     cache.dispose(1, W);
-    assert!(cache.0.lose(&V, 100));
+    assert!(cache.0.remove_writer(&V, 100));
     assert!(!cache.0.purge(119));
     assert!(cache.0.purge(120));
     assert_eq!((cache.state(1), cache.state(2)), (Some(Is::NotAliveDisposed), None));
@@ -71,7 +72,7 @@ fn ended_instances_are_purged_when_their_time_has_come() {
 fn what_expires_is_gone() {
     let mut cache = Cache::new(&keep_all());
     cache.write(1, W, 1);
-    cache.put(Fresh { expires: 500, ..fresh(InstanceState::Alive, 1, W, 2) });
+    cache.put(NewChange { expires: 500, ..new_change(InstanceState::Alive, 1, W, 2) });
     assert!(!cache.0.purge(500));
     assert_eq!(values(&cache.all()), [1, 2]);
     assert!(!cache.0.purge(501), "of no ended instance");

@@ -1,4 +1,4 @@
-//! The state machines of DDS 1.4, 2.2.2.5.1, walked along their figures without a transport.
+//! The state machines of DDS 1.4, 2.2.2.5.1, tested without a transport.
 
 mod limits;
 
@@ -9,10 +9,10 @@ use tidewire_idl::{Guid, InstanceState, KeyHash, SampleInfo};
 use tidewire_qos::Qos;
 use tidewire_qos::policy::History;
 
-use super::super::filter::Change;
-use super::instance::Fresh;
+use super::super::policy_filters::Change;
+use super::instance::NewChange;
 use super::kinds::{InstanceStateKind as Is, SampleStateKind as Ss, States, ViewStateKind as Vs};
-use super::select::{Query, Shown, Which};
+use super::select::{InstanceScope, Query, Selected};
 use super::store::Store;
 
 const W: Guid = Guid([1; 16]);
@@ -22,8 +22,8 @@ fn handle(key: u8) -> KeyHash {
     KeyHash([key; 16])
 }
 
-fn fresh(state: InstanceState, key: u8, writer: Guid, value: u8) -> Fresh {
-    Fresh {
+fn new_change(state: InstanceState, key: u8, writer: Guid, value: u8) -> NewChange {
+    NewChange {
         info: SampleInfo {
             source_time: 0,
             reception_time: 0,
@@ -52,41 +52,41 @@ impl Cache {
         Self(Store::new(qos))
     }
 
-    fn put(&mut self, fresh: Fresh) {
-        self.0.room(&fresh).unwrap();
-        self.0.insert(fresh, 100, |fresh| Some(fresh.payload.clone()));
+    fn put(&mut self, new_change: NewChange) {
+        self.0.check_limits(&new_change).unwrap();
+        self.0.insert(new_change, 100, |new_change| Some(new_change.payload.clone()));
     }
 
     fn write(&mut self, key: u8, writer: Guid, value: u8) {
-        self.put(fresh(InstanceState::Alive, key, writer, value));
+        self.put(new_change(InstanceState::Alive, key, writer, value));
     }
 
     fn dispose(&mut self, key: u8, writer: Guid) {
-        self.put(fresh(InstanceState::Disposed, key, writer, 0));
+        self.put(new_change(InstanceState::Disposed, key, writer, 0));
     }
 
     fn unregister(&mut self, key: u8, writer: Guid) {
-        self.put(fresh(InstanceState::Unregistered, key, writer, 0));
+        self.put(new_change(InstanceState::Unregistered, key, writer, 0));
     }
 
-    fn choose(&self, which: Which, states: States, max: usize) -> Vec<Shown> {
+    fn choose(&self, which: InstanceScope, states: States, max: usize) -> Vec<Selected> {
         self.0.choose(&Query { which, states, filter: None, max })
     }
 
-    fn all(&self) -> Vec<Shown> {
-        self.choose(Which::All, States::ANY, usize::MAX)
+    fn all(&self) -> Vec<Selected> {
+        self.choose(InstanceScope::All, States::ANY, usize::MAX)
     }
 
-    fn read(&mut self) -> Vec<Shown> {
-        let shown = self.all();
-        self.0.mark(&shown);
-        shown
+    fn read(&mut self) -> Vec<Selected> {
+        let selected = self.all();
+        self.0.mark(&selected);
+        selected
     }
 
-    fn take(&mut self) -> Vec<Shown> {
-        let shown = self.all();
-        self.0.take_out(&shown);
-        shown
+    fn take(&mut self) -> Vec<Selected> {
+        let selected = self.all();
+        self.0.remove_selected(&selected);
+        selected
     }
 
     fn state(&self, key: u8) -> Option<Is> {
@@ -94,8 +94,11 @@ impl Cache {
     }
 }
 
-fn values(shown: &[Shown]) -> Vec<u8> {
-    shown.iter().filter_map(|shown| shown.payload.as_ref().map(|payload| payload[0])).collect()
+fn values(selected: &[Selected]) -> Vec<u8> {
+    selected
+        .iter()
+        .filter_map(|selected| selected.payload.as_ref().map(|payload| payload[0]))
+        .collect()
 }
 
 #[test]
@@ -104,15 +107,16 @@ fn a_sample_is_not_read_until_it_is_read() {
     cache.write(1, W, 1);
     assert_eq!(cache.read()[0].states.sample_state, Ss::NotRead);
     cache.write(1, W, 2);
-    let states: Vec<Ss> = cache.read().iter().map(|shown| shown.states.sample_state).collect();
+    let states: Vec<Ss> =
+        cache.read().iter().map(|selected| selected.states.sample_state).collect();
     assert_eq!(states, [Ss::Read, Ss::NotRead]);
-    assert_eq!(values(&cache.choose(Which::All, States::NOT_READ, 9)), [0; 0]);
-    assert_eq!(values(&cache.choose(Which::All, States::ANY.samples(Ss::Read), 9)), [1, 2]);
+    assert_eq!(values(&cache.choose(InstanceScope::All, States::NOT_READ, 9)), [0; 0]);
+    assert_eq!(values(&cache.choose(InstanceScope::All, States::ANY.samples(Ss::Read), 9)), [1, 2]);
     assert_eq!(cache.take().len(), 2);
     assert!(cache.take().is_empty() && cache.state(1) == Some(Is::Alive));
 }
 
-/// The figure of `instance_state`: every arrow of it.
+/// Every transition of the `instance_state` diagram.
 #[test]
 fn an_instance_lives_ends_and_comes_back() {
     let mut cache = Cache::new(&keep_all());
@@ -128,15 +132,15 @@ fn an_instance_lives_ends_and_comes_back() {
     assert_eq!(cache.state(1), Some(Is::NotAliveNoWriters));
     cache.write(1, V, 3);
     assert_eq!(cache.state(1), Some(Is::Alive));
-    assert!(cache.0.lose(&V, 200));
+    assert!(cache.0.remove_writer(&V, 200));
     assert_eq!(cache.state(1), Some(Is::NotAliveNoWriters), "the writer itself is gone");
     cache.dispose(1, W);
     assert_eq!(cache.state(1), Some(Is::NotAliveDisposed));
-    assert!(!cache.0.lose(&W, 300), "it has ended already");
+    assert!(!cache.0.remove_writer(&W, 300), "it has ended already");
     assert_eq!(cache.state(1), Some(Is::NotAliveDisposed));
     let taken = cache.take();
     assert_eq!(values(&taken), [1, 2, 3]);
-    assert_eq!(cache.state(1), None, "nobody writes it, nothing is left of it");
+    assert_eq!(cache.state(1), None, "no writer and no sample is left");
     cache.unregister(1, W);
     assert_eq!(cache.state(1), None, "of what is not known nothing ends");
 }
@@ -148,23 +152,23 @@ fn disposed_stays_disposed_when_its_writers_go() {
     cache.dispose(1, W);
     cache.take();
     assert_eq!(cache.state(1), Some(Is::NotAliveDisposed), "its writer may write it again");
-    assert!(!cache.0.lose(&V, 100));
+    assert!(!cache.0.remove_writer(&V, 100));
     assert_eq!(cache.state(1), Some(Is::NotAliveDisposed), "another writer");
     cache.unregister(1, W);
-    assert_eq!(cache.state(1), None, "empty, and nobody writes it");
+    assert_eq!(cache.state(1), None, "empty, and without writers");
     assert_eq!(cache.0.writers().count(), 0);
     cache.write(1, W, 2);
     cache.write(2, W, 3);
     assert_eq!(cache.0.writers().collect::<Vec<_>>(), [&W]);
     cache.dispose(1, V);
     assert_eq!(cache.0.writers().count(), 2);
-    cache.0.lose(&W, 100);
+    cache.0.remove_writer(&W, 100);
     assert_eq!(cache.0.writers().collect::<Vec<_>>(), [&V]);
 }
 
-/// What the policies keep back is not shown, but says who writes the instance.
+/// A filtered-out change is not returned, but registers its writer.
 #[test]
-fn writers_that_are_not_heard_count() {
+fn filtered_writers_count() {
     let note = |cache: &mut Cache, key, writer, state| {
         let key = handle(key);
         let change = Change { state, key, writer, source_time: 0, expires: 0 };
@@ -175,7 +179,7 @@ fn writers_that_are_not_heard_count() {
     assert_eq!(cache.state(1), None, "nothing of it was shown");
     cache.write(1, W, 1);
     note(&mut cache, 1, V, InstanceState::Alive);
-    assert!(!cache.0.lose(&W, 100));
+    assert!(!cache.0.remove_writer(&W, 100));
     assert_eq!(cache.state(1), Some(Is::Alive));
     note(&mut cache, 1, V, InstanceState::Unregistered);
     assert_eq!(cache.state(1), Some(Is::NotAliveNoWriters));
@@ -189,25 +193,25 @@ fn an_unregister_that_disposes_does_both() {
     let mut cache = Cache::new(&keep_all());
     cache.write(1, W, 1);
     cache.write(1, V, 2);
-    cache.put(Fresh { disposes: true, ..fresh(InstanceState::Unregistered, 1, W, 0) });
+    cache.put(NewChange { disposes: true, ..new_change(InstanceState::Unregistered, 1, W, 0) });
     assert_eq!(cache.state(1), Some(Is::NotAliveDisposed));
     cache.write(1, V, 3);
     cache.unregister(1, V);
     assert_eq!(cache.state(1), Some(Is::NotAliveNoWriters), "the first has left it");
 }
 
-/// The figure of `view_state`.
+/// The `view_state` diagram.
 #[test]
 fn an_instance_is_new_until_it_is_looked_at_and_again_when_it_comes_back() {
     let mut cache = Cache::new(&keep_all());
     cache.write(1, W, 1);
     cache.write(2, W, 2);
-    let shown = cache.choose(Which::One(handle(1)), States::ANY, 9);
-    assert_eq!(shown[0].states.view_state, Vs::New);
-    cache.0.mark(&shown);
-    let views: Vec<Vs> = cache.all().iter().map(|shown| shown.states.view_state).collect();
+    let selected = cache.choose(InstanceScope::One(handle(1)), States::ANY, 9);
+    assert_eq!(selected[0].states.view_state, Vs::New);
+    cache.0.mark(&selected);
+    let views: Vec<Vs> = cache.all().iter().map(|selected| selected.states.view_state).collect();
     assert_eq!(views, [Vs::NotNew, Vs::New], "each instance by itself");
-    assert_eq!(values(&cache.choose(Which::All, States::ANY.views(Vs::New), 9)), [2]);
+    assert_eq!(values(&cache.choose(InstanceScope::All, States::ANY.views(Vs::New), 9)), [2]);
     cache.dispose(1, W);
     assert_eq!(cache.read()[1].states.view_state, Vs::NotNew, "ending makes nothing new");
     cache.write(1, W, 3);
@@ -224,28 +228,28 @@ fn generations_are_counted_and_ranked() {
     cache.write(1, W, 3);
     cache.unregister(1, W);
     cache.write(1, W, 4);
-    let told = |shown: &[Shown]| -> Vec<[u32; 5]> {
-        let told = shown.iter().map(|shown| {
-            let s = shown.states;
+    let ranks = |selected: &[Selected]| -> Vec<[u32; 5]> {
+        let ranks = selected.iter().map(|selected| {
+            let s = selected.states;
             let (disposed, no_writers) =
                 (s.disposed_generation_count, s.no_writers_generation_count);
             let ranks = [s.sample_rank, s.generation_rank, s.absolute_generation_rank];
             [disposed, no_writers, ranks[0], ranks[1], ranks[2]]
         });
-        told.collect()
+        ranks.collect()
     };
     let all = cache.all();
     assert_eq!(values(&all), [1, 2, 3, 4]);
-    // The change of state without a value that is left is that of the unregister.
+    // The remaining sample without data is the unregister.
     assert_eq!(
-        told(&all),
+        ranks(&all),
         [[0, 0, 4, 2, 2], [0, 0, 3, 2, 2], [1, 0, 2, 1, 1], [1, 0, 1, 1, 1], [1, 1, 0, 0, 0]]
     );
-    // Of a shorter collection the ranks are those within it, the absolute ones are not.
-    let first = cache.choose(Which::All, States::ANY, 3);
-    assert_eq!(told(&first), [[0, 0, 2, 1, 2], [0, 0, 1, 1, 2], [1, 0, 0, 0, 1]]);
+    // Ranks are relative to the returned collection, except the absolute one.
+    let first = cache.choose(InstanceScope::All, States::ANY, 3);
+    assert_eq!(ranks(&first), [[0, 0, 2, 1, 2], [0, 0, 1, 1, 2], [1, 0, 0, 0, 1]]);
     // What was taken counts for the absolute rank.
-    let last: BTreeSet<u64> = [all[4].place.order].into();
+    let last: BTreeSet<u64> = [all[4].id.order].into();
     cache.0.remove(handle(1), &last);
     assert_eq!(cache.all()[0].states.absolute_generation_rank, 2);
 }
@@ -259,16 +263,20 @@ fn instances_are_walked_in_the_order_of_their_handles() {
     let mut walked = Vec::new();
     let mut previous = None;
     loop {
-        let shown = cache.choose(Which::After(previous), States::ANY, 9);
-        let Some(first) = shown.first() else { break };
-        previous = Some(first.place.handle);
-        walked.push(values(&shown));
+        let selected = cache.choose(InstanceScope::After(previous), States::ANY, 9);
+        let Some(first) = selected.first() else { break };
+        previous = Some(first.id.handle);
+        walked.push(values(&selected));
     }
     assert_eq!(walked, [vec![2], vec![3], vec![1, 4]]);
     let gone = Some(KeyHash([2; 16]));
     cache.0.remove(handle(2), &[2].into());
-    assert_eq!(values(&cache.choose(Which::After(gone), States::ANY, 1)), [1], "one of them");
-    assert!(cache.choose(Which::All, States::ANY, 0).is_empty());
+    assert_eq!(
+        values(&cache.choose(InstanceScope::After(gone), States::ANY, 1)),
+        [1],
+        "one of them"
+    );
+    assert!(cache.choose(InstanceScope::All, States::ANY, 0).is_empty());
 }
 
 #[test]
@@ -279,7 +287,7 @@ fn collections_are_by_instance_or_in_order() {
         for (key, value) in [(2, 1), (1, 2), (2, 3), (1, 4)] {
             cache.write(key, W, value);
         }
-        let first = values(&cache.choose(Which::All, States::ANY, 3));
+        let first = values(&cache.choose(InstanceScope::All, States::ANY, 3));
         (values(&cache.all()), first)
     };
     assert_eq!(fill(&qos), (vec![2, 4, 1, 3], vec![2, 4, 1]));

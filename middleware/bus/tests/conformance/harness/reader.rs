@@ -3,8 +3,8 @@ use tidewire_idl::{InstanceState, KeyHash, TypeSupport};
 use tidewire_types::bench::Block64;
 use tidewire_types::sensor::Temperature;
 
-use super::Told;
-use crate::common::{PATIENCE, wait};
+use super::Received;
+use crate::common::{TIMEOUT, wait};
 use crate::conformance::writing::temperature;
 
 pub enum R {
@@ -20,30 +20,30 @@ pub fn instance(number: u8) -> KeyHash {
 
 impl R {
     /// The next change, if one is there.
-    pub fn next(&self) -> Option<Told> {
-        let told = |instance: u8, value: u32, state| Told { instance, value, state };
+    pub fn next(&self) -> Option<Received> {
+        let received = |instance: u8, value: u32, state| Received { instance, value, state };
         let instance = |point: &str| point[1..].parse().unwrap();
         let number = |block: &Block64| u32::from_le_bytes(block.data[..4].try_into().unwrap());
         let of_temperature =
-            |t: &Temperature, state| told(instance(&t.point), t.celsius as u32, state);
+            |t: &Temperature, state| received(instance(&t.point), t.celsius as u32, state);
         match self {
             Self::Keyed(reader) => match reader.take_change().unwrap()? {
                 Change::Data(sample) => Some(of_temperature(&sample.data, InstanceState::Alive)),
                 Change::Ended { info, key: Some(key) } => Some(of_temperature(&key, info.state)),
                 Change::Ended { info, key: None } => {
                     let known = (0..8).find(|&i| self::instance(i) == info.key);
-                    Some(told(known.expect("an instance of ours"), 0, info.state))
+                    Some(received(known.expect("an instance of ours"), 0, info.state))
                 }
             },
             Self::Plain(reader) => {
                 let sample = reader.take().unwrap()?;
-                Some(told(0, number(&sample.data), InstanceState::Alive))
+                Some(received(0, number(&sample.data), InstanceState::Alive))
             }
             Self::Raw(reader, keyed) => {
                 let sample = reader.take().unwrap()?;
                 let state = sample.info.state;
                 if !keyed {
-                    return Some(told(
+                    return Some(received(
                         0,
                         number(&Block64::decode(&sample.payload).unwrap()),
                         state,
@@ -59,7 +59,7 @@ impl R {
     }
 
     /// What is there now.
-    pub fn drain(&self) -> Vec<Told> {
+    pub fn drain(&self) -> Vec<Received> {
         std::iter::from_fn(|| self.next()).collect()
     }
 
@@ -68,7 +68,7 @@ impl R {
         let mut got: Vec<u32> = Vec::new();
         wait("the last sample", || {
             let data = self.drain().into_iter().filter(|t| t.state == InstanceState::Alive);
-            got.extend(data.map(|told| told.value));
+            got.extend(data.map(|it| it.value));
             got.contains(&last)
         });
         got
@@ -76,9 +76,9 @@ impl R {
 
     pub fn meets(&self, writers: usize) {
         match self {
-            Self::Keyed(reader) => reader.wait_for_writers(writers, PATIENCE),
-            Self::Plain(reader) => reader.wait_for_writers(writers, PATIENCE),
-            Self::Raw(reader, _) => reader.wait_for_writers(writers, PATIENCE),
+            Self::Keyed(reader) => reader.wait_for_writers(writers, TIMEOUT),
+            Self::Plain(reader) => reader.wait_for_writers(writers, TIMEOUT),
+            Self::Raw(reader, _) => reader.wait_for_writers(writers, TIMEOUT),
         }
         .unwrap();
     }
@@ -109,9 +109,9 @@ impl R {
 
     pub fn history(&self) -> bool {
         match self {
-            Self::Keyed(reader) => reader.wait_for_historical_data(PATIENCE),
-            Self::Plain(reader) => reader.wait_for_historical_data(PATIENCE),
-            Self::Raw(reader, _) => reader.wait_for_historical_data(PATIENCE),
+            Self::Keyed(reader) => reader.wait_for_historical_data(TIMEOUT),
+            Self::Plain(reader) => reader.wait_for_historical_data(TIMEOUT),
+            Self::Raw(reader, _) => reader.wait_for_historical_data(TIMEOUT),
         }
         .unwrap()
     }

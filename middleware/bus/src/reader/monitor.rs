@@ -1,40 +1,38 @@
-//! What is looked after while nobody takes.
+//! The periodic checks of a reader: deadlines, liveliness, held samples and the cache.
 
 use std::sync::atomic::Ordering;
 
-use tidewire_shm::{ShmReader, pulse_now};
+use tidewire_shm::{ShmReader, monotonic_ns};
 use tidewire_transport::now_ns;
 
 use super::core::{ReaderCore, State};
 use crate::deadline::DeadlineMissed;
 
-/// Samples that may wait in memory of our own while deadlines are looked after.
-pub(super) const PARKED: usize = 1024;
+/// How many shared-memory samples the periodic checks may copy into the queue.
+pub(super) const MAX_PARKED_SAMPLES: usize = 1024;
 
 impl ReaderCore {
-    /// Deadlines that passed without a sample.
     pub fn deadline_missed(&self) -> DeadlineMissed {
         self.incoming.deadlines().map_or_else(Default::default, |d| d.lock().missed())
     }
 
-    /// Looks after statuses, deadlines and what a cached reader keeps; says whether whoever waits is to
-    /// be woken.
+    /// Checks statuses, deadlines and the cache. Returns whether to wake waiters.
     pub fn watch(&self, now: i64) -> bool {
-        self.look();
+        self.refresh_matches();
         if let Some(cache) = self.cache.get() {
             cache.watch(self, now);
         }
-        // Whoever takes just now is asked next time.
+        // If a take holds the lock, try again next time.
         let lost = self.state.try_lock().map(|state| self.lost_of(&state));
         let has_lost = lost.is_some_and(|lost| self.statuses.notice_lost(lost));
         let has_deadline = self.watch_deadlines(now);
         has_deadline || has_lost || self.watch_held(now)
     }
 
-    /// Looks after samples that came too soon; says whether whoever waits gets one now.
+    /// Returns whether a held sample has just become due.
     fn watch_held(&self, now: i64) -> bool {
-        let due = self.incoming.judge.is_newly_due(now);
-        // Else the thread that wakes for shared memory calls the listener.
+        let due = self.incoming.shared_filters.is_newly_due(now);
+        // With shared memory, its listener thread calls the listener.
         if due && self.core.shm.is_none() {
             self.notice();
         }
@@ -43,32 +41,32 @@ impl ReaderCore {
 
     fn watch_deadlines(&self, now: i64) -> bool {
         let Some(deadlines) = self.incoming.deadlines() else { return false };
-        if !deadlines.lock().is_in_doubt(now) {
+        if !deadlines.lock().may_have_unseen(now) {
             return false;
         }
-        // What waits on shared memory may have come in time. Whoever takes just now will tell.
+        // Samples in shared memory may have arrived in time. A concurrent take records them itself.
         let Some(mut state) = self.state.try_lock() else { return false };
         self.park_some(&mut state);
         deadlines.lock().check(now)
     }
 
-    /// Looks after the liveliness of writers; says whether there is news.
+    /// Checks the writers' liveliness. Returns whether it changed.
     pub fn watch_liveliness(&self) -> bool {
-        if !self.mortal {
+        if !self.has_lease {
             return false;
         }
-        let mut vitals = self.incoming.vitals().lock();
-        let changed = vitals.look(pulse_now());
-        if !vitals.has_ends() {
+        let mut tracker = self.incoming.tracker().lock();
+        let changed = tracker.check(monotonic_ns());
+        if !tracker.has_ends() {
             return changed;
         }
-        drop(vitals);
-        // An instance ends after its last sample. Whoever takes just now is not disturbed.
+        drop(tracker);
+        // An instance ends after its last sample. Do not block a concurrent take.
         let Some(mut state) = self.state.try_lock() else { return changed };
         if !self.park_some(&mut state) {
             return changed;
         }
-        let ends = self.incoming.vitals().lock().take_ends();
+        let ends = self.incoming.tracker().lock().take_ends();
         for (writer, key) in &ends {
             self.incoming.end(*writer, *key, now_ns());
             self.behind.store(true, Ordering::Relaxed);
@@ -76,21 +74,21 @@ impl ReaderCore {
         changed || !ends.is_empty()
     }
 
-    /// Moves what waits on shared memory to what came over DDS; says whether that is all. Beyond some
-    /// samples writers wait for whoever should take, as without a deadline.
+    /// Moves shared-memory samples into the queue, and returns whether none are left. Beyond the
+    /// limit, writers block as they do without a deadline.
     fn park_some(&self, state: &mut State) -> bool {
-        while self.incoming.waiting() < PARKED {
-            let Ok(Some((sample, time, judged))) = self.take_shm(state) else { return true };
-            self.park(&sample, time, judged);
+        while self.incoming.waiting() < MAX_PARKED_SAMPLES {
+            let Ok(Some((sample, time, filter_guard))) = self.take_shm(state) else { return true };
+            self.park(&sample, time, filter_guard);
             self.behind.store(true, Ordering::Relaxed);
         }
         false
     }
 
-    /// Whether anything waits to be taken, be it that it is kept back then.
+    /// Whether any sample is queued, even if it will be filtered out.
     pub fn waits(&self) -> bool {
         self.incoming.waits()
             || self.state.lock().shm.as_ref().is_some_and(ShmReader::waits)
-            || self.incoming.judge.is_due(now_ns())
+            || self.incoming.shared_filters.is_due(now_ns())
     }
 }

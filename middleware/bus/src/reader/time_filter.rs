@@ -1,4 +1,4 @@
-//! TIME_BASED_FILTER (DDS 1.4, 2.2.3.12): at most one sample per instance and period, and the last one.
+//! TIME_BASED_FILTER (DDS 1.4, 2.2.3.12): at most one sample per instance and period, plus the last one.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -6,112 +6,113 @@ use tidewire_idl::{Guid, InstanceState, KeyHash};
 use tidewire_qos::{Duration, Qos};
 use tidewire_transport::dds::DdsSample;
 
-use super::arrived::{Arrived, Standing};
-use super::filter::Change;
+use super::policy_filters::Change;
+use super::queued::{FilterState, QueuedSample};
 
-/// Stale entries of `order` that are worth no clearing up.
-const STALE: usize = 64;
+/// Up to this many stale entries in `order` are not worth a cleanup.
+const MAX_STALE_ENTRIES: usize = 64;
 
-/// The instance; and the writer, where instances are not told apart.
-type Name = (KeyHash, Guid);
+/// The instance, plus the writer if instances are unknown.
+type FilterKey = (KeyHash, Guid);
 
 pub(super) struct TimeFilter {
     pub separation: i64,
-    told_apart: bool,
+    knows_instances: bool,
     /// What was delivered last.
-    last: HashMap<Name, Last>,
-    /// Whether the last sample is delivered, however soon it came: RELIABLE promises that.
+    last: HashMap<FilterKey, Last>,
+    /// Whether the last sample is delivered even if it came too soon, as RELIABLE requires.
     holds: bool,
-    held: HashMap<Name, Held>,
-    /// When each is due, soonest first; not all are held still.
-    order: VecDeque<(i64, Name)>,
-    /// How many of these whoever waits has been told of.
-    told: usize,
-    /// One went before that was told, into a cache that others wait for.
-    untold: bool,
+    held: HashMap<FilterKey, Held>,
+    /// Due times, soonest first. Some entries are stale.
+    order: VecDeque<(i64, FilterKey)>,
+    /// How many of these entries waiters were notified of.
+    notified: usize,
+    /// A sample moved into the cache before waiters were notified of it.
+    has_unnotified: bool,
 }
 
 #[derive(Clone, Copy)]
 struct Last {
-    /// The source time that others must keep the distance to.
-    shown: i64,
+    /// The source time from which the minimum separation counts.
+    separation_start: i64,
     source_time: i64,
     writer: Guid,
 }
 
 impl Last {
-    fn of(arrived: &Arrived) -> Self {
+    fn of(arrived: &QueuedSample) -> Self {
         let DdsSample { source_time, writer, .. } = arrived.sample;
-        Self { shown: source_time, source_time, writer }
+        Self { separation_start: source_time, source_time, writer }
     }
 }
 
 /// A sample that came too soon, the newest of its instance.
 struct Held {
-    arrived: Arrived,
-    /// When the separation has passed since the first that was held.
+    arrived: QueuedSample,
+    /// The end of the separation that began with the first held sample.
     due: i64,
-    /// Whether it has waited in the queue to be judged: what waits there still came after it.
+    /// Whether it was queued before it was filtered, so that everything still queued is newer.
     has_waited: bool,
 }
 
 impl TimeFilter {
     /// `None` if nothing is to be filtered.
-    pub fn new(qos: &Qos, told_apart: bool) -> Option<Self> {
+    pub fn new(qos: &Qos, knows_instances: bool) -> Option<Self> {
         let separation = to_nanos(qos.time_based_filter);
-        (separation > 0).then(|| Self::every(separation, told_apart, qos.reliability.is_reliable()))
+        (separation > 0)
+            .then(|| Self::every(separation, knows_instances, qos.reliability.is_reliable()))
     }
 
-    fn every(separation: i64, told_apart: bool, holds: bool) -> Self {
+    fn every(separation: i64, knows_instances: bool, holds: bool) -> Self {
         Self {
             separation,
-            told_apart,
+            knows_instances,
             last: HashMap::new(),
             holds,
             held: HashMap::new(),
             order: VecDeque::new(),
-            told: 0,
-            untold: false,
+            notified: 0,
+            has_unnotified: false,
         }
     }
 
-    /// The same, which has seen nothing yet.
-    pub fn anew(&self) -> Self {
-        Self::every(self.separation, self.told_apart, self.holds)
+    pub fn fresh_copy(&self) -> Self {
+        Self::every(self.separation, self.knows_instances, self.holds)
     }
 
     pub fn holds(&self) -> bool {
         self.holds
     }
 
-    fn name(&self, change: &Change) -> Name {
-        let known = self.told_apart || change.key != KeyHash::default();
+    fn name(&self, change: &Change) -> FilterKey {
+        let known = self.knows_instances || change.key != KeyHash::default();
         (change.key, if known { Guid::default() } else { change.writer })
     }
 
-    /// Lets a sample through if its instance has been silent for the least separation. Ends of
-    /// instances always pass.
+    /// Passes a sample if its instance was quiet for the minimum separation. Disposes and
+    /// unregisters always pass.
     pub fn pass(&mut self, change: &Change) -> bool {
         if change.state != InstanceState::Alive {
             return true;
         }
         let name = self.name(change);
         let Change { source_time, writer, .. } = *change;
-        let is_too_soon = |last: &Last| source_time.saturating_sub(last.shown) < self.separation;
+        let is_too_soon =
+            |last: &Last| source_time.saturating_sub(last.separation_start) < self.separation;
         if self.last.get(&name).is_some_and(is_too_soon) {
             return false;
         }
-        self.last.insert(name, Last { shown: source_time, source_time, writer });
-        // There is a newer one.
+        self.last.insert(name, Last { separation_start: source_time, source_time, writer });
+        // This sample supersedes the held one.
         self.held.remove(&name);
         true
     }
 
-    /// Keeps a sample that came too soon at `now`, instead of an older one.
-    pub fn hold(&mut self, arrived: Arrived, now: i64) {
-        let has_waited = arrived.standing == Standing::Unjudged;
+    /// Holds a sample that came too soon, replacing an older one.
+    pub fn hold(&mut self, arrived: QueuedSample, now: i64) {
+        let has_waited = arrived.filter_state == FilterState::Pending;
         let name = self.name(&arrived.change());
-        // Late: its writer wrote what was delivered after it.
+        // Late: its writer has already delivered a newer sample.
         let DdsSample { writer, source_time, .. } = arrived.sample;
         let is_late = |last: &Last| last.writer == writer && source_time < last.source_time;
         if self.last.get(&name).is_some_and(is_late) {
@@ -126,24 +127,25 @@ impl TimeFilter {
         let due = now.saturating_add(self.separation);
         self.held.insert(name, Held { arrived, due, has_waited });
         self.order.push_back((due, name));
-        if self.order.len() > 2 * self.held.len() + STALE {
+        if self.order.len() > 2 * self.held.len() + MAX_STALE_ENTRIES {
             let held = &self.held;
-            let told = self.order.iter().take(self.told);
-            self.told = told.filter(|entry| is_held(held, entry)).count();
+            let notified = self.order.iter().take(self.notified);
+            self.notified = notified.filter(|entry| is_held(held, entry)).count();
             self.order.retain(|entry| is_held(held, entry));
         }
     }
 
-    /// The one that is held of the instance that `end` ends, if it came before that.
-    pub fn release(&mut self, end: &Arrived) -> Option<Arrived> {
+    /// Releases the instance's held sample, if it precedes `end`.
+    pub fn release(&mut self, end: &QueuedSample) -> Option<QueuedSample> {
         let name = self.name(&end.change());
         let held = self.held.get(&name)?;
-        // History came later than live samples that follow it. News has the time of this host.
+        // History arrives after the live samples that follow it. A synthetic end has this host's time.
         let (last, time) = (&held.arrived, end.sample.source_time);
-        let is_in_order = end.standing == Standing::News || last.sample.source_time <= time;
+        let is_in_order =
+            end.filter_state == FilterState::Synthetic || last.sample.source_time <= time;
         let is_earlier =
             held.has_waited || (last.reception_time <= end.reception_time && is_in_order);
-        if end.standing != Standing::Unjudged && !is_earlier {
+        if end.filter_state != FilterState::Pending && !is_earlier {
             return None;
         }
         let Held { arrived, .. } = self.held.remove(&name)?;
@@ -151,69 +153,68 @@ impl TimeFilter {
         Some(arrived)
     }
 
-    /// What is held of a writer that is gone is due. Says whether there is any.
-    pub fn hasten(&mut self, writer: &Guid) -> bool {
+    /// Makes the held samples of a departed writer due now. Returns true if there are any.
+    pub fn expedite(&mut self, writer: &Guid) -> bool {
         let mut any = false;
         for (name, held) in &mut self.held {
             if held.arrived.sample.writer == *writer {
                 held.due = i64::MIN;
                 self.order.push_front((held.due, *name));
-                // Who hastens it tells others.
-                self.told += 1;
+                // The caller notifies the waiters.
+                self.notified += 1;
                 any = true;
             }
         }
         any
     }
 
-    /// Notes what is delivered, unless something later was.
-    fn deliver(&mut self, name: Name, delivered: Last) {
+    /// Records a delivered sample, unless a later one is recorded.
+    fn deliver(&mut self, name: FilterKey, delivered: Last) {
         let last = self.last.entry(name).or_insert(delivered);
-        if delivered.shown >= last.shown {
+        if delivered.separation_start >= last.separation_start {
             *last = delivered;
         }
     }
 
-    /// One whose time has come.
-    pub fn due(&mut self, now: i64) -> Option<Arrived> {
+    /// Pops a held sample that is due.
+    pub fn due(&mut self, now: i64) -> Option<QueuedSample> {
         while self.order.front().is_some_and(|(due, _)| *due <= now) {
             let entry = self.order.pop_front()?;
-            let was_told = self.told > 0;
-            self.told = self.told.saturating_sub(1);
+            let was_told = self.notified > 0;
+            self.notified = self.notified.saturating_sub(1);
             if !is_held(&self.held, &entry) {
                 continue;
             }
             let (_, name) = entry;
             let Held { arrived, .. } = self.held.remove(&name)?;
-            self.untold |= !was_told;
-            // As if it had been written now: what is delivered next keeps the distance.
+            self.has_unnotified |= !was_told;
+            // Treat it as written now, so that the next sample keeps the separation.
             let waited = now.saturating_sub(arrived.reception_time).max(0);
             let last = Last::of(&arrived);
-            let shown = last.shown.saturating_add(waited);
-            self.deliver(name, Last { shown, ..last });
+            let separation_start = last.separation_start.saturating_add(waited);
+            self.deliver(name, Last { separation_start, ..last });
             return Some(arrived);
         }
         None
     }
 
-    /// Whether there is one whose time has come.
     pub fn is_due(&self, now: i64) -> bool {
         let mut come = self.order.iter().take_while(|(due, _)| *due <= now);
         come.any(|entry| is_held(&self.held, entry))
     }
 
-    /// Whether there is one of which this was not said before.
+    /// Like [`is_due`](Self::is_due), but true only once per sample.
     pub fn is_newly_due(&mut self, now: i64) -> bool {
-        let mut is_new = std::mem::take(&mut self.untold);
-        while self.order.get(self.told).is_some_and(|(due, _)| *due <= now) {
-            is_new |= is_held(&self.held, &self.order[self.told]);
-            self.told += 1;
+        let mut is_new = std::mem::take(&mut self.has_unnotified);
+        while self.order.get(self.notified).is_some_and(|(due, _)| *due <= now) {
+            is_new |= is_held(&self.held, &self.order[self.notified]);
+            self.notified += 1;
         }
         is_new
     }
 
-    /// Takes over what `past` knows of samples that came before what this has seen.
-    pub fn look_back(&mut self, past: Self) {
+    /// Merges the state of `past`, which has seen earlier samples.
+    pub fn merge_history(&mut self, past: Self) {
         past.last.into_iter().for_each(|(name, last)| self.deliver(name, last));
         for (name, Held { arrived, due, .. }) in past.held {
             let time = arrived.sample.source_time;
@@ -223,7 +224,6 @@ impl TimeFilter {
         }
     }
 
-    /// The instance has ended long ago.
     pub fn forget(&mut self, key: &KeyHash) {
         let name = (*key, Guid::default());
         self.last.remove(&name);
@@ -236,7 +236,7 @@ impl TimeFilter {
     }
 }
 
-fn is_held(held: &HashMap<Name, Held>, (due, name): &(i64, Name)) -> bool {
+fn is_held(held: &HashMap<FilterKey, Held>, (due, name): &(i64, FilterKey)) -> bool {
     held.get(name).is_some_and(|held| held.due == *due)
 }
 
@@ -253,7 +253,7 @@ mod tests {
     const MS: i64 = 1_000_000;
 
     /// Written and received at the same time.
-    fn arrived(ms: i64, key: u8, writer: u8) -> Arrived {
+    fn arrived(ms: i64, key: u8, writer: u8) -> QueuedSample {
         let sample = DdsSample {
             writer: Guid([writer; 16]),
             sequence: 1,
@@ -262,26 +262,26 @@ mod tests {
             state: InstanceState::Alive,
             payload: Bytes::new(),
         };
-        let (reception_time, standing) = (ms * MS, Standing::Passed);
-        Arrived { sample, reception_time, expires: 0, standing, disposes: false }
+        let (reception_time, filter_state) = (ms * MS, FilterState::Passed);
+        QueuedSample { sample, reception_time, expires: 0, filter_state, disposes: false }
     }
 
     fn change(ms: i64, key: u8, writer: u8) -> Change {
         arrived(ms, key, writer).change()
     }
 
-    fn end(ms: i64, key: u8) -> Arrived {
+    fn end(ms: i64, key: u8) -> QueuedSample {
         let mut end = arrived(ms, key, 1);
         end.sample.state = InstanceState::Disposed;
         end
     }
 
-    fn filter(told_apart: bool) -> TimeFilter {
+    fn filter(knows_instances: bool) -> TimeFilter {
         let time_based_filter = Duration::from_millis(10);
-        TimeFilter::new(&Qos { time_based_filter, ..Qos::reliable() }, told_apart).unwrap()
+        TimeFilter::new(&Qos { time_based_filter, ..Qos::reliable() }, knows_instances).unwrap()
     }
 
-    /// As a reader does at the time a sample comes. Whether it passes.
+    /// Filters an arriving sample as a reader does. Returns whether it passes.
     fn come(filter: &mut TimeFilter, ms: i64, key: u8) -> bool {
         let passes = filter.pass(&change(ms, key, 1));
         if !passes {
@@ -308,10 +308,10 @@ mod tests {
     }
 
     #[test]
-    fn writers_share_an_instance_unless_instances_are_not_told_apart() {
+    fn writers_share_an_instance_unless_instances_are_unknown() {
         // A topic without a key, or the instance whose key is zero; and a reader that does not know keys.
-        for (told_apart, second) in [(true, false), (false, true)] {
-            let mut filter = filter(told_apart);
+        for (knows_instances, second) in [(true, false), (false, true)] {
+            let mut filter = filter(knows_instances);
             assert!(filter.pass(&change(0, 0, 1)));
             assert_eq!(filter.pass(&change(3, 0, 2)), second);
             assert!(!filter.pass(&change(4, 0, 1)));
@@ -326,7 +326,7 @@ mod tests {
         assert_eq!(due(&mut filter, 12), None);
         assert_eq!((due(&mut filter, 13), due(&mut filter, 13)), (Some(7), None), "the newest");
         assert_eq!((due(&mut filter, 15), due(&mut filter, 99)), (Some(5), None));
-        // What is delivered next keeps the distance to that, too.
+        // The next sample keeps the separation from that one too.
         assert!(!come(&mut filter, 18, 1) && come(&mut filter, 23, 1));
         assert_eq!(due(&mut filter, 99), None, "a newer one has passed");
     }
@@ -334,22 +334,25 @@ mod tests {
     #[test]
     fn the_last_sample_comes_before_the_end_of_its_instance() {
         let time =
-            |arrived: Option<Arrived>| arrived.map(|arrived| arrived.sample.source_time / MS);
+            |arrived: Option<QueuedSample>| arrived.map(|arrived| arrived.sample.source_time / MS);
         let mut filter = filter(true);
         assert!(come(&mut filter, 0, 1) && !come(&mut filter, 3, 1));
         assert_eq!(time(filter.release(&end(4, 2))), None, "another instance");
         assert_eq!(time(filter.release(&end(4, 1))), Some(3));
         assert!(filter.release(&end(4, 1)).is_none() && filter.due(99 * MS).is_none());
         assert!(!come(&mut filter, 12, 1) && come(&mut filter, 13, 1));
-        // An end that waits, while others are judged: one that came after it, one in front of it.
+        // A queued end, while a later and an earlier sample are filtered.
         assert!(!come(&mut filter, 18, 1));
         assert_eq!(time(filter.release(&end(16, 1))), None);
-        filter.hold(Arrived { standing: Standing::Unjudged, ..arrived(19, 1, 1) }, 19 * MS);
+        filter.hold(
+            QueuedSample { filter_state: FilterState::Pending, ..arrived(19, 1, 1) },
+            19 * MS,
+        );
         assert_eq!(time(filter.release(&end(16, 1))), Some(19));
-        // One that is judged now.
+        // An end that is filtered on arrival.
         assert!(!come(&mut filter, 21, 1));
-        let unjudged = Arrived { standing: Standing::Unjudged, ..end(16, 1) };
-        assert_eq!(time(filter.release(&unjudged)), Some(21));
+        let pending = QueuedSample { filter_state: FilterState::Pending, ..end(16, 1) };
+        assert_eq!(time(filter.release(&pending)), Some(21));
     }
 
     #[test]
@@ -359,7 +362,7 @@ mod tests {
             assert!(come(&mut filter, 0, key) && !come(&mut filter, 3, key));
         }
         filter.hold(arrived(4, 2, 9), 4 * MS);
-        assert!(filter.hasten(&Guid([1; 16])) && !filter.hasten(&Guid([7; 16])));
+        assert!(filter.expedite(&Guid([1; 16])) && !filter.expedite(&Guid([7; 16])));
         assert_eq!((due(&mut filter, 5), due(&mut filter, 5)), (Some(3), None));
         assert_eq!((due(&mut filter, 13), due(&mut filter, 13)), (Some(4), None));
         assert!(filter.is_newly_due(13 * MS), "of the other writer's");
@@ -379,27 +382,27 @@ mod tests {
     #[test]
     fn an_instance_ends_after_what_its_writer_wrote_whatever_its_clock_says() {
         let mut filter = filter(true);
-        let of_the_future = |ms| Arrived { reception_time: 0, ..arrived(ms, 1, 1) };
+        let of_the_future = |ms| QueuedSample { reception_time: 0, ..arrived(ms, 1, 1) };
         assert!(filter.pass(&of_the_future(1000).change()));
         filter.hold(of_the_future(1005), 0);
         assert!(filter.release(&end(5, 1)).is_none(), "history that came after it");
-        let news = Arrived { standing: Standing::News, ..end(5, 1) };
-        assert!(filter.release(&news).is_some());
+        let synthetic = QueuedSample { filter_state: FilterState::Synthetic, ..end(5, 1) };
+        assert!(filter.release(&synthetic).is_some());
     }
 
     #[test]
-    fn of_each_that_is_due_it_is_told_once() {
+    fn each_due_sample_is_notified_once() {
         let mut filter = filter(true);
         assert!(come(&mut filter, 0, 1) && come(&mut filter, 0, 2));
         assert!(!come(&mut filter, 1, 1) && !come(&mut filter, 2, 2));
-        let mut told = |ms: i64| filter.is_newly_due(ms * MS);
-        assert_eq!([10, 11, 11, 12, 12].map(&mut told), [false, true, false, true, false]);
+        let mut notified = |ms: i64| filter.is_newly_due(ms * MS);
+        assert_eq!([10, 11, 11, 12, 12].map(&mut notified), [false, true, false, true, false]);
         assert_eq!((due(&mut filter, 12), due(&mut filter, 12)), (Some(1), Some(2)));
         assert!(!come(&mut filter, 13, 1) && !come(&mut filter, 13, 2));
         assert!(!filter.is_newly_due(22 * MS) && filter.is_newly_due(23 * MS));
         assert!(!filter.is_newly_due(23 * MS));
         assert!(due(&mut filter, 23).is_some() && due(&mut filter, 23).is_some());
-        // Into a cache, say, before anybody was told.
+        // Moved into a cache, for example, before any waiter was notified.
         assert!(!come(&mut filter, 26, 1) && due(&mut filter, 36) == Some(26));
         assert!(filter.is_newly_due(36 * MS) && !filter.is_newly_due(37 * MS));
     }
@@ -417,7 +420,7 @@ mod tests {
             assert!(filter.pass(&change(1_000_000, key, 1)));
         }
         assert!(
-            filter.held.is_empty() && filter.order.len() <= STALE + 6,
+            filter.held.is_empty() && filter.order.len() <= MAX_STALE_ENTRIES + 6,
             "{}",
             filter.order.len()
         );
@@ -428,13 +431,13 @@ mod tests {
     fn what_was_held_before_yields_to_what_came_since() {
         let mut live = filter(true);
         assert!(come(&mut live, 20, 1) && come(&mut live, 20, 2) && !come(&mut live, 22, 2));
-        let mut past = live.anew();
+        let mut past = live.fresh_copy();
         for key in [1, 2, 3] {
             assert!(come(&mut past, 0, key) && !come(&mut past, 5, key));
         }
-        live.look_back(past);
+        live.merge_history(past);
         assert_eq!(due(&mut live, 99), Some(22), "of two, the newer");
-        assert_eq!(due(&mut live, 99), Some(5), "of an instance that nobody has written since");
+        assert_eq!(due(&mut live, 99), Some(5), "of an instance that was not written since");
         assert_eq!(due(&mut live, 99), None);
     }
 }

@@ -1,5 +1,5 @@
-//! What a reader's policies keep back, by source time, so that the same samples pass wherever they
-//! are read.
+//! The policies that filter samples at the reader. They use source time, so all readers pass the
+//! same samples.
 
 use std::collections::HashMap;
 
@@ -9,18 +9,18 @@ use tidewire_qos::{Duration, Qos};
 use tidewire_transport::SampleMeta;
 use tidewire_transport::dds::DdsSample;
 
-use super::arrived::Arrived;
-use super::ended::{Ended, KEPT};
-use super::separation::TimeFilter;
+use super::ended::{Ended, RETENTION_NS};
+use super::queued::QueuedSample;
+use super::time_filter::TimeFilter;
 
-/// What of a sample decides whether it passes.
+/// The fields of a sample that the policies examine.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Change {
     pub state: InstanceState,
     pub key: KeyHash,
     pub writer: Guid,
     pub source_time: i64,
-    /// When it is no longer to be delivered; 0 for never.
+    /// The expiry time; 0 for never.
     pub expires: i64,
 }
 
@@ -37,59 +37,57 @@ impl Change {
     }
 }
 
-/// What is known of writers elsewhere than in their samples.
+/// Looks up writer policies that samples do not carry.
 pub(crate) trait Writers {
     /// OWNERSHIP_STRENGTH of a writer; `None` if it is gone.
     fn strength(&self, writer: Guid) -> Option<i32>;
 }
 
-/// What the policies say of a sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Passes,
-    KeptBack,
-    /// It is kept back, and [held](Gates::hold): it may prove to be the last.
+    Filtered,
+    /// It is filtered out but [held](PolicyFilters::hold), because it may turn out to be the last.
     TooSoon,
 }
 
-/// The policies that keep samples back; most readers have none.
-pub(crate) struct Gates {
+/// OWNERSHIP, DESTINATION_ORDER and TIME_BASED_FILTER. Most readers have none of them.
+pub(crate) struct PolicyFilters {
     owners: Option<Owners>,
     order: Option<SourceOrder>,
     separation: Option<TimeFilter>,
     ended: Ended,
 }
 
-impl Gates {
-    /// `told_apart` says whether the instance of every sample is known.
-    pub fn new(qos: &Qos, told_apart: bool) -> Self {
+impl PolicyFilters {
+    /// `knows_instances` is whether every sample's instance is known.
+    pub fn new(qos: &Qos, knows_instances: bool) -> Self {
         let ordered = qos.destination_order == DestinationOrder::BySourceTimestamp;
         let exclusive = qos.ownership == Ownership::Exclusive;
         Self {
             owners: exclusive.then(|| Owners::new(qos.deadline)),
             order: ordered.then(SourceOrder::default),
-            separation: TimeFilter::new(qos, told_apart),
+            separation: TimeFilter::new(qos, knows_instances),
             ended: Ended::default(),
         }
     }
 
-    /// Whether every sample passes that has not expired.
+    /// Whether every unexpired sample passes.
     pub fn are_open(&self) -> bool {
         self.owners.is_none() && self.order.is_none() && self.separation.is_none()
     }
 
-    /// The same policies, which have seen nothing yet.
-    pub fn anew(&self) -> Self {
+    pub fn fresh_copy(&self) -> Self {
         Self {
             owners: self.owners.as_ref().map(|owners| Owners::within(owners.deadline)),
             order: self.order.as_ref().map(|_| SourceOrder::default()),
-            separation: self.separation.as_ref().map(TimeFilter::anew),
+            separation: self.separation.as_ref().map(TimeFilter::fresh_copy),
             ended: Ended::default(),
         }
     }
 
-    /// Takes over what others know of samples that came before what it has seen.
-    pub fn look_back(&mut self, past: Self) {
+    /// Merges the state of `past`, which has seen earlier samples.
+    pub fn merge_history(&mut self, past: Self) {
         if let (Some(owners), Some(past)) = (&mut self.owners, past.owners) {
             past.owners.into_iter().for_each(|(key, owner)| {
                 owners.owners.entry(key).or_insert(owner);
@@ -102,25 +100,25 @@ impl Gates {
             }
         }
         if let (Some(filter), Some(past)) = (&mut self.separation, past.separation) {
-            filter.look_back(past);
+            filter.merge_history(past);
         }
-        self.ended.look_back(past.ended);
+        self.ended.merge_history(past.ended);
     }
 
-    /// Whether the sample is delivered at `now`. An expired one (LIFESPAN, DDS 1.4, 2.2.3.16) leaves no
-    /// trace on those after it.
+    /// Whether the sample is delivered at `now`. An expired sample (LIFESPAN, DDS 1.4, 2.2.3.16)
+    /// does not affect later ones.
     #[inline]
     pub fn pass(&mut self, change: &Change, now: i64, writers: &dyn Writers) -> Verdict {
         let fits = !tidewire_transport::is_over(change.expires, now)
             && self.owners.as_mut().is_none_or(|owners| owners.pass(change, now, writers))
             && self.order.as_mut().is_none_or(|order| order.pass(change));
         if !fits {
-            return Verdict::KeptBack;
+            return Verdict::Filtered;
         }
         if let Some(filter) = &mut self.separation
             && !filter.pass(change)
         {
-            return if filter.holds() { Verdict::TooSoon } else { Verdict::KeptBack };
+            return if filter.holds() { Verdict::TooSoon } else { Verdict::Filtered };
         }
         if !self.are_open() {
             self.note(change, now, writers);
@@ -128,31 +126,30 @@ impl Gates {
         Verdict::Passes
     }
 
-    /// Whether samples may be held.
     pub fn holds(&self) -> bool {
         self.separation.as_ref().is_some_and(TimeFilter::holds)
     }
 
-    /// Keeps a sample that came too soon until it is [due](Self::due), a newer one passes, or its instance
-    /// ends.
-    pub fn hold(&mut self, arrived: Arrived, now: i64) {
+    /// Holds a sample that arrived too soon until it is [due](Self::due), a newer one passes, or
+    /// its instance ends.
+    pub fn hold(&mut self, arrived: QueuedSample, now: i64) {
         if let Some(filter) = &mut self.separation {
             filter.hold(arrived, now);
         }
     }
 
-    /// The sample that is held of an instance and came before its `end`, which is taken now.
-    pub fn release(&mut self, end: &Arrived) -> Option<Arrived> {
+    /// Releases the instance's held sample, if it precedes `end`.
+    pub fn release(&mut self, end: &QueuedSample) -> Option<QueuedSample> {
         self.separation.as_mut()?.release(end)
     }
 
-    /// What is held of a writer that is gone is due. Says whether there is any.
-    pub fn hasten(&mut self, writer: &Guid) -> bool {
-        self.separation.as_mut().is_some_and(|filter| filter.hasten(writer))
+    /// Makes the held samples of a departed writer due now. Returns true if there are any.
+    pub fn expedite(&mut self, writer: &Guid) -> bool {
+        self.separation.as_mut().is_some_and(|filter| filter.expedite(writer))
     }
 
-    /// A sample that was held and is delivered now.
-    pub fn due(&mut self, now: i64) -> Option<Arrived> {
+    /// Pops a held sample that is due.
+    pub fn due(&mut self, now: i64) -> Option<QueuedSample> {
         self.separation.as_mut()?.due(now)
     }
 
@@ -160,12 +157,12 @@ impl Gates {
         self.separation.as_ref().is_some_and(|filter| filter.is_due(now))
     }
 
-    /// As [`is_due`](Self::is_due), once for each sample.
+    /// Like [`is_due`](Self::is_due), but true only once per sample.
     pub fn is_newly_due(&mut self, now: i64) -> bool {
         self.separation.as_mut().is_some_and(|filter| filter.is_newly_due(now))
     }
 
-    /// Of topics whose instances come and go only those that are there are remembered for good.
+    /// Tracks ended instances, so that state is kept indefinitely only for live ones.
     fn note(&mut self, change: &Change, now: i64, writers: &dyn Writers) {
         match change.state {
             InstanceState::Alive => self.ended.revive(&change.key),
@@ -173,11 +170,14 @@ impl Gates {
                 self.ended.end(change.key, now);
             }
         }
-        let kept = self.separation.as_ref().map_or(KEPT, |filter| filter.separation.max(KEPT));
-        while let Some(key) = self.ended.forgotten(now, kept) {
+        let kept = self
+            .separation
+            .as_ref()
+            .map_or(RETENTION_NS, |filter| filter.separation.max(RETENTION_NS));
+        while let Some(key) = self.ended.pop_expired(now, kept) {
             let owner = self.owners.as_ref().and_then(|owners| owners.owners.get(&key));
             if owner.is_some_and(|owner| writers.strength(owner.writer).is_some()) {
-                // It may write it again, and nobody weaker until then.
+                // The owner may write the instance again, and still excludes weaker writers.
                 self.ended.end(key, now);
                 continue;
             }
@@ -190,8 +190,8 @@ impl Gates {
     }
 }
 
-/// OWNERSHIP EXCLUSIVE (DDS 1.4, 2.2.3.9): of each instance only the strongest live writer is heard.
-/// An owner that lets the reader's deadline pass is none any more.
+/// OWNERSHIP EXCLUSIVE (DDS 1.4, 2.2.3.9): only the strongest live writer of each instance is
+/// delivered. An owner that misses the reader's deadline loses ownership.
 struct Owners {
     deadline: i64,
     owners: HashMap<KeyHash, Owner>,
@@ -200,7 +200,7 @@ struct Owners {
 struct Owner {
     writer: Guid,
     strength: i32,
-    /// Until when it keeps the instance without writing.
+    /// When ownership lapses without a write.
     until: i64,
 }
 
@@ -214,15 +214,15 @@ impl Owners {
         Self { deadline, owners: HashMap::new() }
     }
 
-    /// Whether the change is of the instance's owner, which its writer may become by it.
+    /// Whether the change is from the instance's owner. The change may transfer ownership to its writer.
     fn pass(&mut self, change: &Change, now: i64, writers: &dyn Writers) -> bool {
         let (writer, until) = (change.writer, now.saturating_add(self.deadline));
         match self.owners.get_mut(&change.key) {
             Some(owner) if owner.writer == writer => owner.until = until,
             Some(owner) => {
-                // Of a writer that is gone already, the last samples count as the weakest.
+                // The last samples of a departed writer have the lowest strength.
                 let strength = writers.strength(writer).unwrap_or(i32::MIN);
-                // Of equals the lower GUID, so that all readers choose the same.
+                // The lower GUID wins a tie, so that all readers choose the same owner.
                 let stronger = (strength, owner.writer) > (owner.strength, writer);
                 let kept = owner.until >= now && writers.strength(owner.writer).is_some();
                 if !stronger && kept {
@@ -242,13 +242,13 @@ impl Owners {
     }
 }
 
-/// DESTINATION_ORDER BY_SOURCE_TIMESTAMP (DDS 1.4, 2.2.3.17): what was written before the last
-/// sample of its instance comes too late, so that all readers end with the same value.
+/// DESTINATION_ORDER BY_SOURCE_TIMESTAMP (DDS 1.4, 2.2.3.17): drops a sample that is older than the
+/// last of its instance, so that all readers end with the same value.
 #[derive(Default)]
 struct SourceOrder(HashMap<KeyHash, (i64, Guid)>);
 
 impl SourceOrder {
-    /// Writers of the same instance at the same time are told apart by their GUIDs.
+    /// The writer's GUID breaks ties between equal timestamps.
     fn pass(&mut self, change: &Change) -> bool {
         let now = (change.source_time, change.writer);
         let last = self.0.entry(change.key).or_insert(now);
@@ -274,8 +274,8 @@ mod tests {
         }
     }
 
-    fn passes(gates: &mut Gates, change: &Change, now: i64, writers: &Strengths) -> bool {
-        gates.pass(change, now, writers) == Verdict::Passes
+    fn passes(filters: &mut PolicyFilters, change: &Change, now: i64, writers: &Strengths) -> bool {
+        filters.pass(change, now, writers) == Verdict::Passes
     }
 
     struct Strengths(HashMap<Guid, i32>);
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn of_each_instance_the_strongest_live_writer_is_heard() {
+    fn the_strongest_live_writer_owns_each_instance() {
         let guid = |writer| Guid([writer; 16]);
         let mut writers = Strengths([(guid(1), 5), (guid(2), 9), (guid(3), 9)].into());
         let mut owners = Owners::new(Duration::from_nanos(100));
@@ -318,22 +318,22 @@ mod tests {
             ..Qos::reliable()
         };
         let writers = Strengths([(Guid([1; 16]), 5), (Guid([2; 16]), 1)].into());
-        let mut gates = Gates::new(&qos, true);
-        assert!(passes(&mut gates, &change(20, 1, 1), 0, &writers));
-        let mut past = gates.anew();
+        let mut filters = PolicyFilters::new(&qos, true);
+        assert!(passes(&mut filters, &change(20, 1, 1), 0, &writers));
+        let mut past = filters.fresh_copy();
         assert!(passes(&mut past, &change(10, 1, 1), 0, &writers), "as if nothing had come");
         assert!(passes(&mut past, &change(30, 2, 1), 0, &writers));
-        gates.look_back(past);
-        assert!(!passes(&mut gates, &change(19, 1, 1), 0, &writers), "live");
-        assert!(!passes(&mut gates, &change(29, 2, 1), 0, &writers), "history");
-        assert!(!passes(&mut gates, &change(40, 2, 2), 0, &writers), "of a weaker one");
-        assert!(passes(&mut gates, &change(31, 2, 1), 0, &writers));
+        filters.merge_history(past);
+        assert!(!passes(&mut filters, &change(19, 1, 1), 0, &writers), "live");
+        assert!(!passes(&mut filters, &change(29, 2, 1), 0, &writers), "history");
+        assert!(!passes(&mut filters, &change(40, 2, 2), 0, &writers), "of a weaker one");
+        assert!(passes(&mut filters, &change(31, 2, 1), 0, &writers));
     }
 
     #[test]
     fn instances_that_have_ended_are_forgotten_after_a_while() {
         const SECOND: i64 = 1_000_000_000;
-        let mut gates = Gates::new(
+        let mut filters = PolicyFilters::new(
             &Qos {
                 ownership: Ownership::Exclusive,
                 destination_order: DestinationOrder::BySourceTimestamp,
@@ -343,25 +343,25 @@ mod tests {
             true,
         );
         let writers = Strengths([(Guid([1; 16]), 5)].into());
-        let known = |gates: &Gates| {
-            let owners = gates.owners.as_ref().unwrap().owners.len();
+        let known = |filters: &PolicyFilters| {
+            let owners = filters.owners.as_ref().unwrap().owners.len();
             let (order, filter) =
-                (gates.order.as_ref().unwrap(), gates.separation.as_ref().unwrap());
-            (owners, order.0.len(), filter.known(), gates.ended.len())
+                (filters.order.as_ref().unwrap(), filters.separation.as_ref().unwrap());
+            (owners, order.0.len(), filter.known(), filters.ended.len())
         };
         for key in 1..=100 {
-            assert!(passes(&mut gates, &change(1000, key, 1), SECOND, &writers));
+            assert!(passes(&mut filters, &change(1000, key, 1), SECOND, &writers));
             let end = Change { state: InstanceState::Disposed, ..change(1001, key, 1) };
-            assert!(passes(&mut gates, &end, SECOND, &writers));
+            assert!(passes(&mut filters, &end, SECOND, &writers));
         }
-        assert_eq!(known(&gates), (100, 100, 100, 100));
-        assert!(passes(&mut gates, &change(1010, 1, 1), 2 * SECOND, &writers), "it lives again");
-        assert!(!passes(&mut gates, &change(900, 2, 1), 60 * SECOND, &writers), "too late still");
-        assert!(passes(&mut gates, &change(70_000, 101, 1), 62 * SECOND, &writers));
-        assert_eq!(known(&gates), (101, 101, 101, 99), "their owner is there");
-        let nobody = Strengths(HashMap::new());
-        assert!(passes(&mut gates, &change(80_000, 101, 1), 123 * SECOND, &nobody));
-        assert_eq!(known(&gates), (2, 2, 2, 0));
+        assert_eq!(known(&filters), (100, 100, 100, 100));
+        assert!(passes(&mut filters, &change(1010, 1, 1), 2 * SECOND, &writers), "it lives again");
+        assert!(!passes(&mut filters, &change(900, 2, 1), 60 * SECOND, &writers), "too late still");
+        assert!(passes(&mut filters, &change(70_000, 101, 1), 62 * SECOND, &writers));
+        assert_eq!(known(&filters), (101, 101, 101, 99), "their owner is there");
+        let no_writers = Strengths(HashMap::new());
+        assert!(passes(&mut filters, &change(80_000, 101, 1), 123 * SECOND, &no_writers));
+        assert_eq!(known(&filters), (2, 2, 2, 0));
     }
 
     #[test]

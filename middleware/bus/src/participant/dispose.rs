@@ -1,10 +1,10 @@
-//! Telling the network that a participant of this host was killed.
+//! Disposes a killed participant of this host in DDS discovery.
 //!
-//! Its RELIABLE readers acknowledge nothing any more, and writers everywhere wait for them until its
-//! lease ends (RustDDS: 50 s), refusing samples to those who live. Shared memory knows of the death by
-//! a file lock that the kernel has dropped. So whoever clears up after the dead one says on its behalf
-//! what it would have said itself on leaving: it disposes its entry in the discovery of participants
-//! (RTPS 2.5, 8.5.3 and 9.6.3.9), which all vendors understand.
+//! Its RELIABLE readers no longer acknowledge, so writers on all hosts block on them until the
+//! lease expires (RustDDS: 50 s), which starves the live readers too. Shared memory detects the
+//! death when the kernel releases a file lock. The process that cleans up then sends the SPDP
+//! dispose that the dead participant would have sent (RTPS 2.5, 8.5.3 and 9.6.3.9). All vendors
+//! understand it.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddrV4, UdpSocket};
@@ -14,11 +14,11 @@ use tidewire_transport::{Prefix, rtps};
 use super::interfaces;
 
 /// Default multicast group of discovery (RTPS 2.5, 9.6.1.4).
-const GROUP: Ipv4Addr = Ipv4Addr::new(239, 255, 0, 1);
-/// Participants of a domain on one host that have well-known ports.
-const PARTICIPANTS: u32 = 120;
-/// It may get lost; to hear it again does no harm.
-const TIMES: usize = 2;
+const MULTICAST_GROUP: Ipv4Addr = Ipv4Addr::new(239, 255, 0, 1);
+/// How many participants of a domain on one host have well-known ports.
+const MAX_PARTICIPANTS: u32 = 120;
+/// The datagram may be lost, and a duplicate is harmless.
+const SEND_COUNT: usize = 2;
 
 /// Disposes the participant `dead` of `domain` by multicast on `chosen` interfaces, on all if empty.
 pub(crate) fn send(domain: u16, chosen: &[IpAddr], dead: &Prefix) {
@@ -34,20 +34,20 @@ pub(crate) fn send(domain: u16, chosen: &[IpAddr], dead: &Prefix) {
     for interface in interfaces {
         let IpAddr::V4(interface) = interface else { continue };
         if let Err(error) = multicast(*interface, domain, &message) {
-            tracing::debug!(%interface, %error, "cannot tell the network of a killed participant");
+            tracing::debug!(%interface, %error, "cannot announce a killed participant by multicast");
         }
     }
 }
 
-/// Tells each participant that there may be on this host: multicast does not reach those who only use the loopback
-/// interface.
-pub(crate) fn send_near(domain: u16, dead: &Prefix) -> io::Result<()> {
+/// Sends to every well-known port of this host, because multicast does not reach participants that
+/// use only loopback.
+pub(crate) fn send_to_local_ports(domain: u16, dead: &Prefix) -> io::Result<()> {
     let message = message(dead);
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
     let first = rtps::first_port(domain) + u32::from(rtps::UNICAST_OFFSET);
-    let ports = (0..PARTICIPANTS).map(|participant| first + 2 * participant);
+    let ports = (0..MAX_PARTICIPANTS).map(|participant| first + 2 * participant);
     for port in ports.map_while(|port| u16::try_from(port).ok()) {
-        // Most of them are nobody's, which a later datagram may be told of.
+        // Most of these ports are closed, which may make a later send fail.
         let _ = socket.send_to(&message, (Ipv4Addr::LOCALHOST, port));
     }
     Ok(())
@@ -58,10 +58,10 @@ fn multicast(interface: Ipv4Addr, domain: u16, message: &[u8]) -> io::Result<()>
     rustix::net::sockopt::set_ip_multicast_if(&socket, &interface)?;
     socket.set_multicast_loop_v4(true)?;
     let to = SocketAddrV4::new(
-        GROUP,
+        MULTICAST_GROUP,
         u16::try_from(rtps::first_port(domain)).map_err(io::Error::other)?,
     );
-    (0..TIMES).try_for_each(|_| socket.send_to(message, to).map(drop))
+    (0..SEND_COUNT).try_for_each(|_| socket.send_to(message, to).map(drop))
 }
 
 /// RTPS message with one DATA submessage: a key, disposed and unregistered.
@@ -82,7 +82,7 @@ fn message(dead: &Prefix) -> Vec<u8> {
         &[0, 0, 16, 0][..],
         &READER,
         &WRITER,
-        // A number its announcements did not come to: one each ten seconds.
+        // A sequence number above all its announcements, of which it sends one every ten seconds.
         &0_i32.to_le_bytes(),
         &(1_u32 << 30).to_le_bytes(),
         // PID_KEY_HASH, PID_STATUS_INFO

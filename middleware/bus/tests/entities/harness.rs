@@ -1,4 +1,4 @@
-//! Typed and raw readers behind one face, and what tests run on.
+//! Typed and raw endpoints behind one interface, with the participants that tests run on.
 
 use bytes::Bytes;
 use tidewire_bus::{
@@ -10,7 +10,7 @@ use tidewire_qos::Qos;
 use tidewire_types::bench::Block64;
 use tidewire_types::sensor::Temperature;
 
-use crate::common::{BOTH, DDS, PATIENCE, SHM, pair};
+use crate::common::{BOTH, DDS, SHM, TIMEOUT, pair};
 pub use crate::entities::writing::{W, block, temperature};
 
 /// Two participants, and the kind of endpoints they get.
@@ -226,7 +226,7 @@ impl R {
     }
 
     pub fn meets(&self, writers: usize) {
-        each!(self, reader => reader.wait_for_writers(writers, PATIENCE)).unwrap();
+        each!(self, reader => reader.wait_for_writers(writers, TIMEOUT)).unwrap();
     }
 }
 

@@ -1,4 +1,4 @@
-//! Typed and raw endpoints behind one face, on two participants per transport.
+//! Typed and raw endpoints behind one interface, with the participants that tests run on.
 
 mod reader;
 mod writer;
@@ -105,7 +105,7 @@ impl<'hosts> Combination<'hosts> {
         self.hosts.transport == Backend::RustDds.name()
     }
 
-    /// On participants of its own, which nobody else asserts.
+    /// On its own participants, which no other test asserts.
     pub fn alone(&self, run: impl FnOnce(&Combination<'_>)) {
         let hosts = Hosts::new(&self.hosts.transport);
         let Self { typed, keyed, topic, .. } = *self;
@@ -217,9 +217,9 @@ impl fmt::Display for Combination<'_> {
     }
 }
 
-/// What the suite writes: an instance, which unkeyed topics have one of, and a number.
+/// A test sample: its instance (unkeyed topics have one) and a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Told {
+pub struct Received {
     pub instance: u8,
     pub value: u32,
     pub state: InstanceState,

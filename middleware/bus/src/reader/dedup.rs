@@ -1,21 +1,21 @@
-//! Each sample once: live samples and repeated history of the same writer told apart by number.
+//! Deduplicates a writer's live samples and resent history by sequence number.
 
 use std::collections::HashMap;
 
 use tidewire_idl::Guid;
-use tidewire_transport::{Crowd, SampleMeta};
+use tidewire_transport::{PruneThreshold, SampleMeta};
 
-/// Generations after which every writer has long looked for a reader, and numbers in samples may have turned.
-const FAR: u64 = 1 << 20;
+/// After this many generations every writer has found the reader, and the generation in samples may have wrapped.
+const MAX_GENERATION_DISTANCE: u64 = 1 << 20;
 
-/// What has been seen of each durable writer on shared memory.
+/// What the reader has seen of each durable writer on shared memory.
 pub(crate) struct Tracks {
     tracks: HashMap<Guid, Track>,
-    /// Whether the beginning of a history surely comes, if it does: BEST_EFFORT readers lose the oldest.
+    /// Whether the start of a history is certain to arrive. BEST_EFFORT readers lose the oldest samples.
     reliable: bool,
     /// See [`ShmReader::joined`](tidewire_shm::ShmReader::joined).
     joined: u64,
-    crowd: Crowd,
+    prune: PruneThreshold,
 }
 
 #[derive(Default)]
@@ -23,27 +23,27 @@ struct Track {
     /// The first live sample; history lies before it.
     first_live: Option<u64>,
     last_live: u64,
-    /// A live sample came from a writer that had looked for us: our history came before it.
+    /// A live sample arrived after the writer had found this reader, so our history preceded it.
     served: bool,
-    /// A history came from its beginning: others, for those who came before us, end in the middle.
+    /// A history arrived from its start. Of those for earlier readers, only the tail arrives.
     begun: bool,
-    /// History comes in order, so what is not after this was seen.
+    /// History arrives in order, so nothing up to this number is new.
     last_history: u64,
-    /// What comes of history is for others: one began after live samples.
+    /// Further history is for other readers: one started after live samples.
     over: bool,
 }
 
 impl Tracks {
     pub fn new(reliable: bool, joined: u64) -> Self {
-        Self { tracks: HashMap::new(), reliable, joined, crowd: Crowd::default() }
+        Self { tracks: HashMap::new(), reliable, joined, prune: PruneThreshold::default() }
     }
 
-    /// Whether this sample is seen for the first time, in this generation of the domain.
+    /// Whether this sample is new, in the current generation of the domain.
     pub fn is_new(&mut self, meta: &SampleMeta, generation: impl FnOnce() -> u64) -> bool {
         let track = self.tracks.entry(meta.writer).or_default();
         let sequence = meta.sequence;
         if meta.is_history() {
-            // Ours has come before them: what we missed of it is lost, and must not come late.
+            // Our history preceded the live samples. What we missed of it is lost, and must not arrive late.
             let had_ours = track.served || track.begun || track.last_history > 0;
             track.over |= meta.starts_history() && track.first_live.is_some() && had_ours;
             track.begun |= meta.starts_history();
@@ -60,9 +60,9 @@ impl Tracks {
         let first = !track.begun && track.first_live.is_none();
         track.served = track.served
             || meta.looked_since(self.joined)
-            || generation().wrapping_sub(self.joined) >= FAR;
+            || generation().wrapping_sub(self.joined) >= MAX_GENERATION_DISTANCE;
         if self.reliable && first && !track.served {
-            // Sent before its writer knew of us: it comes again, in its place in the history.
+            // Sent before the writer knew this reader. It comes again, in order, with the history.
             return false;
         }
         let new = sequence > track.last_live && sequence > track.last_history;
@@ -73,17 +73,16 @@ impl Tracks {
         new
     }
 
-    /// Whether there are so many writers that those who are gone should be forgotten.
     #[inline]
-    pub fn are_crowded(&self) -> bool {
-        self.crowd.is(self.tracks.len())
+    pub fn needs_pruning(&self) -> bool {
+        self.prune.is_exceeded(self.tracks.len())
     }
 
-    /// Forgets all writers but those that are there: of the others everything has been taken.
+    /// Forgets departed writers, whose samples have all been taken.
     #[cold]
     pub fn forget(&mut self, mut is_there: impl FnMut(Guid) -> bool) {
         self.tracks.retain(|writer, _| is_there(*writer));
-        self.crowd.left(self.tracks.len());
+        self.prune.reset(self.tracks.len());
     }
 }
 
@@ -145,7 +144,7 @@ mod tests {
                 .is_new(&SampleMeta { sequence: generation, flags, ..SampleMeta::default() }, || 9)
         };
         assert!(!see(7) && see(8) && see(9));
-        // Of a reader that has been there for as long as numbers take to turn.
+        // A reader so old that the generation in samples has wrapped.
         let mut tracks = Tracks::new(true, 8);
         let new = SampleMeta {
             sequence: 1,
@@ -186,7 +185,7 @@ mod tests {
         };
         for n in 0..10_000 {
             tracks.is_new(&SampleMeta { writer: guid(n), sequence: 1, ..Default::default() }, || 9);
-            if tracks.are_crowded() {
+            if tracks.needs_pruning() {
                 tracks.forget(|writer| writer == guid(0));
             }
             assert!(tracks.tracks.len() <= 257, "{}", tracks.tracks.len());

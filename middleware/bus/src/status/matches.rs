@@ -1,4 +1,4 @@
-//! Who is matched and who does not fit, counted once however often it is told.
+//! The matched and the incompatible endpoints, each counted once however often it is reported.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -7,25 +7,22 @@ use tidewire_qos::Policy;
 
 use super::counts::{IncompatibleQos, Matched};
 
-/// How many that have left are remembered.
-const LEFT: usize = 1024;
+const MAX_DEPARTED: usize = 1024;
 
-/// The matching statuses of one endpoint.
 #[derive(Default)]
-pub(crate) struct Book {
+pub(crate) struct Matches {
     current: BTreeSet<Guid>,
-    /// Who has left last.
+    /// The most recently unmatched endpoints.
     left: VecDeque<Guid>,
     matched: Matched,
-    /// Who was found not to fit and is still there.
-    misfits: BTreeSet<Guid>,
+    incompatible_peers: BTreeSet<Guid>,
     incompatible: IncompatibleQos,
     by_policy: BTreeMap<u32, (Policy, u64)>,
 }
 
-impl Book {
-    /// These are matched now. Says whether that is news.
-    pub fn now(&mut self, peers: &BTreeSet<Guid>) -> bool {
+impl Matches {
+    /// Sets the matched endpoints. Returns true if they changed.
+    pub fn set_peers(&mut self, peers: &BTreeSet<Guid>) -> bool {
         if self.current == *peers {
             return false;
         }
@@ -35,7 +32,7 @@ impl Book {
             matched.current_change -= 1;
             left.push_back(*guid);
         }
-        left.drain(..left.len().saturating_sub(LEFT));
+        left.drain(..left.len().saturating_sub(MAX_DEPARTED));
         for guid in peers.difference(current) {
             matched.last = Some(*guid);
             matched.total += 1;
@@ -47,23 +44,25 @@ impl Book {
         true
     }
 
-    /// These are matched now.
     pub fn peers(&self) -> &BTreeSet<Guid> {
         &self.current
     }
 
-    /// Whether this one was matched and is no more.
     pub fn has_left(&self, guid: &Guid) -> bool {
         self.left.contains(guid) && !self.current.contains(guid)
     }
 
-    /// This one does not fit. Says whether that is news.
-    pub fn misfit(&mut self, guid: Guid, policies: impl IntoIterator<Item = Policy>) -> bool {
-        // Endpoints of different partitions do not meet; that is no misfit (DDS 1.4, 2.2.3.13).
+    /// Records an incompatible endpoint. Returns true if it is new.
+    pub fn add_incompatible(
+        &mut self,
+        guid: Guid,
+        policies: impl IntoIterator<Item = Policy>,
+    ) -> bool {
+        // Different partitions do not count as incompatible QoS (DDS 1.4, 2.2.3.13).
         let policies: Vec<Policy> =
             policies.into_iter().filter(|policy| *policy != Policy::Partition).collect();
         let Some(last) = policies.last() else { return false };
-        if !self.misfits.insert(guid) {
+        if !self.incompatible_peers.insert(guid) {
             return false;
         }
         self.incompatible.total += 1;
@@ -75,12 +74,12 @@ impl Book {
         true
     }
 
-    /// Forgets misfits that are gone: their GUIDs do not come back.
-    pub fn keep_misfits(&mut self, is_there: impl Fn(&Guid) -> bool) {
-        self.misfits.retain(is_there);
+    /// Forgets incompatible endpoints that are gone. GUIDs are never reused.
+    pub fn retain_incompatible(&mut self, is_there: impl Fn(&Guid) -> bool) {
+        self.incompatible_peers.retain(is_there);
     }
 
-    /// Reads, which makes nothing of it new any more (DDS 1.4, 2.2.4.2).
+    /// Reads the status and resets its change counts (DDS 1.4, 2.2.4.2).
     pub fn read_matched(&mut self) -> Matched {
         let matched = self.matched;
         (self.matched.total_change, self.matched.current_change) = (0, 0);
@@ -94,7 +93,7 @@ impl Book {
         incompatible
     }
 
-    /// Whether matches are news: two that cancel out are, too.
+    /// Whether the matches changed, even if two changes cancel out.
     pub fn is_matched_new(&self) -> bool {
         self.matched.total_change != 0 || self.matched.current_change != 0
     }
@@ -114,40 +113,46 @@ mod tests {
 
     #[test]
     fn totals_grow_currents_follow_and_reading_resets_what_is_new() {
-        let mut book = Book::default();
-        assert!(book.now(&guids(&[1, 2])) && !book.now(&guids(&[1, 2])));
+        let mut matches = Matches::default();
+        assert!(matches.set_peers(&guids(&[1, 2])) && !matches.set_peers(&guids(&[1, 2])));
         let last = Some(Guid([2; 16]));
         let matched = Matched { total: 2, total_change: 2, current: 2, current_change: 2, last };
-        assert_eq!(book.read_matched(), matched);
+        assert_eq!(matches.read_matched(), matched);
         let seen = Matched { total_change: 0, current_change: 0, ..matched };
-        assert_eq!(book.read_matched(), seen);
-        assert!(!book.is_matched_new());
-        assert!(book.now(&guids(&[2])) && book.is_matched_new());
+        assert_eq!(matches.read_matched(), seen);
+        assert!(!matches.is_matched_new());
+        assert!(matches.set_peers(&guids(&[2])) && matches.is_matched_new());
         let last = Some(Guid([1; 16]));
-        assert_eq!(book.read_matched(), Matched { current: 1, current_change: -1, last, ..seen });
-        // One goes, another comes: the current number stands, and that is news all the same.
-        assert!(book.now(&guids(&[3])) && book.is_matched_new());
-        let matched = book.read_matched();
+        assert_eq!(
+            matches.read_matched(),
+            Matched { current: 1, current_change: -1, last, ..seen }
+        );
+        // One leaves and another joins: the current count is the same, but the status has changed.
+        assert!(matches.set_peers(&guids(&[3])) && matches.is_matched_new());
+        let matched = matches.read_matched();
         assert_eq!((matched.total, matched.total_change), (3, 1));
         assert_eq!((matched.current, matched.current_change), (1, 0));
         assert_eq!(matched.last, Some(Guid([3; 16])));
     }
 
     #[test]
-    fn a_misfit_counts_once_by_all_its_policies() {
-        let mut book = Book::default();
+    fn an_incompatible_endpoint_counts_once_per_policy() {
+        let mut matches = Matches::default();
         let (a, b) = (Guid([1; 16]), Guid([2; 16]));
-        assert!(book.misfit(a, [Policy::Durability, Policy::Reliability]));
-        assert!(!book.misfit(a, [Policy::Durability]), "told by the other transport");
-        assert!(!book.misfit(b, [Policy::Partition]), "no misfit");
-        assert!(book.misfit(b, [Policy::Reliability]));
-        let found = book.read_incompatible();
+        assert!(matches.add_incompatible(a, [Policy::Durability, Policy::Reliability]));
+        assert!(
+            !matches.add_incompatible(a, [Policy::Durability]),
+            "reported by the other transport"
+        );
+        assert!(!matches.add_incompatible(b, [Policy::Partition]), "not an incompatibility");
+        assert!(matches.add_incompatible(b, [Policy::Reliability]));
+        let found = matches.read_incompatible();
         assert_eq!((found.total, found.total_change), (2, 2));
         assert_eq!(found.last_policy, Some(Policy::Reliability));
         assert_eq!(found.policies, [(Policy::Durability, 1), (Policy::Reliability, 2)]);
         let again = IncompatibleQos { total_change: 0, ..found };
-        assert_eq!(book.read_incompatible(), again);
-        book.keep_misfits(|guid| *guid == a);
-        assert!(book.misfit(b, [Policy::Deadline]), "forgotten when it went");
+        assert_eq!(matches.read_incompatible(), again);
+        matches.retain_incompatible(|guid| *guid == a);
+        assert!(matches.add_incompatible(b, [Policy::Deadline]), "forgotten when it went");
     }
 }
