@@ -1,4 +1,4 @@
-//! How many lines a second get onto the bus: one client of a Unix socket, one reader on this host.
+//! Measures line protocol throughput: one client on a Unix socket, one local reader.
 //!
 //! ```sh
 //! cargo run --profile demo -p tidewire-ingress -p tidewire-unify --example lines

@@ -1,4 +1,4 @@
-//! Where an ingress listens, as one word.
+//! The address that an ingress listens on, as a URL.
 //!
 //! ```
 //! use tidewire_ingress::{Endpoint, Format, Transport};
@@ -9,7 +9,7 @@
 //! assert_eq!(endpoint.to_string(), "line+udp://239.255.7.1:8089");
 //!
 //! let error = "tcp://10.0.0.1:80".parse::<Endpoint>().unwrap_err();
-//! assert!(error.to_string().contains("tcp is no way in"), "{error}");
+//! assert!(error.to_string().contains("tcp is not a supported transport"), "{error}");
 //! # Ok::<(), tidewire_ingress::IngressError>(())
 //! ```
 
@@ -40,12 +40,12 @@ pub enum Transport {
     Udp(SocketAddrV4),
 }
 
-/// A place to listen.
+/// An address to listen on, and its format.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Endpoint {
-    /// What comes there.
+    /// The format that clients send.
     pub format: Format,
-    /// How it comes.
+    /// The socket type and address.
     pub transport: Transport,
 }
 
@@ -78,10 +78,10 @@ impl FromStr for Endpoint {
             "udp" => {
                 let address: SocketAddrV4 = address
                     .parse()
-                    .map_err(|_| wrong(format!("`{address}` is no IPv4 address and port")))?;
+                    .map_err(|_| wrong(format!("`{address}` is not an IPv4 address and port")))?;
                 Transport::Udp(address)
             }
-            other => return Err(wrong(format!("{other} is no way in"))),
+            other => return Err(wrong(format!("{other} is not a supported transport"))),
         };
         Ok(Self { format, transport })
     }
@@ -121,9 +121,9 @@ mod tests {
         for (text, word) in [
             ("/run/a.sock", "`://`"),
             ("unix://", "path is missing"),
-            ("udp://localhost:1", "no IPv4 address"),
-            ("udp://[::1]:1", "no IPv4 address"),
-            ("udp://1.2.3.4", "no IPv4 address"),
+            ("udp://localhost:1", "not an IPv4 address"),
+            ("udp://[::1]:1", "not an IPv4 address"),
+            ("udp://1.2.3.4", "not an IPv4 address"),
         ] {
             let error = text.parse::<Endpoint>().unwrap_err().to_string();
             assert!(error.contains(word), "{error}");

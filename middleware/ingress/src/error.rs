@@ -1,8 +1,8 @@
-//! What can go wrong: starting an ingress, and taking one frame or line.
+//! The errors of starting an ingress, and of accepting one frame or line.
 
 use std::path::PathBuf;
 
-/// An ingress could not start, or cannot go on.
+/// An ingress could not start, or cannot continue.
 #[derive(Debug, thiserror::Error)]
 pub enum IngressError {
     /// No endpoint was given.
@@ -10,9 +10,9 @@ pub enum IngressError {
         "an ingress needs somewhere to listen: give `listen`, such as unix:///run/tidewire.sock"
     )]
     NoEndpoint,
-    /// Text that is no endpoint.
+    /// An endpoint that cannot be parsed.
     #[error(
-        "`{text}` is no endpoint: {what}; write unix:///PATH, unixpacket:///PATH or udp://ADDRESS:PORT, with line+ in front for line protocol"
+        "`{text}` is not an endpoint: {what}; write unix:///PATH, unixpacket:///PATH or udp://ADDRESS:PORT, with line+ in front for line protocol"
     )]
     Endpoint {
         /// As given.
@@ -20,17 +20,17 @@ pub enum IngressError {
         /// What is wrong with it.
         what: String,
     },
-    /// An option with a value that makes no sense.
+    /// An option has an invalid value.
     #[error("option `{option}` is {value}: {remedy}")]
     Option {
         /// Name as launch files write it.
         option: &'static str,
         /// As given.
         value: String,
-        /// What would be right.
+        /// The valid values.
         remedy: String,
     },
-    /// Something else is where the socket shall be.
+    /// The socket's path is occupied.
     #[error("cannot listen on {}: {what}", path.display())]
     Path {
         /// The socket's path.
@@ -45,11 +45,11 @@ pub enum IngressError {
         endpoint: String,
         /// What was tried, with what to do where that is known.
         what: String,
-        /// What the system said.
+        /// The operating system's error.
         #[source]
         source: std::io::Error,
     },
-    /// A type line protocol shall become is not usable.
+    /// The type that a measurement is mapped to is unusable.
     #[error("measurement `{measurement}` cannot become `{type_name}`: {what}")]
     Type {
         /// The measurement.
@@ -85,7 +85,7 @@ pub enum Reason {
     Topic = 4,
     /// A type that differs from what the topic has, or line protocol that does not fit its type.
     Type = 5,
-    /// A payload that is no sample of its type.
+    /// A payload that is not a valid sample of its type.
     Payload = 6,
     /// A key that is missing or not possible.
     Key = 7,
@@ -112,7 +112,7 @@ impl Reason {
         Self::Peer,
     ];
 
-    /// The word for it in replies and counts.
+    /// Its name in replies and counters.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Malformed => "malformed",
@@ -129,18 +129,18 @@ impl Reason {
     }
 }
 
-/// A refused frame or line: the reason, and what to do about it in words.
+/// A rejected frame or line: the reason, and a message with a remedy.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text} ({})", reason.name())]
 pub struct Reject {
-    /// Which kind.
+    /// The category.
     pub reason: Reason,
-    /// For the program's author.
+    /// The message for the client's author.
     pub text: String,
 }
 
 impl Reject {
-    /// What is wrong, fit to be shown: at most 1,000 bytes, with control characters as escapes.
+    /// Truncates `text` to 1,000 bytes and escapes its control characters, so that it is safe to print.
     pub fn new(reason: Reason, text: impl Into<String>) -> Self {
         Self { reason, text: tidewire_line::shown(text) }
     }

@@ -1,4 +1,4 @@
-//! Every way in with no bus behind it, for `tests/fuzz` alone: no part of the interface.
+//! Entry points without a bus, for `tests/fuzz` only. They are not part of the API.
 
 use std::cell::RefCell;
 
@@ -20,10 +20,10 @@ use crate::{EndpointReport, Format, IngressError, IngressOptions, Reject};
 
 pub use crate::udp::ethernet;
 
-/// Takes what a frame or line says, as the bus would.
+/// Receives each decoded frame or line, in place of the bus.
 pub type Write<'a> = &'a (dyn Fn(&Frame<'_>) -> Result<(), Reject> + Sync);
 
-/// An ingress whose samples go to whoever calls it.
+/// An ingress that passes its samples to the caller.
 pub struct Ingress {
     options: IngressOptions,
     types: TypeRegistry,
@@ -34,11 +34,11 @@ impl Ingress {
         Self { options, types }
     }
 
-    /// A client of a Unix socket that sends `parts`, each once the one before has been read, and
-    /// hangs up; what it was told.
+    /// Simulates a Unix socket client that sends `parts`, each after the previous one was read, and
+    /// disconnects. Returns the replies.
     ///
     /// # Errors
-    /// Options that make no sense, or the system has no sockets.
+    /// Invalid options, or no socket pair can be created.
     pub fn connection(
         &self,
         format: Format,
@@ -57,7 +57,7 @@ impl Ingress {
                 replies.extend_from_slice(&buffer[..count]);
             }
         };
-        // Asked before each read, so that no other thread need write.
+        // Called before each read, so that no second thread is needed to write.
         let stopped = || {
             hear();
             match parts.borrow_mut().next() {
@@ -80,10 +80,10 @@ impl Ingress {
         Ok(replies.into_inner())
     }
 
-    /// One datagram, however it came; what was counted.
+    /// Processes one datagram, and returns the counters.
     ///
     /// # Errors
-    /// Options that make no sense.
+    /// Invalid options.
     pub fn datagram(
         &self,
         format: Format,
@@ -101,7 +101,7 @@ impl Ingress {
 
     fn intake<'a>(&self, write: intake::Write<'a>) -> Result<Intake<'a>, IngressError> {
         let lines = LineMap::new(&self.options, &self.types)?.into();
-        Ok(Intake { write, lines, sink: None, hurried: &|| true })
+        Ok(Intake { write, lines, sink: None, is_stopping: &|| true })
     }
 }
 

@@ -1,4 +1,4 @@
-//! What every endpoint does with a piece: decode, write, count.
+//! Decodes, writes and counts each frame or line, for all endpoints.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,45 +11,40 @@ use crate::stats::EndpointStats;
 use crate::{Format, Reason, Reject};
 
 /// Where the samples go, each with its source time in ns since the Unix epoch.
-pub(crate) type Write<'a> = &'a (dyn Fn(&Frame<'_>, i64, By) -> Result<(), Reject> + Sync);
+pub(crate) type Write<'a> = &'a (dyn Fn(&Frame<'_>, i64, Origin) -> Result<(), Reject> + Sync);
 
-/// Who has encoded a frame's payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum By {
-    /// The client: it may be anything.
+pub(crate) enum Origin {
+    /// The client encoded it, so it must be validated.
     Client,
-    /// The ingress: it is right, and so is the key if there is one.
-    Us,
+    /// The ingress encoded it, so the payload and any key are valid.
+    Ingress,
 }
 
-/// Takes lines that are not for the bus, one at a time: as they came, without the line feed at the end. What it
-/// may take later it refuses with [`Reason::Backpressure`]. Clients of Unix sockets wait then, datagrams are lost.
+/// Receives lines in place of the bus, one at a time, unchanged and without the final line feed. It returns
+/// [`Reason::Backpressure`] for a line that it may accept later. Unix socket clients then wait, and datagrams are lost.
 pub type LineSink<'a> = &'a (dyn Fn(&[u8]) -> Result<(), Reject> + Sync);
 
-/// How long a client waits before a sink is asked again.
-const NAP: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 
-/// What the endpoints of one kind share.
 pub(crate) struct Intake<'a> {
     pub write: Write<'a>,
     pub lines: Arc<LineMap>,
     /// Takes lines instead of the bus.
     pub sink: Option<LineSink<'a>>,
-    /// Whether clients wait no longer for a sink that is full.
-    pub hurried: &'a (dyn Fn() -> bool + Sync),
+    /// Whether to stop waiting for a full sink.
+    pub is_stopping: &'a (dyn Fn() -> bool + Sync),
 }
 
-/// What became of a piece.
 pub(crate) struct Outcome {
-    /// The client's number for the frame.
+    /// The client's id of the frame.
     pub id: u32,
-    /// Whether the client wants to hear of success.
+    /// Whether the client wants a reply on success.
     pub answer: bool,
     pub result: Result<(), Reject>,
 }
 
 impl Intake<'_> {
-    /// Takes a whole frame or line.
     pub fn take(&self, format: Format, bytes: &[u8], stats: &EndpointStats) -> Outcome {
         EndpointStats::add(&stats.received, 1);
         EndpointStats::add(&stats.bytes, bytes.len() as u64);
@@ -57,7 +52,7 @@ impl Intake<'_> {
             Format::Frames => match Frame::decode(bytes) {
                 Ok(frame) => {
                     let time = if frame.source_time == 0 { now_ns() } else { frame.source_time };
-                    let result = (self.write)(&frame, time, By::Client);
+                    let result = (self.write)(&frame, time, Origin::Client);
                     Outcome { id: frame.id, answer: frame.answer, result }
                 }
                 Err(reject) => {
@@ -67,22 +62,21 @@ impl Intake<'_> {
             Format::Lines => {
                 let result = match self.sink {
                     None => self.lines.write(bytes, self.write),
-                    Some(sink) => self.hand_over(bytes, sink),
+                    Some(sink) => self.send_to_sink(bytes, sink),
                 };
                 Outcome { id: 0, answer: false, result }
             }
         }
     }
 
-    /// Gives a line that is right to the sink.
-    fn hand_over(&self, bytes: &[u8], sink: LineSink<'_>) -> Result<(), Reject> {
+    fn send_to_sink(&self, bytes: &[u8], sink: LineSink<'_>) -> Result<(), Reject> {
         if self.lines.read(bytes)?.is_none() {
             return Ok(());
         }
         loop {
             match sink(bytes) {
-                Err(reject) if reject.reason == Reason::Backpressure && !(self.hurried)() => {
-                    std::thread::sleep(NAP);
+                Err(reject) if reject.reason == Reason::Backpressure && !(self.is_stopping)() => {
+                    std::thread::sleep(RETRY_DELAY);
                 }
                 taken => return taken,
             }

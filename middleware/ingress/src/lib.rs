@@ -1,10 +1,9 @@
-//! Samples from programs that link nothing of ours: Unix domain sockets and UDP.
+//! Ingests samples over Unix domain sockets and UDP, from programs that do not link Tidewire.
 //!
-//! A client sends frames (CDR with its topic, [`frame`]) or InfluxDB line protocol ([`line`]); the
-//! ingress checks them and writes them onto the bus. This room knows sockets, AF_XDP and eBPF; it may
-//! use `bus`, `idl`, `types` and `qos`. Start reading at [`run()`]; [`split`] cuts streams into
-//! pieces, `outlets` writes them, `unix` and `udp` are the ways in. docs/ingress.md is what a client's
-//! author reads.
+//! A client sends frames (CDR with its topic, [`frame`]) or InfluxDB line protocol ([`line`]). The
+//! ingress validates them and writes them to the bus. Start at [`run()`]; [`split`] cuts streams
+//! into frames or lines, `publish` writes them, and `unix` and `udp` (with AF_XDP) are the
+//! transports. docs/ingress.md is the guide for client authors.
 //!
 //! ```
 //! use tidewire_ingress::{IngressOptions, Rung};
@@ -26,7 +25,7 @@ pub mod fuzzing;
 mod intake;
 pub mod line;
 mod options;
-mod outlets;
+mod publish;
 mod rate;
 mod run;
 pub mod split;

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Endpoint, IngressError};
 
-/// What a line's timestamp counts.
+/// The unit of a line's timestamp.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Precision {
@@ -21,7 +21,7 @@ pub enum Precision {
 }
 
 impl Precision {
-    /// Nanoseconds in one of it.
+    /// Nanoseconds per unit.
     pub const fn nanos(self) -> i64 {
         match self {
             Self::Ns => 1,
@@ -41,19 +41,19 @@ impl Precision {
         }
     }
 
-    /// The unit in which `count` is a time of these days, if there is one.
+    /// The unit in which `count` is a plausible time, if any.
     pub(crate) fn of(count: i64) -> Option<Self> {
         let of_these_days = |unit: &Self| {
-            count.checked_mul(unit.nanos()).is_some_and(|time| THESE_DAYS.contains(&time))
+            count.checked_mul(unit.nanos()).is_some_and(|time| PLAUSIBLE_TIMES.contains(&time))
         };
         [Self::Ns, Self::Us, Self::Ms, Self::S].into_iter().find(of_these_days)
     }
 }
 
-/// From 1990 to 2100, ns since the Unix epoch: no number is among them in two units.
-const THESE_DAYS: std::ops::Range<i64> = 631_152_000_000_000_000..4_102_444_800_000_000_000;
+/// 1990 to 2100, in ns since the Unix epoch. No number falls into this range in two units.
+const PLAUSIBLE_TIMES: std::ops::Range<i64> = 631_152_000_000_000_000..4_102_444_800_000_000_000;
 
-/// Ways datagrams can take, the fastest first.
+/// The UDP receive paths, the fastest first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Rung {
@@ -82,13 +82,13 @@ pub struct IngressOptions {
     pub allow: Vec<String>,
     /// Put before every topic name.
     pub prefix: String,
-    /// Most topics.
+    /// The maximum number of topics.
     pub max_topics: usize,
     /// Longest frame or line, bytes.
     pub max_frame: usize,
     /// Frames or lines a second for each connection, datagrams a second for UDP; 0: no limit.
     pub max_rate: f64,
-    /// Most clients of each Unix socket at a time.
+    /// The maximum number of concurrent clients per Unix socket.
     pub max_connections: usize,
     /// Users that may connect to Unix sockets. With `gids` empty as well: our own user.
     pub uids: Vec<u32>,
@@ -104,11 +104,11 @@ pub struct IngressOptions {
     pub precision: Precision,
     /// Participants that must read a new topic before its first sample is written, by name.
     pub wait_for: Vec<String>,
-    /// UDP: which way datagrams take.
+    /// UDP: the receive path.
     pub rung: Rung,
     /// UDP: network interface, for groups and AF_XDP. Empty: the one that has the address.
     pub udp_interface: String,
-    /// UDP: senders that are heard, such as `10.1.0.0/16`. Empty: all.
+    /// UDP: the accepted senders, such as `10.1.0.0/16`. Empty: all.
     pub sources: Vec<String>,
 }
 
@@ -137,7 +137,6 @@ impl Default for IngressOptions {
     }
 }
 
-/// An IPv4 network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Network {
     address: u32,
@@ -158,15 +157,15 @@ impl Network {
     }
 }
 
-const LONGEST: std::ops::RangeInclusive<usize> = 256..=64 << 20;
-/// The lowest `max_rate`, one in eleven days: what lies below can be a wait too long to be counted.
-const SLOWEST: f64 = 1e-6;
+const MAX_FRAME_RANGE: std::ops::RangeInclusive<usize> = 256..=64 << 20;
+/// The lowest `max_rate`: one in eleven days. A lower rate could overflow the waiting time.
+const MIN_RATE: f64 = 1e-6;
 
 impl IngressOptions {
     /// The endpoints.
     ///
     /// # Errors
-    /// None, or one that is wrong.
+    /// There is not an endpoint, or one is invalid.
     pub fn endpoints(&self) -> Result<Vec<Endpoint>, IngressError> {
         if self.listen.is_empty() {
             return Err(IngressError::NoEndpoint);
@@ -177,7 +176,7 @@ impl IngressOptions {
     /// Checks what can be checked without listening.
     ///
     /// # Errors
-    /// The first option that makes no sense.
+    /// The first invalid option.
     pub fn check(&self) -> Result<(), IngressError> {
         let wrong = |option, value: &dyn ToString, remedy: &str| {
             Err(IngressError::Option {
@@ -187,10 +186,10 @@ impl IngressOptions {
             })
         };
         self.endpoints()?;
-        if !LONGEST.contains(&self.max_frame) {
+        if !MAX_FRAME_RANGE.contains(&self.max_frame) {
             return wrong("max_frame", &self.max_frame, "give 256 bytes to 64 MiB");
         }
-        if self.max_rate != 0.0 && !(SLOWEST..=f64::MAX).contains(&self.max_rate) {
+        if self.max_rate != 0.0 && !(MIN_RATE..=f64::MAX).contains(&self.max_rate) {
             let value = format!("{:?}", self.max_rate);
             let remedy = "give frames a second, at least 0.000001, or 0 for no limit";
             return wrong("max_rate", &value, remedy);

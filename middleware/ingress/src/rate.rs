@@ -1,4 +1,4 @@
-//! A limit on how many a second.
+//! Rate limiting.
 
 use std::time::{Duration, Instant};
 
@@ -16,7 +16,7 @@ impl Rate {
         Self { per_second, tokens: (per_second / 10.0).max(1.0), at: Instant::now() }
     }
 
-    /// Takes one, or says how long to wait for it.
+    /// Takes a token, or returns how long to wait for one.
     pub fn take(&mut self) -> Result<(), Duration> {
         if self.per_second == 0.0 {
             return Ok(());

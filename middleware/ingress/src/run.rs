@@ -9,15 +9,15 @@ use tidewire_qos::Profile;
 use crate::frame::Frame;
 use crate::intake::{Intake, LineSink};
 use crate::line::LineMap;
-use crate::outlets::Outlets;
+use crate::publish::Publisher;
 use crate::udp::{self, UdpOptions};
 use crate::unix::{self, Listener};
 use crate::{Endpoint, IngressError, IngressOptions, IngressStats, Reason, Reject, Transport};
 
-/// How long the last samples may take to readers on other hosts.
-const FINISH: Duration = Duration::from_secs(1);
+/// How long to wait at shutdown for remote readers to acknowledge.
+const ACK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Where what comes in goes.
+/// The destinations of an ingress.
 #[derive(Clone, Copy)]
 pub struct Outputs<'a> {
     /// The bus. An ingress that has a sink, and endpoints for lines alone, needs none.
@@ -37,8 +37,8 @@ impl<'a> From<&'a Participant> for Outputs<'a> {
 /// without one.
 ///
 /// # Errors
-/// Options that make no sense, or an endpoint that cannot be opened. What clients do wrong is told to
-/// them and counted.
+/// Invalid options, or an endpoint that cannot be opened. Client errors are counted, and reported
+/// to the client.
 pub fn run(
     to: Outputs<'_>,
     options: &IngressOptions,
@@ -50,16 +50,16 @@ pub fn run(
     options.check()?;
     let (failed, over) = (AtomicBool::new(false), AtomicBool::new(false));
     let stopped = || stop.load(Ordering::Relaxed) || failed.load(Ordering::Relaxed);
-    let outlets = to.bus.map(|bus| Outlets::new(bus, types, profile, options, stats));
+    let publisher = to.bus.map(|bus| Publisher::new(bus, types, profile, options, stats));
     let on_bus = || {
         let text = "this ingress is on no bus, it takes lines alone";
-        outlets.as_ref().ok_or_else(|| Reject::new(Reason::Bus, text))
+        publisher.as_ref().ok_or_else(|| Reject::new(Reason::Bus, text))
     };
     let (lines, sink) = (Arc::new(LineMap::new(options, types)?), to.lines);
-    let write = |frame: &Frame<'_>, time, by| on_bus()?.write(frame, time, by);
-    let from_unix = Intake { write: &write, lines: lines.clone(), sink, hurried: &stopped };
-    let write_later = |frame: &Frame<'_>, time, by| on_bus()?.write_later(frame, time, by);
-    let from_udp = Intake { write: &write_later, lines, sink, hurried: &|| true };
+    let write = |frame: &Frame<'_>, time, origin| on_bus()?.write(frame, time, origin);
+    let from_unix = Intake { write: &write, lines: lines.clone(), sink, is_stopping: &stopped };
+    let write_later = |frame: &Frame<'_>, time, origin| on_bus()?.write_later(frame, time, origin);
+    let from_udp = Intake { write: &write_later, lines, sink, is_stopping: &|| true };
     let mut unix = Vec::new();
     let mut udp = Vec::new();
     for endpoint in options.endpoints()? {
@@ -83,16 +83,16 @@ pub fn run(
     }
     let sources = options.networks()?;
     let result = std::thread::scope(|scope| {
-        let (outlets, over) = (&outlets, &over);
+        let (publisher, over) = (&publisher, &over);
         let (from_unix, from_udp) = (&from_unix, &from_udp);
         let (stopped, failed, sources) = (&stopped, &failed, &sources);
-        if let Some(outlets) = outlets {
+        if let Some(publisher) = publisher {
             scope.spawn(move || {
-                outlets.open_topics(scope, stopped, &|| over.load(Ordering::Acquire));
+                publisher.open_topics(scope, stopped, &|| over.load(Ordering::Acquire));
             });
         }
         // Also when a thread has panicked.
-        let _over = Over(over);
+        let _over = DoneGuard(over);
         let mut threads = Vec::new();
         for (listener, format, counts) in unix {
             threads.push(scope.spawn(move || {
@@ -119,16 +119,16 @@ pub fn run(
         }
         result
     });
-    if let Some(outlets) = &outlets {
-        outlets.finish(FINISH);
+    if let Some(publisher) = &publisher {
+        publisher.finish(ACK_TIMEOUT);
     }
     result
 }
 
-/// Says that nothing more comes from endpoints.
-struct Over<'a>(&'a AtomicBool);
+/// Signals on drop that all endpoints have stopped.
+struct DoneGuard<'a>(&'a AtomicBool);
 
-impl Drop for Over<'_> {
+impl Drop for DoneGuard<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Release);
     }
@@ -204,7 +204,7 @@ impl Running {
         &self.stats
     }
 
-    /// Stops it and says how it ended.
+    /// Stops the ingress and returns its result.
     ///
     /// # Errors
     /// As [`run`].
@@ -222,7 +222,7 @@ impl Drop for Running {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
         if let Some(thread) = self.thread.take() {
-            // Its result was there to be asked for.
+            // Callers that want the result use `stop`.
             let _ = thread.join();
         }
     }

@@ -24,12 +24,12 @@ pub struct TopicCount {
     pub written: AtomicU64,
     /// Samples the bus refused.
     pub refused: AtomicU64,
-    /// Samples written that nobody read, by writer.
+    /// Samples written without a reader, per writer.
     unread: [AtomicU64; 2],
 }
 
 impl TopicCount {
-    /// Samples written that nobody read: there was no reader.
+    /// Samples written while no reader was matched.
     pub fn unread(&self) -> u64 {
         self.unread.iter().map(|count| count.load(Ordering::Relaxed)).sum()
     }
@@ -69,7 +69,7 @@ pub struct EndpointStats {
 pub struct EndpointReport {
     /// The endpoint as given.
     pub endpoint: String,
-    /// UDP: the way datagrams take, and why not a faster one.
+    /// UDP: the receive path, and why no faster one is used.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub rung: String,
     /// Unix: clients so far.
@@ -80,7 +80,7 @@ pub struct EndpointReport {
     pub bytes: u64,
     /// UDP datagrams.
     pub datagrams: u64,
-    /// Dropped by the kernel for our slowness.
+    /// Dropped by the kernel because the ingress was too slow.
     pub dropped_by_kernel: u64,
     /// Dropped for the rate limit.
     pub over_rate: u64,
@@ -90,7 +90,7 @@ pub struct EndpointReport {
     pub replies_dropped: u64,
     /// Refused frames, lines and clients by reason; zeros are left out.
     pub rejected: BTreeMap<&'static str, u64>,
-    /// The last of them in words.
+    /// The message of the last rejection.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub last_problem: String,
 }
@@ -105,8 +105,8 @@ impl IngressStats {
         self.ready.store(true, Ordering::Release);
     }
 
-    /// Shows the counter of a topic. Only of those that are written: what clients name is without
-    /// limit.
+    /// Publishes a topic's counter. Only accepted topics get one, because clients can send
+    /// unlimited names.
     pub(crate) fn show(&self, topic: &str, count: Arc<TopicCount>) {
         self.topics.lock().insert(topic.to_owned(), count);
     }
@@ -136,7 +136,6 @@ impl IngressStats {
 }
 
 impl EndpointStats {
-    /// Counts one, on a counter of this struct.
     pub(crate) fn add(counter: &AtomicU64, n: u64) {
         counter.fetch_add(n, Ordering::Relaxed);
     }

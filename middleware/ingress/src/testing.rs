@@ -36,7 +36,7 @@ impl Host {
             let error = std::io::Error::last_os_error();
             let thread = rustix::thread::gettid().as_raw_nonzero();
             let namespace = format!("/proc/{}/task/{thread}/ns/net", std::process::id());
-            // Whoever made us waits for this.
+            // The creating thread waits for this.
             let _ = up.send(if result == 0 { Ok(PathBuf::from(namespace)) } else { Err(error) });
             work.iter().for_each(|job| job());
         });

@@ -1,10 +1,10 @@
-//! The first samples of new topics reach whoever follows them.
+//! The first samples of new topics reach their followers.
 
 use std::collections::BTreeMap;
 use std::net::UdpSocket;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::common::{PATIENCE, Site};
+use crate::common::{Site, TIMEOUT};
 use tidewire_bus::{Participant, RawReader, RawTopic, Transports};
 use tidewire_idl::TypeSupport;
 use tidewire_ingress::IngressOptions;
@@ -22,7 +22,7 @@ fn record(bus: &Participant, enough: usize, ready: &AtomicBool) -> BTreeMap<Stri
     let mut taken: BTreeMap<String, Vec<i64>> = BTreeMap::new();
     let start = std::time::Instant::now();
     while taken.values().map(Vec::len).sum::<usize>() < enough {
-        assert!(start.elapsed() < PATIENCE, "{:?}", taken.values().map(Vec::len));
+        assert!(start.elapsed() < TIMEOUT, "{:?}", taken.values().map(Vec::len));
         for topic in bus.topics() {
             if !readers.iter().any(|reader| reader.topic() == topic.name) {
                 let raw = RawTopic::new(&topic.name, &topic.type_name, topic.keyed);
@@ -73,7 +73,7 @@ fn of_a_burst_over_a_unix_socket() {
     all_come("line+unix://DIR/in", |site, lines| {
         let mut client = site.client("in");
         client.send(lines.concat().as_bytes());
-        assert_eq!(client.farewell(), b"");
+        assert_eq!(client.finish(), b"");
     });
 }
 

@@ -31,7 +31,7 @@ fn a_line_becomes_a_row() {
     let reader = site.bus.reader::<Row>("cpu", &Qos::reliable()).unwrap();
     let mut client = site.client("in");
     client.send(LINE);
-    let sample = reader.recv_timeout(common::PATIENCE).unwrap().expect("a row");
+    let sample = reader.recv_timeout(common::TIMEOUT).unwrap().expect("a row");
     assert_eq!((&*sample.data.point, &*sample.data.tags), ("web 1", r"a=x\=y,z=2"));
     assert_eq!(sample.info.source_time, 1_700_000_000_123_000_000);
     assert_eq!(sample.info.key, sample.data.key_hash());
@@ -44,13 +44,13 @@ fn a_line_becomes_a_row() {
         ("note", Scalar::Text("a \"b\"".into())),
     ];
     assert_eq!(fields, expected.map(|(name, value)| (name.to_owned(), value)));
-    assert!(client.farewell().is_empty());
+    assert!(client.finish().is_empty());
     assert_eq!(site.ingress.stats().topics(), [("cpu".to_owned(), 1, 0)]);
 }
 
 /// Programs from before there were rows: on this host and elsewhere.
 #[test]
-fn who_reads_single_fields_gets_them_from_the_first_line_on() {
+fn readers_of_single_fields_get_the_first_line() {
     for transports in [Transports { dds: false, shm: true }, Transports { dds: true, shm: false }] {
         let join = |domain: u16| {
             Participant::builder().domain(domain).transports(transports).build().unwrap()
@@ -66,7 +66,7 @@ fn who_reads_single_fields_gets_them_from_the_first_line_on() {
         let wait = |what: &str, done: &mut dyn FnMut() -> bool| {
             let start = std::time::Instant::now();
             while !done() {
-                assert!(start.elapsed() < common::PATIENCE, "{transports:?}: {what}");
+                assert!(start.elapsed() < common::TIMEOUT, "{transports:?}: {what}");
                 std::thread::sleep(Duration::from_millis(5));
             }
         };
@@ -74,16 +74,16 @@ fn who_reads_single_fields_gets_them_from_the_first_line_on() {
         let fields = other.reader::<Field>("cpu", &Qos::reliable()).unwrap();
         let mut client = site.client("in");
         client.send(LINE);
-        let row = rows.recv_timeout(common::PATIENCE).unwrap().expect("a row");
+        let row = rows.recv_timeout(common::TIMEOUT).unwrap().expect("a row");
         for name in ["idle", "n", "big", "up", "note"] {
-            let field = fields.recv_timeout(common::PATIENCE).unwrap().expect("five fields");
+            let field = fields.recv_timeout(common::TIMEOUT).unwrap().expect("five fields");
             assert_eq!(field.data.field, name);
             assert_eq!((&field.data.point, &field.data.tags), (&row.data.point, &row.data.tags));
             assert_eq!(field.info.source_time, row.info.source_time);
         }
         // A row is counted after it was written.
         wait("the row is counted", &mut || site.ingress.stats().topics().iter().any(|it| it.1 > 0));
-        // Nobody else hears of them, and they cost nothing once nobody reads them.
+        // The fields' writer is not counted, and costs nothing once its readers are gone.
         assert_eq!(site.ingress.stats().topics(), [("cpu".to_owned(), 1, 0)]);
         assert_eq!((writers(Row::TYPE_NAME), writers(Field::TYPE_NAME)), (1, 1));
         drop(fields);
@@ -96,12 +96,12 @@ fn who_reads_single_fields_gets_them_from_the_first_line_on() {
             client.send(b"cpu idle=1\n");
             late.recv_timeout(Duration::from_millis(50)).unwrap().is_some()
         });
-        assert!(client.farewell().is_empty());
+        assert!(client.finish().is_empty());
     }
 }
 
 #[test]
-fn fields_of_a_durable_topic_reach_who_comes_later() {
+fn fields_of_a_durable_topic_reach_late_joiners() {
     let (bus, dir) = (common::bus(), tempfile::tempdir().unwrap());
     let listen = vec![format!("line+unix://{}", dir.path().join("in").display())];
     let options = IngressOptions { listen, ..options() };
@@ -110,10 +110,10 @@ fn fields_of_a_durable_topic_reach_who_comes_later() {
     let site = Site { dir, bus, ingress };
     let mut client = site.client("in");
     client.send(LINE);
-    assert!(client.farewell().is_empty());
+    assert!(client.finish().is_empty());
     let late = site.bus.reader::<Field>("cpu", &Qos::event()).unwrap();
     for _ in 0..5 {
-        late.recv_timeout(common::PATIENCE).unwrap().expect("five fields");
+        late.recv_timeout(common::TIMEOUT).unwrap().expect("five fields");
     }
 }
 
@@ -164,7 +164,7 @@ fn a_line_becomes_a_type_of_the_users_by_names() {
             break;
         }
     }
-    let said = String::from_utf8(client.farewell()).unwrap();
+    let said = String::from_utf8(client.finish()).unwrap();
     let lines: Vec<_> = said.lines().collect();
     assert_eq!(lines.len(), 5, "{said}");
     for (line, word) in
@@ -201,7 +201,7 @@ fn fields_too_long_for_the_bus_are_refused_whole() {
         "p".repeat(64)
     );
     client.send(line.as_bytes());
-    let said = String::from_utf8(client.farewell()).unwrap();
+    let said = String::from_utf8(client.finish()).unwrap();
     assert_eq!(said.lines().count(), 3, "{said}");
     assert!(site.ingress.stats().topics().iter().all(|(_, written, _)| *written == 0));
 }
@@ -215,9 +215,9 @@ fn a_timestamp_is_taken_as_it_is() {
     let before = tidewire_bus::now_ns();
     let mut client = site.client("in");
     client.send(b"valve open=t 0\nvalve open=f -3\nvalve open=t 1700000001\nvalve open=f\n");
-    assert_eq!(client.farewell(), b"");
+    assert_eq!(client.finish(), b"");
     let next =
-        || reader.recv_timeout(common::PATIENCE).unwrap().expect("four lines").info.source_time;
+        || reader.recv_timeout(common::TIMEOUT).unwrap().expect("four lines").info.source_time;
     assert_eq!([next(), next(), next()], [0, -3_000_000_000, 1_700_000_001_000_000_000]);
     assert!(next() >= before);
 }
@@ -230,14 +230,14 @@ fn a_string_may_have_several_lines() {
     client.send(
         b"memo text=\"one\r\ntwo, \\\"x\\\"=3\n\",n=1i\r\nmemo text=\"open\nmemo text=\"last\"\n",
     );
-    let refused = String::from_utf8(client.farewell()).unwrap();
+    let refused = String::from_utf8(client.finish()).unwrap();
     assert!(
         refused.starts_with("error: line 2: column 11: this string has no closing quote"),
         "{refused}"
     );
     assert_eq!(refused.lines().count(), 1, "{refused}");
     let next = || {
-        let row = reader.recv_timeout(common::PATIENCE).unwrap().expect("two rows").data;
+        let row = reader.recv_timeout(common::TIMEOUT).unwrap().expect("two rows").data;
         row.fields.into_iter().map(|field| field.value).collect::<Vec<_>>()
     };
     let text = |text: &str| Scalar::Text(text.to_owned());
@@ -256,7 +256,7 @@ fn whole_lines_behind_an_open_string_are_written_at_the_stop() {
     client.send(b"memo text=\"open\nlevel now=2i\nlevel now=3");
     site.ingress.stop().unwrap();
     let next = || {
-        let mut row = reader.recv_timeout(common::PATIENCE).unwrap().expect("two lines").data;
+        let mut row = reader.recv_timeout(common::TIMEOUT).unwrap().expect("two lines").data;
         row.fields.remove(0).value
     };
     assert_eq!([next(), next()], [1, 2].map(Scalar::Integer));
@@ -274,7 +274,7 @@ fn what_is_said_of_a_line_steers_no_terminal() {
     };
     let mut client = site.client("in");
     client.send(line);
-    let said = String::from_utf8(client.farewell()).unwrap();
+    let said = String::from_utf8(client.finish()).unwrap();
     check(said.strip_suffix('\n').unwrap());
     check(&site.report().last_problem);
 
@@ -283,7 +283,7 @@ fn what_is_said_of_a_line_steers_no_terminal() {
     UdpSocket::bind("127.0.0.1:0").unwrap().send_to(line, address).unwrap();
     let start = std::time::Instant::now();
     while udp().last_problem.is_empty() {
-        assert!(start.elapsed() < common::PATIENCE, "{:#?}", udp());
+        assert!(start.elapsed() < common::TIMEOUT, "{:#?}", udp());
         std::thread::sleep(Duration::from_millis(5));
     }
     check(&udp().last_problem);

@@ -238,7 +238,7 @@ fn a_frame_that_decodes_encodes_to_the_same_bytes() {
     assert!(right > 3000, "{right}");
 }
 
-/// The same through sockets, to an ingress that serves somebody else meanwhile.
+/// The same through sockets, to an ingress that serves another client meanwhile.
 #[test]
 fn mutated_clients_disturb_no_other() {
     let site = Site::new(
@@ -265,11 +265,11 @@ fn mutated_clients_disturb_no_other() {
     let said = loop {
         let mut lines = site.client("lines");
         let _ = lines.0.write_all(b"m f=1\n");
-        let said = String::from_utf8(lines.farewell()).unwrap();
+        let said = String::from_utf8(lines.finish()).unwrap();
         if !said.contains("max_connections") {
             break said;
         }
-        assert!(start.elapsed() < common::PATIENCE, "{said}");
+        assert!(start.elapsed() < common::TIMEOUT, "{said}");
     };
     assert!(said.is_empty() || said.contains("too many"), "{said}");
 }

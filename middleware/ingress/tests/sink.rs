@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 
 use tidewire_ingress::{IngressOptions, IngressStats, LineSink, Outputs, Reason, Reject, run};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn until(what: &str, done: impl Fn() -> bool) {
     let start = Instant::now();
     while !done() {
-        assert!(start.elapsed() < PATIENCE, "waiting until {what}");
+        assert!(start.elapsed() < TIMEOUT, "waiting until {what}");
         std::thread::sleep(Duration::from_millis(2));
     }
 }
@@ -34,9 +34,9 @@ fn with(options: &IngressOptions, sink: LineSink<'_>, work: impl FnOnce(&Ingress
     });
 }
 
-fn farewell(mut client: UnixStream) -> String {
+fn finish(mut client: UnixStream) -> String {
     client.shutdown(Shutdown::Write).unwrap();
-    client.set_read_timeout(Some(PATIENCE)).unwrap();
+    client.set_read_timeout(Some(TIMEOUT)).unwrap();
     let mut said = String::new();
     client.read_to_string(&mut said).unwrap();
     said
@@ -63,7 +63,7 @@ fn lines_that_are_right_go_on_as_they_came() {
         client
             .write_all(b"# none\ncpu,b=2,a=1  x=1 7\ncpu x=\n\nlog t=\"two\nlines\"\r\n")
             .unwrap();
-        let said = farewell(client);
+        let said = finish(client);
         assert!(said.starts_with("error: line 3: column 7:"), "{said}");
         assert_eq!(stats.topics(), []);
 
@@ -112,10 +112,10 @@ fn a_full_sink_holds_back_clients_and_costs_datagrams() {
         });
         until("the client is heard", || stats.endpoints()[0].received > 0);
         full.store(false, Ordering::Relaxed);
-        assert_eq!(farewell(client), "");
+        assert_eq!(finish(client), "");
         assert_eq!(*taken.lock().unwrap(), [b"cpu x=1", b"cpu x=2"]);
 
-        // When it ends, whoever is held back hears of it.
+        // A blocked client gets an error when the ingress stops.
         full.store(true, Ordering::Relaxed);
         let mut client = UnixStream::connect(&path).unwrap();
         client.write_all(b"cpu x=4\n").unwrap();

@@ -1,11 +1,11 @@
-//! UDP on one host and across network namespaces, by every way.
+//! UDP on one host and across network namespaces, on every receive path.
 
 use crate::common;
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, UdpSocket};
 use std::time::{Duration, Instant};
 
-use crate::common::{PATIENCE, frame};
+use crate::common::{TIMEOUT, frame};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tidewire_bus::{Participant, RawReader, RawTopic};
@@ -54,7 +54,7 @@ impl Station {
         let start = Instant::now();
         loop {
             let report = self.report();
-            if done(&report) || start.elapsed() > PATIENCE {
+            if done(&report) || start.elapsed() > TIMEOUT {
                 return report;
             }
             std::thread::sleep(Duration::from_millis(5));
@@ -70,7 +70,7 @@ impl Station {
                 while self.reader.recv_timeout(Duration::from_millis(50)).unwrap().is_some() {}
                 return;
             }
-            assert!(start.elapsed() < PATIENCE, "{:#?}", self.report());
+            assert!(start.elapsed() < TIMEOUT, "{:#?}", self.report());
         }
     }
 
@@ -78,8 +78,8 @@ impl Station {
     /// with its bytes.
     fn numbers(&self, count: usize) -> BTreeSet<u32> {
         let mut numbers = BTreeSet::new();
-        let patience = |so_far| if so_far < count { PATIENCE } else { Duration::from_millis(300) };
-        while let Some(sample) = self.reader.recv_timeout(patience(numbers.len())).unwrap() {
+        let timeout = |so_far| if so_far < count { TIMEOUT } else { Duration::from_millis(300) };
+        while let Some(sample) = self.reader.recv_timeout(timeout(numbers.len())).unwrap() {
             let number = u32::from_le_bytes(sample.payload[4..8].try_into().unwrap());
             // Larger ones are those of `meet` and `malformed`.
             if number < 1 << 16 {
@@ -120,7 +120,7 @@ fn pair() -> Option<Pair> {
     Pair::new().map_err(|error| tidewire_skip::skip!("{error}")).ok()
 }
 
-/// Slow enough for two busy processors.
+/// Slow enough for two busy CPUs.
 fn pace(i: u32) {
     if i.is_multiple_of(16) {
         std::thread::sleep(Duration::from_millis(1));
@@ -171,7 +171,7 @@ fn strangers_and_floods_are_dropped_and_counted() {
     let wait = |station: &Station, done: &dyn Fn(&EndpointReport) -> bool| {
         let start = Instant::now();
         while !done(&station.report()) {
-            assert!(start.elapsed() < PATIENCE, "{:?}", station.report());
+            assert!(start.elapsed() < TIMEOUT, "{:?}", station.report());
             std::thread::sleep(Duration::from_millis(5));
         }
     };
@@ -188,7 +188,7 @@ fn strangers_and_floods_are_dropped_and_counted() {
     assert!(station.report().over_rate > 50, "{:?}", station.report());
 }
 
-/// What does not fit while nobody reads is lost, but not silently.
+/// What overflows while the receiver is idle is lost, but counted.
 #[test]
 fn what_the_kernel_drops_is_counted() {
     for rung in [Rung::BusyPoll, Rung::Blocking] {
@@ -261,7 +261,7 @@ fn samples_cross_namespaces_by_every_way() {
         assert_eq!(report.dropped_by_kernel, 0, "{report:?}");
         // Other ports of the interface work as ever.
         let other = pair.here.run(|| UdpSocket::bind("10.9.0.1:7501").unwrap());
-        other.set_read_timeout(Some(PATIENCE)).unwrap();
+        other.set_read_timeout(Some(TIMEOUT)).unwrap();
         socket.send_to(b"to another", "10.9.0.1:7501").unwrap();
         let mut buffer = [0; 100];
         assert_eq!(other.recv(&mut buffer).unwrap(), 10, "{rung:?}");
@@ -303,7 +303,7 @@ fn packet_loss_costs_the_lost_ones_only() {
             socket.send_to(&number(i, 200), "10.9.0.1:7500").unwrap();
             pace(i);
         }
-        // With netem nobody knows how many come; fewer than 350 would be a strange tenth.
+        // With netem the count is random. Fewer than 350 would be far from a loss of 10 %.
         let came = station.numbers(if netem { 350 } else { sent.len() });
         if netem {
             assert!(came.is_subset(&sent) && came.len() > 350 && came.len() < 500, "{rung:?}");
@@ -313,9 +313,9 @@ fn packet_loss_costs_the_lost_ones_only() {
     });
 }
 
-/// Ethernet frames with anything wrong in them disturb nobody.
+/// Malformed Ethernet frames do no harm.
 #[test]
-fn malformed_packets_disturb_nobody() {
+fn malformed_packets_do_no_harm() {
     let Some(pair) = pair() else { return };
     by_every_way(&pair, "udp://10.9.0.1:7500", "", |station, rung| {
         let socket = sender(&pair.there);
@@ -400,7 +400,7 @@ fn inject(link: &str, packets: &[Vec<u8>]) {
 }
 
 #[test]
-fn the_way_is_told_and_so_is_why_no_faster_one() {
+fn the_receive_path_is_reported_with_reasons() {
     let local: SocketAddr = "127.0.0.1:0".parse().unwrap();
     let SocketAddr::V4(local) = local else { unreachable!() };
     let receiver = udp::open(&UdpOptions::at(local)).unwrap();
@@ -426,7 +426,7 @@ fn the_way_is_told_and_so_is_why_no_faster_one() {
     assert_ne!(first.rung(), second.rung());
     assert!(second.description().contains("not AF_XDP"), "{}", second.description());
     drop(first);
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while open(7502).rung() == Rung::BusyPoll {
         assert!(Instant::now() < deadline, "the program goes with its receiver");
     }
@@ -448,7 +448,7 @@ fn an_interface_that_goes_away_is_an_error_not_silence() {
         pair.here.command("ip", "link del va").unwrap();
         let start = Instant::now();
         while receiver.receive(Duration::from_millis(20), |_| ()).is_ok() {
-            assert!(start.elapsed() < PATIENCE, "{rung:?}");
+            assert!(start.elapsed() < TIMEOUT, "{rung:?}");
         }
     }
 }

@@ -6,7 +6,7 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::time::Duration;
 
 use crate::common::{
-    Client, PATIENCE, Site, bus, frame, matched, next, replies, temperature, temperature_frame,
+    Client, Site, TIMEOUT, bus, frame, matched, next, replies, temperature, temperature_frame,
 };
 use tidewire_bus::InstanceState;
 use tidewire_idl::{KeyHash, TypeSupport};
@@ -41,11 +41,11 @@ fn frames_become_samples_with_time_key_and_state() {
     assert_eq!((written.info.key, written.info.state), (sample.key_hash(), InstanceState::Alive));
     let gone = next(&reader);
     assert_eq!((gone.info.key, gone.info.state), (sample.key_hash(), InstanceState::Disposed));
-    assert!(client.farewell().is_empty(), "nothing was wrong");
+    assert!(client.finish().is_empty(), "nothing was wrong");
 }
 
 #[test]
-fn types_nobody_knows_pass_with_the_key_they_say() {
+fn unknown_types_pass_with_the_given_key() {
     let site = Site::new(&["unix://DIR/in"], options());
     let reader = site.reader("raw", "other::Type", true);
     let mut client = site.client("in");
@@ -72,7 +72,7 @@ fn types_nobody_knows_pass_with_the_key_they_say() {
 }
 
 #[test]
-fn a_bad_frame_is_told_and_the_connection_lives_on() {
+fn a_bad_frame_is_reported_and_the_connection_stays_open() {
     let site = Site::new(&["unix://DIR/in"], IngressOptions { max_frame: 4096, ..options() });
     let mut client = site.client("in");
     let good = temperature_frame(7, &temperature("p", 1.0));
@@ -136,7 +136,7 @@ fn a_bad_frame_is_told_and_the_connection_lives_on() {
     }
     // What is no frame at all ends the connection, with a reason.
     client.send(b"GET / HTTP/1.1\r\n\r\n");
-    let last = replies(&client.farewell());
+    let last = replies(&client.finish());
     assert!(last[0].2.contains("not a frame"), "{last:?}");
     let report = site.report();
     assert_eq!(report.rejected["payload"], 3, "{report:?}");
@@ -169,10 +169,10 @@ fn a_packet_socket_keeps_bad_packets_apart() {
 }
 
 /// Waits for a reply and leaves it where it is.
-fn told(client: impl AsFd) {
+fn await_reply(client: impl AsFd) {
     use rustix::event::{PollFd, PollFlags, Timespec, poll};
-    let patience = Timespec { tv_sec: PATIENCE.as_secs() as i64, tv_nsec: 0 };
-    assert_eq!(poll(&mut [PollFd::new(&client, PollFlags::IN)], Some(&patience)), Ok(1));
+    let timeout = Timespec { tv_sec: TIMEOUT.as_secs() as i64, tv_nsec: 0 };
+    assert_eq!(poll(&mut [PollFd::new(&client, PollFlags::IN)], Some(&timeout)), Ok(1));
 }
 
 #[test]
@@ -185,7 +185,7 @@ fn packets_of_a_client_that_leaves_a_reply_unread_still_count() {
     rustix::net::connect(&fd, &SocketAddrUnix::new(site.path("in")).unwrap()).unwrap();
     let send = |bytes: &[u8]| rustix::net::send(&fd, bytes, SendFlags::empty()).unwrap();
     send(b"noise that is no frame");
-    told(&fd);
+    await_reply(&fd);
     let block = frame(Frame {
         topic: "numbers",
         type_name: "x::Number",
@@ -206,7 +206,7 @@ fn a_last_line_without_end_counts_though_a_reply_is_unread() {
     let site = Site::new(&["line+unix://DIR/in"], options());
     let mut client = site.client("in");
     client.send(b"wrong\nm f=1");
-    told(&client.0);
+    await_reply(&client.0);
     drop::<Client>(client);
     site.report_where(|report| report.received == 2);
 }
@@ -236,7 +236,7 @@ fn the_socket_file_has_its_mode_and_goes_with_the_ingress() {
     drop(first);
     std::fs::write(&path, "precious").unwrap();
     let error = start().map(drop).unwrap_err().to_string();
-    assert!(error.contains("no socket"), "{error}");
+    assert!(error.contains("not a socket"), "{error}");
     assert_eq!(std::fs::read_to_string(&path).unwrap(), "precious");
     drop(dir);
 }
@@ -245,26 +245,26 @@ fn the_socket_file_has_its_mode_and_goes_with_the_ingress() {
 fn strangers_and_too_many_are_turned_away_with_a_reason() {
     let nobody = IngressOptions { uids: vec![54_321], ..options() };
     let site = Site::new(&["unix://DIR/in"], nobody);
-    let said = replies(&site.client("in").farewell());
+    let said = replies(&site.client("in").finish());
     assert_eq!((said.len(), said[0].1), (1, Reason::Peer as u16), "{said:?}");
     assert!(said[0].2.contains("may not connect"), "{said:?}");
     for _ in 0..50 {
         let mut eager = site.client("in");
         // It may be hung up on before it is done, and reads all the same why.
         let _ = std::io::Write::write_all(&mut eager.0, &[0; 4096]);
-        assert_eq!(replies(&eager.farewell()).len(), 1);
+        assert_eq!(replies(&eager.finish()).len(), 1);
     }
 
     let site =
         Site::new(&["line+unix://DIR/in"], IngressOptions { max_connections: 1, ..options() });
     let first = site.client("in");
     site.report_where(|report| report.connections == 1);
-    let said = String::from_utf8(site.client("in").farewell()).unwrap();
+    let said = String::from_utf8(site.client("in").finish()).unwrap();
     assert!(said.starts_with("error: 1 clients are connected"), "{said}");
     drop(first);
     let start = std::time::Instant::now();
-    while !site.client("in").farewell().is_empty() {
-        assert!(start.elapsed() < PATIENCE, "the place is free again");
+    while !site.client("in").finish().is_empty() {
+        assert!(start.elapsed() < TIMEOUT, "the place is free again");
     }
 }
 
@@ -279,7 +279,7 @@ fn said_to_another_user(site: &Site) -> Option<Vec<u8>> {
                 && libc::syscall(libc::SYS_setresgid, 65533, 65533, 65533) == 0
                 && libc::syscall(libc::SYS_setresuid, 65534, 65534, 65534) == 0
         };
-        changed.then(|| Client(UnixStream::connect(path).unwrap()).farewell())
+        changed.then(|| Client(UnixStream::connect(path).unwrap()).finish())
     });
     let said = thread.join().unwrap();
     if said.is_none() {
@@ -306,12 +306,12 @@ fn another_user_gets_in_by_uid_or_by_group_only() {
 }
 
 #[test]
-fn a_client_that_is_no_longer_understood_is_told_before_the_end() {
+fn a_client_out_of_sync_gets_an_error_before_the_close() {
     let site = Site::new(&["unix://DIR/in"], options());
     for _ in 0..50 {
         let mut client = site.client("in");
         let _ = std::io::Write::write_all(&mut client.0, &[b'?'; 150_000]);
-        let said = replies(&client.farewell());
+        let said = replies(&client.finish());
         assert_eq!((said.len(), said[0].1), (1, Reason::Malformed as u16), "{said:?}");
     }
 }
@@ -327,7 +327,7 @@ fn topics_are_limited_by_name_and_number() {
     let site = Site::new(&["line+unix://DIR/in"], limits);
     let mut client = site.client("in");
     client.send(b"a f=1\nb f=1\nc f=1\n");
-    let said = String::from_utf8(client.farewell()).unwrap();
+    let said = String::from_utf8(client.finish()).unwrap();
     assert!(said.starts_with("error: line 3: `plant/c` is one topic too many"), "{said}");
     let names = || site.ingress.stats().topics().into_iter().map(|t| t.0).collect::<Vec<_>>();
     assert_eq!(names(), ["plant/a", "plant/b"]);
@@ -336,13 +336,13 @@ fn topics_are_limited_by_name_and_number() {
     client.send(
         &[vec![b'd'; 250], b" f=1\n".to_vec(), vec![b'e'; 9000], b" f=1\n".to_vec()].concat(),
     );
-    let said = String::from_utf8(client.farewell()).unwrap();
+    let said = String::from_utf8(client.finish()).unwrap();
     let (long, longer) = said.split_once('\n').unwrap();
     assert!(long.ends_with("a topic name of 256 bytes; it has at most 255 (topic)"), "{long}");
     assert!(longer.len() < 1100 && longer.ends_with("(topic)\n"), "{longer}");
     let mut client = site.client("in");
     client.send(&[b"m f=", &[b'9'; 9000][..], b"x\nm f=1,m", &[b'\\'; 9000], b"=\"\"=\n"].concat());
-    let said = String::from_utf8(client.farewell()).unwrap();
+    let said = String::from_utf8(client.finish()).unwrap();
     assert!(said.lines().count() == 2 && said.lines().all(|line| line.len() < 1100), "{said}");
     assert_eq!(names(), ["plant/a", "plant/b"]);
     let site = Site::new(
@@ -351,7 +351,7 @@ fn topics_are_limited_by_name_and_number() {
     );
     let mut client = site.client("in");
     client.send(b"a f=1");
-    let said = String::from_utf8(client.farewell()).unwrap();
+    let said = String::from_utf8(client.finish()).unwrap();
     assert!(said.contains("`a` may not be written here (allow: plant/*)"), "{said}");
 }
 
@@ -362,7 +362,7 @@ fn topics_of_ros_services_are_written_only_where_allow_names_them() {
         let site = Site::new(&["line+unix://DIR/in"], IngressOptions { allow, ..options() });
         let mut client = site.client("in");
         client.send(b"a f=1\nrq/brake f=1\nrr/brake f=1\n");
-        let said = String::from_utf8(client.farewell()).unwrap();
+        let said = String::from_utf8(client.finish()).unwrap();
         assert!(said.contains("`rr/brake` may not be written here"), "{said}");
         let topics: Vec<_> = site.ingress.stats().topics().into_iter().map(|t| t.0).collect();
         assert_eq!(topics, written);
@@ -408,7 +408,7 @@ fn a_full_reader_holds_the_client_up_and_nothing_is_lost() {
                 ..Frame::default()
             }));
         }
-        client.farewell()
+        client.finish()
     });
     // The reader sleeps: its writer fills up and the client comes to a stand.
     let mut last = (0, 0);
@@ -417,7 +417,7 @@ fn a_full_reader_holds_the_client_up_and_nothing_is_lost() {
         let received = site.report().received;
         last = if received == last.0 { (received, last.1 + 1) } else { (received, 0) };
         std::thread::sleep(Duration::from_millis(20));
-        assert!(stood.elapsed() < PATIENCE);
+        assert!(stood.elapsed() < TIMEOUT);
     }
     for id in 0..count {
         let sample: Temperature = Temperature::decode(&next(&reader).payload).unwrap();
@@ -436,7 +436,7 @@ fn a_rate_limit_slows_a_client_down_and_loses_nothing() {
     for _ in 0..60 {
         client.send(b"m f=1\n");
     }
-    assert!(client.farewell().is_empty());
+    assert!(client.finish().is_empty());
     // 20 at once, the others in a fifth of a second; that it took time at all is what is checked.
     assert!(start.elapsed() >= Duration::from_millis(100), "{:?}", start.elapsed());
     assert_eq!(site.ingress.stats().topics()[0].1, 60);
@@ -444,7 +444,7 @@ fn a_rate_limit_slows_a_client_down_and_loses_nothing() {
 
 /// A client that never reads its replies neither stops the ingress nor fills its memory.
 #[test]
-fn replies_nobody_reads_are_dropped_and_counted() {
+fn unread_replies_are_dropped_and_counted() {
     let site = Site::new(&["line+unix://DIR/in"], options());
     let mut client = site.client("in");
     let wrong = "wrong\n".repeat(1000);

@@ -40,7 +40,7 @@ fn a_c_program_on_cyclone_dds_reads_rows() {
     let bus = Participant::builder().domain(domain).transports(transports).build().unwrap();
     let start = std::time::Instant::now();
     while !bus.topics().iter().any(|topic| topic.name == "cpu") {
-        assert!(start.elapsed() < common::PATIENCE, "it never came");
+        assert!(start.elapsed() < common::TIMEOUT, "it never came");
         std::thread::sleep(std::time::Duration::from_millis(5));
     }
     let options = IngressOptions { point: "plant".into(), ..IngressOptions::default() };
@@ -55,7 +55,7 @@ fn a_c_program_on_cyclone_dds_reads_rows() {
          1700000000000000000\ncpu,point=west n=1i 1700000001000000000\n"
             .as_bytes(),
     );
-    assert_eq!(client.farewell(), b"");
+    assert_eq!(client.finish(), b"");
     let said = BufReader::new(program.stdout.take().unwrap()).lines();
     assert_eq!(said.map(Result::unwrap).collect::<Vec<_>>(), lines);
     assert!(program.wait().unwrap().success());

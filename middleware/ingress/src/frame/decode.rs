@@ -3,12 +3,12 @@ use tidewire_idl::{InstanceState, KeyHash};
 use super::{Frame, HEADER, MAGIC, VERSION, flags};
 use crate::{Reason, Reject};
 
-/// How long the frame at the start of `bytes` is, once its first 8 bytes are there; of at most `max`
-/// bytes.
+/// The length of the frame at the start of `bytes`, once its first 8 bytes have arrived. It may be
+/// at most `max`.
 ///
 /// # Errors
-/// Bytes that are no frame: where the next one begins is then unknown. A frame that is longer than
-/// `max` is [`Reason::TooLarge`]; [`claimed`] bytes can be skipped.
+/// The bytes are not a frame, so the start of the next one is unknown. A frame longer than `max` is
+/// [`Reason::TooLarge`], and its [`claimed`] bytes can be skipped.
 pub fn length(bytes: &[u8], max: usize) -> Result<Option<usize>, Reject> {
     let Some(start) = bytes.first_chunk::<8>() else { return Ok(None) };
     if start[4..7] != MAGIC {
@@ -27,10 +27,10 @@ pub fn length(bytes: &[u8], max: usize) -> Result<Option<usize>, Reject> {
     Ok(Some(length))
 }
 
-/// The length a frame says it has, with the length field itself.
+/// The length that a frame claims, including the length field.
 pub(crate) fn claimed(start: [u8; 8]) -> usize {
     let length = u32::from_le_bytes([start[0], start[1], start[2], start[3]]);
-    // 4 bytes at least are there: the magic is.
+    // A frame includes at least its magic.
     (length as usize).saturating_add(4).max(8)
 }
 
@@ -38,7 +38,7 @@ impl<'a> Frame<'a> {
     /// Reads one whole frame.
     ///
     /// # Errors
-    /// What is wrong with it; where it ends is known all the same ([`length`]).
+    /// The frame is invalid. Its end is still known from [`length`].
     pub fn decode(bytes: &'a [u8]) -> Result<Self, Reject> {
         let wrong = |what: String| Err(Reject::new(Reason::Malformed, what));
         let Some(start) = bytes.first_chunk::<8>() else {
@@ -74,7 +74,7 @@ impl<'a> Frame<'a> {
             };
             rest = after;
             let name =
-                std::str::from_utf8(name).map_err(|_| format!("the {what} name is no UTF-8"))?;
+                std::str::from_utf8(name).map_err(|_| format!("the {what} name is not UTF-8"))?;
             match name.is_empty() || name.contains('\0') {
                 true => Err(format!("the {what} name is empty or holds a NUL")),
                 false => Ok(name),
@@ -109,7 +109,7 @@ impl<'a> Frame<'a> {
         })
     }
 
-    /// The client's number of a frame that may be wrong otherwise; 0 if it is not there.
+    /// The client's id of a possibly invalid frame; 0 if it is missing.
     pub(crate) fn id_of(bytes: &[u8]) -> u32 {
         bytes.get(12..16).map_or(0, |b| u32::from_le_bytes([b[0], b[1], b[2], b[3]]))
     }
@@ -155,7 +155,7 @@ mod tests {
             (10, 0, "empty"),
             (10, 255, "does not fit"),
             (11, 255, "does not fit"),
-            (24, 0xff, "no UTF-8"),
+            (24, 0xff, "not UTF-8"),
             (24, 0, "NUL"),
         ] {
             let reject = with(at, byte);

@@ -44,24 +44,24 @@ pub mod flags {
     pub const CHANGE: u8 = 0b0000_0011;
     /// The topic has a key.
     pub const KEYED: u8 = 0b0000_0100;
-    /// 16 bytes of key hash stand before the payload.
+    /// A 16-byte key hash precedes the payload.
     pub const KEY_HASH: u8 = 0b0000_1000;
-    /// Answer also when the sample was written.
+    /// Requests a reply on success too.
     pub const ANSWER: u8 = 0b0001_0000;
-    /// All that mean something.
+    /// All defined bits.
     pub const ALL: u8 = 0b0001_1111;
 }
 
 /// One frame, borrowing its bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Frame<'a> {
-    /// The client's own number for it; replies carry it.
+    /// An id chosen by the client, which replies echo.
     pub id: u32,
     /// Write, dispose or unregister.
     pub change: InstanceState,
-    /// Whether the topic has a key. Types known here say so themselves.
+    /// Whether the topic has a key. For a known type, the type decides.
     pub keyed: bool,
-    /// Whether the client wants to hear that the sample was written.
+    /// Whether the client wants a reply on success too.
     pub answer: bool,
     /// When the sample was taken, ns since the Unix epoch; 0: when it arrives.
     pub source_time: i64,

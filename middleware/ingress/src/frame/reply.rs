@@ -3,7 +3,7 @@ use crate::{Reason, Reject};
 /// Bytes before a reply's text.
 pub const REPLY_HEADER: usize = 16;
 
-/// What a client is told of one of its frames.
+/// The reply to one frame.
 ///
 /// ```
 /// use tidewire_ingress::frame::Reply;
@@ -15,13 +15,13 @@ pub const REPLY_HEADER: usize = 16;
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reply<'a> {
-    /// The client's number of the frame; 0 where it could not be read.
+    /// The id of the frame; 0 if it could not be read.
     pub id: u32,
     /// 0: written; else a [`Reason`] as number.
     pub code: u16,
     /// Whether the connection ends with it.
     pub closes: bool,
-    /// For people.
+    /// A human-readable message.
     pub text: &'a str,
 }
 
@@ -38,7 +38,7 @@ impl<'a> Reply<'a> {
         out.extend_from_slice(text.as_bytes());
     }
 
-    /// Reads one from the start of `bytes` and says how long it is; `None` if it is not whole.
+    /// Decodes the reply at the start of `bytes`, and returns it with its length. `None` if it is incomplete.
     pub fn decode(bytes: &'a [u8]) -> Option<(Self, usize)> {
         let header = bytes.first_chunk::<REPLY_HEADER>()?;
         let word = |at: usize| {

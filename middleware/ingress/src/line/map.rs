@@ -12,17 +12,15 @@ use tidewire_types::line::Row;
 use super::row::row;
 use super::{FieldValue, Line, parse};
 use crate::frame::Frame;
-use crate::intake::{By, Write};
+use crate::intake::{Origin, Write};
 use crate::{IngressError, IngressOptions, Precision, Reason, Reject};
 
-/// What lines become.
 pub(crate) struct LineMap {
     targets: HashMap<String, Target>,
     point: String,
     point_tag: String,
     precision: Precision,
-    /// Whether somebody was told that the precision looks wrong.
-    told: AtomicBool,
+    warned: AtomicBool,
 }
 
 /// A type of the user's.
@@ -37,7 +35,7 @@ impl LineMap {
     /// Looks up the types that measurements are mapped to.
     ///
     /// # Errors
-    /// A type that is not known or is no struct.
+    /// A type is unknown or not a struct.
     pub fn new(options: &IngressOptions, types: &TypeRegistry) -> Result<Self, IngressError> {
         let mut targets = HashMap::new();
         for (measurement, target) in &options.measurements {
@@ -56,7 +54,7 @@ impl LineMap {
                 }
             })?;
             let codec = Codec::new(&ty).map_err(|error| wrong(error.to_string()))?;
-            let members = members(&ty).ok_or_else(|| wrong("it is no struct".into()))?;
+            let members = members(&ty).ok_or_else(|| wrong("it is not a struct".into()))?;
             let target =
                 Target { topic: topic.to_owned(), type_name: ty.name.clone(), codec, members };
             targets.insert(measurement.clone(), target);
@@ -66,22 +64,21 @@ impl LineMap {
             point: options.point.clone(),
             point_tag: options.point_tag.clone(),
             precision: options.precision,
-            told: AtomicBool::new(false),
+            warned: AtomicBool::new(false),
         })
     }
 
-    /// What a line says, and its time if it has one; `None` for a comment or an empty line.
+    /// Parses a line and its timestamp, if any. `None` for a comment or an empty line.
     pub fn read<'a>(&self, bytes: &'a [u8]) -> Result<Option<(Line<'a>, Option<i64>)>, Reject> {
         let text = std::str::from_utf8(bytes).map_err(|error| {
             let at = error.valid_up_to() + 1;
-            Reject::new(Reason::Malformed, format!("byte {at} is no UTF-8"))
+            Reject::new(Reason::Malformed, format!("byte {at} is not UTF-8"))
         })?;
         let Some(line) = parse(text)? else { return Ok(None) };
         let time = line.timestamp.map(|count| self.time(count)).transpose()?;
         Ok(Some((line, time)))
     }
 
-    /// Writes what one line says.
     pub fn write(&self, bytes: &[u8], out: Write<'_>) -> Result<(), Reject> {
         let Some((line, time)) = self.read(bytes)? else { return Ok(()) };
         let time = time.unwrap_or_else(now_ns);
@@ -91,8 +88,8 @@ impl LineMap {
         }
     }
 
-    /// What a timestamp counts. One that would be of these days in another unit is as the client wrote it,
-    /// and a warning names the option once.
+    /// Converts a timestamp to ns. One that would be plausible in another unit is still taken as
+    /// written, and a warning names the option once.
     fn time(&self, count: i64) -> Result<i64, Reject> {
         let (time, unit) = (count.checked_mul(self.precision.nanos()), self.precision.name());
         let likely = Precision::of(count).filter(|likely| *likely != self.precision);
@@ -109,7 +106,7 @@ impl LineMap {
                 format!("timestamp {count} read as {unit} is beyond the year 2262{}", remedy());
             return Err(Reject::new(Reason::Malformed, text));
         };
-        if likely.is_some() && !self.told.swap(true, Ordering::Relaxed) {
+        if likely.is_some() && !self.warned.swap(true, Ordering::Relaxed) {
             tracing::warn!("timestamp {count} read as {unit} is far from now{}", remedy());
         }
         Ok(time)
@@ -153,7 +150,7 @@ impl LineMap {
             payload: &payload,
             ..Frame::default()
         };
-        out(&frame, time, By::Us)
+        out(&frame, time, Origin::Ingress)
     }
 
     fn write_row(&self, line: &Line<'_>, time: i64, out: Write<'_>) -> Result<(), Reject> {
@@ -169,7 +166,7 @@ impl LineMap {
             payload: &payload,
             ..Frame::default()
         };
-        out(&frame, time, By::Us)
+        out(&frame, time, Origin::Ingress)
     }
 }
 
@@ -221,11 +218,11 @@ mod tests {
         let options = IngressOptions { precision, ..IngressOptions::default() };
         let map = LineMap::new(&options, &TypeRegistry::new()).unwrap();
         let time = map.time(count).map_err(|reject| reject.text)?;
-        Ok((time, map.told.load(Ordering::Relaxed)))
+        Ok((time, map.warned.load(Ordering::Relaxed)))
     }
 
     #[test]
-    fn a_time_in_another_unit_is_told_with_the_option() {
+    fn a_time_in_another_unit_is_reported_with_the_option() {
         use Precision::{Ms, Ns, S, Us};
         assert_eq!(time(S, 1_700_000_000), Ok((1_700_000_000_000_000_000, false)));
         assert_eq!(time(Ns, 0), Ok((0, false)));

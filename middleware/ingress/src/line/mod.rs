@@ -1,5 +1,5 @@
-//! InfluxDB line protocol: what a line says (`parse`), and which sample it becomes: a `row`, or one of a
-//! type of the user's (`map`).
+//! InfluxDB line protocol: parses a line (`parse`), and converts it to a `row` or to a user type
+//! (`map`).
 //!
 //! ```
 //! use tidewire_ingress::line::{self, FieldValue};
@@ -26,7 +26,7 @@ pub use tidewire_line::{FieldValue, Line, MAX_COLUMNS};
 
 use crate::{Reason, Reject};
 
-/// The type that the fields of a line become for whoever reads them one by one.
+/// The type for readers that subscribe to single fields instead of rows.
 pub const FIELD_TYPE: &str = "tidewire::line::Field";
 
 /// Reads one line without its end; `None` for a comment or an empty line.

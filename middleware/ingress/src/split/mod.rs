@@ -29,30 +29,28 @@ use crate::{Format, Reason, Reject};
 pub enum Piece<'a> {
     /// One frame, length field included, or one line without its end.
     Whole(&'a [u8]),
-    /// One that was passed over; the stream goes on behind it. With the client's number for it.
+    /// A frame or line that was skipped, with the client's id. The stream continues after it.
     Skipped(Reject, u32),
-    /// Nothing that follows can be understood.
+    /// The stream is out of sync: nothing that follows can be parsed.
     Lost(Reject),
 }
 
-/// How much room a read gets at least.
-const READ: usize = 64 << 10;
+const MIN_READ_BYTES: usize = 64 << 10;
 
 /// Bytes in, pieces out.
 #[derive(Debug)]
 pub struct Splitter {
     format: Format,
-    /// Longest piece.
     max: usize,
     buffer: Vec<u8>,
-    /// What of the buffer is not looked at yet.
+    /// The unprocessed range of the buffer.
     start: usize,
     end: usize,
-    /// Lines: how far the end of the next one was looked for.
+    /// Lines: the progress of the search for the next line's end.
     search: Search,
-    /// Lines: a string that is open with a line feed in it will not go on.
-    hurried: bool,
-    /// Bytes still to be passed over; for a line, until its end.
+    /// Lines: an open string ends at its first line feed.
+    ends_open_string: bool,
+    /// Bytes still to skip; for a line, up to its end.
     skip: Skip,
 }
 
@@ -67,49 +65,49 @@ impl Splitter {
     /// For pieces of at most `max` bytes.
     pub fn new(format: Format, max: usize) -> Self {
         let (buffer, skip) = (Vec::new(), Skip::Nothing);
-        let (search, hurried) = (Search::default(), false);
-        Self { format, max, buffer, start: 0, end: 0, search, hurried, skip }
+        let (search, ends_open_string) = (Search::default(), false);
+        Self { format, max, buffer, start: 0, end: 0, search, ends_open_string, skip }
     }
 
-    /// Room to read into; [`filled`](Self::filled) says how much of it was used.
+    /// Buffer space to read into. Report the bytes read with [`filled`](Self::filled).
     pub fn room(&mut self) -> &mut [u8] {
         if self.start == self.end {
             (self.start, self.end) = (0, 0);
-        } else if self.buffer.len() - self.end < READ && self.start > 0 {
+        } else if self.buffer.len() - self.end < MIN_READ_BYTES && self.start > 0 {
             self.buffer.copy_within(self.start..self.end, 0);
             self.end -= self.start;
             self.start = 0;
         }
-        if self.buffer.len() - self.end < READ {
-            self.buffer.resize(self.end + READ, 0);
+        if self.buffer.len() - self.end < MIN_READ_BYTES {
+            self.buffer.resize(self.end + MIN_READ_BYTES, 0);
         }
         &mut self.buffer[self.end..]
     }
 
-    /// `count` bytes of the room are there now.
+    /// Commits `count` bytes that were read into that space.
     pub fn filled(&mut self, count: usize) {
         self.end = (self.end + count).min(self.buffer.len());
-        self.hurried = false;
+        self.ends_open_string = false;
     }
 
-    /// Whether a string has come up to a line feed in it, and not to its closing quote.
+    /// Whether a string has reached a line feed but not its closing quote.
     pub fn is_string_open(&self) -> bool {
         self.search.is_string_open()
     }
 
-    /// Says that the closing quote has taken too long: the line of an open string ends at its first line feed,
-    /// so that it does not keep back those behind it. Holds until more bytes come.
+    /// Stops waiting for a closing quote: the line ends at the string's first line feed, so that it
+    /// does not block later lines. This lasts until more bytes arrive.
     pub fn hurry(&mut self) {
-        self.hurried = true;
+        self.ends_open_string = true;
     }
 
     /// Adds bytes.
     pub fn feed(&mut self, bytes: &[u8]) {
         let mut rest = bytes;
         while !rest.is_empty() {
-            let room = self.room();
-            let count = room.len().min(rest.len());
-            room[..count].copy_from_slice(&rest[..count]);
+            let space = self.room();
+            let count = space.len().min(rest.len());
+            space[..count].copy_from_slice(&rest[..count]);
             self.filled(count);
             rest = &rest[count..];
         }
@@ -171,7 +169,7 @@ impl Splitter {
         skipped?;
         self.skip = Skip::Nothing;
         let (at, bytes) = (self.start, &self.buffer[self.start..self.end]);
-        let line = self.search.line(bytes, self.max, self.hurried);
+        let line = self.search.line(bytes, self.max, self.ends_open_string);
         match line {
             Found::Open => return None,
             Found::Whole(end) => self.start += end + 1,
@@ -184,12 +182,12 @@ impl Splitter {
         Some(if let Found::Whole(end) = line { Some(at..at + end) } else { None })
     }
 
-    /// What is left when no more bytes come: a last line without end, or half a frame. To be asked until there
-    /// is nothing more.
+    /// The remainder at the end of the stream: an unterminated line, or a partial frame. Call it
+    /// until it returns `None`.
     pub fn rest(&mut self) -> Option<Piece<'_>> {
         if self.format == Format::Lines {
             // Behind a string without a closing quote there may be whole lines.
-            self.hurried = true;
+            self.ends_open_string = true;
             if let Some(line) = self.find_line() {
                 let whole = |line| Piece::Whole(&self.buffer[line]);
                 return Some(line.map_or_else(|| too_long(self.max), whole));

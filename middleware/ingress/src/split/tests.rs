@@ -45,13 +45,13 @@ fn a_frame_that_is_too_large_costs_only_itself_and_no_memory() {
                 Piece::Lost(reject) => panic!("{reject}"),
             }
         }
-        assert!(splitter.buffer.len() <= 3 * READ, "{}", splitter.buffer.len());
+        assert!(splitter.buffer.len() <= 3 * MIN_READ_BYTES, "{}", splitter.buffer.len());
     }
     assert_eq!((skipped, whole), (1, 1));
 }
 
 #[test]
-fn what_is_no_frame_ends_the_stream_and_half_a_frame_is_told() {
+fn garbage_ends_the_stream_and_a_partial_frame_is_reported() {
     let mut splitter = Splitter::new(Format::Frames, 1000);
     splitter.feed(b"GET / HTTP/1.1\r\n");
     assert!(matches!(splitter.next(), Some(Piece::Lost(_))));
@@ -63,20 +63,20 @@ fn what_is_no_frame_ends_the_stream_and_half_a_frame_is_told() {
 }
 
 #[test]
-fn an_endless_line_is_told_once_and_the_next_one_is_read() {
+fn an_endless_line_is_reported_once_and_the_next_one_is_read() {
     let mut splitter = Splitter::new(Format::Lines, 256);
-    let mut told = 0;
+    let mut reported = 0;
     for _ in 0..100 {
         splitter.feed(&[b'x'; 100_000]);
         while let Some(piece) = splitter.next() {
             assert!(matches!(piece, Piece::Skipped(..)));
-            told += 1;
+            reported += 1;
         }
     }
     splitter.feed(b"x\nm f=1\n");
     assert_eq!(splitter.next(), Some(Piece::Whole(b"m f=1")));
-    assert_eq!((told, splitter.next()), (1, None));
-    assert!(splitter.buffer.len() <= 3 * READ);
+    assert_eq!((reported, splitter.next()), (1, None));
+    assert!(splitter.buffer.len() <= 3 * MIN_READ_BYTES);
 }
 
 #[test]

@@ -2,7 +2,6 @@ use std::net::Ipv4Addr;
 
 use nix::ifaddrs::getifaddrs;
 
-/// A network interface that has IPv4 addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Interface {
     pub name: String,
@@ -11,7 +10,6 @@ pub(super) struct Interface {
 }
 
 impl Interface {
-    /// All of them.
     pub fn all() -> std::io::Result<Vec<Self>> {
         let mut found: Vec<Self> = Vec::new();
         for entry in getifaddrs()? {

@@ -11,16 +11,15 @@ use rustix::net::sockopt;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, ipproto};
 
 use super::interface::Interface;
-use super::{Datagram, UdpOptions, Way};
+use super::{Datagram, ReceivePath, UdpOptions};
 use crate::IngressError;
 
-/// Asked of the kernel for bursts; it gives what it allows.
+/// The receive buffer requested for bursts. The kernel may grant less.
 const RECEIVE_BUFFER: usize = 8 << 20;
-/// The longest datagram over IPv4.
-const LONGEST: usize = 65_507;
+const MAX_DATAGRAM_BYTES: usize = 65_507;
 
-/// Makes the socket, and says which interface it is about: the one named, else the one that has the
-/// address, else none.
+/// Creates the socket, and returns its interface: the named one, or else the one that has the
+/// address.
 pub(super) fn bind(options: &UdpOptions) -> Result<(UdpSocket, Option<Interface>), IngressError> {
     let address = options.address;
     let failed = |what: &str| IngressError::system(format!("udp://{address}"), what.to_owned());
@@ -48,7 +47,7 @@ pub(super) fn bind(options: &UdpOptions) -> Result<(UdpSocket, Option<Interface>
     .map_err(|e| failed("socket")(e.into()))?;
     let group = address.ip().is_multicast();
     if group {
-        // Several programs of a host may hear one group.
+        // Several programs on a host may join the same group.
         sockopt::set_socket_reuseaddr(&socket, true)
             .map_err(|e| failed("SO_REUSEADDR")(e.into()))?;
     }
@@ -80,8 +79,8 @@ pub(super) fn address(socket: &UdpSocket) -> io::Result<SocketAddrV4> {
     }
 }
 
-/// What the socket has dropped for want of room: the counter SO_RXQ_OVFL sends along with
-/// datagrams, but readable also when none comes any more. It wraps at 2^32.
+/// The datagrams that the socket dropped on overflow. It is the counter of SO_RXQ_OVFL, but
+/// readable without receiving a datagram. It wraps at 2^32.
 pub(super) fn dropped(socket: &UdpSocket) -> u64 {
     const DROPS: usize = libc::SK_MEMINFO_DROPS as usize;
     let mut info = [0_u32; 16];
@@ -112,7 +111,6 @@ pub(super) fn readable(fds: &mut [PollFd<'_>], timeout: Duration) -> io::Result<
     }
 }
 
-/// `recv` after `recv`: what everybody does.
 pub(super) struct Blocking {
     socket: UdpSocket,
     timeout: Duration,
@@ -123,11 +121,11 @@ impl Blocking {
     pub fn new(socket: UdpSocket) -> io::Result<Self> {
         let timeout = Duration::from_millis(100);
         socket.set_read_timeout(Some(timeout))?;
-        Ok(Self { socket, timeout, buffer: vec![0; LONGEST] })
+        Ok(Self { socket, timeout, buffer: vec![0; MAX_DATAGRAM_BYTES] })
     }
 }
 
-impl Way for Blocking {
+impl ReceivePath for Blocking {
     fn receive(
         &mut self,
         timeout: Duration,
@@ -145,7 +143,7 @@ impl Way for Blocking {
                 Ok(1)
             }
             Ok((_, SocketAddr::V6(_))) => Ok(0),
-            Err(error) => no_news(error),
+            Err(error) => ignore_transient(error),
         }
     }
 
@@ -154,9 +152,9 @@ impl Way for Blocking {
     }
 }
 
-fn no_news(error: io::Error) -> io::Result<usize> {
+fn ignore_transient(error: io::Error) -> io::Result<usize> {
     match error.kind() {
-        // An ICMP answer to nothing we sent also ends a receive.
+        // A stray ICMP error also ends a receive.
         io::ErrorKind::WouldBlock
         | io::ErrorKind::TimedOut
         | io::ErrorKind::Interrupted
@@ -167,17 +165,16 @@ fn no_news(error: io::Error) -> io::Result<usize> {
 
 /// Datagrams a call of `recvmmsg`.
 const BATCH: usize = 32;
-/// How long to go on asking before sleeping.
 pub(super) const SPIN: Duration = Duration::from_micros(50);
 
-/// Asks for datagrams again and again, for [`SPIN`] and at most `timeout`; gives their number.
+/// Busy-polls for [`SPIN`], or `timeout` if shorter. Returns the number of datagrams.
 pub(super) fn spin(
     timeout: Duration,
-    mut ask: impl FnMut() -> io::Result<usize>,
+    mut receive_once: impl FnMut() -> io::Result<usize>,
 ) -> io::Result<usize> {
     let start = Instant::now();
     loop {
-        let count = ask()?;
+        let count = receive_once()?;
         if count > 0 || start.elapsed() >= SPIN.min(timeout) {
             return Ok(count);
         }
@@ -185,10 +182,10 @@ pub(super) fn spin(
     }
 }
 
-/// `recvmmsg`, asked again and again for a while before sleeping.
+/// `recvmmsg`, busy-polled for a while before sleeping.
 pub(super) struct Batch {
     socket: UdpSocket,
-    buffers: Box<[[u8; LONGEST]]>,
+    buffers: Box<[[u8; MAX_DATAGRAM_BYTES]]>,
 }
 
 impl Batch {
@@ -205,13 +202,13 @@ impl Batch {
                 size_of::<libc::c_int>() as libc::socklen_t,
             )
         };
-        Self { socket, buffers: vec![[0; LONGEST]; BATCH].into_boxed_slice() }
+        Self { socket, buffers: vec![[0; MAX_DATAGRAM_BYTES]; BATCH].into_boxed_slice() }
     }
 
-    /// What is there now.
     pub fn take(&mut self, take: &mut dyn FnMut(Datagram<'_>)) -> io::Result<usize> {
         let mut names = [const { MaybeUninit::<libc::sockaddr_in>::zeroed() }; BATCH];
-        let mut parts = [libc::iovec { iov_base: std::ptr::null_mut(), iov_len: LONGEST }; BATCH];
+        let mut parts =
+            [libc::iovec { iov_base: std::ptr::null_mut(), iov_len: MAX_DATAGRAM_BYTES }; BATCH];
         for (part, buffer) in parts.iter_mut().zip(&mut self.buffers) {
             part.iov_base = buffer.as_mut_ptr().cast();
         }
@@ -235,14 +232,19 @@ impl Batch {
                 std::ptr::null_mut(),
             )
         };
-        let Ok(count) = usize::try_from(count) else { return no_news(io::Error::last_os_error()) };
+        let Ok(count) = usize::try_from(count) else {
+            return ignore_transient(io::Error::last_os_error());
+        };
         for ((message, name), buffer) in messages.iter().zip(&names).zip(&self.buffers).take(count)
         {
             // SAFETY: it was zeroed, so it is a value whatever the kernel wrote.
             let name = unsafe { name.assume_init_ref() };
             let ip = Ipv4Addr::from_bits(u32::from_be(name.sin_addr.s_addr));
             let source = SocketAddrV4::new(ip, u16::from_be(name.sin_port));
-            take(Datagram { source, bytes: &buffer[..(message.msg_len as usize).min(LONGEST)] });
+            take(Datagram {
+                source,
+                bytes: &buffer[..(message.msg_len as usize).min(MAX_DATAGRAM_BYTES)],
+            });
         }
         Ok(count)
     }
@@ -252,7 +254,7 @@ impl Batch {
     }
 }
 
-impl Way for Batch {
+impl ReceivePath for Batch {
     fn receive(
         &mut self,
         timeout: Duration,

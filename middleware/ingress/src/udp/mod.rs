@@ -1,4 +1,4 @@
-//! UDP, by the fastest way that works here.
+//! UDP, over the fastest receive path that works on this host.
 //!
 //! ```
 //! use std::net::UdpSocket;
@@ -41,12 +41,12 @@ pub struct UdpOptions {
     pub address: SocketAddrV4,
     /// Interface by name; empty: the one that has the address.
     pub interface: String,
-    /// Which way.
+    /// The receive path.
     pub rung: Rung,
 }
 
 impl UdpOptions {
-    /// At an address, by the fastest way.
+    /// Options for `address`, with the fastest receive path.
     pub fn at(address: SocketAddrV4) -> Self {
         Self { address, interface: String::new(), rung: Rung::Auto }
     }
@@ -59,16 +59,15 @@ impl UdpOptions {
 /// One datagram; its bytes are gone when the next one comes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Datagram<'a> {
-    /// Who sent it.
+    /// The sender.
     pub source: SocketAddrV4,
-    /// What.
+    /// The payload.
     pub bytes: &'a [u8],
 }
 
-/// A way for datagrams to come.
-trait Way: Send {
-    /// Calls `take` for what has come, at once if there is something, else after waiting for at most
-    /// `timeout`. Gives the number of datagrams.
+trait ReceivePath: Send {
+    /// Calls `take` for each received datagram, waiting at most `timeout` for the first. Returns
+    /// their number.
     fn receive(
         &mut self,
         timeout: Duration,
@@ -84,19 +83,19 @@ trait Way: Send {
 
 /// An open UDP port.
 pub struct Receiver {
-    way: Box<dyn Way>,
+    path: Box<dyn ReceivePath>,
     rung: Rung,
     description: String,
     address: SocketAddrV4,
 }
 
 impl Receiver {
-    /// The way that was taken.
+    /// The receive path in use.
     pub fn rung(&self) -> Rung {
         self.rung
     }
 
-    /// The way in words, with why no faster one works.
+    /// A description of the receive path, with the reasons why no faster one works.
     pub fn description(&self) -> String {
         self.description.clone()
     }
@@ -115,31 +114,31 @@ impl Receiver {
         timeout: Duration,
         mut take: impl FnMut(Datagram<'_>),
     ) -> io::Result<usize> {
-        self.way.receive(timeout, &mut take)
+        self.path.receive(timeout, &mut take)
     }
 
     /// Datagrams the kernel has dropped because we were too slow.
     pub fn dropped(&self) -> u64 {
-        self.way.dropped()
+        self.path.dropped()
     }
 
     /// Datagrams with wrong checksums, where we and not the kernel check them.
     pub fn damaged(&self) -> u64 {
-        self.way.damaged()
+        self.path.damaged()
     }
 }
 
-/// Opens a port by the way asked for, or by the fastest that works.
+/// Opens a port with the requested receive path, or the fastest that works.
 ///
 /// # Errors
-/// An address that is not ours or taken, a group that cannot be joined, a way that was asked for and
-/// does not work.
+/// The address is not local or in use, a group cannot be joined, or the requested path does not
+/// work.
 pub fn open(options: &UdpOptions) -> Result<Receiver, IngressError> {
     let (socket, interface) = kernel::bind(options)?;
     let address =
         kernel::address(&socket).map_err(IngressError::system(options.address, "getsockname"))?;
-    let made = |way: Box<dyn Way>, rung, description: String| {
-        Ok(Receiver { way, rung, description, address })
+    let made = |path: Box<dyn ReceivePath>, rung, description: String| {
+        Ok(Receiver { path, rung, description, address })
     };
     let failed = |what: &str| IngressError::system(options.address, what.to_owned());
     let mut socket = socket;
@@ -151,10 +150,10 @@ pub fn open(options: &UdpOptions) -> Result<Receiver, IngressError> {
         let name = if native { "AF_XDP native" } else { "AF_XDP generic" };
         let reason = match usable(options, interface.as_ref()) {
             Ok((interface, addresses)) => match Xdp::open(socket, interface, &addresses, native) {
-                Ok(way) => {
-                    let copy = if way.is_zero_copy() { "zero-copy" } else { "copy mode" };
+                Ok(path) => {
+                    let copy = if path.is_zero_copy() { "zero-copy" } else { "copy mode" };
                     let text = format!("{name} ({copy}) on {}", interface.name);
-                    return made(Box::new(way), rung, with_reasons(text, &reasons));
+                    return made(Box::new(path), rung, with_reasons(text, &reasons));
                 }
                 Err((back, error)) => {
                     socket = back;
@@ -169,8 +168,8 @@ pub fn open(options: &UdpOptions) -> Result<Receiver, IngressError> {
         reasons.push(format!("{name}: {reason}"));
     }
     if options.rung == Rung::Blocking {
-        let way = kernel::Blocking::new(socket).map_err(failed("SO_RCVTIMEO"))?;
-        return made(Box::new(way), Rung::Blocking, "blocking recv".into());
+        let path = kernel::Blocking::new(socket).map_err(failed("SO_RCVTIMEO"))?;
+        return made(Box::new(path), Rung::Blocking, "blocking recv".into());
     }
     let text = with_reasons("busy-poll recvmmsg".into(), &reasons);
     made(Box::new(kernel::Batch::new(socket)), Rung::BusyPoll, text)

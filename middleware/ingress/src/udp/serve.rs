@@ -9,12 +9,11 @@ use crate::split::{self, Piece};
 use crate::stats::EndpointStats;
 use crate::{Format, IngressError, IngressOptions, Reason, Reject};
 
-/// How long to wait for datagrams before looking whether to stop, and at the kernel's counters.
-const NAP: Duration = Duration::from_millis(100);
-/// How long what goes on coming is still taken after the stop.
-const LAST_CALL: Duration = Duration::from_millis(500);
+/// How long to wait for datagrams before checking the stop flag and the kernel's counters.
+const POLL_TIMEOUT: Duration = Duration::from_millis(100);
+/// How long datagrams are still accepted after the stop.
+const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
 
-/// What a UDP thread works with.
 pub(crate) struct Job<'a, 'b> {
     pub format: Format,
     pub options: &'a IngressOptions,
@@ -31,23 +30,23 @@ impl Job<'_, '_> {
         stopped: &impl Fn() -> bool,
     ) -> Result<(), IngressError> {
         let mut rate = Rate::new(self.options.max_rate);
-        let mut looked = Instant::now();
+        let mut last_fallback_poll = Instant::now();
         let mut damaged = 0;
         let failed = IngressError::system(receiver.address(), "receive");
-        let mut receive =
-            |timeout| receiver_step(self, receiver, timeout, &mut rate, &mut looked, &mut damaged);
+        let mut receive = |timeout| {
+            receiver_step(self, receiver, timeout, &mut rate, &mut last_fallback_poll, &mut damaged)
+        };
         let result = (|| {
             while !stopped() {
-                receive(NAP)?;
+                receive(POLL_TIMEOUT)?;
             }
-            let end = Instant::now() + LAST_CALL;
+            let end = Instant::now() + SHUTDOWN_GRACE;
             while receive(Duration::ZERO)? > 0 && Instant::now() < end {}
             Ok(())
         })();
         result.map_err(failed)
     }
 
-    /// Takes what one datagram holds.
     pub fn take(&self, datagram: Datagram<'_>, rate: &mut Rate) {
         let Datagram { source, bytes } = datagram;
         EndpointStats::add(&self.stats.datagrams, 1);
@@ -66,7 +65,7 @@ impl Job<'_, '_> {
                 }
                 Piece::Skipped(reject, _) | Piece::Lost(reject) => Some(reject),
             };
-            // Nothing is sent back: whoever forges his address must not reach others through us.
+            // Never reply: a forged source address would turn us into a reflector.
             if let Some(reject) = refused {
                 self.stats.reject(&reject, &source);
             }
@@ -79,12 +78,12 @@ fn receiver_step(
     receiver: &mut Receiver,
     timeout: Duration,
     rate: &mut Rate,
-    looked: &mut Instant,
+    last_fallback_poll: &mut Instant,
     damaged: &mut u64,
 ) -> std::io::Result<usize> {
     let count = receiver.receive(timeout, |datagram| job.take(datagram, rate))?;
-    if looked.elapsed() >= NAP || timeout.is_zero() {
-        *looked = Instant::now();
+    if last_fallback_poll.elapsed() >= POLL_TIMEOUT || timeout.is_zero() {
+        *last_fallback_poll = Instant::now();
         job.stats.dropped_by_kernel.store(receiver.dropped(), Ordering::Relaxed);
         let now = receiver.damaged();
         for _ in *damaged..now {

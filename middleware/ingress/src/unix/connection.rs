@@ -7,7 +7,7 @@ use rustix::net::{RecvFlags, Shutdown, recv, shutdown};
 
 use super::peer;
 use super::replies::Replies;
-use super::{NAP, Who, wait};
+use super::{POLL_TIMEOUT, PeerName, wait};
 use crate::frame::Reply;
 use crate::intake::Intake;
 use crate::rate::Rate;
@@ -15,16 +15,15 @@ use crate::split::{self, Piece, Splitter};
 use crate::stats::EndpointStats;
 use crate::{Format, IngressOptions, Reason, Reject};
 
-/// How long a client that is gone or turned away may take to read its last replies.
-const FAREWELL: Duration = Duration::from_millis(500);
+/// How long a disconnected or rejected client may take to read its last replies.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// The longest packet Linux carries with its default buffers.
-const MAX_PACKET: usize = 256 << 10;
+const MAX_PACKET_BYTES: usize = 256 << 10;
 /// How long the closing quote of a string with line feeds may take to come.
-const PAUSE: Duration = Duration::from_secs(1);
-/// How long clients that go on sending are heard after we were asked to stop.
-const LAST_CALL: Duration = Duration::from_secs(1);
+const OPEN_STRING_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long to keep reading from active clients after the stop.
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
 
-/// One client.
 pub(crate) struct Connection {
     fd: OwnedFd,
     packets: bool,
@@ -34,11 +33,9 @@ pub(crate) struct Connection {
     replies: Replies,
     lines: u64,
     name: String,
-    /// Set when asked to stop: who goes on sending is heard until then.
-    last_call: Option<Instant>,
+    shutdown_deadline: Option<Instant>,
 }
 
-/// Whether to go on with a connection.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Next {
     Go,
@@ -57,7 +54,7 @@ impl Connection {
             replies: Replies::new(packets),
             lines: 0,
             name,
-            last_call: None,
+            shutdown_deadline: None,
         }
     }
 
@@ -65,16 +62,16 @@ impl Connection {
         self.fd.as_fd()
     }
 
-    /// Says why and hangs up, without waiting.
-    pub fn turn_away(mut self, reject: &Reject, stats: &EndpointStats) {
+    /// Sends the reason and closes, without waiting.
+    pub fn reject_client(mut self, reject: &Reject, stats: &EndpointStats) {
         self.refuse(0, reject, true, stats);
         self.replies.send(self.fd.as_fd());
-        self.hang_up();
+        self.close();
     }
 
-    /// Ends the connection. What the client has sent and nobody has read would end it with ECONNRESET on
-    /// its side, perhaps before it has read why.
-    fn hang_up(self) {
+    /// Closes the connection. Unread input would cause ECONNRESET at the client, perhaps before it
+    /// has read the reason.
+    fn close(self) {
         let mut buffer = [0; 4096];
         if shutdown(&self.fd, Shutdown::Both).is_ok() {
             while matches!(recv(&self.fd, &mut buffer[..], RecvFlags::DONTWAIT), Ok((1.., _))) {}
@@ -88,14 +85,14 @@ impl Connection {
         } else {
             self.serve_stream(intake, stats, stopped);
         }
-        let deadline = Instant::now() + FAREWELL;
+        let deadline = Instant::now() + CLOSE_TIMEOUT;
         while !self.replies.is_empty() && Instant::now() < deadline {
             self.replies.send(self.fd.as_fd());
             if !self.replies.is_empty() {
                 wait(self.fd.as_fd(), PollFlags::OUT);
             }
         }
-        self.hang_up();
+        self.close();
     }
 
     fn serve_stream(
@@ -106,8 +103,8 @@ impl Connection {
     ) {
         let mut splitter = Splitter::new(self.format, self.max);
         let (mut open, mut ended) = (None, false);
-        while !ended && self.goes_on(stopped) {
-            if open.is_some_and(|since: Instant| since.elapsed() >= PAUSE) {
+        while !ended && self.should_continue(stopped) {
+            if open.is_some_and(|since: Instant| since.elapsed() >= OPEN_STRING_TIMEOUT) {
                 splitter.hurry();
             }
             while let Some(piece) = splitter.next() {
@@ -120,7 +117,7 @@ impl Connection {
                 open.get_or_insert_with(Instant::now);
             }
             match recv(&self.fd, splitter.room(), RecvFlags::DONTWAIT) {
-                // CONNRESET is told after all that the client has sent: it left replies unread.
+                // ECONNRESET follows all the client's data, and only means that it left replies unread.
                 Ok((0, _)) | Err(Errno::CONNRESET) => ended = true,
                 Ok((count, _)) => splitter.filled(count),
                 Err(error) => {
@@ -137,7 +134,7 @@ impl Connection {
                 return;
             }
         }
-        // Where the client would have gone on, what is left is half a line: `f=12` of `f=123`.
+        // If the client has not finished, the remainder is a partial line: `f=12` of `f=123`.
         while ended && let Some(piece) = splitter.rest() {
             self.take(piece, intake, stats, stopped);
         }
@@ -149,25 +146,25 @@ impl Connection {
         stats: &EndpointStats,
         stopped: &dyn Fn() -> bool,
     ) {
-        let mut buffer = vec![0; MAX_PACKET];
-        while self.goes_on(stopped) {
-            // With TRUNC the kernel tells the packet's true length.
+        let mut buffer = vec![0; MAX_PACKET_BYTES];
+        while self.should_continue(stopped) {
+            // With TRUNC the kernel returns the packet's true length.
             match recv(&self.fd, &mut buffer[..], RecvFlags::DONTWAIT | RecvFlags::TRUNC) {
-                // A packet of no bytes reads like the end; there is no telling them apart.
+                // An empty packet cannot be distinguished from the end of the stream.
                 Ok((_, 0)) => return,
                 Ok((_, length)) if length > buffer.len() => {
                     let text =
-                        format!("a packet of {length} bytes; at most {MAX_PACKET} are taken");
+                        format!("a packet of {length} bytes; at most {MAX_PACKET_BYTES} are taken");
                     self.refuse(0, &Reject::new(Reason::TooLarge, text), false, stats);
                 }
                 Ok((count, _)) => {
                     let (format, max) = (self.format, self.max);
                     split::datagram(format, max, &buffer[..count], |piece| {
-                        // Packets are apart: what is wrong with one ends nothing else.
+                        // Packets are independent, so an invalid one does not close the connection.
                         self.take(piece, intake, stats, stopped);
                     });
                 }
-                // The client is gone, with replies unread: told once, before what still waits.
+                // The client left with replies unread. This is reported once, before its queued packets.
                 Err(Errno::CONNRESET) => {}
                 Err(error) => {
                     if self.idle(error, stopped) == Next::Close {
@@ -178,12 +175,12 @@ impl Connection {
         }
     }
 
-    fn goes_on(&mut self, stopped: &dyn Fn() -> bool) -> bool {
+    fn should_continue(&mut self, stopped: &dyn Fn() -> bool) -> bool {
         if !stopped() {
             return true;
         }
         let now = Instant::now();
-        now < *self.last_call.get_or_insert(now + LAST_CALL)
+        now < *self.shutdown_deadline.get_or_insert(now + SHUTDOWN_GRACE)
     }
 
     /// Nothing to read: send what waits, sleep a little.
@@ -213,7 +210,7 @@ impl Connection {
             if stopped() {
                 break;
             }
-            std::thread::sleep(left.min(NAP));
+            std::thread::sleep(left.min(POLL_TIMEOUT));
         }
         match piece {
             Piece::Whole(bytes) => {
@@ -240,7 +237,7 @@ impl Connection {
     }
 
     fn refuse(&mut self, id: u32, reject: &Reject, closes: bool, stats: &EndpointStats) {
-        stats.reject(reject, &Who(&self.name));
+        stats.reject(reject, &PeerName(&self.name));
         match self.format {
             Format::Frames => {
                 self.replies.add(stats, |out| Reply::refusal(id, reject, closes).encode(out));

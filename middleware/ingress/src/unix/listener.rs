@@ -12,10 +12,9 @@ use rustix::net::{
 
 use crate::{IngressError, IngressOptions};
 
-/// Clients that may wait to be let in.
 const BACKLOG: i32 = 128;
 
-/// A listening socket; its file goes with it.
+/// A listening socket, whose file is removed on drop.
 pub(crate) struct Listener {
     fd: OwnedFd,
     path: PathBuf,
@@ -25,8 +24,8 @@ pub(crate) struct Listener {
 }
 
 impl Listener {
-    /// Listens at `path`, SOCK_SEQPACKET for `packets`. A socket file that nobody listens on is
-    /// replaced, anything else is left as it is.
+    /// Listens at `path`, with SOCK_SEQPACKET if `packets`. A stale socket file is replaced; any
+    /// other file is left alone.
     pub fn open(
         path: &Path,
         packets: bool,
@@ -43,7 +42,7 @@ impl Listener {
         let fd = make().map_err(|e| system("socket")(e.into()))?;
         let address = SocketAddrUnix::new(path).map_err(|e| system("the path")(e.into()))?;
         remove_stale(path, || connect(make()?, &address))?;
-        // The file is made with this mode (less the umask): nobody gets in before the chmod below.
+        // The file is created with this mode (less the umask), so no client can connect before the chmod below.
         fchmod(&fd, Mode::from_raw_mode(mode)).map_err(|e| system("fchmod")(e.into()))?;
         let folder = "bind; does the folder exist, and may we write to it?";
         bind(&fd, &address).map_err(|e| system(folder)(e.into()))?;
@@ -59,7 +58,6 @@ impl Listener {
         self.packets
     }
 
-    /// The next client, if one waits.
     pub fn accept(&self) -> rustix::io::Result<OwnedFd> {
         accept_with(&self.fd, SocketFlags::CLOEXEC | SocketFlags::NONBLOCK)
     }
@@ -73,7 +71,7 @@ impl AsFd for Listener {
 
 impl Drop for Listener {
     fn drop(&mut self) {
-        // Somebody may have put another file there.
+        // Another process may have replaced the file.
         let now = fs::symlink_metadata(&self.path).map(|m| (m.dev(), m.ino())).ok();
         if self.file.is_some() && now == self.file {
             let _ = fs::remove_file(&self.path);
@@ -81,7 +79,6 @@ impl Drop for Listener {
     }
 }
 
-/// Makes way: nothing there is fine, a socket without a listener is removed.
 fn remove_stale(
     path: &Path,
     connect: impl Fn() -> rustix::io::Result<()>,
@@ -92,13 +89,13 @@ fn remove_stale(
         Err(error) => return occupied(error.to_string()),
         Ok(there) if !there.file_type().is_socket() => {
             return occupied(
-                "a file that is no socket is there; remove it or choose another path".into(),
+                "a file that is not a socket is there; remove it or choose another path".into(),
             );
         }
         Ok(_) => {}
     }
     match connect() {
-        // Nobody listens, or what listens speaks another type: only the first is stale.
+        // Only a refused connection means stale. A listener of another socket type fails differently.
         Err(rustix::io::Errno::CONNREFUSED) => match fs::remove_file(path) {
             Ok(()) => Ok(()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

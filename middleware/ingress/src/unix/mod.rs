@@ -22,21 +22,20 @@ use crate::stats::EndpointStats;
 use crate::{Format, IngressError, IngressOptions, Reason, Reject};
 use peer::Allowed;
 
-/// How long a thread sleeps before it looks whether it shall stop.
-const NAP: Duration = Duration::from_millis(100);
+/// The longest sleep between checks of the stop flag.
+const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// Waits for `events` on a socket, at most [`NAP`].
+/// Waits for `events` on a socket, at most [`POLL_TIMEOUT`].
 fn wait(fd: BorrowedFd<'_>, events: PollFlags) -> PollFlags {
     let mut fds = [PollFd::from_borrowed_fd(fd, events)];
-    let nap = Timespec { tv_sec: 0, tv_nsec: NAP.as_nanos() as i64 };
+    let nap = Timespec { tv_sec: 0, tv_nsec: POLL_TIMEOUT.as_nanos() as i64 };
     match poll(&mut fds, Some(&nap)) {
         Ok(_) => fds[0].revents(),
-        // A signal: as good as nothing.
+        // Interrupted by a signal: no events.
         Err(_) => PollFlags::empty(),
     }
 }
 
-/// Serves clients until `stopped`.
 pub(crate) fn serve(
     listener: &Listener,
     format: Format,
@@ -49,15 +48,15 @@ pub(crate) fn serve(
     let clients = Arc::new(AtomicUsize::new(0));
     std::thread::scope(|scope| {
         let mut number = 0_u64;
-        // Clients that have connected before the stop are still heard.
+        // Clients that connected before the stop are still served.
         while let Some(accepted) = next_client(listener, stopped) {
             let fd = match accepted {
                 Ok(fd) => fd,
-                // Out of descriptors or memory: those who wait may get in later.
+                // Out of descriptors or memory. Queued clients may be accepted later.
                 Err(error) => {
                     let text = format!("a client could not be let in: {error}");
                     stats.reject(&Reject::new(Reason::Peer, text), &"accept");
-                    std::thread::sleep(NAP);
+                    std::thread::sleep(POLL_TIMEOUT);
                     continue;
                 }
             };
@@ -65,17 +64,17 @@ pub(crate) fn serve(
             number += 1;
             let connection = Connection::new(fd, listener.packets(), format, options);
             if let Err(reject) = allowed.check(connection.fd()) {
-                connection.turn_away(&reject, stats);
+                connection.reject_client(&reject, stats);
                 continue;
             }
             if clients.load(Ordering::Acquire) >= options.max_connections {
                 let text =
                     format!("{} clients are connected (max_connections)", options.max_connections);
-                connection.turn_away(&Reject::new(Reason::Peer, text), stats);
+                connection.reject_client(&Reject::new(Reason::Peer, text), stats);
                 continue;
             }
             clients.fetch_add(1, Ordering::AcqRel);
-            let leave = Leave(clients.clone());
+            let leave = SlotGuard(clients.clone());
             let thread = std::thread::Builder::new().name(format!("ingress-{number}"));
             let serve = move || {
                 let _leave = leave;
@@ -90,10 +89,10 @@ pub(crate) fn serve(
     Ok(())
 }
 
-/// Gives a client's place back, however its thread ends.
-struct Leave(Arc<AtomicUsize>);
+/// Frees a connection slot, however its thread ends.
+struct SlotGuard(Arc<AtomicUsize>);
 
-impl Drop for Leave {
+impl Drop for SlotGuard {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::AcqRel);
     }
@@ -115,10 +114,9 @@ fn next_client(
     }
 }
 
-/// Who is at the other end, for messages.
-struct Who<'a>(&'a str);
+struct PeerName<'a>(&'a str);
 
-impl fmt::Display for Who<'_> {
+impl fmt::Display for PeerName<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.0)
     }

@@ -5,7 +5,6 @@ use rustix::process::geteuid;
 
 use crate::{IngressOptions, Reason, Reject};
 
-/// Who may connect.
 pub(super) struct Allowed {
     uids: Vec<u32>,
     gids: Vec<u32>,
@@ -23,7 +22,7 @@ impl Allowed {
         Self { uids, gids }
     }
 
-    /// Lets the peer in by what the kernel says of it (SO_PEERCRED, SO_PEERGROUPS).
+    /// Authorises the peer by its kernel credentials (SO_PEERCRED, SO_PEERGROUPS).
     pub fn check(&self, fd: BorrowedFd<'_>) -> Result<(), Reject> {
         let refuse = |text| Err(Reject::new(Reason::Peer, text));
         let libc::ucred { uid, gid, .. } = match credentials(fd) {
@@ -43,7 +42,6 @@ impl Allowed {
     }
 }
 
-/// Who the peer is, for messages.
 pub(super) fn name(fd: BorrowedFd<'_>) -> String {
     match credentials(fd) {
         Ok(libc::ucred { pid: 0, uid, .. }) => format!("a process of user {uid}"),
@@ -52,8 +50,8 @@ pub(super) fn name(fd: BorrowedFd<'_>) -> String {
     }
 }
 
-/// What the kernel says of the peer. The process is 0 if it is in a PID namespace that ours does not
-/// see, for which rustix has no value.
+/// The peer's credentials. The pid is 0 if its PID namespace is invisible to us, which rustix
+/// cannot represent.
 fn credentials(fd: BorrowedFd<'_>) -> io::Result<libc::ucred> {
     let mut peer = libc::ucred { pid: 0, uid: u32::MAX, gid: u32::MAX };
     let mut bytes = size_of::<libc::ucred>() as libc::socklen_t;
@@ -70,7 +68,7 @@ fn credentials(fd: BorrowedFd<'_>) -> io::Result<libc::ucred> {
     if result == 0 { Ok(peer) } else { Err(io::Error::last_os_error()) }
 }
 
-/// The peer's supplementary groups; none where the kernel does not tell (before 4.13).
+/// The peer's supplementary groups; empty before Linux 4.13.
 fn groups(fd: BorrowedFd<'_>) -> Vec<u32> {
     let mut groups = vec![0_u32; 64];
     loop {
@@ -107,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn we_ourselves_may_connect_and_others_are_told_why_not() {
+    fn our_user_may_connect_and_others_get_a_reason() {
         let (ours, _theirs) = UnixStream::pair().unwrap();
         Allowed::new(&IngressOptions::default()).check(ours.as_fd()).unwrap();
         let stranger = Allowed { uids: vec![54_321], gids: vec![54_321] };

@@ -1,4 +1,4 @@
-//! What clients are told.
+//! The queue of replies to a client.
 
 use std::collections::VecDeque;
 use std::os::fd::BorrowedFd;
@@ -9,9 +9,8 @@ use rustix::net::{SendFlags, send};
 use crate::stats::EndpointStats;
 
 /// Replies kept for a client that does not read them; further ones are dropped.
-const MAX_REPLIES: usize = 64 << 10;
+const MAX_REPLY_BYTES: usize = 64 << 10;
 
-/// What is still to be sent to the client.
 #[derive(Default)]
 pub(super) struct Replies {
     bytes: Vec<u8>,
@@ -33,7 +32,7 @@ impl Replies {
 
     /// Adds what `write` appends, or counts it as dropped.
     pub fn add(&mut self, stats: &EndpointStats, write: impl FnOnce(&mut Vec<u8>)) {
-        if self.bytes.len() >= MAX_REPLIES {
+        if self.bytes.len() >= MAX_REPLY_BYTES {
             EndpointStats::add(&stats.replies_dropped, 1);
             return;
         }
@@ -68,7 +67,7 @@ impl Replies {
             self.bytes.clear();
             self.ends.clear();
             self.sent = 0;
-        } else if !self.packets && self.sent > MAX_REPLIES / 2 {
+        } else if !self.packets && self.sent > MAX_REPLY_BYTES / 2 {
             self.bytes.drain(..self.sent);
             self.sent = 0;
         }

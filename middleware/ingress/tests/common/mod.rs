@@ -14,7 +14,7 @@ use tidewire_ingress::{EndpointReport, IngressOptions, Running};
 use tidewire_qos::Qos;
 use tidewire_types::sensor::Temperature;
 
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A bus with an ingress on it.
 pub struct Site {
@@ -62,7 +62,7 @@ impl Site {
             if accept(&report) {
                 return report;
             }
-            assert!(start.elapsed() < PATIENCE, "{report:#?}");
+            assert!(start.elapsed() < TIMEOUT, "{report:#?}");
             std::thread::sleep(Duration::from_millis(5));
         }
     }
@@ -82,9 +82,9 @@ impl Client {
     }
 
     /// Says that nothing more comes, and reads all replies.
-    pub fn farewell(mut self) -> Vec<u8> {
+    pub fn finish(mut self) -> Vec<u8> {
         self.0.shutdown(std::net::Shutdown::Write).unwrap();
-        self.0.set_read_timeout(Some(PATIENCE)).unwrap();
+        self.0.set_read_timeout(Some(TIMEOUT)).unwrap();
         let mut replies = Vec::new();
         self.0.read_to_end(&mut replies).unwrap();
         replies
@@ -92,7 +92,7 @@ impl Client {
 
     /// The next reply: number, code, text.
     pub fn reply(&mut self) -> (u32, u16, String) {
-        self.0.set_read_timeout(Some(PATIENCE)).unwrap();
+        self.0.set_read_timeout(Some(TIMEOUT)).unwrap();
         let mut length = [0; 4];
         self.0.read_exact(&mut length).unwrap();
         let mut bytes = length.to_vec();
@@ -139,7 +139,7 @@ pub fn temperature_frame(id: u32, payload: &[u8]) -> Vec<u8> {
 }
 
 pub fn next(reader: &RawReader) -> Sample {
-    reader.recv_timeout(PATIENCE).unwrap().expect("a sample comes")
+    reader.recv_timeout(TIMEOUT).unwrap().expect("a sample comes")
 }
 
 /// Opens a topic with a first sample and waits for a reader of it.

@@ -69,7 +69,7 @@ unsafe fn bpf<A>(command: libc::c_long, attribute: &A) -> io::Result<libc::c_lon
 
 fn owned(fd: libc::c_long) -> io::Result<OwnedFd> {
     let fd = i32::try_from(fd).map_err(|_| io::Error::other("bpf gave no descriptor"))?;
-    // SAFETY: the call that succeeded made this descriptor for us; nobody else has it.
+    // SAFETY: the successful call created this descriptor, and we are its only owner.
     Ok(unsafe { OwnedFd::from_raw_fd(fd) })
 }
 
@@ -77,7 +77,6 @@ fn number(fd: BorrowedFd<'_>) -> u32 {
     fd.as_raw_fd().cast_unsigned()
 }
 
-/// A map from receive queues to AF_XDP sockets.
 pub fn socket_map(queues: u32) -> io::Result<OwnedFd> {
     let attribute =
         MapCreate { map_type: MAP_TYPE_XSKMAP, key_size: 4, value_size: 4, max_entries: queues };
@@ -85,7 +84,6 @@ pub fn socket_map(queues: u32) -> io::Result<OwnedFd> {
     owned(unsafe { bpf(MAP_CREATE, &attribute)? })
 }
 
-/// Puts the socket of a queue into the map.
 pub fn set_socket(map: BorrowedFd<'_>, queue: u32, socket: BorrowedFd<'_>) -> io::Result<()> {
     let value = number(socket);
     let attribute = MapUpdate {

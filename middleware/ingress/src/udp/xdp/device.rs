@@ -37,7 +37,7 @@ fn request(interface: &Interface) -> io::Result<libc::ifreq> {
     Ok(request)
 }
 
-/// Receive queues of the interface; one where the driver does not tell.
+/// The interface's receive queues; 1 if the driver does not report them.
 pub fn queues(socket: &UdpSocket, interface: &Interface) -> io::Result<u32> {
     let mut channels = Channels { command: GET_CHANNELS, ..Channels::default() };
     let mut request = request(interface)?;

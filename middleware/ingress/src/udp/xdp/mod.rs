@@ -20,28 +20,27 @@ use rustix::net::sockopt::socket_error;
 
 use super::interface::Interface;
 use super::kernel::{self, Batch, SPIN};
-use super::{Datagram, Way};
+use super::{Datagram, ReceivePath};
 use socket::Socket;
 
 /// linux/if_link.h: where the program runs.
 const IN_STACK: u32 = 1 << 1;
 const IN_DRIVER: u32 = 1 << 2;
-/// How often the ordinary socket is looked at while the others are busy.
-const LOOK: Duration = Duration::from_millis(5);
-/// How long to wait for a queue that somebody has just left.
-const GIVE_BACK: Duration = Duration::from_millis(500);
+/// How often the ordinary socket is polled while the others are busy.
+const FALLBACK_POLL_PERIOD: Duration = Duration::from_millis(5);
+/// How long to wait for a queue that another socket has just released.
+const QUEUE_RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
 /// What a frame of memory must hold besides a packet: the kernel's headroom, Ethernet, VLAN.
 const OVERHEAD: u32 = 256 + 22;
 /// More queues than this have no socket; their datagrams come through the kernel.
 const MAX_QUEUES: u32 = 64;
 
-/// Receives through AF_XDP.
 pub(super) struct Xdp {
-    // In this order: the program goes first, then the sockets it points to.
+    // Drop order: the program, then the sockets that it points to.
     _link: OwnedFd,
     sockets: Vec<Socket>,
     ordinary: Batch,
-    looked: Instant,
+    last_fallback_poll: Instant,
 }
 
 impl Xdp {
@@ -54,9 +53,12 @@ impl Xdp {
         native: bool,
     ) -> Result<Self, (UdpSocket, io::Error)> {
         match Self::attach(&ordinary, interface, addresses, native) {
-            Ok((_link, sockets)) => {
-                Ok(Self { _link, sockets, ordinary: Batch::new(ordinary), looked: Instant::now() })
-            }
+            Ok((_link, sockets)) => Ok(Self {
+                _link,
+                sockets,
+                ordinary: Batch::new(ordinary),
+                last_fallback_poll: Instant::now(),
+            }),
             Err(error) => Err((ordinary, error)),
         }
     }
@@ -68,9 +70,9 @@ impl Xdp {
         native: bool,
     ) -> io::Result<(OwnedFd, Vec<Socket>)> {
         if addresses.is_empty() || addresses.len() > program::MAX_ADDRESSES {
-            let most = program::MAX_ADDRESSES;
+            let max = program::MAX_ADDRESSES;
             return Err(io::Error::other(format!(
-                "the interface has no address, or more than {most}"
+                "the interface has no address, or more than {max}"
             )));
         }
         let needed = device::mtu(ordinary, interface)? + OVERHEAD;
@@ -114,7 +116,8 @@ fn bind(interface: u32, queue: u32, frame_size: u32, flags: u16) -> io::Result<S
     loop {
         match Socket::bind(interface, queue, frame_size, flags) {
             Err(error)
-                if error.kind() == io::ErrorKind::ResourceBusy && start.elapsed() < GIVE_BACK =>
+                if error.kind() == io::ErrorKind::ResourceBusy
+                    && start.elapsed() < QUEUE_RELEASE_TIMEOUT =>
             {
                 std::thread::sleep(Duration::from_millis(5));
             }
@@ -123,15 +126,17 @@ fn bind(interface: u32, queue: u32, frame_size: u32, flags: u16) -> io::Result<S
     }
 }
 
-impl Way for Xdp {
+impl ReceivePath for Xdp {
     fn receive(
         &mut self,
         timeout: Duration,
         take: &mut dyn FnMut(Datagram<'_>),
     ) -> io::Result<usize> {
         let start = Instant::now();
-        if start.duration_since(self.looked) >= LOOK || timeout.is_zero() {
-            self.looked = start;
+        if start.duration_since(self.last_fallback_poll) >= FALLBACK_POLL_PERIOD
+            || timeout.is_zero()
+        {
+            self.last_fallback_poll = start;
             let count = self.ordinary.take(take)?;
             if count > 0 {
                 return Ok(count + self.sweep(take));
@@ -155,7 +160,7 @@ impl Way for Xdp {
             return Ok(0);
         }
         drop(fds);
-        self.looked = Instant::now();
+        self.last_fallback_poll = Instant::now();
         Ok(self.sweep(take) + self.ordinary.take(take)?)
     }
 

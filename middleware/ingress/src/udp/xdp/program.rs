@@ -38,9 +38,7 @@ const PSEUDO_MAP_FD: u8 = 1;
 #[derive(Default)]
 struct Writer {
     code: Vec<Instruction>,
-    /// Jumps to the end, where the frame is passed on.
     to_pass: Vec<usize>,
-    /// Jumps to the redirection.
     to_take: Vec<usize>,
 }
 

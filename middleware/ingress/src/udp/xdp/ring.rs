@@ -1,4 +1,4 @@
-//! Memory shared with the kernel: the frames, and rings that say which of them are whose.
+//! Memory shared with the kernel: the frames, and the rings that pass their ownership.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use rustix::mm::{MapFlags, ProtFlags, mmap, mmap_anonymous, munmap};
 
-/// A mapping of our own.
 pub struct Mapping {
     start: NonNull<u8>,
     length: usize,
@@ -18,7 +17,6 @@ pub struct Mapping {
 unsafe impl Send for Mapping {}
 
 impl Mapping {
-    /// Private memory, all zero.
     pub fn anonymous(length: usize) -> io::Result<Self> {
         let access = ProtFlags::READ | ProtFlags::WRITE;
         let flags = MapFlags::PRIVATE | MapFlags::POPULATE;
@@ -26,7 +24,6 @@ impl Mapping {
         Self::of(unsafe { mmap_anonymous(std::ptr::null_mut(), length, access, flags)? }, length)
     }
 
-    /// A ring of an AF_XDP socket.
     fn shared(fd: BorrowedFd<'_>, length: usize, offset: u64) -> io::Result<Self> {
         let access = ProtFlags::READ | ProtFlags::WRITE;
         let flags = MapFlags::SHARED | MapFlags::POPULATE;
@@ -51,15 +48,15 @@ impl Mapping {
     /// Some bytes of it; `None` if they are not all inside.
     ///
     /// # Safety
-    /// Nobody, the kernel included, writes to these bytes while the slice lives.
+    /// Neither this process nor the kernel may write to these bytes while the slice lives.
     pub unsafe fn bytes(&self, at: u64, length: u32) -> Option<&[u8]> {
         let at = usize::try_from(at).ok()?;
         let end = at.checked_add(length as usize)?;
         if end > self.length {
             return None;
         }
-        // SAFETY: inside the mapping, which is initialised and lives as long as `self`; that nobody
-        // writes is the caller's promise.
+        // SAFETY: inside the mapping, which is initialised and lives as long as `self`. The caller
+        // rules out writes.
         Some(unsafe { std::slice::from_raw_parts(self.start.as_ptr().add(at), length as usize) })
     }
 }
@@ -124,13 +121,13 @@ impl<T: Copy> Ring<T> {
 
     fn entry(&self, number: u32) -> *mut T {
         let index = (number & self.mask) as usize;
-        // SAFETY: the mapping has room for `mask + 1` entries behind `entries`.
+        // SAFETY: the mapping holds `mask + 1` entries after `entries`.
         unsafe { self.memory.start.as_ptr().add(self.entries).cast::<T>().add(index) }
     }
 
-    /// Entries the kernel has produced and we have not taken; at most `most`.
-    pub fn available(&self, most: u32) -> u32 {
-        self.word(self.producer).load(Ordering::Acquire).wrapping_sub(self.ours).min(most)
+    /// The entries that the kernel has produced and we have not taken, up to `max`.
+    pub fn available(&self, max: u32) -> u32 {
+        self.word(self.producer).load(Ordering::Acquire).wrapping_sub(self.ours).min(max)
     }
 
     /// The one `ahead` of the next, which must be [`available`](Self::available).
@@ -146,10 +143,10 @@ impl<T: Copy> Ring<T> {
         self.word(self.consumer).store(self.ours, Ordering::Release);
     }
 
-    /// Room for entries of ours; at most `most`.
-    pub fn free(&self, most: u32) -> u32 {
+    /// The free entries, up to `max`.
+    pub fn free(&self, max: u32) -> u32 {
         let used = self.ours.wrapping_sub(self.word(self.consumer).load(Ordering::Acquire));
-        (self.mask + 1).saturating_sub(used).min(most)
+        (self.mask + 1).saturating_sub(used).min(max)
     }
 
     /// Sets the one `ahead` of the next, which must be [`free`](Self::free).

@@ -9,17 +9,16 @@ use crate::udp::Datagram;
 
 /// Frames the kernel has to fill, and as many that may wait for us, rounded.
 const FRAMES: u32 = 4096;
-/// Frames looked at in one go.
 const BATCH: u32 = 64;
 
 /// One receive queue.
 pub struct Socket {
-    // In this order: the socket goes before its memory.
+    // Drop order: the socket, then its memory.
     fd: OwnedFd,
     received: Ring<libc::xdp_desc>,
     to_fill: Ring<u64>,
     memory: Mapping,
-    /// A frame's size less one: what of an address tells where in its frame it is.
+    /// The frame size minus one: the mask of an address's offset within its frame.
     within_frame: u64,
     damaged: u64,
 }
@@ -62,7 +61,7 @@ impl Socket {
         if fd < 0 {
             return Err(io::Error::last_os_error());
         }
-        // SAFETY: the call that succeeded made this descriptor for us; nobody else has it.
+        // SAFETY: the successful call created this descriptor, and we are its only owner.
         let fd = unsafe { OwnedFd::from_raw_fd(fd) };
         let memory = Mapping::anonymous(FRAMES as usize * frame_size as usize)?;
         let region = libc::xdp_umem_reg {
@@ -113,7 +112,7 @@ impl Socket {
         options.is_ok_and(|options| options.flags & libc::XDP_OPTIONS_ZEROCOPY != 0)
     }
 
-    /// Calls `take` for what has come; gives the number of frames.
+    /// Calls `take` for each received datagram. Returns the number of frames.
     pub fn receive(&mut self, take: &mut dyn FnMut(Datagram<'_>)) -> usize {
         let count = self.received.available(BATCH);
         if count == 0 {
@@ -129,13 +128,13 @@ impl Socket {
                 None => self.damaged += 1,
             }
         }
-        // There are as many places as frames, so that each one has its place.
-        let room = self.to_fill.free(count);
-        for ahead in 0..room {
+        // The ring has one entry per frame, so every frame fits.
+        let free = self.to_fill.free(count);
+        for ahead in 0..free {
             let start = self.received.peek(ahead).addr & !self.within_frame;
             self.to_fill.set(ahead, start);
         }
-        self.to_fill.submit(room);
+        self.to_fill.submit(free);
         self.received.release(count);
         count as usize
     }

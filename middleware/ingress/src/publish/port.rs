@@ -1,4 +1,4 @@
-//! A writer, and the samples that wait until everybody who is here reads its topic.
+//! A writer, and the samples buffered until its expected readers are matched.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,18 +13,18 @@ use super::fields::Fields;
 use crate::stats::TopicCount;
 use crate::{Reason, Reject};
 
-/// Bytes of samples that wait, of all topics together. Each also takes [`OVERHEAD`].
-const ROOM: usize = 64 << 20;
+/// The limit for buffered samples across all topics. Each also counts [`OVERHEAD`].
+const MAX_BUFFERED_BYTES: usize = 64 << 20;
 /// What a sample that waits takes beside its payload.
 const OVERHEAD: usize = 64;
 
 /// A writer of one topic in one representation.
 pub(super) struct Port {
     pub writer: RawWriter,
-    /// For those who read single fields, if it writes rows.
+    /// For readers of single fields, if it writes rows.
     pub fields: Option<Fields>,
-    /// Which one of the topic's it is.
-    place: usize,
+    /// Its index among the topic's ports.
+    index: usize,
     count: Arc<TopicCount>,
     /// Set once its samples go straight to the bus.
     open: AtomicBool,
@@ -32,7 +32,6 @@ pub(super) struct Port {
     opened: Condvar,
 }
 
-/// A sample without its payload.
 #[derive(Clone, Copy)]
 pub(super) struct Change {
     pub state: InstanceState,
@@ -40,22 +39,22 @@ pub(super) struct Change {
     pub key: Option<KeyHash>,
 }
 
-/// How much room samples that wait have left.
-pub(super) struct Room(AtomicUsize);
+/// The bytes left for buffered samples.
+pub(super) struct Budget(AtomicUsize);
 
-impl Default for Room {
+impl Default for Budget {
     fn default() -> Self {
-        Self(AtomicUsize::new(ROOM))
+        Self(AtomicUsize::new(MAX_BUFFERED_BYTES))
     }
 }
 
-impl Room {
+impl Budget {
     fn take(&self, bytes: usize) -> bool {
         let less = |left: usize| left.checked_sub(bytes);
         self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less).is_ok()
     }
 
-    fn give(&self, bytes: usize) {
+    fn release(&self, bytes: usize) {
         self.0.fetch_add(bytes, Ordering::Relaxed);
     }
 }
@@ -64,20 +63,19 @@ impl Port {
     pub fn new(
         writer: RawWriter,
         fields: Option<Fields>,
-        place: usize,
+        index: usize,
         count: Arc<TopicCount>,
     ) -> Self {
         let (open, waiting, opened) = Default::default();
-        Self { writer, fields, place, count, open, waiting, opened }
+        Self { writer, fields, index, count, open, waiting, opened }
     }
 
-    /// Readers of what it writes, single fields included.
     pub fn matched_readers(&self) -> usize {
         let of_fields = self.fields.as_ref().map_or(0, Fields::matched_readers);
         self.writer.matched_readers() + of_fields
     }
 
-    /// Waits until RELIABLE readers elsewhere have what was written; false after `timeout`.
+    /// Waits until remote RELIABLE readers have acknowledged everything. Returns false on timeout.
     pub fn wait_for_acknowledgments(&self, timeout: Duration) -> bool {
         let deadline = Instant::now() + timeout;
         let fields = |fields: &Fields| {
@@ -86,15 +84,15 @@ impl Port {
         self.writer.wait_for_acknowledgments(timeout) && self.fields.as_ref().is_none_or(fields)
     }
 
-    /// Writes a sample. Before the topic is read by everybody, one `held` waits in memory, and so does the
-    /// caller with any other, and where there is no more room.
-    pub fn put(&self, change: Change, payload: &[u8], held: Option<&Room>) -> Result<(), Reject> {
+    /// Writes a sample. Until the port is open, the sample is buffered if `held` gives a budget
+    /// with enough left. Otherwise the caller blocks.
+    pub fn put(&self, change: Change, payload: &[u8], held: Option<&Budget>) -> Result<(), Reject> {
         if !self.open.load(Ordering::Acquire) {
             let mut waiting = self.waiting.lock();
             let is_open = || self.open.load(Ordering::Acquire);
-            if let Some(room) = held
+            if let Some(budget) = held
                 && !is_open()
-                && room.take(payload.len() + OVERHEAD)
+                && budget.take(payload.len() + OVERHEAD)
             {
                 waiting.push_back((change, payload.into()));
                 return Ok(());
@@ -110,7 +108,7 @@ impl Port {
         let written = match state {
             InstanceState::Alive => {
                 let fields = |fields: &Fields| fields.write(payload, time);
-                // Who reads fields need not wait for who reads rows.
+                // Write the fields even if the row failed.
                 let row = self.writer.write(payload, time, key);
                 row.and(self.fields.as_ref().map_or(Ok(()), fields))
             }
@@ -120,7 +118,7 @@ impl Port {
         match written {
             Ok(()) => {
                 self.count.written.fetch_add(1, Ordering::Relaxed);
-                self.count.set_unread(self.place, self.writer.unread());
+                self.count.set_unread(self.index, self.writer.unread());
                 Ok(())
             }
             Err(error) => {
@@ -135,9 +133,9 @@ impl Port {
         }
     }
 
-    /// Writes what waits, in order, and lets everything that comes pass. When `hurried`, a reader that makes
-    /// no room is waited for once.
-    pub fn open(&self, room: &Room, hurried: &dyn Fn() -> bool) {
+    /// Writes the buffered samples in order, then lets new ones through. If `is_stopping`, a full
+    /// reader is waited for only once.
+    pub fn open(&self, budget: &Budget, is_stopping: &dyn Fn() -> bool) {
         let mut gives_up = false;
         loop {
             let mut waiting = self.waiting.lock();
@@ -147,14 +145,14 @@ impl Port {
                 return;
             };
             drop(waiting);
-            room.give(payload.len() + OVERHEAD);
+            budget.release(payload.len() + OVERHEAD);
             if gives_up {
                 self.count.refused.fetch_add(1, Ordering::Relaxed);
                 continue;
             }
             if let Err(reject) = self.write(change, &payload) {
                 tracing::warn!(topic = self.writer.topic(), "a sample was refused: {reject}");
-                gives_up = hurried();
+                gives_up = is_stopping();
             }
         }
     }

@@ -1,6 +1,6 @@
-//! Opens topics once everybody who is here reads them.
+//! Opens each new topic once all expected readers are matched.
 //!
-//! A recorder makes its reader when it has discovered a topic, and gets nothing that was written before.
+//! A recorder creates its reader only after it has discovered a topic, and gets nothing that was written earlier.
 
 use std::sync::Arc;
 use std::thread::Scope;
@@ -10,28 +10,27 @@ use tidewire_bus::TopicInfo;
 use tidewire_qos::check;
 
 use super::fields::Fields;
-use super::{Outlets, Port};
+use super::{Port, Publisher};
 
-/// How long the first sample of a topic waits for those in `wait_for`.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// Some readers are known but gone: so long after the others have matched they are not waited for.
-const SETTLE: Duration = Duration::from_millis(500);
+/// How long a topic's first sample waits for the participants in `wait_for`.
+const READER_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long to wait for further readers after those have matched. Some discovered readers may be dead.
+const MATCH_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long after the stop topics still wait for readers.
-const LAST_CALL: Duration = Duration::from_secs(1);
-/// Pause between two looks at topics that wait.
-const LOOK: Duration = Duration::from_millis(5);
-/// The longest sleep while there is none.
-const NAP: Duration = Duration::from_millis(100);
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
+/// The poll period while topics are waiting.
+const POLL_PERIOD: Duration = Duration::from_millis(5);
+/// The longest sleep while none is.
+const IDLE_PERIOD: Duration = Duration::from_millis(100);
 
-/// A topic's writer that waits for readers.
 struct Opening {
     port: Arc<Port>,
     begun: Instant,
-    /// Since when everyone in `wait_for` reads it.
+    /// Since when all participants in `wait_for` have been reading it.
     complete: Option<Instant>,
 }
 
-/// All ports of rows, and the topics of the domain as they were last looked at.
+/// All ports that write rows, and the last snapshot of the domain's topics.
 #[derive(Default)]
 struct Rows {
     ports: Vec<Arc<Port>>,
@@ -39,59 +38,60 @@ struct Rows {
     changes: Option<u64>,
 }
 
-impl Outlets<'_> {
-    /// Opens topics as they come, until nothing more can: `over`. Topics wait less when `stopped`. What waits
-    /// for a topic is written on a thread of its own, so that a reader that is full holds up no other topic.
+impl Publisher<'_> {
+    /// Opens new topics until `over`, with a shorter wait once `stopped`. Each topic's buffered
+    /// samples are written on their own thread, so that a full reader blocks no other topic.
     pub fn open_topics<'scope>(
         &'scope self,
         scope: &'scope Scope<'scope, '_>,
         stopped: &'scope (dyn Fn() -> bool + Sync),
         over: &dyn Fn() -> bool,
     ) {
-        let (mut opening, mut last_call) = (Vec::new(), None);
+        let (mut opening, mut shutdown_deadline) = (Vec::new(), None);
         let mut rows = Rows::default();
         loop {
-            // Asked before: what has come until then is among those below.
+            // Check first, so that every port added until then is handled below.
             let ends = over();
             if stopped() {
-                last_call.get_or_insert_with(Instant::now);
+                shutdown_deadline.get_or_insert_with(Instant::now);
             }
-            let hurried = last_call.is_some_and(|since| since.elapsed() >= LAST_CALL);
+            let is_stopping =
+                shutdown_deadline.is_some_and(|since| since.elapsed() >= SHUTDOWN_GRACE);
             let mut fresh = self.fresh.lock();
             if fresh.is_empty() && opening.is_empty() && !ends {
-                self.came.wait_for(&mut fresh, NAP);
+                self.added.wait_for(&mut fresh, IDLE_PERIOD);
             }
-            let come = std::mem::take(&mut *fresh);
+            let new = std::mem::take(&mut *fresh);
             drop(fresh);
-            self.serve_fields(&mut rows, &come);
+            self.serve_fields(&mut rows, &new);
             let begin = |port| Opening { port, begun: Instant::now(), complete: None };
-            opening.extend(come.into_iter().map(begin));
+            opening.extend(new.into_iter().map(begin));
             opening.retain_mut(|opening| {
                 let Port { writer, fields, .. } = &*opening.port;
                 let matched = |fields: &Fields| fields.are_matched(&rows.topics, writer);
                 let is_followed = writer.is_followed() && fields.as_ref().is_none_or(matched);
-                // In this order: `is_read` warns of who is missing each time it gives up on them.
-                let waits = !(hurried || is_followed && self.is_read(opening));
+                // In this order, because `is_read` logs a warning each time it times out.
+                let waits = !(is_stopping || is_followed && self.is_read(opening));
                 if !waits {
                     let port = opening.port.clone();
-                    scope.spawn(move || port.open(&self.room, stopped));
+                    scope.spawn(move || port.open(&self.budget, stopped));
                 }
                 waits
             });
             if !opening.is_empty() {
-                std::thread::sleep(LOOK);
+                std::thread::sleep(POLL_PERIOD);
             } else if ends {
                 return;
             }
         }
     }
 
-    /// Sees to it that those who read rows field by field have a writer, also of topics that have `come` now.
-    fn serve_fields(&self, rows: &mut Rows, come: &[Arc<Port>]) {
-        rows.ports.extend(come.iter().filter(|port| port.fields.is_some()).cloned());
-        // Before it looks: what comes meanwhile is found in the next turn.
+    /// Creates writers for the readers of single fields, including on the `new` ports.
+    fn serve_fields(&self, rows: &mut Rows, new: &[Arc<Port>]) {
+        rows.ports.extend(new.iter().filter(|port| port.fields.is_some()).cloned());
+        // Read the count first, so that a concurrent change is found in the next round.
         let changes = Some(self.participant.changes());
-        if rows.ports.is_empty() || rows.changes == changes && come.is_empty() {
+        if rows.ports.is_empty() || rows.changes == changes && new.is_empty() {
             return;
         }
         (rows.changes, rows.topics) = (changes, self.participant.topics());
@@ -102,12 +102,12 @@ impl Outlets<'_> {
                 .map(|fields| fields.serve(self.participant, &rows.topics, &port.writer));
             if let Some(Err(error)) = served {
                 let topic = port.writer.topic();
-                tracing::warn!(topic, %error, "who reads single fields gets none");
+                tracing::warn!(topic, %error, "cannot create the writer of single fields");
             }
         }
     }
 
-    /// Whether everyone in `wait_for` reads the topic and all readers that fit are matched, or had the time.
+    /// Whether all participants in `wait_for` read the topic and all compatible readers are matched, or have timed out.
     fn is_read(&self, opening: &mut Opening) -> bool {
         if self.wait_for.is_empty() {
             return true;
@@ -119,12 +119,12 @@ impl Outlets<'_> {
         match self.wait_for.iter().find(is_missing) {
             None => {
                 let since = opening.complete.get_or_insert_with(Instant::now);
-                since.elapsed() >= SETTLE || opening.port.matched_readers() >= fitting.len()
+                since.elapsed() >= MATCH_TIMEOUT || opening.port.matched_readers() >= fitting.len()
             }
-            Some(missing) if opening.begun.elapsed() >= PATIENCE => {
+            Some(missing) if opening.begun.elapsed() >= READER_TIMEOUT => {
                 tracing::warn!(
                     topic = writer.topic(),
-                    "`{missing}` does not read it after {PATIENCE:?}: written without it"
+                    "`{missing}` does not read it after {READER_TIMEOUT:?}: written without it"
                 );
                 true
             }

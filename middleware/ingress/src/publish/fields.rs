@@ -1,8 +1,7 @@
-//! Rows once more as single fields, for programs that read [`Field`].
+//! Republishes rows as single fields, for programs that read [`Field`].
 //!
-//! They have a writer of their own on the rows' topic. It is there while somebody reads it, so that nobody
-//! else hears of it, and fields cost nothing where rows are all that is read. Where a topic keeps samples for
-//! late readers, it is there always.
+//! Fields have their own writer on the rows' topic. It exists only while a reader of fields does,
+//! so it costs nothing and stays undiscovered otherwise. On a durable topic it always exists.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -15,9 +14,8 @@ use tidewire_qos::{Qos, check};
 use tidewire_types::line::{Field, Row, RowRef};
 
 /// How long readers of fields that are known may take to match.
-const SETTLE: Duration = Duration::from_millis(500);
+const MATCH_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The fields of one topic's rows.
 #[derive(Default)]
 pub(super) struct Fields(RwLock<Option<Arc<Served>>>);
 
@@ -32,8 +30,8 @@ impl Fields {
         (type_name == Row::TYPE_NAME).then(Self::default)
     }
 
-    /// Makes the writer if somebody reads fields beside the rows of `rows`, and drops it if nobody does any
-    /// more. `topics` are those of the domain.
+    /// Creates the writer if a reader of fields exists on the topic of `rows`, and drops it if none
+    /// does. `topics` are those of the domain.
     pub fn serve(
         &self,
         participant: &Participant,
@@ -57,23 +55,22 @@ impl Fields {
         self.0.read().clone()
     }
 
-    /// Whether all who read fields are matched, or had the time.
+    /// Whether all readers of fields are matched, or have timed out.
     pub fn are_matched(&self, topics: &[TopicInfo], rows: &RawWriter) -> bool {
         self.served().is_none_or(|served| {
-            served.since.elapsed() >= SETTLE
+            served.since.elapsed() >= MATCH_TIMEOUT
                 || served.writer.matched_readers() >= readers(topics, rows)
         })
     }
 
-    /// Readers of fields that are matched.
     pub fn matched_readers(&self) -> usize {
         self.served().map_or(0, |served| served.writer.matched_readers())
     }
 
-    /// Writes the fields of a row, if somebody reads them.
+    /// Writes the fields of a row, if they have a reader.
     pub fn write(&self, row: &[u8], time: i64) -> Result<(), WriteError> {
         let Some(served) = self.served() else { return Ok(()) };
-        // What is no row has no fields.
+        // A payload that is not a row has no fields.
         let Ok(row) = RowRef::decode(row) else { return Ok(()) };
         let mut payload = Vec::new();
         for field in row.split() {
@@ -84,18 +81,17 @@ impl Fields {
         Ok(())
     }
 
-    /// As [`RawWriter::wait_for_acknowledgments`].
     pub fn wait_for_acknowledgments(&self, timeout: Duration) -> bool {
         self.served().is_none_or(|served| served.writer.wait_for_acknowledgments(timeout))
     }
 }
 
-/// As the rows, in the encoding that everybody reads.
+/// The QoS of the rows, with the encoding that all readers accept.
 fn offer(rows: &RawWriter) -> Qos {
     Qos { data_representation: vec![DataRepresentation::Xcdr1], ..rows.qos().clone() }
 }
 
-/// How many read the fields of a topic whose rows `rows` writes.
+/// The number of readers of fields on the topic of `rows`.
 fn readers(topics: &[TopicInfo], rows: &RawWriter) -> usize {
     let offered = offer(rows);
     let topic = topics.iter().find(|topic| topic.name == rows.topic());

@@ -1,7 +1,7 @@
-//! Onto the bus: one raw writer per topic and representation, made when first needed.
+//! Publishes to the bus: one raw writer per topic and representation, created on first use.
 //!
-//! Its first samples wait until everybody who is here reads the topic: `port` keeps them, `opener` decides.
-//! `fields` serves those who read rows field by field.
+//! A topic's first samples wait until all expected readers are matched: `port` buffers them, and
+//! `opener` decides when. `fields` serves readers of single fields.
 
 mod fields;
 mod key;
@@ -21,17 +21,17 @@ use tidewire_qos::policy::DataRepresentation;
 use tidewire_qos::{Profile, Qos};
 
 use crate::frame::Frame;
-use crate::intake::By;
+use crate::intake::Origin;
 use crate::stats::TopicCount;
 use crate::{IngressOptions, IngressStats, Reason, Reject};
 use fields::Fields;
-use port::{Change, Port, Room};
+use port::{Budget, Change, Port};
 
 /// Bytes of a topic's name, with the prefix.
-const MAX_NAME: usize = 255;
+const MAX_NAME_BYTES: usize = 255;
 
 /// All topics of an ingress. Shared by every connection.
-pub(crate) struct Outlets<'a> {
+pub(crate) struct Publisher<'a> {
     participant: &'a Participant,
     types: &'a TypeRegistry,
     profile: Option<&'a Profile>,
@@ -39,31 +39,29 @@ pub(crate) struct Outlets<'a> {
     prefix: &'a str,
     max_topics: usize,
     wait_for: &'a [String],
-    topics: RwLock<HashMap<String, Arc<Outlet>>>,
-    room: Room,
-    /// Writers that are to be opened.
+    topics: RwLock<HashMap<String, Arc<Topic>>>,
+    budget: Budget,
+    /// New writers that the opener has not seen yet.
     fresh: Mutex<Vec<Arc<Port>>>,
-    /// There is one more of them.
-    came: Condvar,
+    /// Signals an addition to `fresh`.
+    added: Condvar,
     stats: &'a IngressStats,
 }
 
-/// One topic.
-struct Outlet {
+struct Topic {
     raw: RawTopic,
-    known: Option<Known>,
-    /// By representation: readers are told which one they get.
+    known: Option<KnownType>,
+    /// One per representation, because a writer announces which it uses.
     ports: RwLock<[Option<Arc<Port>>; 2]>,
     count: Arc<TopicCount>,
 }
 
-/// What a known type is good for.
-struct Known {
+struct KnownType {
     codec: Codec,
     keys: Option<KeyReader>,
 }
 
-impl<'a> Outlets<'a> {
+impl<'a> Publisher<'a> {
     pub fn new(
         participant: &'a Participant,
         types: &'a TypeRegistry,
@@ -80,47 +78,53 @@ impl<'a> Outlets<'a> {
             max_topics: options.max_topics,
             wait_for: &options.wait_for,
             topics: RwLock::default(),
-            room: Room::default(),
+            budget: Budget::default(),
             fresh: Mutex::default(),
-            came: Condvar::new(),
+            added: Condvar::new(),
             stats,
         }
     }
 
-    /// Writes what a frame says, as of `time`. Blocks while a RELIABLE reader makes no room, and before
-    /// everybody who is here reads the topic.
-    pub fn write(&self, frame: &Frame<'_>, time: i64, by: By) -> Result<(), Reject> {
-        self.put(frame, time, by, None)
+    /// Writes a frame with source time `time`. Blocks while a RELIABLE reader is full, and until
+    /// all expected readers are matched.
+    pub fn write(&self, frame: &Frame<'_>, time: i64, origin: Origin) -> Result<(), Reject> {
+        self.put(frame, time, origin, None)
     }
 
-    /// The same for senders that nobody can hold back: the first samples of a topic wait in memory.
-    pub fn write_later(&self, frame: &Frame<'_>, time: i64, by: By) -> Result<(), Reject> {
-        self.put(frame, time, by, Some(&self.room))
+    /// The same for senders without back-pressure: a topic's first samples are buffered in memory.
+    pub fn write_later(&self, frame: &Frame<'_>, time: i64, origin: Origin) -> Result<(), Reject> {
+        self.put(frame, time, origin, Some(&self.budget))
     }
 
-    fn put(&self, frame: &Frame<'_>, time: i64, by: By, held: Option<&Room>) -> Result<(), Reject> {
-        let outlet = self.outlet(frame, by)?;
-        let key = outlet.key(frame, by)?;
-        let port = self.port(&outlet, frame.payload)?;
+    fn put(
+        &self,
+        frame: &Frame<'_>,
+        time: i64,
+        origin: Origin,
+        held: Option<&Budget>,
+    ) -> Result<(), Reject> {
+        let entry = self.topic(frame, origin)?;
+        let key = entry.key(frame, origin)?;
+        let port = self.port(&entry, frame.payload)?;
         port.put(Change { state: frame.change, time, key }, frame.payload, held)
     }
 
-    /// Waits until RELIABLE readers on other hosts have what was written, for at most `patience` in
-    /// all: a writer that is gone sends nothing again.
-    pub fn finish(&self, patience: Duration) {
-        let deadline = Instant::now() + patience;
-        for outlet in self.topics.read().values() {
-            for port in outlet.ports.read().iter().flatten() {
+    /// Waits at most `timeout` in all for remote RELIABLE readers to acknowledge, since a dropped
+    /// writer cannot retransmit.
+    pub fn finish(&self, timeout: Duration) {
+        let deadline = Instant::now() + timeout;
+        for entry in self.topics.read().values() {
+            for port in entry.ports.read().iter().flatten() {
                 let left = deadline.saturating_duration_since(Instant::now());
                 if !port.wait_for_acknowledgments(left) {
-                    let topic = &outlet.raw.name;
+                    let topic = &entry.raw.name;
                     tracing::warn!(topic, "not every reader has acknowledged the last samples");
                 }
             }
         }
     }
 
-    fn outlet(&self, frame: &Frame<'_>, by: By) -> Result<Arc<Outlet>, Reject> {
+    fn topic(&self, frame: &Frame<'_>, origin: Origin) -> Result<Arc<Topic>, Reject> {
         let long;
         let name = if self.prefix.is_empty() {
             frame.topic
@@ -129,21 +133,22 @@ impl<'a> Outlets<'a> {
             &long
         };
         let found = self.topics.read().get(name).cloned();
-        let outlet = match found {
-            Some(outlet) => outlet,
-            None => self.open(name, frame, by)?,
+        let entry = match found {
+            Some(entry) => entry,
+            None => self.open(name, frame, origin)?,
         };
-        if outlet.raw.type_name != frame.type_name {
-            let (name, has, says) = (&outlet.raw.name, &outlet.raw.type_name, frame.type_name);
+        if entry.raw.type_name != frame.type_name {
+            let (name, has, says) = (&entry.raw.name, &entry.raw.type_name, frame.type_name);
             let text = format!("topic `{name}` is written here as `{has}`, this says `{says}`");
             return Err(Reject::new(Reason::Type, text));
         }
-        Ok(outlet)
+        Ok(entry)
     }
 
-    fn open(&self, name: &str, frame: &Frame<'_>, by: By) -> Result<Arc<Outlet>, Reject> {
-        if name.len() > MAX_NAME {
-            let text = format!("a topic name of {} bytes; it has at most {MAX_NAME}", name.len());
+    fn open(&self, name: &str, frame: &Frame<'_>, origin: Origin) -> Result<Arc<Topic>, Reject> {
+        if name.len() > MAX_NAME_BYTES {
+            let text =
+                format!("a topic name of {} bytes; it has at most {MAX_NAME_BYTES}", name.len());
             return Err(Reject::new(Reason::Topic, text));
         }
         // Names are shown on terminals.
@@ -160,21 +165,21 @@ impl<'a> Outlets<'a> {
             return Err(Reject::new(Reason::Topic, text));
         }
         let known = self.types.get(frame.type_name).and_then(|ty| {
-            // A description that cannot be used is as good as none.
-            Some(Known { codec: Codec::new(&ty).ok()?, keys: KeyReader::new(&ty) })
+            // An unusable description counts as none.
+            Some(KnownType { codec: Codec::new(&ty).ok()?, keys: KeyReader::new(&ty) })
         });
         let keyed = known.as_ref().map_or(frame.keyed, |known| known.keys.is_some());
-        let outlet = Arc::new(Outlet {
+        let entry = Arc::new(Topic {
             raw: RawTopic::new(name, frame.type_name, keyed),
             known,
             ports: RwLock::default(),
             count: Arc::default(),
         });
-        // What is wrong with the very first sample must not take a place among the topics.
-        outlet.key(frame, by)?;
+        // An invalid first sample must not use up one of `max_topics`.
+        entry.key(frame, origin)?;
         let mut topics = self.topics.write();
-        if let Some(outlet) = topics.get(name) {
-            return Ok(outlet.clone());
+        if let Some(entry) = topics.get(name) {
+            return Ok(entry.clone());
         }
         if topics.len() >= self.max_topics {
             let text = format!(
@@ -183,36 +188,36 @@ impl<'a> Outlets<'a> {
             );
             return Err(Reject::new(Reason::Topic, text));
         }
-        self.port(&outlet, frame.payload)?;
-        self.stats.show(name, outlet.count.clone());
-        topics.insert(name.to_owned(), outlet.clone());
-        Ok(outlet)
+        self.port(&entry, frame.payload)?;
+        self.stats.show(name, entry.count.clone());
+        topics.insert(name.to_owned(), entry.clone());
+        Ok(entry)
     }
 
-    fn port(&self, outlet: &Outlet, payload: &[u8]) -> Result<Arc<Port>, Reject> {
+    fn port(&self, entry: &Topic, payload: &[u8]) -> Result<Arc<Port>, Reject> {
         let (encoding, _) =
             Encoding::of(payload).map_err(|e| Reject::new(Reason::Payload, e.to_string()))?;
         let xcdr2 = encoding.representation == Representation::Xcdr2;
         let at = usize::from(xcdr2);
-        if let Some(port) = &outlet.ports.read()[at] {
+        if let Some(port) = &entry.ports.read()[at] {
             return Ok(port.clone());
         }
-        let mut ports = outlet.ports.write();
+        let mut ports = entry.ports.write();
         if let Some(port) = &ports[at] {
             return Ok(port.clone());
         }
-        let name = &outlet.raw.name;
+        let name = &entry.raw.name;
         let mut qos = self.profile.map_or_else(Qos::reliable, |profile| profile.writer_qos(name));
         qos.data_representation =
             vec![if xcdr2 { DataRepresentation::Xcdr2 } else { DataRepresentation::Xcdr1 }];
         let writer = self
             .participant
-            .raw_writer(&outlet.raw, &qos)
+            .raw_writer(&entry.raw, &qos)
             .map_err(|error| Reject::new(Reason::Bus, error.to_string()))?;
-        let fields = Fields::of(&outlet.raw.type_name);
-        let port = Arc::new(Port::new(writer, fields, at, outlet.count.clone()));
+        let fields = Fields::of(&entry.raw.type_name);
+        let port = Arc::new(Port::new(writer, fields, at, entry.count.clone()));
         self.fresh.lock().push(port.clone());
-        self.came.notify_one();
+        self.added.notify_one();
         Ok(ports[at].insert(port).clone())
     }
 }

@@ -1,16 +1,16 @@
-//! What a frame's payload is checked for, and its instance.
+//! Validates a frame's payload and computes its key hash.
 
 use tidewire_idl::{InstanceState, KeyHash};
 
-use super::Outlet;
+use super::Topic;
 use crate::frame::Frame;
-use crate::intake::By;
+use crate::intake::Origin;
 use crate::{Reason, Reject};
 
-impl Outlet {
-    /// Checks the payload where the type is known and a client has made it, and gives the instance.
-    pub fn key(&self, frame: &Frame<'_>, by: By) -> Result<Option<KeyHash>, Reject> {
-        if by == By::Us && frame.key.is_some() {
+impl Topic {
+    /// Returns the key hash. A client's payload is validated if its type is known.
+    pub fn key(&self, frame: &Frame<'_>, origin: Origin) -> Result<Option<KeyHash>, Reject> {
+        if origin == Origin::Ingress && frame.key.is_some() {
             return Ok(frame.key);
         }
         let alive = frame.change == InstanceState::Alive;
@@ -51,8 +51,8 @@ impl Outlet {
             let what = if alive { "sample" } else { "key" };
             Reject::new(Reason::Payload, format!("no {what} of `{type_name}`: {error}"))
         };
-        if by == By::Us {
-            // It comes out of this codec.
+        if origin == Origin::Ingress {
+            // This codec encoded it, so it is valid.
         } else if alive {
             known.codec.decode(frame.payload).map_err(wrong)?;
         } else {
