@@ -109,7 +109,7 @@ impl fmt::Display for Duration {
     }
 }
 
-/// What [`Duration::from_str`] says about text it cannot read.
+/// The error of [`Duration::from_str`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "`{0}` is not a duration: write a number and a unit (`250ms`, `1.5s`, `2m`, `1h`) or `infinite`"

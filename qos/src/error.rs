@@ -1,4 +1,4 @@
-//! What can be wrong with QoS, where, and what to do about it.
+//! Errors in QoS and profile files, with place and remedy.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -28,7 +28,7 @@ impl fmt::Display for Problem {
         writeln!(f, "{file}:{line}:{column}: {}", self.what)?;
         let number = line.to_string();
         let indent = " ".repeat(number.len());
-        // Tabs stay tabs before the caret, so that it stands under its character anywhere.
+        // Keep tabs before the caret, so that it aligns at any tab width.
         let lead: String = self
             .text
             .chars()
@@ -46,7 +46,7 @@ fn lines<T: fmt::Display>(items: &[T]) -> String {
     items.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
 }
 
-/// Why a QoS or a profile cannot be had.
+/// A QoS or profile is invalid or cannot be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum QosError {
     /// The file cannot be read.

@@ -1,11 +1,10 @@
-//! `base_name`: finds what each names and refuses circles (DDS-XML 1.0, 7.3.2.4).
+//! Resolves `base_name` references and rejects cycles (DDS-XML 1.0, 7.3.2.4).
 
 use crate::error::Problem;
 use crate::library::full_name;
 use crate::xml::{BaseName, EntityKind, Foreign, ProfileDef};
 use crate::{shipped, suggest};
 
-/// What a `base_name` leads to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Target {
     Profile(usize),
@@ -18,12 +17,12 @@ pub(crate) enum Target {
 pub(crate) struct Links {
     pub bases: Vec<usize>,
     pub entities: Vec<Vec<Target>>,
-    /// Bases that exist in RTI's library alone and say nothing that we know of.
+    /// Bases that exist only in RTI's library, and set no policy that we know.
     pub foreign: Vec<Foreign>,
 }
 
 impl Links {
-    /// Where what an entity does not say comes from.
+    /// The sources of the policies that an entity does not set.
     pub(crate) fn of_entity(&self, entity: usize) -> Vec<Target> {
         match &self.entities[entity][..] {
             [] => self.of_profile(),
@@ -36,7 +35,7 @@ impl Links {
     }
 }
 
-/// Resolves every base, or says which lead nowhere or in a circle.
+/// Resolves every base, and reports unresolved ones and cycles.
 pub(crate) fn link(profiles: &[ProfileDef]) -> (Vec<Links>, Vec<Problem>) {
     let mut problems = Vec::new();
     let mut links = Vec::new();
@@ -47,7 +46,7 @@ pub(crate) fn link(profiles: &[ProfileDef]) -> (Vec<Links>, Vec<Problem>) {
                 foreign
                     .push(Foreign { what: format!("base {}", base.name), line: base.place.line });
             } else {
-                problems.push(nowhere(profiles, base, sort));
+                problems.push(unresolved(profiles, base, sort));
             }
         };
         let mut bases = Vec::new();
@@ -71,12 +70,12 @@ pub(crate) fn link(profiles: &[ProfileDef]) -> (Vec<Links>, Vec<Problem>) {
         links.push(Links { bases, entities, foreign });
     }
     if problems.is_empty() {
-        problems = circles(profiles, &links);
+        problems = cycles(profiles, &links);
     }
     (links, problems)
 }
 
-fn nowhere(profiles: &[ProfileDef], base: &BaseName, sort: &str) -> Problem {
+fn unresolved(profiles: &[ProfileDef], base: &BaseName, sort: &str) -> Problem {
     let ours = profiles.iter().filter(|profile| !shipped::is_rti(&profile.library));
     let names: Vec<String> = ours.map(full_name).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
@@ -121,9 +120,9 @@ fn find_target(
     Some(Target::Entity(profile, entity))
 }
 
-/// Depth first over what resolving may visit, one kind of entity at a time: a writer inheriting from a
-/// profile whose reader inherits back is no circle.
-fn circles(profiles: &[ProfileDef], links: &[Links]) -> Vec<Problem> {
+/// A depth-first search for cycles, one entity kind at a time: a writer may inherit from a profile
+/// whose reader inherits back.
+fn cycles(profiles: &[ProfileDef], links: &[Links]) -> Vec<Problem> {
     let mut problems: Vec<Problem> = Vec::new();
     for kind in EntityKind::ALL {
         let mut walk = Walk {
@@ -214,8 +213,8 @@ impl Walk<'_> {
         });
         if let Some(place) = place {
             self.problems.push(Problem {
-                what: format!("the profiles inherit in a circle: {}", names.join(" -> ")),
-                remedy: "take out one base_name of the circle".to_owned(),
+                what: format!("the profiles inherit in a cycle: {}", names.join(" -> ")),
+                remedy: "remove one base_name of the cycle".to_owned(),
                 ..place.clone()
             });
         }

@@ -1,8 +1,8 @@
 //! The DDS policies as types, profiles from DDS-XML, and whether a writer and a reader match.
 //!
-//! The room knows the policies of DDS 1.4 and DDS-XTypes 1.3, and nothing of transports or samples: of
-//! ours it may use `tidewire-text` and `tidewire-yaml` alone. Start at [`Qos`]; profiles enter by [`load`] and [`Library`], matching is
-//! [`check`], and `profiles/*.xml` are the profiles we ship. Keeping a policy is the bus's business.
+//! This crate models the policies of DDS 1.4 and DDS-XTypes 1.3; the bus enforces them. Start at
+//! [`Qos`]. [`load`] and [`Library`] read profiles, [`check`] does the matching, and
+//! `profiles/*.xml` are the shipped profiles.
 //!
 //! ```
 //! use tidewire_qos::{Qos, check, load};

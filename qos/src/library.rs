@@ -35,13 +35,13 @@ pub(crate) struct Set {
     pub name: String,
     pub profiles: Vec<ProfileDef>,
     pub links: Vec<Links>,
-    /// What was passed over outside of profiles.
+    /// Ignored settings outside of profiles.
     pub foreign: Vec<Foreign>,
 }
 
 impl Library {
-    /// Reads a file of DDS-XML, as the standard, RTI, OpenSplice and OpenDDS write it, or of Fast DDS's `<profiles>`. What
-    /// is no policy of ours is passed over, and [`Profile::warning`] tells it.
+    /// Reads a DDS-XML file in the dialect of the standard, RTI, OpenSplice or OpenDDS, or Fast
+    /// DDS's `<profiles>`. Unknown settings are ignored, and [`Profile::warning`] lists them.
     ///
     /// The text is UTF-8 or UTF-16, or what its XML declaration names.
     ///
@@ -57,11 +57,11 @@ impl Library {
         Self::parse(&name, &source)
     }
 
-    /// As [`Library::load`], of a text; `name` stands for the file in errors.
+    /// Like [`Library::load`], from a string. Errors show `name` as the file.
     ///
     /// # Errors
-    /// [`QosError::Document`] with every problem in it: markup, misspelt elements, wrong values, bases that
-    /// lead nowhere or in a circle, and profiles whose policies contradict each other.
+    /// [`QosError::Document`] with every problem: markup, misspelt elements, invalid values,
+    /// unresolved or cyclic bases, and profiles whose policies contradict each other.
     pub fn parse(name: &str, source: &str) -> Result<Self, QosError> {
         let xml::Document { mut profiles, foreign, problems } = xml::parse(name, source);
         if !problems.is_empty() {
@@ -91,7 +91,7 @@ impl Library {
         if problems.is_empty() { Ok(library) } else { Err(QosError::Document { problems }) }
     }
 
-    /// The profiles' names as `Library::Profile`, or `Profile` of one that stands in no library, in the file's order.
+    /// The profiles' names in file order: `Library::Profile`, or `Profile` outside a library.
     pub fn names(&self) -> Vec<String> {
         self.own().map(|(_, profile)| full_name(profile)).collect()
     }

@@ -15,16 +15,16 @@ use crate::{Library, Profile, QosError};
 /// # Ok::<(), tidewire_qos::QosError>(())
 /// ```
 ///
-/// What the profile says and Tidewire does not have is logged as a warning ([`Profile::warning`]), once in a process.
+/// Unsupported settings in the profile are logged as a warning ([`Profile::warning`]), once per process.
 ///
 /// # Errors
-/// Any of [`QosError`] but the inconsistent.
+/// Any [`QosError`] except `Inconsistent`.
 pub fn load(spec: &str) -> Result<Profile, QosError> {
-    static TOLD: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     let profile = find(spec)?;
     if let Some(warning) = profile.warning() {
-        let mut told = TOLD.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        if told.insert(warning.clone()) {
+        let mut warned = WARNED.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        if warned.insert(warning.clone()) {
             tracing::warn!("{warning}");
         }
     }
@@ -66,7 +66,7 @@ mod tests {
     use super::split;
 
     #[test]
-    fn tells_files_from_profiles() {
+    fn distinguishes_files_from_profiles() {
         assert_eq!(split("a.xml"), (Some("a.xml"), None));
         assert_eq!(split("a.xml::P"), (Some("a.xml"), Some("P")));
         assert_eq!(split("/x::y/a.xml::L::P"), (Some("/x::y/a.xml"), Some("L::P")));

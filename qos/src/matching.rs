@@ -1,4 +1,4 @@
-//! Whether what a writer offers is what a reader asks for, and if not, why (DDS 1.4, 2.2.3, RxO).
+//! Request/offered matching of a writer's and a reader's QoS, with reasons (DDS 1.4, 2.2.3, RxO).
 //!
 //! ```
 //! use tidewire_qos::{Qos, matching::check};
@@ -19,13 +19,13 @@ use crate::fnmatch::{fnmatch, has_wildcard};
 use crate::policy::{Ownership, Policy};
 use crate::{Duration, Qos};
 
-/// One policy that keeps a writer and a reader apart.
+/// One policy in which a writer and a reader are incompatible.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Mismatch {
     pub policy: Policy,
-    /// What the writer has.
+    /// The writer's value.
     pub offered: String,
-    /// What the reader wants.
+    /// The reader's value.
     pub requested: String,
     /// What to change so that this policy matches.
     pub remedy: String,

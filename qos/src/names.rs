@@ -61,7 +61,7 @@ pub fn matches(pattern: &str, topic: &str) -> bool {
         || pattern.starts_with('/') && ros_topic(topic).is_some_and(|own| fnmatch(pattern, own))
 }
 
-/// The one of some topics that a name means. One that is spelled so goes first.
+/// The topic that `name` refers to. An exact match wins.
 pub fn find<'t>(topics: impl Iterator<Item = &'t str> + Clone, name: &str) -> Option<&'t str> {
     topics
         .clone()

@@ -1,9 +1,9 @@
 //! A profile and the QoS it gives each entity of each topic.
 //!
-//! For a topic, the first element of the profile whose `topic_filter` matches counts, else the one
-//! without a filter; what it leaves unsaid comes from its `base_name`, else from the profile's
-//! `base_name`, else from the standard. A writer's QoS also takes what the profile says of its topic
-//! (weaker than what it says of the writer) and of its publisher; a reader's likewise.
+//! A topic uses the profile's first element whose `topic_filter` matches, or else the one without a
+//! filter. Unset policies come from the element's `base_name`, then the profile's `base_name`, then
+//! the standard's defaults. A writer also gets the profile's topic policies, which its own
+//! override, and its publisher policies; a reader likewise.
 //!
 //! ```
 //! let profile = tidewire_qos::load("Event")?;
@@ -23,7 +23,7 @@ use crate::library::{Set, full_name};
 use crate::xml::{self, Draft, EntityKind, Foreign};
 use crate::{Qos, QosError, Security};
 
-/// A QoS profile: ask it for the QoS of a writer or reader by topic.
+/// A QoS profile, which gives the QoS of a writer or reader by topic.
 #[derive(Clone)]
 pub struct Profile {
     pub(crate) set: Arc<Set>,
@@ -37,18 +37,18 @@ impl fmt::Debug for Profile {
 }
 
 impl Profile {
-    /// `Library::Profile`, or `Profile` if it stands in no library.
+    /// `Library::Profile`, or `Profile` if it is in no library.
     pub fn name(&self) -> String {
         full_name(&self.set.profiles[self.index])
     }
 
-    /// The file the profile stands in, as it was named.
+    /// The profile's file, as it was named.
     pub fn file(&self) -> &str {
         &self.set.profiles[self.index].place.file
     }
 
-    /// What the profile and its bases say beyond the policies that Tidewire has, such as names of participants and settings of
-    /// a vendor's transports: the profile works without. `None` if there is nothing.
+    /// A warning that lists the ignored settings of the profile and its bases, such as participant
+    /// names and a vendor's transport settings. `None` if there are none.
     ///
     /// ```
     /// let library = tidewire_qos::Library::parse("mine.xml", r#"
@@ -121,7 +121,7 @@ impl Profile {
     /// DDS Security of the participant, if the profile or a base of it has the properties.
     ///
     /// # Errors
-    /// [`QosError::Document`] if it has some of them and lacks others, or has properties of DDS Security that are not kept.
+    /// [`QosError::Document`] if the properties are incomplete, or include unsupported ones.
     pub fn security(&self) -> Result<Option<Security>, QosError> {
         let mut draft = Draft::new(Qos::default_reader());
         self.apply(Target::Profile(self.index), EntityKind::Participant, "", &mut draft);
@@ -148,7 +148,7 @@ impl Profile {
         draft.finish()
     }
 
-    /// The bases first, then what stands here.
+    /// Applies the bases first, then the target's own settings.
     fn apply(&self, target: Target, kind: EntityKind, topic: &str, draft: &mut Draft) {
         let mut chain = Vec::new();
         self.chain(target, kind, topic, &mut Vec::new(), &mut chain);
@@ -159,8 +159,8 @@ impl Profile {
         }
     }
 
-    /// The entities that `target` consists of, the one that has the last word first. Each stands here once: what it says
-    /// as a base of several others is overwritten by what it says last. Ends because linking refused circles.
+    /// The entities that `target` inherits from, highest precedence first. Each appears once, since a
+    /// later application overwrites an earlier one. It terminates because linking rejected cycles.
     fn chain(
         &self,
         target: Target,
@@ -188,7 +188,6 @@ impl Profile {
         }
     }
 
-    /// The element of a profile that counts for a topic.
     fn select(&self, profile: usize, kind: EntityKind, topic: &str) -> Option<usize> {
         let entities = &self.set.profiles[profile].entities;
         let find = |test: &dyn Fn(Option<&str>, bool) -> bool| {
@@ -202,7 +201,7 @@ impl Profile {
             .or_else(|| find(&|filter, _| filter.is_none()))
     }
 
-    /// One QoS per way to come through this profile, each with the place to blame for it.
+    /// Every QoS that this profile can yield, each with the place to report its errors.
     pub(crate) fn every_qos(&self) -> Vec<(&Problem, Qos)> {
         let profile = &self.set.profiles[self.index];
         let mut all =

@@ -15,11 +15,11 @@ use tidewire_yaml::{Content, Fields, Node, Problems, Source, read};
 use crate::policy::{Durability, History, LivelinessKind, Reliability};
 use crate::{Duration, Qos, check};
 
-/// Where it says `keep_last` and no depth: ROS 2's.
+/// ROS 2's depth for `keep_last` without one.
 const DEPTH: u32 = 10;
 
-/// Samples that several publishers have kept together, at least: a bag does not tell which is whose.
-const TOGETHER: u32 = 64;
+/// The minimum depth for several publishers together, since a bag does not record which wrote a sample.
+const MIN_COMBINED_DEPTH: u32 = 64;
 
 const KEYS: [&str; 9] = [
     "history",
@@ -30,11 +30,11 @@ const KEYS: [&str; 9] = [
     "lifespan",
     "liveliness",
     "liveliness_lease_duration",
-    // Of names, not of QoS.
+    // This concerns names, not QoS.
     "avoid_ros_namespace_conventions",
 ];
 
-/// What a profile says. `None` stays as it is.
+/// The policies that a profile sets. `None` leaves a policy unchanged.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Changes {
     keep_all: Option<bool>,
@@ -47,8 +47,8 @@ pub struct Changes {
     lease: Option<Duration>,
 }
 
-/// What the publishers of a topic offered together, as a bag lists their profiles (`offered_qos_profiles`, of any release). `None` if
-/// there are none, or they are no profiles.
+/// The combined offer of a topic's publishers, from a bag's `offered_qos_profiles` of any release.
+/// `None` if the list is empty or invalid.
 pub fn offered(profiles: &str) -> Option<Qos> {
     let root = read(&Source::new("offered_qos_profiles", profiles), Content::Value).ok()?;
     let mut problems = Problems::default();
@@ -60,7 +60,7 @@ pub fn offered(profiles: &str) -> Option<Qos> {
     let own: Vec<Qos> = own.collect();
     let (several, mut qos) = (own.len() > 1, own.into_iter().reduce(Qos::or_stronger)?);
     if several && let History::KeepLast(depth) = qos.history {
-        qos.history = History::KeepLast(depth.max(TOGETHER));
+        qos.history = History::KeepLast(depth.max(MIN_COMBINED_DEPTH));
     }
     problems.is_empty().then_some(qos)
 }
@@ -90,8 +90,8 @@ pub fn profiles(offered: &Qos) -> String {
 }
 
 impl Qos {
-    /// One of two offers: the one that also serves the readers of the other, if there is such a one. Else the other one, with the
-    /// stronger reliability and durability of both.
+    /// Combines two offers: the one that also serves the other's readers, if there is one.
+    /// Otherwise `other`, with the stronger reliability and durability of both.
     pub fn or_stronger(self, other: Self) -> Self {
         if check(&self, &other).is_empty() {
             return self;
@@ -118,7 +118,7 @@ impl Qos {
 }
 
 impl Changes {
-    /// Reads a profile; mistakes go to `problems`.
+    /// Reads a profile. Errors go to `problems`.
     pub fn read(node: &Node, problems: &mut Problems) -> Self {
         let Some(fields) = problems.fields(node, "the QoS of a topic", &KEYS) else {
             return Self::default();
@@ -147,7 +147,7 @@ impl Changes {
         let keep_all = word(&fields, "history", &histories, problems);
         Self {
             keep_all,
-            // Beside a history that nobody knew stands no depth that counts.
+            // With an unknown history, the depth is meaningless.
             depth: number(&fields, "depth", 0, problems).filter(|depth| *depth > 0),
             reliable: word(&fields, "reliability", &reliabilities, problems),
             durability: word(&fields, "durability", &durabilities, problems),
@@ -158,7 +158,7 @@ impl Changes {
         }
     }
 
-    /// Changes what it speaks of.
+    /// Applies the policies that are set.
     pub fn apply(&self, qos: &mut Qos) {
         match (self.keep_all, self.depth) {
             (Some(true), _) => qos.history = History::KeepAll,
@@ -189,7 +189,7 @@ fn word<T: Copy>(
 ) -> Option<T> {
     let node = fields.get(key)?;
     let text = &problems.scalar(node, &format!("`{key}`"))?.text;
-    // What ROS 2 leaves to others, or did not know, stays as it is. Its older releases write numbers.
+    // System-default and unknown values leave the policy unchanged. Older ROS 2 releases write them as numbers.
     let open = match key {
         "history" => ["0", "3", "3"],
         "reliability" | "durability" => ["0", "3", "4"],
@@ -213,7 +213,7 @@ where
     let text = &problems.scalar(node, &format!("`{key}`"))?.text;
     let number = text.parse().ok().filter(|number| *number >= least);
     if number.is_none() {
-        let what = format!("`{key}` is a whole number from {least} on, not `{text}`");
+        let what = format!("`{key}` must be an integer of at least {least}, not `{text}`");
         problems.add(&node.span, what, format!("write for example `{key}: 10`"));
     }
     number
@@ -227,7 +227,7 @@ fn span(fields: &Fields, key: &str, problems: &mut Problems) -> Option<Duration>
     };
     let (seconds, nanos) = (part("sec")?, part("nsec")?);
     let nanos = seconds.saturating_mul(1_000_000_000).saturating_add(nanos);
-    // ROS 2 writes that there is no limit as nothing at all, or as all that it can; Foxy's seconds had 32 bits.
+    // ROS 2 writes "infinite" as zero or as the maximum. Foxy's seconds had 32 bits.
     let is_open = nanos == 0
         || seconds == u64::from(i32::MAX.unsigned_abs())
         || nanos >= i64::MAX.unsigned_abs();
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_told_with_their_place() {
+    fn errors_are_reported_with_their_place() {
         let error = changes("durabilty: volatile\ndepth: many\n").unwrap_err();
         assert!(error.contains("qos.yaml:1:1") && error.contains("durability"), "{error}");
         assert!(error.contains("qos.yaml:2:") && error.contains("`many`"), "{error}");
@@ -275,7 +275,7 @@ mod tests {
 
     #[test]
     fn bags_of_all_releases_are_understood() {
-        // Foxy, with numbers, its own infinity and a history that nobody knew.
+        // Foxy, with numbers, its own infinity and an unknown history.
         let foxy = "- history: 3\n  depth: 0\n  reliability: 1\n  durability: 1\n  deadline:\n    sec: 2147483647\n    \
                     nsec: 4294967295\n  lifespan:\n    sec: 10\n    nsec: 0\n  liveliness: 1\n  \
                     liveliness_lease_duration:\n    sec: 2147483647\n    nsec: 4294967295\n  \
@@ -292,7 +292,7 @@ mod tests {
         let qos = offered(word).unwrap();
         assert_eq!((qos.reliability, qos.deadline), (Reliability::BestEffort, Duration::INFINITE));
         let both = offered(&format!("{word}{foxy}")).unwrap();
-        assert_eq!(both, Qos { history: History::KeepLast(TOGETHER), ..expected });
+        assert_eq!(both, Qos { history: History::KeepLast(MIN_COMBINED_DEPTH), ..expected });
         assert_eq!([offered(""), offered("nonsense"), offered("- {a: b}")], [None, None, None]);
     }
 }

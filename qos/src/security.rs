@@ -1,7 +1,7 @@
-//! DDS Security of a participant: who it is, whom it trusts, and what it may do.
+//! DDS Security of a participant: its identity, its trusted authorities, and its permissions.
 //!
-//! A profile's `<domain_participant_qos>` switches it on with the properties of the standard's own plugins
-//! (DDS Security 1.1, 9.3.1 and 9.4.1). Keeping it is a backend's business.
+//! A profile's `<domain_participant_qos>` enables it with the properties of the built-in plugins
+//! (DDS Security 1.1, 9.3.1 and 9.4.1). The DDS backend enforces it.
 //!
 //! ```
 //! let library = tidewire_qos::Library::parse("mine.xml", r#"
@@ -45,7 +45,6 @@ pub struct Security {
 
 pub(crate) const PASSWORD: &str = "dds.sec.auth.password";
 
-/// The properties that there must be.
 const REQUIRED: [&str; 6] = [
     "dds.sec.auth.identity_ca",
     "dds.sec.auth.identity_certificate",
@@ -55,7 +54,6 @@ const REQUIRED: [&str; 6] = [
     "dds.sec.access.permissions",
 ];
 
-/// Every property a profile may have.
 pub(crate) const PROPERTIES: [&str; 7] =
     [REQUIRED[0], REQUIRED[1], REQUIRED[2], PASSWORD, REQUIRED[3], REQUIRED[4], REQUIRED[5]];
 
@@ -90,7 +88,8 @@ impl Security {
         required.chain(self.password.as_deref().map(|password| (PASSWORD, password)))
     }
 
-    /// Of a profile's properties: nothing if there is none, or the names of those that are missing.
+    /// Builds it from a profile's properties: `None` if there are none, an error with the missing
+    /// names if they are incomplete.
     pub(crate) fn of(properties: &[(String, String)]) -> Result<Option<Self>, Vec<&'static str>> {
         if properties.is_empty() {
             return Ok(None);
@@ -122,7 +121,7 @@ impl Security {
     }
 }
 
-/// Without secrets: the password and keys that stand in the value itself are left out.
+/// Omits secrets: the password and inline keys.
 impl fmt::Debug for Security {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut out = f.debug_map();

@@ -137,8 +137,8 @@ impl Qos {
         qos
     }
 
-    /// Every sample counts and nobody waits for the past: RELIABLE with 1 s `max_blocking_time`,
-    /// KEEP_ALL bounded at 4096 samples, VOLATILE.
+    /// Lossless, without history for late joiners: RELIABLE with 1 s `max_blocking_time`, KEEP_ALL
+    /// bounded at 4096 samples, VOLATILE.
     pub const fn reliable() -> Self {
         let mut qos = Self::default_reader();
         qos.reliability = Reliability::Reliable { max_blocking_time: Duration::from_secs(1) };
@@ -180,7 +180,7 @@ impl Qos {
     }
 }
 
-/// Short: the three policies everyone asks for, then each other one that is not at its default.
+/// The short form: reliability, history and durability, then each other policy that is not at its default.
 impl fmt::Display for Qos {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let default = Self::default_reader();

@@ -3,8 +3,8 @@
 use tidewire_text::suggest::distance;
 pub(crate) use tidewire_text::suggest::{nearest, remedy, told};
 
-/// The candidate that `wrong` is a slip of: a letter or two, other separators, or a part left out or added at the end.
-/// Stricter than [`nearest`], since what is no slip is another vendor's word.
+/// The candidate that `wrong` is a typo of: one or two letters, other separators, or a missing or
+/// extra suffix. Stricter than [`nearest`], because any other name may be a vendor's extension.
 pub(crate) fn misspelt<'a>(wrong: &str, candidates: &[&'a str]) -> Option<&'a str> {
     let folded = wrong.to_ascii_lowercase();
     let slip = |candidate: &&&str| {
@@ -20,7 +20,7 @@ mod tests {
     use super::misspelt;
 
     #[test]
-    fn a_slip_is_told_from_another_vendors_word() {
+    fn a_typo_is_distinguished_from_a_vendor_extension() {
         let known = ["reliability", "resource_limits", "max_samples", "latency_budget"];
         assert_eq!(misspelt("relibility", &known), Some("reliability"));
         assert_eq!(misspelt("maxSamples", &known), Some("max_samples"));

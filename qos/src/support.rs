@@ -1,4 +1,4 @@
-//! Which policies the bus keeps on which transport: what its conformance suite found.
+//! Which policies the bus supports on which transport, according to its conformance suite.
 //!
 //! ```
 //! use tidewire_qos::policy::Policy;
@@ -15,17 +15,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::policy::Policy;
 
-/// What becomes of a policy.
+/// The level of support for a policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Support {
-    /// Kept as the standard says.
+    /// Supported as the standard specifies.
     Kept,
-    /// Kept, except for what the note says.
+    /// Supported, with the exceptions in the note.
     Mostly,
     /// Accepted; the standard lets a transport do nothing about it.
     Hint,
-    /// An error when the endpoint is made or the call is made that needs it.
+    /// Rejected when the endpoint is created, or at the call that needs it.
     Refused,
     /// It has no meaning there.
     NotApplicable,

@@ -1,4 +1,4 @@
-//! Whether the policies of one [`Qos`] can hold together (INCONSISTENT_POLICY in DDS 1.4).
+//! Checks the policies of one [`Qos`] for consistency (INCONSISTENT_POLICY in DDS 1.4).
 //!
 //! ```
 //! use tidewire_qos::{Duration, Qos};
@@ -16,7 +16,7 @@ use std::fmt;
 use crate::policy::{History, Policy, ResourceLimits};
 use crate::{Qos, QosError};
 
-/// Two policies, or a policy and its own range, that cannot hold together.
+/// Two policies that contradict each other, or a value out of range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Inconsistency {
     pub policy: Policy,
@@ -112,7 +112,7 @@ fn check_storage(
         if limit == Some(0) {
             add(
                 Policy::ResourceLimits,
-                format!("{prefix}{name} is 0, which leaves room for nothing"),
+                format!("{prefix}{name} is 0, so nothing can be stored"),
                 "give at least 1, or LENGTH_UNLIMITED",
             );
         }

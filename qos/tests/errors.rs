@@ -37,7 +37,7 @@ fn unknown_enumerator() {
     assert_eq!(
         in_profile("<datareader_qos><reliability><kind>RELIABLY</kind></reliability></datareader_qos>"),
         "\
-p.xml:3:36: `RELIABLY` is no value of <kind>
+p.xml:3:36: `RELIABLY` is not a value of <kind>
   |
 3 | <datareader_qos><reliability><kind>RELIABLY</kind></reliability></datareader_qos>
   |                                    ^^^^^^^^
@@ -48,7 +48,7 @@ p.xml:3:36: `RELIABLY` is no value of <kind>
 #[test]
 fn a_policy_of_another_entity() {
     let text = in_profile("<datareader_qos><lifespan/></datareader_qos>");
-    assert!(text.contains("p.xml:3:18: <lifespan> is no policy of <datareader_qos>"), "{text}");
+    assert!(text.contains("p.xml:3:18: <lifespan> is not a policy of <datareader_qos>"), "{text}");
     assert!(text.contains("= move it to <datawriter_qos>"), "{text}");
 }
 
@@ -97,7 +97,7 @@ p.xml:3:1: not well-formed XML: expected 'qos_library' tag, not 'dds'
   |
 3 | </dds>
   | ^
-  = mend the markup here; a profile file is a <dds> element with <qos_library> elements in it"
+  = fix the markup here; a profile file is a <dds> element with <qos_library> elements in it"
     );
     assert!(error("").contains("p.xml:1:1: not well-formed XML"));
     assert!(error("<!DOCTYPE x [<!ENTITY a \"b\">]><dds/>").contains("not well-formed XML"));
@@ -132,8 +132,8 @@ fn things_said_twice() {
     assert_eq!(
         heads,
         [
-            "p.xml:3:43: <depth> stands here a second time",
-            "p.xml:3:69: <history> stands here a second time",
+            "p.xml:3:43: <depth> appears twice",
+            "p.xml:3:69: <history> appears twice",
             "p.xml:4:2: a second <datawriter_qos> for every topic of `P`",
             "p.xml:5:49: profile `P` has two <datawriter_qos> named `a`",
         ]
@@ -150,7 +150,7 @@ fn a_base_that_is_not_there() {
 }
 
 #[test]
-fn a_circle_of_bases() {
+fn a_cycle_of_bases() {
     assert_eq!(
         error(
             "<dds><qos_library name=\"L\">
@@ -160,15 +160,15 @@ fn a_circle_of_bases() {
 </qos_library></dds>"
         ),
         "\
-p.xml:4:34: the profiles inherit in a circle: L::A -> L::B -> L::C -> L::A
+p.xml:4:34: the profiles inherit in a cycle: L::A -> L::B -> L::C -> L::A
   |
 4 | <qos_profile name=\"C\" base_name=\"A\"/>
   |                                  ^
-  = take out one base_name of the circle"
+  = remove one base_name of the cycle"
     );
     let text = in_profile("<datawriter_qos base_name=\"P\"/>");
-    assert!(text.contains("p.xml:3:28: the profiles inherit in a circle: L::P -> L::P"), "{text}");
-    // A writer that inherits one way and a reader the other: no circle.
+    assert!(text.contains("p.xml:3:28: the profiles inherit in a cycle: L::P -> L::P"), "{text}");
+    // A writer that inherits one way and a reader the other: no cycle.
     Library::parse(
         "p.xml",
         "<dds><qos_library name=\"L\">
@@ -220,7 +220,7 @@ fn properties_are_those_of_security() {
         let name = "dds.sec.auth.private_key";
         let text =
             in_properties(&format!("<element><name>{name}</name><value>{uri}</value></element>"));
-        let what = format!("p.xml:4:48: the value of `{name}` is no URI that can be read");
+        let what = format!("p.xml:4:48: the value of `{name}` is not a supported URI");
         assert!(text.contains(&what) && text.contains(shown), "{text}");
         assert!(text.contains("= write file:PATH, or data:, and the text itself"), "{text}");
     }
@@ -228,7 +228,7 @@ fn properties_are_those_of_security() {
     assert!(text.contains("p.xml:4:2: a property without <value>"), "{text}");
     let one = "<element><name>dds.sec.auth.password</name><value>x</value>";
     let text = in_properties(&format!("{one}<propagate>true</propagate></element>"));
-    assert!(text.contains("would show this property to everybody"), "{text}");
+    assert!(text.contains("would announce this property to all participants"), "{text}");
     let text = in_properties(&format!("{one}</element>{one}</element>"));
-    assert!(text.contains("stands here a second time"), "{text}");
+    assert!(text.contains("appears twice"), "{text}");
 }

@@ -299,7 +299,7 @@ fn profiles_are_found_in_files() {
 }
 
 #[test]
-fn a_file_of_several_profiles_without_a_default_must_be_told_which() {
+fn several_profiles_without_a_default_need_a_name() {
     let library = parse(r#"<qos_profile name="P"/><qos_profile name="Q"/>"#);
     let error = library.default_profile().unwrap_err();
     assert_eq!(

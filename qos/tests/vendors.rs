@@ -294,7 +294,7 @@ fn security_is_found_in_the_words_of_fast_dds_and_never_weakened() {
     let revoked = "<property><name>dds.sec.auth.builtin.PKI-DH.identity_crl</name><value>file:crl</value></property>";
     let error = participant(revoked).unwrap_err().to_string();
     assert!(
-        error.contains("does not keep the property `dds.sec.auth.builtin.PKI-DH.identity_crl`"),
+        error.contains("does not support the property `dds.sec.auth.builtin.PKI-DH.identity_crl`"),
         "{error}"
     );
     assert!(error.starts_with("v.xml:1:") && error.contains("= take it out"), "{error}");

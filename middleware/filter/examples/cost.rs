@@ -16,7 +16,7 @@ use tidewire_types::sensor::{Imu, Vibration};
 const ROUNDS: u32 = 200_000;
 const TRIES: usize = 9;
 
-/// Median of some tries, ns per call.
+/// The median of several runs, in ns per call.
 fn measure<R>(mut call: impl FnMut() -> R) -> f64 {
     let mut tries: Vec<f64> = (0..TRIES)
         .map(|_| {

@@ -1,4 +1,4 @@
-//! What the parser makes of an expression, before anything is known of the type.
+//! The syntax tree of an expression, before type checking.
 
 use std::ops::Range;
 
@@ -63,7 +63,7 @@ impl Term {
 }
 
 impl Op {
-    /// With its sides exchanged.
+    /// The operator with its operands swapped.
     pub fn flipped(self) -> Self {
         match self {
             Self::Less => Self::Greater,
@@ -75,7 +75,7 @@ impl Op {
     }
 }
 
-/// A side of a predicate and where it stands.
+/// One side of a predicate, with its span.
 #[derive(Clone, Debug)]
 pub(crate) struct Term {
     pub kind: TermKind,

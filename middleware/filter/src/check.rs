@@ -1,4 +1,4 @@
-//! An expression meets a type: names become fields, values what their field wants.
+//! Type checking: resolves names to fields, and converts values to their field's type.
 
 use tidewire_idl::TypeDescriptor;
 use tidewire_idl::cdr::{FieldStep, FieldType, Fields};
@@ -8,7 +8,7 @@ use crate::constant::{Constant, Expected, describe};
 use crate::error::{FILE, FilterError, Problem};
 use crate::parse;
 
-/// What evaluation goes by.
+/// A checked expression, ready to evaluate.
 pub(crate) struct Program {
     pub root: Node,
     pub fields: Fields,
@@ -93,7 +93,7 @@ struct Checker<'a> {
 enum Side<'t> {
     Field(usize, FieldType),
     Value,
-    /// A single name that is no member: perhaps an enumerator.
+    /// A single name that is not a member. It may be an enumerator.
     Unknown(&'t Term, Problem),
 }
 
@@ -108,7 +108,7 @@ impl Checker<'_> {
                 let (field, ty) = self.field(text)?;
                 if !matches!(ty, FieldType::Text | FieldType::Char) {
                     let message = format!(
-                        "LIKE compares texts, `{}` is {}",
+                        "LIKE compares strings, `{}` is {}",
                         self.written(text),
                         describe(&ty)
                     );
@@ -161,7 +161,7 @@ impl Checker<'_> {
         }
     }
 
-    /// A field compared with something that is none.
+    /// Compares a field with a value.
     fn with(
         &mut self,
         field: usize,
@@ -178,7 +178,7 @@ impl Checker<'_> {
                 FieldType::Text | FieldType::Char => {
                     let name = self.written(term);
                     let help = problem.help.clone().unwrap_or_default();
-                    problem.help(format!("{help}; a text stands in single quotes: '{name}'"))
+                    problem.help(format!("{help}; a string needs single quotes: '{name}'"))
                 }
                 _ => problem,
             });
@@ -198,7 +198,7 @@ impl Checker<'_> {
         }
     }
 
-    /// Whether a path of one name leads into the type, if not to a single value.
+    /// Whether a one-name path is a member, even a compound one.
     fn is_member(&mut self, path: &[(FieldStep, std::ops::Range<usize>)]) -> bool {
         self.fields.clone().add(&steps(path)).err().is_some_and(|error| error.step > 0)
     }
@@ -211,7 +211,7 @@ impl Checker<'_> {
         let slot = self.fields.add(&steps).map_err(|error| {
             let whole = path.first().map_or(0, |(_, span)| span.start);
             let span = match path.get(error.step) {
-                // The dot in front of a name is not wrong.
+                // Leave the preceding dot out of the span.
                 Some((FieldStep::Member(name), span)) => span.end - name.len()..span.end,
                 Some((FieldStep::Index(_), span)) => span.clone(),
                 None => whole..path.last().map_or(0, |(_, span)| span.end),
@@ -227,11 +227,11 @@ impl Checker<'_> {
         match &term.kind {
             TermKind::Path(path) => self.path(path),
             _ => Err(Problem::new(term.span.clone(), "expected a field")
-                .help("the field stands first: `speed BETWEEN 1 AND 3`, `name LIKE 'a%'`")),
+                .help("the field comes first: `speed BETWEEN 1 AND 3`, `name LIKE 'a%'`")),
         }
     }
 
-    /// A value that stands beside the field `of`.
+    /// A value that is compared with the field `of`.
     fn constant(
         &mut self,
         value: &Term,

@@ -1,4 +1,4 @@
-//! Values in expressions and parameters, as the field they are compared with wants them.
+//! Converts literals and parameters to the type of the field that they are compared with.
 
 use tidewire_idl::cdr::{FieldStep, FieldType};
 use tidewire_idl::nearest;
@@ -9,7 +9,7 @@ use crate::lex::{Letter, unescape};
 use crate::like::Pattern;
 use crate::parse;
 
-/// Enumerators that are named in an error.
+/// How many enumerators an error lists.
 const MAX_NAMED: usize = 12;
 
 #[derive(Clone, Debug)]
@@ -27,24 +27,23 @@ pub(crate) struct Expected {
     /// The field as written.
     pub field: String,
     pub ty: FieldType,
-    /// It is the pattern of LIKE.
+    /// Whether the value is the pattern of LIKE.
     pub like: bool,
 }
 
 impl Expected {
-    /// A value of the expression.
     pub fn constant(&self, term: &Term) -> Result<Constant, Problem> {
         if self.like {
             return match &term.kind {
                 TermKind::Text(text) => Ok(Constant::Pattern(Pattern::new(&letters(text)))),
-                _ => Err(self.mismatch(term, "LIKE compares with a text: LIKE 'a%'")),
+                _ => Err(self.mismatch(term, "LIKE needs a string pattern: LIKE 'a%'")),
             };
         }
         match (&self.ty, &term.kind) {
             (FieldType::Bool, TermKind::Bool(value)) => Ok(Constant::Bool(*value)),
             (FieldType::Bool, _) => Err(self.mismatch(term, "write TRUE or FALSE")),
             (FieldType::F32, TermKind::Float(value)) => {
-                // As the type can hold it, so that `x = 0.1` can be true.
+                // Round to the field's precision, so that `x = 0.1` can be true.
                 Ok(Constant::Float(f64::from(*value as f32)))
             }
             (FieldType::I64 | FieldType::U64 | FieldType::F64, TermKind::Float(value)) => {
@@ -76,13 +75,13 @@ impl Expected {
                 enumerator(term, name, literals, scope, &literal)
             }
             (FieldType::Text | FieldType::Char, _) => {
-                Err(self.mismatch(term, "texts stand in single quotes: 'text'"))
+                Err(self.mismatch(term, "strings need single quotes: 'text'"))
             }
             _ => Err(self.mismatch(term, "write a number without quotes")),
         }
     }
 
-    /// A parameter. For a text it may lack the quotes.
+    /// Converts a parameter. A string may omit its quotes.
     pub fn parameter(&self, text: &str) -> Result<Constant, Problem> {
         let textual = self.like || matches!(self.ty, FieldType::Text | FieldType::Char);
         if textual && !text.trim_start().starts_with(['\'', '`']) {
@@ -106,7 +105,7 @@ impl Expected {
         let found = match &term.kind {
             TermKind::Integer(_) => "an integer",
             TermKind::Float(_) => "a floating point number",
-            TermKind::Text(_) => "a text",
+            TermKind::Text(_) => "a string",
             TermKind::Bool(_) => "a boolean",
             TermKind::Scoped(_) => "an enumerator",
             TermKind::Path(_) => "a name",
@@ -117,7 +116,6 @@ impl Expected {
     }
 }
 
-/// A type, for error messages.
 pub(crate) fn describe(ty: &FieldType) -> String {
     match ty {
         FieldType::Bool => "a boolean".into(),
@@ -162,7 +160,7 @@ fn enumerator(
     Err(Problem::new(term.span.clone(), format!("`{ty}` has no enumerator `{literal}`")).help(help))
 }
 
-/// The lexer has seen that all escapes are known.
+/// The lexer has already validated the escapes.
 fn letters(text: &str) -> Vec<Letter> {
     unescape(text).unwrap_or_default()
 }

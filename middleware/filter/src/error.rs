@@ -1,10 +1,10 @@
-//! What can be wrong with an expression or its parameters.
+//! Errors in an expression or its parameters.
 
 use std::ops::Range;
 
 use tidewire_idl::{CdrError, Diagnostic};
 
-/// A filter could not be made, or its parameters not be set.
+/// A filter could not be created, or its parameters could not be set.
 ///
 /// ```
 /// use tidewire_filter::Filter;
@@ -23,13 +23,13 @@ use tidewire_idl::{CdrError, Diagnostic};
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum FilterError {
-    /// The expression is wrong.
+    /// The expression is invalid.
     #[error("{0}")]
     Expression(Box<Diagnostic>),
-    /// A parameter is no value, or not one that can stand where the expression has it.
+    /// A parameter is not a value, or has the wrong type for its place.
     #[error("{diagnostic}")]
     Parameter {
-        /// Which: 0 for `%0`.
+        /// Its index: 0 for `%0`.
         index: usize,
         /// What is wrong with it.
         diagnostic: Box<Diagnostic>,
@@ -51,7 +51,7 @@ pub enum FilterError {
 }
 
 impl FilterError {
-    /// The place, if expression or parameter are wrong.
+    /// The diagnostic of an invalid expression or parameter.
     pub fn diagnostic(&self) -> Option<&Diagnostic> {
         match self {
             Self::Expression(diagnostic) | Self::Parameter { diagnostic, .. } => Some(diagnostic),
@@ -60,10 +60,9 @@ impl FilterError {
     }
 }
 
-/// What an expression is called where its errors point.
+/// The file name that diagnostics show for an expression.
 pub(crate) const FILE: &str = "filter";
 
-/// Something wrong, before it is known in which text.
 #[derive(Clone, Debug)]
 pub(crate) struct Problem {
     /// Bytes of the text.

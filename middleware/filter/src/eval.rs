@@ -1,4 +1,4 @@
-//! What a checked expression says of values.
+//! Evaluates a checked expression.
 
 use std::cmp::Ordering;
 
@@ -15,7 +15,6 @@ pub(crate) struct Sample<'a, const KEY: bool> {
     pub values: &'a [FieldValue<'a>],
 }
 
-/// Something that can be compared.
 #[derive(Clone, Copy)]
 enum Comparable<'a> {
     Bool(bool),
@@ -26,7 +25,7 @@ enum Comparable<'a> {
 }
 
 impl<const KEY: bool> Sample<'_, KEY> {
-    /// Whether a condition is true; of a key `None` if fields decide that it lacks.
+    /// Evaluates a condition. For a key, `None` if the result depends on non-key fields.
     pub fn is(&self, node: &Node) -> Option<bool> {
         match node {
             Node::And(list) => self.all(list, false),
@@ -66,8 +65,8 @@ impl<const KEY: bool> Sample<'_, KEY> {
         }
     }
 
-    /// AND and OR: the first condition that is `decisive` decides; what is not known decides only if
-    /// none does.
+    /// Three-valued AND and OR: the first `decisive` result wins. Otherwise any unknown makes the
+    /// result unknown.
     fn all(&self, list: &[Node], decisive: bool) -> Option<bool> {
         let mut known = true;
         for node in list {
@@ -80,7 +79,7 @@ impl<const KEY: bool> Sample<'_, KEY> {
         known.then_some(!decisive)
     }
 
-    /// A field's value: `None` if the key lacks it, `Some(None)` if it is not there.
+    /// A field's value: `None` if it is not in the key, `Some(None)` if it is absent from the sample.
     fn field(&self, slot: usize) -> Option<Option<Comparable<'_>>> {
         if KEY && !self.program.fields.get(slot).is_some_and(|field| field.key) {
             return None;
@@ -133,7 +132,7 @@ fn order(left: Comparable<'_>, right: Comparable<'_>) -> Option<Ordering> {
         (Char(a), Text(b)) => Some((*a.encode_utf8(&mut [0; 4])).cmp(b)),
         (Text(a), Char(b)) => Some(a.cmp(b.encode_utf8(&mut [0; 4]))),
         (Bool(a), Bool(b)) => Some(a.cmp(&b)),
-        // The checker lets no others pass.
+        // Type checking rejects all other pairs.
         _ => None,
     }
 }

@@ -12,13 +12,13 @@ use crate::error::{FILE, FilterError};
 use crate::eval::Sample;
 use crate::parse;
 
-/// Fields for which there is room without allocating.
-const FEW: usize = 6;
+/// Up to this many fields are evaluated without allocating.
+const INLINE_FIELDS: usize = 6;
 
-/// A filter expression (DDS 1.4, annex B) on samples of one type: for readers that are to get part of
-/// a topic, and for callers that choose among what they have taken, as with a QueryCondition.
+/// A filter expression (DDS 1.4, annex B) on samples of one type, for content-filtered topics and
+/// query conditions.
 ///
-/// Cheap to clone. The page of the [crate](crate) tells the grammar and what it means.
+/// It is cheap to clone. The [crate documentation](crate) gives the grammar and its semantics.
 ///
 /// ```
 /// use tidewire_filter::Filter;
@@ -38,7 +38,7 @@ pub struct Filter {
     parameters: Arc<[String]>,
     program: Arc<Program>,
     constants: Arc<[Constant]>,
-    /// Whether a serialised key says anything.
+    /// Whether the expression can be evaluated on a serialised key.
     on_key: bool,
 }
 
@@ -59,7 +59,7 @@ impl Filter {
     /// out.
     ///
     /// # Errors
-    /// A wrong expression or parameter, with place and remedy; too few or too many parameters.
+    /// An invalid expression or parameter, or the wrong number of parameters.
     pub fn new(
         ty: &TypeDescriptor,
         expression: &str,
@@ -79,10 +79,10 @@ impl Filter {
         })
     }
 
-    /// Whether an expression keeps to the grammar, where the type is not known yet.
+    /// Checks the syntax of an expression, without a type.
     ///
     /// # Errors
-    /// A wrong expression, with place and remedy.
+    /// An invalid expression.
     pub fn check_grammar(expression: &str) -> Result<(), FilterError> {
         match parse::expression(expression) {
             Ok(_) => Ok(()),
@@ -90,11 +90,10 @@ impl Filter {
         }
     }
 
-    /// Whether an expression keeps to the grammar and names nothing but these members, where their types are not known
-    /// yet.
+    /// Checks the syntax of an expression, and that it uses only these member names.
     ///
     /// # Errors
-    /// A wrong expression or an unknown name, with place and remedy.
+    /// An invalid expression or an unknown name.
     pub fn check_names(expression: &str, names: &[&str]) -> Result<(), FilterError> {
         parse::expression(expression)
             .and_then(|expr| expr.check_names(names))
@@ -106,7 +105,7 @@ impl Filter {
         &self.expression
     }
 
-    /// The parameters in force.
+    /// The current parameters.
     pub fn parameters(&self) -> &[String] {
         &self.parameters
     }
@@ -125,11 +124,13 @@ impl Filter {
     /// Whether a sample passes: a payload with its encapsulation header, in any encoding.
     ///
     /// # Errors
-    /// Bytes that are no sample of the type, as far as they were looked at.
+    /// The bytes that were read are not a valid sample of the type.
     pub fn matches(&self, payload: &[u8]) -> Result<bool, CdrError> {
         match self.program.fields.len() {
             0..=1 => self.matches_in(payload, &mut [const { FieldValue::Null }; 1]),
-            2..=FEW => self.matches_in(payload, &mut [const { FieldValue::Null }; FEW]),
+            2..=INLINE_FIELDS => {
+                self.matches_in(payload, &mut [const { FieldValue::Null }; INLINE_FIELDS])
+            }
             count => self.matches_in(payload, &mut vec![FieldValue::Null; count]),
         }
     }
@@ -138,7 +139,7 @@ impl Filter {
     /// `None` where other fields than the key decide.
     ///
     /// # Errors
-    /// Bytes that are no key of the type.
+    /// The bytes are not a valid key of the type.
     pub fn matches_key(&self, key_payload: &[u8]) -> Result<Option<bool>, CdrError> {
         if !self.on_key {
             return Ok(None);
@@ -148,14 +149,14 @@ impl Filter {
         Ok(self.evaluate::<true>(&values))
     }
 
-    /// `room` has a place for each field, at least.
+    /// `values` has at least one element per field.
     fn matches_in<'p>(
         &self,
         payload: &'p [u8],
-        room: &mut [FieldValue<'p>],
+        values: &mut [FieldValue<'p>],
     ) -> Result<bool, CdrError> {
-        self.program.fields.read(payload, room)?;
-        Ok(self.evaluate::<false>(room).unwrap_or(false))
+        self.program.fields.read(payload, values)?;
+        Ok(self.evaluate::<false>(values).unwrap_or(false))
     }
 
     fn evaluate<const KEY: bool>(&self, values: &[FieldValue<'_>]) -> Option<bool> {

@@ -1,4 +1,4 @@
-//! An expression's words.
+//! The lexer.
 
 use std::ops::Range;
 
@@ -36,14 +36,13 @@ pub(crate) enum Token {
 }
 
 impl Token {
-    /// For error messages.
     pub fn describe(&self) -> String {
         match self {
             Self::Name(name) => format!("`{name}`"),
             Self::Bool(value) => format!("`{value}`").to_uppercase(),
             Self::Integer(value) => format!("`{value}`"),
             Self::Float(value) => format!("`{value}`"),
-            Self::Text(_) => "a text".into(),
+            Self::Text(_) => "a string".into(),
             Self::Parameter(n) => format!("`%{n}`"),
             Self::End => "the end".into(),
             Self::And => "`AND`".into(),
@@ -132,7 +131,9 @@ impl<'a> Lexer<'a> {
         ];
         if let Some((symbol, help)) = wrong.iter().find(|(symbol, _)| rest.starts_with(symbol)) {
             let span = self.at..self.at + symbol.len();
-            return Err(Problem::new(span, format!("`{symbol}` is no operator here")).help(*help));
+            return Err(
+                Problem::new(span, format!("`{symbol}` is not a filter operator")).help(*help)
+            );
         }
         if first.is_ascii_digit() || is_signed(rest) {
             return self.number();
@@ -152,7 +153,7 @@ impl<'a> Lexer<'a> {
         let problem =
             Problem::new(self.at..self.at + first.len_utf8(), format!("unexpected `{first}`"));
         Err(match first {
-            '"' => problem.help("texts stand in single quotes: 'text'"),
+            '"' => problem.help("strings need single quotes: 'text'"),
             '!' => problem.help("write `NOT`"),
             ';' => problem.help("an expression has no end mark: leave it out"),
             _ => problem.help("see the grammar of DDS 1.4, annex B"),
@@ -191,7 +192,7 @@ impl<'a> Lexer<'a> {
         if self.rest().starts_with(is_name) {
             self.run(is_name);
             let text = &self.text[start..self.at];
-            return Err(Problem::new(start..self.at, format!("`{text}` is no number"))
+            return Err(Problem::new(start..self.at, format!("`{text}` is not a number"))
                 .help("write 42, 0x2a or 1.5e3; names begin with a letter"));
         }
         if !float {
@@ -211,7 +212,7 @@ impl<'a> Lexer<'a> {
             Some(value) => Ok(Token::Integer(value)),
             None => {
                 let text = &self.text[start..self.at];
-                Err(Problem::new(start..self.at, format!("`{text}` is no integer of 64 bits"))
+                Err(Problem::new(start..self.at, format!("`{text}` is not a 64-bit integer"))
                     .help("integers go from -9223372036854775808 to 18446744073709551615"))
             }
         }
@@ -232,7 +233,8 @@ impl<'a> Lexer<'a> {
                         Ok(_) => Ok(Token::Text(text.to_owned())),
                         Err(bad) => {
                             let from = start + 1 + bad;
-                            let problem = Problem::new(from..from + 2, "unknown escape in a text");
+                            let problem =
+                                Problem::new(from..from + 2, "unknown escape in a string");
                             Err(problem
                                 .help(r"write \\ for a backslash; there are \' \n \r \t \% \_"))
                         }
@@ -242,8 +244,9 @@ impl<'a> Lexer<'a> {
                 _ => {}
             }
         }
-        Err(Problem::new(start..start + 1, "this text does not end")
-            .help("texts end with a single quote in the same line; write '' for a quote inside"))
+        Err(Problem::new(start..start + 1, "unterminated string").help(
+            "a string ends with a single quote on the same line; write '' for a quote inside",
+        ))
     }
 
     fn parameter(&mut self) -> Result<Token, Problem> {
@@ -252,8 +255,8 @@ impl<'a> Lexer<'a> {
         let digits = self.run(is_name);
         match digits.parse::<usize>() {
             Ok(n) if n < 100 && digits.len() <= 2 => Ok(Token::Parameter(n)),
-            _ => Err(Problem::new(start..self.at, format!("`%{digits}` is no parameter")).help(
-                "parameters are %0 to %99; `%` for any characters stands in a text: LIKE 'a%'",
+            _ => Err(Problem::new(start..self.at, format!("`%{digits}` is not a parameter")).help(
+                "parameters are %0 to %99; `%` as a wildcard belongs in a string: LIKE 'a%'",
             )),
         }
     }
@@ -280,16 +283,16 @@ fn word(text: &str) -> Token {
     }
 }
 
-/// A character of a text: as it is, or one that was escaped.
+/// A character of a string literal, and whether it was escaped.
 pub(crate) struct Letter {
     pub char: char,
     pub escaped: bool,
 }
 
-/// What a text means.
+/// Resolves the escapes of a string literal.
 ///
 /// # Errors
-/// Where an unknown escape begins.
+/// The offset of an unknown escape.
 pub(crate) fn unescape(text: &str) -> Result<Vec<Letter>, usize> {
     let mut out = Vec::with_capacity(text.len());
     let mut chars = text.char_indices();

@@ -1,8 +1,8 @@
 //! Filter expressions of DDS (1.4, annex B), checked against a type and evaluated on payloads.
 //!
-//! A [`Filter`] reads the fields its expression names, and nothing behind them, so a sample need not
-//! be decoded to be passed over. It may use `idl` alone; the bus puts filters into its readers. Start
-//! at [`Filter`]; `parse` is the grammar, `check` the types, `eval` the meaning.
+//! A [`Filter`] reads a payload only as far as the fields that its expression names, so a sample is
+//! rejected without being decoded. Start at [`Filter`]; `parse` is the grammar, `check` the type
+//! checker, and `eval` the evaluator.
 //!
 //! ```
 //! use tidewire_filter::Filter;
@@ -33,17 +33,17 @@
 //! value       42 | -7 | 0x2a | 1.5e3 | 'text' | 'RUNNING' | RUNNING | State::RUNNING | TRUE | FALSE | %0 … %99
 //! ```
 //!
-//! NOT binds before AND, AND before OR. Keywords are not case sensitive. In texts `''` and `\'` are a
-//! quote, `\\` is a backslash, `\n`, `\r` and `\t` are what they are elsewhere. Elements, booleans,
-//! enumerators without quotes and escapes are extensions of annex B.
+//! NOT binds tighter than AND, and AND tighter than OR. Keywords are not case sensitive. In
+//! strings, `''` and `\'` are a quote, `\\` is a backslash, and `\n`, `\r` and `\t` have their
+//! usual meaning. Elements, booleans, unquoted enumerators and escapes are extensions of annex B.
 //!
-//! # What they mean
+//! # Semantics
 //!
 //! - Integers compare exactly, signed with unsigned and with floating point numbers. NaN is equal to
 //!   nothing, itself included, and neither less nor greater; `x <> x` finds it. A literal with a point
 //!   or exponent that is compared with a `float` is rounded to `float` first, so that `x = 0.1` can
 //!   be true.
-//! - Texts compare by code points; a character is a text of one. Enumerations compare by number.
+//! - Strings compare by code points; a character is a string of length 1. Enumerations compare by number.
 //! - A predicate on something that is not there is false, whatever its operator: an absent optional
 //!   member, another case of a union, an element past the end of a sequence. `NOT` of it is true. A
 //!   member that an older writer does not know has its default.

@@ -2,7 +2,6 @@
 
 use crate::lex::Letter;
 
-/// A pattern of LIKE.
 #[derive(Clone, Debug)]
 pub(crate) struct Pattern(Vec<Piece>);
 
@@ -29,8 +28,8 @@ impl Pattern {
         Self(pieces)
     }
 
-    /// Whether the whole text fits. Never more than its length times the pattern's steps: after a `%`
-    /// only the last one is tried anew.
+    /// Whether the whole string matches. It backtracks only to the last `%`, so the cost is at most
+    /// the product of both lengths.
     pub fn matches(&self, text: &str) -> bool {
         let pieces = &self.0;
         let (mut at, mut rest) = (0, text.chars());

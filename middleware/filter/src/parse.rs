@@ -8,14 +8,12 @@ use crate::ast::{Expr, Op, Term, TermKind};
 use crate::error::Problem;
 use crate::lex::{Token, tokens};
 
-/// Longer expressions are refused.
 const MAX_BYTES: usize = 64 << 10;
 /// Parentheses and NOTs inside each other.
 const MAX_DEPTH: usize = 64;
 
-/// Reads an expression.
 pub(crate) fn expression(text: &str) -> Result<Expr, Problem> {
-    // What follows is another grammar: said before its first foreign character is.
+    // Report SELECT before the lexer fails on one of its characters.
     let begins = text.trim_start();
     let word = begins.split(|c: char| !c.is_ascii_alphanumeric()).next().unwrap_or_default();
     let is_field = begins[word.len()..].trim_start().starts_with(['=', '<', '>', '.', '[']);

@@ -15,13 +15,13 @@ pub enum Reliability {
     BestEffort,
     /// Samples are repaired until acknowledged.
     Reliable {
-        /// How long a write may wait for room before it fails with a time-out.
+        /// How long a write may block before it fails with a timeout.
         max_blocking_time: Duration,
     },
 }
 
 impl Reliability {
-    /// `max_blocking_time` when nothing is said: 100 ms.
+    /// The default `max_blocking_time`: 100 ms.
     pub const DEFAULT_MAX_BLOCKING_TIME: Duration = Duration::from_millis(100);
 
     /// RELIABLE with the standard's default `max_blocking_time`.

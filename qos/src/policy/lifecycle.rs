@@ -53,7 +53,7 @@ impl fmt::Display for Liveliness {
     }
 }
 
-/// OWNERSHIP (DDS 1.4, 2.2.3.9). Both sides must say the same.
+/// OWNERSHIP (DDS 1.4, 2.2.3.9). Both sides must have the same kind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Ownership {

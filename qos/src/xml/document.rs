@@ -7,12 +7,11 @@ use super::foreign::Foreign;
 use super::{BaseName, EntityDef, EntityKind, ProfileDef};
 use crate::error::Problem;
 
-/// What a document says.
 #[derive(Default)]
 pub(crate) struct Document {
     /// Every profile, in its order.
     pub profiles: Vec<ProfileDef>,
-    /// What was passed over outside of profiles.
+    /// Ignored settings outside of profiles.
     pub foreign: Vec<Foreign>,
     /// Everything wrong in it.
     pub problems: Vec<Problem>,
@@ -76,7 +75,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Reads a profile, or a named entity that stands in a library like one.
+    /// Reads a profile, or a named entity that a library holds in place of one.
     fn add(&mut self, node: Node, library: &str, profiles: &mut Vec<ProfileDef>) {
         let outside = std::mem::take(&mut self.foreign);
         let mut profile = match EntityKind::from_element(node.tag_name().name()) {
@@ -130,7 +129,7 @@ impl Reader<'_> {
                 continue;
             };
             let entity = self.entity(child, kind);
-            // RTI takes what a second one says of the participant, too.
+            // RTI merges a second participant element into the first.
             if let Some(first) = entities.iter_mut().find(|e| e.kind == kind)
                 && kind == EntityKind::Participant
             {

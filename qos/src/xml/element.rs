@@ -8,14 +8,13 @@ use super::foreign::Foreign;
 use crate::error::Problem;
 use crate::suggest;
 
-/// What every step of reading a document shares.
 pub(super) struct Reader<'d> {
     pub file: &'d str,
     pub source: &'d str,
     pub problems: Vec<Problem>,
-    /// What was passed over in the profile that is being read, or outside of profiles.
+    /// Ignored settings of the current profile, or outside of profiles.
     pub foreign: Vec<Foreign>,
-    /// Whether the document speaks as Fast DDS does ([`super::fastdds`]).
+    /// Whether the document is in Fast DDS's dialect ([`super::fastdds`]).
     pub fast: bool,
     /// What the file gives for `$(NAME)` where the environment has nothing.
     pub variables: HashMap<String, String>,
@@ -49,7 +48,6 @@ impl<'d> Reader<'d> {
         self.place(node.range().start + 1, self.raw_name(node).chars().count())
     }
 
-    /// The place of an attribute's value.
     pub(super) fn at_attribute(&self, node: Node, name: &str) -> Problem {
         match node.attribute_node(name) {
             Some(attribute) => {
@@ -86,8 +84,8 @@ impl<'d> Reader<'d> {
         &rest[..end.unwrap_or(rest.len())]
     }
 
-    /// Complains about misspelt attributes and passes over those of other vendors. Attributes of other
-    /// namespaces (`xsi:…`) belong to the XML machinery and say nothing about QoS.
+    /// Reports misspelt attributes and ignores those of other vendors. Attributes in other
+    /// namespaces (`xsi:…`) are not about QoS.
     pub(super) fn attributes(&mut self, node: Node, known: &[&str]) {
         for attribute in node.attributes() {
             let name = attribute.name();
@@ -106,7 +104,6 @@ impl<'d> Reader<'d> {
         }
     }
 
-    /// A required attribute that may not be empty.
     pub(super) fn required(&mut self, node: Node, name: &str) -> Option<String> {
         match node.attribute(name).map(str::trim) {
             Some(value) if !value.is_empty() => Some(value.to_owned()),
@@ -122,7 +119,6 @@ impl<'d> Reader<'d> {
         }
     }
 
-    /// Complains about text between elements.
     pub(super) fn no_text(&mut self, node: Node) {
         for child in node.children().filter(|child| child.is_text()) {
             let raw = &self.source[child.range()];
@@ -138,8 +134,8 @@ impl<'d> Reader<'d> {
         }
     }
 
-    /// The child elements by name, each at most once. Misspelt ones are problems, those of other vendors
-    /// are passed over.
+    /// The child elements by name, each at most once. Misspelt ones are errors, and those of other
+    /// vendors are ignored.
     pub(super) fn fields<'a, 'i>(
         &mut self,
         node: Node<'a, 'i>,
@@ -185,16 +181,15 @@ impl<'d> Reader<'d> {
         if suggest::misspelt(node.tag_name().name(), known).is_some() {
             self.wrong(node, known);
         } else {
-            self.pass_over(node);
+            self.ignore(node);
         }
     }
 
-    pub(super) fn pass_over(&mut self, node: Node) {
+    pub(super) fn ignore(&mut self, node: Node) {
         let what = format!("<{}>", node.tag_name().name());
         self.foreign.push(Foreign { what, line: self.at(node).line });
     }
 
-    /// An element that must not stand here.
     pub(super) fn wrong(&mut self, node: Node, known: &[&str]) {
         let name = node.tag_name().name();
         let parent = node.parent_element().map_or("", |parent| parent.tag_name().name());
@@ -204,7 +199,7 @@ impl<'d> Reader<'d> {
 
     pub(super) fn twice(&mut self, node: Node) {
         let name = node.tag_name().name();
-        let what = format!("<{name}> stands here a second time");
+        let what = format!("<{name}> appears twice");
         self.problem(self.at(node), what, "keep one of them".to_owned());
     }
 }
@@ -224,7 +219,7 @@ pub(super) fn document<'d>(file: &str, source: &'d str) -> Result<Document<'d>, 
             width: 1,
             text: text.to_owned(),
             what: format!("not well-formed XML: {what}"),
-            remedy: "mend the markup here; a profile file is a <dds> element with <qos_library> \
+            remedy: "fix the markup here; a profile file is a <dds> element with <qos_library> \
                      elements in it"
                 .to_owned(),
         }

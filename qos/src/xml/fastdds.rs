@@ -1,8 +1,8 @@
 //! Fast DDS's own format: `<profiles>` with one element for each endpoint, participant and topic.
 //!
-//! Its names of policies are ours in other letters (`latencyBudget`), and its enumerations leave the suffix out. The
-//! elements that share a `profile_name` make one profile. Those marked `is_default_profile` make one together, since
-//! Fast DDS gives each endpoint the default of its sort.
+//! Its policy names are ours in camel case (`latencyBudget`), and its enumerators lack the suffix.
+//! Elements with the same `profile_name` form one profile. Those marked `is_default_profile` form
+//! one together, since Fast DDS gives each endpoint the default of its kind.
 
 use roxmltree::Node;
 
@@ -11,11 +11,10 @@ use super::foreign::Foreign;
 use super::policy::{self, allowed};
 use super::{EntityDef, EntityKind, ProfileDef};
 
-/// Policies of the group and the topic, which stand among those of an endpoint here.
+/// Group and topic policies, which this format lists with those of an endpoint.
 const SHARED: [&str; 4] = ["presentation", "partition", "group_data", "topic_data"];
 
 impl Reader<'_> {
-    /// Every profile of a `<profiles>` element.
     pub(super) fn fast_profiles(&mut self, node: Node, profiles: &mut Vec<ProfileDef>) {
         self.fast = true;
         self.no_text(node);
@@ -76,7 +75,7 @@ impl Reader<'_> {
     fn fast_entity(&mut self, node: Node, kind: EntityKind) -> EntityDef {
         let mut settings = Vec::new();
         if kind == EntityKind::Writer {
-            // Where nothing is said, Fast DDS's writers keep samples for late joiners.
+            // By default, Fast DDS's writers keep samples for late joiners.
             settings.push(policy::transient_local());
         }
         let groups: &[&str] = match kind {
@@ -112,7 +111,7 @@ impl Reader<'_> {
             if allowed(kind).contains(&&*name) || (is_endpoint && SHARED.contains(&&*name)) {
                 settings.push(self.policy(child, &name));
             } else if EntityKind::ALL.into_iter().any(|kind| allowed(kind).contains(&&*name)) {
-                self.pass_over(child);
+                self.ignore(child);
             } else {
                 self.unknown(child, allowed(kind));
             }
@@ -151,7 +150,7 @@ fn add_default(profiles: &mut Vec<ProfileDef>, defaults: &[(String, EntityDef)])
     });
 }
 
-/// A profile that stands in no library.
+/// Finds a profile outside any library.
 fn find<'p>(profiles: &'p mut [ProfileDef], name: &str) -> Option<&'p mut ProfileDef> {
     profiles.iter_mut().find(|profile| profile.library.is_empty() && profile.name == name)
 }

@@ -1,11 +1,10 @@
-//! What a file says that is no policy of ours: passed over, and told.
+//! Settings that Tidewire ignores, and lists in a warning.
 
 use std::fmt;
 
-/// An element, an attribute or a property that was passed over.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Foreign {
-    /// As it is told: `<participant_name>`.
+    /// As the warning shows it: `<participant_name>`.
     pub what: String,
     pub line: u32,
 }
@@ -16,8 +15,8 @@ impl fmt::Display for Foreign {
     }
 }
 
-/// So many are named, the others are counted.
-const NAMED: usize = 6;
+/// The warning names this many, and counts the rest.
+const MAX_NAMED: usize = 6;
 
 /// One line about all of them, each name once.
 pub(crate) fn list<'a>(all: impl IntoIterator<Item = &'a Foreign>) -> Option<String> {
@@ -27,10 +26,10 @@ pub(crate) fn list<'a>(all: impl IntoIterator<Item = &'a Foreign>) -> Option<Str
             unique.push(foreign);
         }
     }
-    let named: Vec<String> = unique.iter().take(NAMED).map(ToString::to_string).collect();
+    let named: Vec<String> = unique.iter().take(MAX_NAMED).map(ToString::to_string).collect();
     match unique.len() {
         0 => None,
-        n if n <= NAMED => Some(named.join(", ")),
-        n => Some(format!("{} and {} more", named.join(", "), n - NAMED)),
+        n if n <= MAX_NAMED => Some(named.join(", ")),
+        n => Some(format!("{} and {} more", named.join(", "), n - MAX_NAMED)),
     }
 }

@@ -1,4 +1,4 @@
-//! OMG DDS-XML 1.0, "Building Block QoS" (7.3.2): from text to profiles, each mistake with its place.
+//! Parses OMG DDS-XML 1.0, "Building Block QoS" (7.3.2), into profiles. Each error has its place.
 
 mod document;
 mod element;
@@ -21,7 +21,6 @@ use crate::error::Problem;
 /// What one policy element does to the QoS under construction.
 pub(crate) type Setting = Arc<dyn Fn(&mut Draft) + Send + Sync>;
 
-/// The entity a `*_qos` element is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EntityKind {
     Writer,
@@ -63,7 +62,7 @@ impl EntityKind {
     }
 }
 
-/// A `base_name` and where it stands, for the error if it leads nowhere.
+/// A `base_name` and its place, for the error if it cannot be resolved.
 #[derive(Clone, Debug)]
 pub(crate) struct BaseName {
     pub name: String,
@@ -74,14 +73,13 @@ pub(crate) struct BaseName {
 /// A `<qos_profile>`, or what another format has for one.
 #[derive(Clone, Default)]
 pub(crate) struct ProfileDef {
-    /// Empty where a profile stands in none.
+    /// Empty for a profile outside a library.
     pub library: String,
     pub name: String,
     pub bases: Vec<BaseName>,
     pub is_default: bool,
     pub entities: Vec<EntityDef>,
     pub place: Problem,
-    /// What was passed over in it.
     pub foreign: Vec<Foreign>,
     /// One of ours, compiled in.
     pub shipped: bool,

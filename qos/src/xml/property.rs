@@ -1,7 +1,7 @@
 //! `<property>` of a participant: name and value pairs (DDS Security 1.1, 7.2.5).
 //!
-//! Ours are those of DDS Security. Its other properties are refused where a participant is made, since without them it
-//! would be less secure than the file says; those of vendors are passed over.
+//! Only DDS Security properties are used. Unsupported ones fail the creation of a participant,
+//! which would otherwise be less secure than the file says. Vendor properties are ignored.
 
 use roxmltree::Node;
 
@@ -11,7 +11,6 @@ use crate::error::Problem;
 use crate::security::{PASSWORD, PROPERTIES};
 use crate::suggest;
 
-/// What one element says.
 #[derive(Clone, Default)]
 pub(super) struct Properties {
     /// Name and value.
@@ -24,7 +23,7 @@ pub(super) struct Properties {
 const PLUGINS: [&str; 3] =
     ["dds.sec.auth.plugin", "dds.sec.access.plugin", "dds.sec.crypto.plugin"];
 
-/// A property of the standard whose name looks like a slip of another one.
+/// A standard property whose name looks like a typo of another.
 const REVOKED: &str = "dds.sec.auth.identity_crl";
 
 /// Whether RTI has this name, `com.rti.serv.secure.authentication.ca_file`, for a file of DDS Security.
@@ -69,7 +68,7 @@ impl Reader<'_> {
                 self.problem(place, what, suggest::remedy(&name, &PROPERTIES));
             } else if name.starts_with("dds.sec.") || is_rti_file(&name) {
                 let what =
-                    format!("Tidewire does not keep the property `{written}` of DDS Security");
+                    format!("Tidewire does not support the property `{written}` of DDS Security");
                 let remedy =
                     "take it out if the participant is secure enough without it".to_owned();
                 properties.refused.push(Problem { what, remedy, ..place });
@@ -87,21 +86,21 @@ impl Reader<'_> {
             value = format!("file:{path}");
         }
         if let Some(propagate) = fields.get("propagate")
-            && self.switch(Some(*propagate)) == Some(true)
+            && self.boolean(Some(*propagate)) == Some(true)
         {
-            let what = "discovery would show this property to everybody".to_owned();
+            let what = "discovery would announce this property to all participants".to_owned();
             self.problem(self.at_text(*propagate), what, "leave <propagate> out".to_owned());
         }
         if properties.known.iter().any(|(known, _)| *known == name) {
-            let what = format!("property `{written}` stands here a second time");
+            let what = format!("property `{written}` appears twice");
             self.problem(self.at(element), what, "keep one of them".to_owned());
             return;
         }
         let path = value.strip_prefix("file:").or_else(|| value.strip_prefix("data:,"));
         let is_uri = name != PASSWORD && !PLUGINS.contains(&name.as_str());
         if is_uri && path.is_none_or(str::is_empty) {
-            // The text of a key may be long, and is nobody's business.
-            let what = format!("the value of `{written}` is no URI that can be read");
+            // Do not show the value: it may be a private key.
+            let what = format!("the value of `{written}` is not a supported URI");
             let remedy = "write file:PATH, or data:, and the text itself".to_owned();
             self.problem(self.at(*value_node), what, remedy);
             return;

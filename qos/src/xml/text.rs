@@ -1,4 +1,4 @@
-//! From the bytes of a file to its text: by its mark, or as the XML declaration says.
+//! Decodes a file by its byte order mark or its XML declaration.
 
 use std::borrow::Cow;
 
@@ -6,7 +6,7 @@ use tidewire_text::TextError;
 
 use crate::error::Problem;
 
-/// The text of a file, or the place where it stops to be text.
+/// The text of a file, or the place of its first invalid byte.
 pub(crate) fn decode<'b>(file: &str, bytes: &'b [u8]) -> Result<Cow<'b, str>, Problem> {
     tidewire_text::decode(bytes, declared(bytes)).map_err(|error| {
         let (line, column) = match &error {
@@ -32,7 +32,7 @@ pub(crate) fn decode<'b>(file: &str, bytes: &'b [u8]) -> Result<Cow<'b, str>, Pr
     })
 }
 
-/// The `encoding` of `<?xml … ?>`. Who can read it as ASCII does not have UTF-16 before him, whatever it says.
+/// The `encoding` of `<?xml … ?>`. A declaration that is readable as ASCII cannot be UTF-16, whatever it says.
 fn declared(bytes: &[u8]) -> Option<&str> {
     let rest = bytes.strip_prefix(b"<?xml")?;
     let end = rest.windows(2).position(|two| two == b"?>")?;

@@ -1,4 +1,4 @@
-//! Values of policy fields: durations, enumerators, counts, switches, octets, lists of names.
+//! Values of policy fields: durations, enumerators, counts, booleans, octets and lists of names.
 
 use roxmltree::Node;
 
@@ -6,13 +6,14 @@ use super::element::Reader;
 use crate::octets::{from_base64, from_hex, from_list};
 use crate::{Duration, suggest};
 
-/// The words of an enumeration. DDS-XML writes each with `suffix`, Fast DDS without it, and RTI also with `DDS_` before it.
-pub(super) struct Words<T: 'static> {
+/// The enumerators of a policy. DDS-XML writes each with `suffix`, Fast DDS without it, and RTI
+/// also with the prefix `DDS_`.
+pub(super) struct Enumerators<T: 'static> {
     pub suffix: &'static str,
     pub values: &'static [(&'static str, T)],
 }
 
-impl<T: Copy> Words<T> {
+impl<T: Copy> Enumerators<T> {
     fn find(&self, text: &str) -> Option<T> {
         let word = self.bare(text);
         self.values.iter().find(|(name, _)| *name == word).map(|(_, value)| *value)
@@ -33,8 +34,10 @@ impl<T: Copy> Words<T> {
     }
 }
 
-const SWITCH: Words<bool> =
-    Words { suffix: "", values: &[("true", true), ("false", false), ("1", true), ("0", false)] };
+const BOOLEAN: Enumerators<bool> = Enumerators {
+    suffix: "",
+    values: &[("true", true), ("false", false), ("1", true), ("0", false)],
+};
 
 impl Reader<'_> {
     /// The element's text, trimmed; a problem if it is empty or holds elements.
@@ -93,23 +96,27 @@ impl Reader<'_> {
         Some(out + rest)
     }
 
-    pub(super) fn choice<T: Copy>(&mut self, node: Option<Node>, words: &Words<T>) -> Option<T> {
+    pub(super) fn choice<T: Copy>(
+        &mut self,
+        node: Option<Node>,
+        words: &Enumerators<T>,
+    ) -> Option<T> {
         let node = node?;
         let text = self.text(node)?;
         if let Some(value) = words.find(&text) {
             return Some(value);
         }
-        let what = format!("`{text}` is no value of <{}>", node.tag_name().name());
+        let what = format!("`{text}` is not a value of <{}>", node.tag_name().name());
         self.problem(self.at_text(node), what, words.remedy(&text, self.fast));
         None
     }
 
     /// `xs:boolean`, in capitals too.
-    pub(super) fn switch(&mut self, node: Option<Node>) -> Option<bool> {
-        if let Some(value) = node.and_then(|node| SWITCH.find(&plain(node).to_ascii_lowercase())) {
+    pub(super) fn boolean(&mut self, node: Option<Node>) -> Option<bool> {
+        if let Some(value) = node.and_then(|node| BOOLEAN.find(&plain(node).to_ascii_lowercase())) {
             return Some(value);
         }
-        self.choice(node, &SWITCH)
+        self.choice(node, &BOOLEAN)
     }
 
     pub(super) fn integer(&mut self, node: Option<Node>) -> Option<i32> {
@@ -118,7 +125,7 @@ impl Reader<'_> {
         let value = text.parse().ok();
         if value.is_none() {
             let what = format!("`{text}` in <{}> is not a 32-bit integer", node.tag_name().name());
-            self.problem(self.at_text(node), what, "write a whole number".to_owned());
+            self.problem(self.at_text(node), what, "write an integer".to_owned());
         }
         value
     }
@@ -131,7 +138,7 @@ impl Reader<'_> {
             Ok(depth) if depth >= 1 && depth <= i32::MAX as u32 => Some(depth),
             _ => {
                 let what = format!("`{text}` in <{}> is not a depth", node.tag_name().name());
-                let remedy = "write a whole number of at least 1; for everything use \
+                let remedy = "write an integer of at least 1; for everything use \
                               KEEP_ALL_HISTORY_QOS";
                 self.problem(self.at_text(node), what, remedy.to_owned());
                 None
@@ -151,7 +158,7 @@ impl Reader<'_> {
             Ok(limit) if limit >= 1 && limit <= i32::MAX as u32 => Some(Some(limit)),
             _ => {
                 let what = format!("`{text}` in <{}> is not a limit", node.tag_name().name());
-                let remedy = "write a whole number of at least 1, or LENGTH_UNLIMITED".to_owned();
+                let remedy = "write an integer of at least 1, or LENGTH_UNLIMITED".to_owned();
                 self.problem(self.at_text(node), what, remedy);
                 None
             }
@@ -226,9 +233,8 @@ impl Reader<'_> {
             Ok(value) if value <= max => Part::Value(value),
             _ => {
                 let what = format!("`{text}` in <{}> is not 0 to {max}", node.tag_name().name());
-                let remedy = format!(
-                    "write a whole number, DURATION_INFINITE_{unit} or DURATION_ZERO_{unit}"
-                );
+                let remedy =
+                    format!("write an integer, DURATION_INFINITE_{unit} or DURATION_ZERO_{unit}");
                 self.problem(self.at_text(node), what, remedy);
                 Part::Wrong
             }

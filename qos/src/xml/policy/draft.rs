@@ -3,8 +3,8 @@ use crate::policy::*;
 use crate::xml::property::Properties;
 use crate::{Duration, Qos};
 
-/// A QoS under construction. What an enum of [`Qos`] can carry only in one variant stands beside it, so
-/// that a base's depth outlives a KEEP_ALL in between.
+/// A QoS under construction. Values that only one enum variant of [`Qos`] can carry are stored
+/// separately, so that a base's depth survives an intermediate KEEP_ALL.
 pub(crate) struct Draft {
     pub(super) qos: Qos,
     pub(super) max_blocking_time: Duration,
@@ -30,7 +30,7 @@ impl Draft {
         if refused.is_empty() { Ok(known) } else { Err(refused) }
     }
 
-    /// Properties of a base stay, unless they are said anew.
+    /// Inherited properties stay unless they are set again.
     pub(super) fn put_properties(&mut self, new: &Properties) {
         let Properties { known, refused } = &mut self.properties;
         known.retain(|(old, _)| new.known.iter().all(|(name, _)| name != old));

@@ -20,7 +20,7 @@ fn setting(set: impl Fn(&mut Draft) + Send + Sync + 'static) -> Setting {
     Arc::new(set)
 }
 
-/// Overwrites where the document says something.
+/// Overwrites `target` if the document sets a value.
 fn put<T: Clone>(target: &mut T, value: &Option<T>) {
     if let Some(value) = value {
         target.clone_from(value);
@@ -33,7 +33,6 @@ pub(super) fn transient_local() -> Setting {
 }
 
 impl Reader<'_> {
-    /// Every policy under one `*_qos` element.
     pub(super) fn policies(&mut self, node: Node, kind: EntityKind) -> Vec<Setting> {
         self.no_text(node);
         let mut seen: Vec<&str> = Vec::new();
@@ -51,12 +50,12 @@ impl Reader<'_> {
             if allowed(kind).contains(&name) {
                 settings.push(self.policy(child, name));
             } else if is_foreign(kind, name) {
-                self.pass_over(child);
+                self.ignore(child);
             } else if let Some(other) =
                 EntityKind::ALL.into_iter().find(|kind| allowed(*kind).contains(&name))
             {
                 let place = self.at(child);
-                let what = format!("<{name}> is no policy of <{}>", kind.element());
+                let what = format!("<{name}> is not a policy of <{}>", kind.element());
                 self.problem(place, what, format!("move it to <{}>", other.element()));
             } else {
                 self.unknown(child, allowed(kind));
@@ -150,8 +149,8 @@ impl Reader<'_> {
             "presentation" => {
                 let f = self.fields(node, &["access_scope", "coherent_access", "ordered_access"]);
                 let scope = self.choice(f.get("access_scope").copied(), &ACCESS_SCOPE);
-                let coherent = self.switch(f.get("coherent_access").copied());
-                let ordered = self.switch(f.get("ordered_access").copied());
+                let coherent = self.boolean(f.get("coherent_access").copied());
+                let ordered = self.boolean(f.get("ordered_access").copied());
                 setting(move |d| {
                     put(&mut d.qos.presentation.access_scope, &scope);
                     put(&mut d.qos.presentation.coherent_access, &coherent);
@@ -169,7 +168,7 @@ impl Reader<'_> {
         match name {
             "writer_data_lifecycle" => {
                 let f = self.fields(node, &["autodispose_unregistered_instances"]);
-                let value = self.switch(f.get("autodispose_unregistered_instances").copied());
+                let value = self.boolean(f.get("autodispose_unregistered_instances").copied());
                 setting(move |d| {
                     let lifecycle = &mut d.qos.writer_data_lifecycle;
                     put(&mut lifecycle.autodispose_unregistered_instances, &value);
@@ -189,7 +188,7 @@ impl Reader<'_> {
             }
             "entity_factory" => {
                 let f = self.fields(node, &["autoenable_created_entities"]);
-                let value = self.switch(f.get("autoenable_created_entities").copied());
+                let value = self.boolean(f.get("autoenable_created_entities").copied());
                 setting(move |d| {
                     put(&mut d.qos.entity_factory.autoenable_created_entities, &value);
                 })
@@ -286,11 +285,12 @@ impl Reader<'_> {
         ];
         let f = self.fields(node, &names);
         let kind = self.choice(f.get("kind").copied(), &TYPE_CONSISTENCY);
-        let mut switch = |name: &str| self.switch(f.get(name).copied());
+        let mut boolean = |name: &str| self.boolean(f.get(name).copied());
         let [sequence, string, members] =
             ["ignore_sequence_bounds", "ignore_string_bounds", "ignore_member_names"]
-                .map(&mut switch);
-        let [widening, force] = ["prevent_type_widening", "force_type_validation"].map(&mut switch);
+                .map(&mut boolean);
+        let [widening, force] =
+            ["prevent_type_widening", "force_type_validation"].map(&mut boolean);
         setting(move |d| {
             let consistency = &mut d.qos.type_consistency;
             put(&mut consistency.kind, &kind);

@@ -1,14 +1,14 @@
-//! The words of DDS-XML, and what each stands for.
+//! The enumerators of DDS-XML.
 
 use crate::policy::*;
 use crate::xml::EntityKind;
-use crate::xml::value::Words;
+use crate::xml::value::Enumerators;
 
-pub(super) const RELIABILITY: Words<Reliability> = Words {
+pub(super) const RELIABILITY: Enumerators<Reliability> = Enumerators {
     suffix: "_RELIABILITY_QOS",
     values: &[("BEST_EFFORT", Reliability::BestEffort), ("RELIABLE", Reliability::reliable())],
 };
-pub(super) const DURABILITY: Words<Durability> = Words {
+pub(super) const DURABILITY: Enumerators<Durability> = Enumerators {
     suffix: "_DURABILITY_QOS",
     values: &[
         ("VOLATILE", Durability::Volatile),
@@ -17,11 +17,11 @@ pub(super) const DURABILITY: Words<Durability> = Words {
         ("PERSISTENT", Durability::Persistent),
     ],
 };
-pub(super) const HISTORY: Words<History> = Words {
+pub(super) const HISTORY: Enumerators<History> = Enumerators {
     suffix: "_HISTORY_QOS",
     values: &[("KEEP_LAST", History::KeepLast(1)), ("KEEP_ALL", History::KeepAll)],
 };
-pub(super) const LIVELINESS: Words<LivelinessKind> = Words {
+pub(super) const LIVELINESS: Enumerators<LivelinessKind> = Enumerators {
     suffix: "_LIVELINESS_QOS",
     values: &[
         ("AUTOMATIC", LivelinessKind::Automatic),
@@ -29,18 +29,18 @@ pub(super) const LIVELINESS: Words<LivelinessKind> = Words {
         ("MANUAL_BY_TOPIC", LivelinessKind::ManualByTopic),
     ],
 };
-pub(super) const OWNERSHIP: Words<Ownership> = Words {
+pub(super) const OWNERSHIP: Enumerators<Ownership> = Enumerators {
     suffix: "_OWNERSHIP_QOS",
     values: &[("SHARED", Ownership::Shared), ("EXCLUSIVE", Ownership::Exclusive)],
 };
-pub(super) const DESTINATION_ORDER: Words<DestinationOrder> = Words {
+pub(super) const DESTINATION_ORDER: Enumerators<DestinationOrder> = Enumerators {
     suffix: "_DESTINATIONORDER_QOS",
     values: &[
         ("BY_RECEPTION_TIMESTAMP", DestinationOrder::ByReceptionTimestamp),
         ("BY_SOURCE_TIMESTAMP", DestinationOrder::BySourceTimestamp),
     ],
 };
-pub(super) const ACCESS_SCOPE: Words<AccessScope> = Words {
+pub(super) const ACCESS_SCOPE: Enumerators<AccessScope> = Enumerators {
     suffix: "_PRESENTATION_QOS",
     values: &[
         ("INSTANCE", AccessScope::Instance),
@@ -48,8 +48,8 @@ pub(super) const ACCESS_SCOPE: Words<AccessScope> = Words {
         ("GROUP", AccessScope::Group),
     ],
 };
-/// AUTO is what the endpoint takes where nothing is said.
-pub(super) const DATA_REPRESENTATION: Words<Option<DataRepresentation>> = Words {
+/// AUTO selects the endpoint's default.
+pub(super) const DATA_REPRESENTATION: Enumerators<Option<DataRepresentation>> = Enumerators {
     suffix: "_DATA_REPRESENTATION",
     values: &[
         ("XCDR", Some(DataRepresentation::Xcdr1)),
@@ -59,7 +59,7 @@ pub(super) const DATA_REPRESENTATION: Words<Option<DataRepresentation>> = Words 
         ("AUTO", None),
     ],
 };
-pub(super) const TYPE_CONSISTENCY: Words<TypeConsistencyKind> = Words {
+pub(super) const TYPE_CONSISTENCY: Enumerators<TypeConsistencyKind> = Enumerators {
     suffix: "_TYPE_COERCION",
     values: &[
         ("DISALLOW", TypeConsistencyKind::DisallowTypeCoercion),
@@ -68,7 +68,7 @@ pub(super) const TYPE_CONSISTENCY: Words<TypeConsistencyKind> = Words {
     ],
 };
 
-/// What a vendor names as we name a policy, and means otherwise: settings of its own on this entity.
+/// Whether a vendor uses this policy name on this entity for settings of its own.
 pub(super) fn is_foreign(kind: EntityKind, name: &str) -> bool {
     match kind {
         EntityKind::Participant => matches!(name, "resource_limits" | "partition"),
