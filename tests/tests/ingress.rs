@@ -187,7 +187,10 @@ fn a_launched_ingress_balances_its_books() {
 #[test]
 fn wrong_usage_is_told_before_anything_starts() {
     for (args, words) in [
-        (&["--listen", "tcp://1.2.3.4:5"][..], &["tcp is no way in", "udp://ADDRESS:PORT"][..]),
+        (
+            &["--listen", "tcp://1.2.3.4:5"][..],
+            &["tcp is not a supported transport", "udp://ADDRESS:PORT"][..],
+        ),
         (&["--listen", "unix:///tmp/x", "--mode", "999"], &["mode", "three octal digits"]),
         (&["--listen", "unix:///tmp/x", "--map", "pump"], &["--map pump", "MEASUREMENT=TYPE"]),
         (&["--listen", "udp://127.0.0.1:0", "--source", "lan"], &["sources", "10.1.0.0/16"]),

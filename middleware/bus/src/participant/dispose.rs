@@ -1,0 +1,100 @@
+//! Disposes a killed participant of this host in DDS discovery.
+//!
+//! Its RELIABLE readers no longer acknowledge, so writers on all hosts block on them until the
+//! lease expires (RustDDS: 50 s), which starves the live readers too. Shared memory detects the
+//! death when the kernel releases a file lock. The process that cleans up then sends the SPDP
+//! dispose that the dead participant would have sent (RTPS 2.5, 8.5.3 and 9.6.3.9). All vendors
+//! understand it.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddrV4, UdpSocket};
+
+use tidewire_transport::{Prefix, rtps};
+
+use super::interfaces;
+
+/// Default multicast group of discovery (RTPS 2.5, 9.6.1.4).
+const MULTICAST_GROUP: Ipv4Addr = Ipv4Addr::new(239, 255, 0, 1);
+/// How many participants of a domain on one host have well-known ports.
+const MAX_PARTICIPANTS: u32 = 120;
+/// The datagram may be lost, and a duplicate is harmless.
+const SEND_COUNT: usize = 2;
+
+/// Disposes the participant `dead` of `domain` by multicast on `chosen` interfaces, on all if empty.
+pub(crate) fn send(domain: u16, chosen: &[IpAddr], dead: &Prefix) {
+    let message = message(dead);
+    let all;
+    let interfaces = match chosen {
+        [] => {
+            all = interfaces::all();
+            &all
+        }
+        some => some,
+    };
+    for interface in interfaces {
+        let IpAddr::V4(interface) = interface else { continue };
+        if let Err(error) = multicast(*interface, domain, &message) {
+            tracing::debug!(%interface, %error, "cannot announce a killed participant by multicast");
+        }
+    }
+}
+
+/// Sends to every well-known port of this host, because multicast does not reach participants that
+/// use only loopback.
+pub(crate) fn send_to_local_ports(domain: u16, dead: &Prefix) -> io::Result<()> {
+    let message = message(dead);
+    let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let first = rtps::first_port(domain) + u32::from(rtps::UNICAST_OFFSET);
+    let ports = (0..MAX_PARTICIPANTS).map(|participant| first + 2 * participant);
+    for port in ports.map_while(|port| u16::try_from(port).ok()) {
+        // Most of these ports are closed, which may make a later send fail.
+        let _ = socket.send_to(&message, (Ipv4Addr::LOCALHOST, port));
+    }
+    Ok(())
+}
+
+fn multicast(interface: Ipv4Addr, domain: u16, message: &[u8]) -> io::Result<()> {
+    let socket = UdpSocket::bind((interface, 0))?;
+    rustix::net::sockopt::set_ip_multicast_if(&socket, &interface)?;
+    socket.set_multicast_loop_v4(true)?;
+    let to = SocketAddrV4::new(
+        MULTICAST_GROUP,
+        u16::try_from(rtps::first_port(domain)).map_err(io::Error::other)?,
+    );
+    (0..SEND_COUNT).try_for_each(|_| socket.send_to(message, to).map(drop))
+}
+
+/// RTPS message with one DATA submessage: a key, disposed and unregistered.
+fn message(dead: &Prefix) -> Vec<u8> {
+    const PARTICIPANT: [u8; 4] = [0, 0, 1, 0xc1];
+    const READER: [u8; 4] = [0, 1, 0, 0xc7];
+    const WRITER: [u8; 4] = [0, 1, 0, 0xc2];
+    const DATA: u8 = 0x15;
+    // Little endian, with inline QoS, the payload is a key.
+    const FLAGS: u8 = 0x01 | 0x02 | 0x08;
+    const SENTINEL: [u8; 4] = [1, 0, 0, 0];
+    let guid = [&dead[..], &PARTICIPANT].concat();
+    let parameter = |id: u16, value: &[u8]| {
+        [&id.to_le_bytes(), &(value.len() as u16).to_le_bytes(), value].concat()
+    };
+    let body = [
+        // No extra flags; inline QoS begins 16 bytes on.
+        &[0, 0, 16, 0][..],
+        &READER,
+        &WRITER,
+        // A sequence number above all its announcements, of which it sends one every ten seconds.
+        &0_i32.to_le_bytes(),
+        &(1_u32 << 30).to_le_bytes(),
+        // PID_KEY_HASH, PID_STATUS_INFO
+        &parameter(0x0070, &guid),
+        &parameter(0x0071, &[0, 0, 0, 3]),
+        &SENTINEL,
+        // Parameter list, little endian: PID_PARTICIPANT_GUID
+        &[0, 3, 0, 0],
+        &parameter(0x0050, &guid),
+        &SENTINEL,
+    ]
+    .concat();
+    let length = (body.len() as u16).to_le_bytes();
+    [&rtps::header(3, dead)[..], &[DATA, FLAGS, length[0], length[1]], &body].concat()
+}
