@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use tidewire_log::files::sync_dir;
 use tidewire_store::agree::while_closed;
 use tidewire_store::volumes::has_more;
 use tidewire_store::{Problem, Store, StoreError};
@@ -242,12 +243,12 @@ impl Incoming {
         for part in fs::read_dir(&recording)? {
             let part = part?.path();
             if part.is_dir() {
-                files::sync_dir(&part)?;
+                sync_dir(&part)?;
             }
         }
-        files::sync_dir(&recording)?;
+        sync_dir(&recording)?;
         files::write(&self.dir.join(READY), &Ready { vote: self.vote, saved, purpose })?;
-        files::sync_dir(self.dir.parent().unwrap_or(Path::new(".")))?;
+        sync_dir(self.dir.parent().unwrap_or(Path::new(".")))?;
         self.whole = true;
         Ok(())
     }
@@ -306,7 +307,7 @@ fn take_over(recording: &Path, cluster: &Path, incoming: &Path) -> Result<(), Cl
                 fs::rename(&new, &old)?;
             }
         }
-        files::sync_dir(recording)?;
+        sync_dir(recording)?;
         if ready.purpose == Purpose::CatchUp {
             // The log goes on behind it.
             let log = cluster.join("log");
@@ -326,7 +327,7 @@ fn take_over(recording: &Path, cluster: &Path, incoming: &Path) -> Result<(), Cl
         }
         fs::remove_file(incoming.join(READY))?;
         // Or it could come back with the machine's power, and the log go.
-        files::sync_dir(incoming)?;
+        sync_dir(incoming)?;
         fs::remove_dir_all(incoming)
     };
     replace().map_err(ClusterError::io(recording))

@@ -2,13 +2,38 @@
 
 use bytes::{Buf, Bytes};
 use openraft::EntryPayload;
+use tidewire_log::{Framing, Layout, PREFIX_BYTES};
 
 use super::Entry;
 use crate::order::{Bundle, take};
 use crate::pieces::Pieces;
 
-/// Length and checksum in front of each.
-pub const PREFIX: usize = 8;
+pub const LAYOUT: Layout = Layout { lengths: 0..=u32::MAX as usize, uncounted: 0 };
+
+/// What the JSON header of every entry begins with.
+const HEADER_START: &[u8] = b"{\"log_id\"";
+
+/// The bytes of a segment. A record is an error if this release cannot decode it.
+pub struct Entries<'a>(pub &'a Bytes);
+
+impl Framing for Entries<'_> {
+    type Record = Result<Entry, String>;
+
+    fn size(&self) -> usize {
+        self.0.len()
+    }
+
+    fn read(&self, at: usize) -> Option<(Self::Record, usize)> {
+        let mut rest = self.0.slice(at..);
+        get(&mut rest).map(|entry| (entry, self.size() - rest.len()))
+    }
+
+    fn resync(&self, at: usize) -> Option<usize> {
+        let header = |at: usize| self.0.get(at + PREFIX_BYTES + 4..).unwrap_or_default();
+        (at + 1..self.size())
+            .find(|at| header(*at).starts_with(HEADER_START) && self.read(*at).is_some())
+    }
+}
 
 /// Writes an entry.
 pub fn put(out: &mut Pieces, entry: &Entry) {
@@ -19,22 +44,14 @@ pub fn put(out: &mut Pieces, entry: &Entry) {
     if let EntryPayload::Normal(bundle) = &entry.payload {
         bundle.put(&mut body);
     }
-    out.copy(&(body.len() as u32).to_le_bytes());
-    out.copy(&body.crc().to_le_bytes());
+    out.copy(&LAYOUT.prefix(body.len(), body.crc()));
     out.append(body);
 }
 
 /// Takes the next entry off some bytes. `None` if they end in the middle of one, or it is not what was written.
 pub fn get(bytes: &mut Bytes) -> Option<Result<Entry, String>> {
-    if bytes.len() < PREFIX {
-        return None;
-    }
-    let (len, crc) = ((&bytes[..4]).get_u32_le() as usize, (&bytes[4..PREFIX]).get_u32_le());
-    let body = bytes.get(PREFIX..PREFIX.checked_add(len)?)?;
-    if crc32fast::hash(body) != crc {
-        return None;
-    }
-    bytes.advance(PREFIX);
+    let len = LAYOUT.body(bytes)?.len();
+    bytes.advance(PREFIX_BYTES);
     let mut body = bytes.split_to(len);
     let head = take(&mut body)?;
     Some(match serde_json::from_slice::<Entry>(&head) {

@@ -1,36 +1,27 @@
 //! Small files that are replaced as a whole.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
 use std::path::Path;
 use std::thread::sleep;
 use std::time::Duration;
+use std::{fs, io};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tidewire_log::files::{OsFiles, if_exists, replace_via};
 use tidewire_store::json;
 
 use crate::ClusterError;
 
 /// Reads one, if it is there.
 pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, ClusterError> {
-    let text = match fs::read(path) {
-        Ok(text) => text,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(ClusterError::io(path)(error)),
-    };
+    let text = if_exists(fs::read(path)).map_err(ClusterError::io(path))?;
     let damaged = |what| ClusterError::Damaged { path: path.to_owned(), what };
-    json::decode(&text).map(Some).map_err(damaged)
+    text.map(|text| json::decode(&text).map_err(damaged)).transpose()
 }
 
 /// Writes one. After a crash there is the old or the new one.
 pub fn write<T: Serialize>(path: &Path, content: &T) -> io::Result<()> {
-    let new = path.with_extension("new");
-    let mut file = File::create(&new)?;
-    file.write_all(&json::encode(content))?;
-    file.sync_data()?;
-    fs::rename(&new, path)?;
-    sync_dir(path.parent().unwrap_or(Path::new(".")))
+    replace_via(&OsFiles, path, &path.with_extension("new"), &json::encode(content))
 }
 
 /// Pause between attempts while the disk is full.
@@ -55,9 +46,4 @@ pub fn insist<T>(mut write: impl FnMut() -> io::Result<T>) -> io::Result<T> {
             done => return done,
         }
     }
-}
-
-/// Makes names in a folder durable.
-pub fn sync_dir(dir: &Path) -> io::Result<()> {
-    File::open(dir)?.sync_all()
 }

@@ -20,6 +20,7 @@ use bytes::Bytes;
 use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader, StorageIOError};
 use parking_lot::Mutex;
+use tidewire_log::{Scanner, Segments};
 use tokio::task::block_in_place;
 
 use super::{Entry, LogId, StorageError, Types, Vote, entry, files};
@@ -49,6 +50,7 @@ pub struct Log(Arc<Mutex<Inner>>);
 #[derive(Debug)]
 struct Inner {
     dir: PathBuf,
+    files: Segments,
     /// A file is closed at this size.
     most: u64,
     segments: VecDeque<Segment>,
@@ -89,11 +91,16 @@ struct Place {
     entry: Option<Entry>,
 }
 
+/// The segments of the log in a cluster folder.
+pub fn segments(dir: &Path) -> Segments {
+    Segments::new(dir.join("log"), "twr")
+}
+
 impl Log {
     /// Opens the log in a cluster's folder, or makes one. So many bytes of it will be kept.
     pub fn open(dir: &Path, keep: u64) -> Result<Self, ClusterError> {
-        let logs = dir.join("log");
-        fs::create_dir_all(&logs).map_err(ClusterError::io(&logs))?;
+        let logs = segments(dir);
+        fs::create_dir_all(logs.dir()).map_err(ClusterError::io(logs.dir()))?;
         let committed = dir.join("committed");
         let committed = OpenOptions::new()
             .read(true)
@@ -104,6 +111,7 @@ impl Log {
             .map_err(ClusterError::io(&committed))?;
         let mut inner = Inner {
             dir: dir.to_owned(),
+            files: logs.clone(),
             most: (keep / SEGMENTS).max(LEAST),
             segments: VecDeque::new(),
             places: VecDeque::new(),
@@ -114,14 +122,12 @@ impl Log {
             broken: false,
             held: HashMap::new(),
         };
-        let list = fs::read_dir(&logs).map_err(ClusterError::io(&logs))?;
-        let mut paths: Vec<PathBuf> = list.flatten().map(|file| file.path()).collect();
-        paths.sort();
+        let paths = logs.list().map_err(ClusterError::io(logs.dir()))?;
         let last = paths.len().saturating_sub(1);
-        for (at, path) in paths.into_iter().enumerate() {
+        for (at, (_, path)) in paths.into_iter().enumerate() {
             inner.read(path, at == last)?;
         }
-        inner.drop_purged().map_err(ClusterError::io(&logs))?;
+        inner.drop_purged().map_err(ClusterError::io(logs.dir()))?;
         Ok(Self(Arc::new(Mutex::new(inner))))
     }
 
@@ -135,14 +141,8 @@ impl Log {
         }
         let file = files::insist(|| self.0.lock().open_segment(first))?;
         let len = file.metadata()?.len();
-        let written = files::insist(|| {
-            let written = out.write(&mut &*file).and_then(|()| file.sync_data());
-            if written.is_err() {
-                // The next attempt begins at the same place.
-                file.set_len(len)?;
-            }
-            written
-        });
+        let write = || out.write(&mut &*file).and_then(|()| file.sync_data());
+        let written = files::insist(|| tidewire_log::append_with(&file, len, write));
         let mut inner = self.0.lock();
         match &written {
             Ok(()) => inner.add(entries, &ends),
@@ -226,16 +226,17 @@ impl Inner {
     fn read(&mut self, path: PathBuf, is_last: bool) -> Result<(), ClusterError> {
         let file = OpenOptions::new().read(true).append(true).open(&path);
         let file = Arc::new(file.map_err(ClusterError::io(&path))?);
-        let mut bytes = Bytes::from(fs::read(&path).map_err(ClusterError::io(&path))?);
+        let bytes = Bytes::from(fs::read(&path).map_err(ClusterError::io(&path))?);
         let damaged = |what: String| ClusterError::Damaged { path: path.clone(), what };
         let (whole, mut offset) = (bytes.len() as u64, 0);
-        while let Some(entry) = entry::get(&mut bytes) {
+        let mut scanner = Scanner::new(entry::Entries(&bytes), 0);
+        while let Some(entry) = scanner.next_adjacent() {
             let entry = entry.map_err(damaged)?;
             let id = entry.log_id;
             if self.places.back().is_some_and(|before| before.id.index + 1 != id.index) {
                 return Err(damaged(format!("entries before number {} are missing", id.index)));
             }
-            let end = whole - bytes.len() as u64;
+            let end = scanner.end() as u64;
             let len = (end - offset) as u32;
             self.places.push_back(Place { id, file: file.clone(), offset, len, entry: None });
             offset = end;
@@ -265,10 +266,9 @@ impl Inner {
         if let Some(segment) = self.segments.back().filter(|segment| segment.len < self.most) {
             return Ok(segment.file.clone());
         }
-        let logs = self.dir.join("log");
-        let path = logs.join(format!("{first:020}.twr"));
+        let path = self.files.path(first);
         let file = OpenOptions::new().read(true).append(true).create(true).open(&path)?;
-        files::sync_dir(&logs)?;
+        self.files.sync()?;
         let file = Arc::new(file);
         self.segments.push_back(Segment { path, file: file.clone(), len: 0, last: 0 });
         Ok(file)
@@ -353,7 +353,7 @@ impl Inner {
             segment.file.set_len(segment.len)?;
             segment.file.sync_data()?;
         }
-        files::sync_dir(&self.dir.join("log"))
+        self.files.sync()
     }
 
     fn drop_purged(&mut self) -> io::Result<()> {

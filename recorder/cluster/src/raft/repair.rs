@@ -4,16 +4,18 @@
 //! damage and enters a new term, so that no leader counts on them any more. It does not campaign, and does not vote for a candidate
 //! that may lack them, until a leader of a later term has filled its log.
 
-use std::fs::{self, OpenOptions};
-use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::fs;
+use std::path::Path;
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use openraft::EntryPayload;
 use serde::{Deserialize, Serialize};
+use tidewire_log::files::{if_exists, sync_dir};
+use tidewire_log::{Frame, Scanner, TornWrite};
 use tidewire_store::Problem;
 
-use super::entry::{self, PREFIX};
+use super::entry::{Entries, LAYOUT};
+use super::log::segments;
 use super::saved::Saved;
 use super::{LogId, Vote, files};
 use crate::ClusterError;
@@ -25,11 +27,7 @@ const FILE: &str = "repair.json";
 /// The files of the log as they were when damage was last found.
 const ASIDE: &str = "log.damaged";
 
-/// What the head of every entry begins with.
-const HEAD: &[u8] = b"{\"log_id\"";
-
-/// A power cut leaves whole sectors unwritten.
-const SECTOR: usize = 512;
+const DAMAGED: &str = "an entry of the Raft log is damaged";
 
 /// More entries than can be lost at the end of a log without a trace.
 const MAX_UNSEEN_ENTRIES: u64 = 1000;
@@ -60,7 +58,7 @@ impl Repair {
 
     pub fn finish(dir: &Path) -> std::io::Result<()> {
         fs::remove_file(dir.join(FILE))?;
-        files::sync_dir(dir)
+        sync_dir(dir)
     }
 }
 
@@ -135,75 +133,55 @@ fn cut(dir: &Path, file: &Path, offset: u64) -> std::io::Result<()> {
     let aside = dir.join(ASIDE);
     let _ = fs::remove_dir_all(&aside);
     fs::create_dir(&aside)?;
-    for path in segments(dir)?.into_iter().rev().filter(|path| path.as_path() >= file) {
+    for (_, path) in segments(dir).list()?.into_iter().rev().filter(|(_, path)| path >= file) {
         let kept = aside.join(path.file_name().unwrap_or_default());
         if path == file && offset > 0 {
             fs::copy(&path, kept)?;
-            let file = OpenOptions::new().write(true).open(&path)?;
-            file.set_len(offset).and_then(|()| file.sync_data())?;
+            tidewire_log::truncate(&path, offset)?;
         } else {
             fs::rename(&path, kept)?;
         }
     }
     fs::write(dir.join("committed"), "")?;
-    files::sync_dir(&dir.join("log")).or_else(|_| files::sync_dir(dir))
-}
-
-fn segments(dir: &Path) -> std::io::Result<Vec<PathBuf>> {
-    let mut paths: Vec<PathBuf> = match fs::read_dir(dir.join("log")) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
-        list => list?.flatten().map(|file| file.path()).collect(),
-    };
-    paths.sort();
-    Ok(paths)
+    segments(dir).sync().or_else(|_| sync_dir(dir))
 }
 
 fn scan(dir: &Path) -> Result<Scan, ClusterError> {
     // Before the log, which only grows. Their own damage is reported where they are used.
     let saved = files::read::<Saved>(&dir.join("applied.json")).ok().flatten().unwrap_or_default();
     let committed = files::read::<Option<LogId>>(&dir.join("committed")).ok().flatten().flatten();
-    let paths = segments(dir).map_err(ClusterError::io(dir))?;
+    let paths = segments(dir).list().map_err(ClusterError::io(dir))?;
     let purged = files::read::<LogId>(&dir.join("purged.json")).ok().flatten();
     let mut scan = Scan { nodes: saved.members.nodes().count(), ..Scan::default() };
     let mut end = (dir.join("log").join("~"), 0);
-    for (number, path) in paths.iter().enumerate() {
-        let bytes = match fs::read(path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => continue,
-            bytes => Bytes::from(bytes.map_err(ClusterError::io(path))?),
+    for (number, (_, path)) in paths.iter().enumerate() {
+        let Some(bytes) = if_exists(fs::read(path)).map_err(ClusterError::io(path))? else {
+            continue;
         };
-        let mut at = 0;
-        while at < bytes.len() {
-            let mut rest = bytes.slice(at..);
-            match entry::get(&mut rest) {
-                Some(Ok(entry)) => {
-                    let next = scan.last.map(|id| id.index + 1);
-                    let first = purged.map_or(0, |id| id.index + 1);
-                    if next.map_or(entry.log_id.index > first, |next| entry.log_id.index != next) {
-                        let what =
-                            format!("entries before number {} are missing", entry.log_id.index);
-                        scan.note(path, at, &what);
-                    }
-                    if let EntryPayload::Membership(members) = &entry.payload
-                        && Some(entry.log_id) > saved.applied
-                    {
-                        scan.nodes = members.nodes().count();
-                    }
-                    (scan.last, scan.is_end_lost) = (Some(entry.log_id), false);
-                    scan.is_followed = scan.damage.is_some();
-                    at = bytes.len() - rest.len();
-                }
-                // Opening the log refuses an entry of a newer release.
-                Some(Err(_)) => return Ok(Scan::default()),
-                None => {
-                    let next = next_entry(&bytes, at + 1);
-                    if next.is_some() || number + 1 < paths.len() || !is_torn(&bytes, at) {
-                        scan.note(path, at, "an entry of the Raft log is damaged");
-                        scan.is_end_lost = true;
-                    }
-                    let Some(next) = next else { break };
-                    at = next;
-                }
+        let bytes = Bytes::from(bytes);
+        let mut scanner = Scanner::new(Entries(&bytes), 0);
+        for Frame { offset, skipped, record } in &mut scanner {
+            // Opening the log refuses an entry of a newer release.
+            let Ok(entry) = record else { return Ok(Scan::default()) };
+            if skipped > 0 {
+                scan.note(path, offset - skipped, DAMAGED);
             }
+            let (index, first) = (entry.log_id.index, purged.map_or(0, |id| id.index + 1));
+            if scan.last.map_or(index > first, |last| index != last.index + 1) {
+                scan.note(path, offset, &format!("entries before number {index} are missing"));
+            }
+            if let EntryPayload::Membership(members) = &entry.payload
+                && Some(entry.log_id) > saved.applied
+            {
+                scan.nodes = members.nodes().count();
+            }
+            (scan.last, scan.is_end_lost) = (Some(entry.log_id), false);
+            scan.is_followed = scan.damage.is_some();
+        }
+        let (at, is_last) = (scanner.end(), number + 1 == paths.len());
+        if at < bytes.len() && !(is_last && LAYOUT.is_torn(&bytes, at, TornWrite::Strict)) {
+            scan.note(path, at, DAMAGED);
+            scan.is_end_lost = true;
         }
         end = (path.clone(), at);
     }
@@ -226,25 +204,4 @@ impl Scan {
         let (file, offset, what) = (file.to_owned(), offset as u64, what.to_owned());
         self.damage.get_or_insert(Problem { file, offset, what, remedy });
     }
-}
-
-/// Where the next whole entry begins.
-fn next_entry(bytes: &Bytes, from: usize) -> Option<usize> {
-    let has_head = |at: &usize| bytes.get(at + PREFIX + 4..).is_some_and(|it| it.starts_with(HEAD));
-    (from..bytes.len()).filter(has_head).find(|at| entry::get(&mut bytes.slice(*at..)).is_some())
-}
-
-/// Whether the end of a file looks like a write that did not finish: too short, or with a sector of zeros.
-fn is_torn(bytes: &[u8], at: usize) -> bool {
-    let Some((mut prefix, body)) = bytes[at..].split_at_checked(PREFIX) else { return true };
-    let (len, crc) = (prefix.get_u32_le() as usize, prefix.get_u32_le());
-    if len > body.len() {
-        // Unless only the length is wrong.
-        return body.is_empty() || crc32fast::hash(body) != crc;
-    }
-    let (first, rest) =
-        bytes[at..].split_at((at.next_multiple_of(SECTOR) - at).min(bytes.len() - at));
-    let is_unwritten =
-        |sector: &[u8]| sector.len() >= PREFIX && sector.iter().all(|byte| *byte == 0);
-    is_unwritten(first) || rest.chunks(SECTOR).any(is_unwritten)
 }

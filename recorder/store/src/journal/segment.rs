@@ -1,8 +1,8 @@
-//! A journal segment: its header, its name, and a walk over its records that never passes over
-//! damage in silence.
+//! A journal segment: its header, its name, and a scan of its records that reports all damage.
 
-use std::fs;
 use std::path::{Path, PathBuf};
+
+use tidewire_log::{Frame, Framing, Scanner, Segments};
 
 use super::record::{Record, Step, resync, step, u32_at, u64_at};
 use crate::StoreError;
@@ -33,7 +33,7 @@ pub fn header(magic: [u8; 8], first_seq: u64, follows: u64) -> [u8; HEADER] {
     out
 }
 
-/// What a segment's first bytes say.
+/// The result of checking a header.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Head {
     Good {
@@ -71,29 +71,13 @@ pub struct SegmentFile {
 
 /// Path of the segment that starts at `first_seq`.
 pub fn path(journal: &Path, first_seq: u64) -> PathBuf {
-    journal.join(format!("{first_seq:020}.{EXTENSION}"))
+    Segments::new(journal, EXTENSION).path(first_seq)
 }
 
 /// The segments of a journal folder in order.
 pub fn list(journal: &Path) -> Result<Vec<SegmentFile>, StoreError> {
-    let entries = match fs::read_dir(journal) {
-        Ok(entries) => entries,
-        Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(e) => return Err(StoreError::io(journal, "list")(e)),
-    };
-    let mut segments = Vec::new();
-    for entry in entries {
-        let path = entry.map_err(StoreError::io(journal, "list"))?.path();
-        if path.extension().is_none_or(|e| e != EXTENSION) {
-            continue;
-        }
-        let stem = path.file_stem().and_then(|s| s.to_str());
-        if let Some(first_seq) = stem.and_then(|s| s.parse().ok()) {
-            segments.push(SegmentFile { first_seq, path });
-        }
-    }
-    segments.sort_by_key(|s| s.first_seq);
-    Ok(segments)
+    let all = Segments::new(journal, EXTENSION).list().map_err(StoreError::io(journal, "list"))?;
+    Ok(all.into_iter().map(|(first_seq, path)| SegmentFile { first_seq, path }).collect())
 }
 
 /// Bytes in the middle of a segment that are no record, with valid records after them, or the loss
@@ -118,6 +102,26 @@ pub struct Walk {
     pub last_seq: u64,
 }
 
+struct Records<'a>(&'a [u8]);
+
+impl<'a> Framing for Records<'a> {
+    type Record = Record<'a>;
+
+    fn size(&self) -> usize {
+        self.0.len()
+    }
+
+    #[inline]
+    fn read(&self, at: usize) -> Option<(Record<'a>, usize)> {
+        let Step::Record(record, end) = step(self.0, at) else { return None };
+        Some((record, end))
+    }
+
+    fn resync(&self, at: usize) -> Option<usize> {
+        resync(self.0, at)
+    }
+}
+
 /// Walks the records from offset `from`, calling `each(offset, record)`.
 ///
 /// `last_seq` is the last sample seq before `from`; `next_follows` is the header field of the
@@ -130,48 +134,29 @@ pub fn walk<'a>(
     mut each: impl FnMut(u64, Record<'a>),
 ) -> Walk {
     let mut walk = Walk { last_seq, end: from as u64, ..Walk::default() };
-    let mut at = from;
-    let mut gap = None;
-    loop {
-        match step(bytes, at) {
-            Step::Record(record, next) => {
-                let known = match &record {
-                    Record::Mark { durable } => *durable,
-                    other => other.seq().map_or(walk.last_seq, |seq| seq.saturating_sub(1)),
-                };
-                if let Some(offset) = gap.take() {
-                    walk.damage.push(lost(offset, Some(at - offset), walk.last_seq, known));
-                }
-                match record.seq() {
-                    Some(seq) => {
-                        if next_follows.is_some_and(|f| seq > f) {
-                            break;
-                        }
-                        // A seq may not go back: such a record is a remnant, not a new sample.
-                        if seq > walk.last_seq {
-                            walk.last_seq = seq;
-                            each(at as u64, record);
-                        }
-                    }
-                    None => each(at as u64, record),
-                }
-                at = next;
-                walk.end = at as u64;
-            }
-            Step::End => break,
-            Step::Cut | Step::Bad => {
-                gap.get_or_insert(at);
-                match resync(bytes, at) {
-                    Some(next) => at = next,
-                    None => break,
-                }
-            }
+    let mut scanner = Scanner::new(Records(bytes), from);
+    while let Some(Frame { offset, skipped, record }) = scanner.next() {
+        let seq = record.seq();
+        if skipped > 0 {
+            let known = match record {
+                Record::Mark { durable } => durable,
+                _ => seq.map_or(walk.last_seq, |seq| seq.saturating_sub(1)),
+            };
+            walk.damage.push(lost(offset - skipped, Some(skipped), walk.last_seq, known));
         }
+        if seq.zip(next_follows).is_some_and(|(seq, follows)| seq > follows) {
+            break;
+        }
+        // A seq may not go back: such a record is a remnant, not a new sample.
+        if seq.is_none_or(|seq| seq > walk.last_seq) {
+            walk.last_seq = seq.unwrap_or(walk.last_seq);
+            each(offset as u64, record);
+        }
+        walk.end = scanner.end() as u64;
     }
     match next_follows {
         Some(follows) if walk.last_seq < follows => {
-            let offset = gap.unwrap_or(walk.end as usize);
-            walk.damage.push(lost(offset, None, walk.last_seq, follows));
+            walk.damage.push(lost(walk.end as usize, None, walk.last_seq, follows));
         }
         Some(_) => {}
         None => walk.torn = bytes.len() as u64 - walk.end,

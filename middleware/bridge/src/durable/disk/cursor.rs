@@ -6,8 +6,9 @@ use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
+use tidewire_log::{Framing, PREFIX_BYTES};
 
-use super::log::{HEAD, Log, Segment};
+use super::log::{LAYOUT, Log, Segment};
 use crate::durable::Error;
 use crate::durable::entry::{self, Entry};
 
@@ -57,12 +58,7 @@ impl Cursor {
         let (place, last) = log.end();
         let reader = last.and_then(|(segment, offset)| {
             let (same, file) = log.segment_of(segment.first, None).ok()??;
-            Arc::ptr_eq(&same, &segment).then(|| Reader {
-                segment,
-                file,
-                offset,
-                buffer: Bytes::new(),
-            })
+            Arc::ptr_eq(&same, &segment).then(|| Reader::new(segment, file, offset))
         });
         Self { reader, ..Self::new(place) }
     }
@@ -135,8 +131,7 @@ impl Cursor {
                     };
                     // IMPORTANT: it may have grown between the last look and the beginning of the next one.
                     if self.reader.as_ref().is_none_or(|it| it.offset >= it.segment.size()) {
-                        self.reader =
-                            Some(Reader { segment, file, offset: 0, buffer: Bytes::new() });
+                        self.reader = Some(Reader::new(segment, file, 0));
                     }
                 }
             }
@@ -146,7 +141,7 @@ impl Cursor {
     /// Hands out all entries of a segment, and says where the last whole one ends.
     pub fn walk(segment: &Arc<Segment>, take: &mut dyn FnMut(Stored)) -> Result<u64, Error> {
         let file = File::open(&segment.path).map_err(Error::io("read", &segment.path))?;
-        let mut reader = Reader { segment: segment.clone(), file, offset: 0, buffer: Bytes::new() };
+        let mut reader = Reader::new(segment.clone(), file, 0);
         let mut whole = 0;
         while let Some(batch) = reader.next()? {
             if let Batch::Whole(entries) = batch {
@@ -159,49 +154,58 @@ impl Cursor {
 }
 
 impl Reader {
+    fn new(segment: Arc<Segment>, file: File, offset: u64) -> Self {
+        Self { segment, file, offset, buffer: Bytes::new() }
+    }
+
     /// `None` at the end of the segment.
     fn next(&mut self) -> Result<Option<Batch>, Error> {
-        let size = self.segment.size();
-        if self.offset >= size {
+        let left = self.segment.size().saturating_sub(self.offset);
+        if left == 0 {
             return Ok(None);
         }
-        if let Some(entries) = self.batch(size)? {
-            return Ok(Some(Batch::Whole(entries)));
-        }
-        // Its length may be what is damaged. A batch begins where a checksum is right.
-        self.offset += 1;
-        self.buffer.advance(self.buffer.len().min(1));
-        Ok(Some(Batch::Damaged))
-    }
-
-    /// The batch that begins here, if a whole one does.
-    fn batch(&mut self, size: u64) -> Result<Option<Vec<Stored>>, Error> {
-        if !self.fill(HEAD, size)? {
-            return Ok(None);
-        }
-        let mut head = &self.buffer[..HEAD];
-        let (len, crc) = (HEAD + head.get_u32_le() as usize, head.get_u32_le());
-        let (first, at) = (head.get_u64_le(), head.get_i64_le());
-        // Cheap doubts first: this may be asked at each byte of a damaged batch.
-        let is_likely = len > HEAD && first.wrapping_sub(self.segment.first) < 1 << 40 && at > 0;
-        if !is_likely || !self.fill(len, size)? || crc32fast::hash(&self.buffer[8..len]) != crc {
-            return Ok(None);
-        }
-        let Some(entries) = entry::take(self.buffer.slice(HEAD..len)) else { return Ok(None) };
+        self.fill(PREFIX_BYTES as u64, left)?;
+        self.fill(LAYOUT.frame_len(&self.buffer).unwrap_or(0) as u64, left)?;
+        let (batch, len) = match self.read(0) {
+            Some((entries, len)) => (Batch::Whole(entries), len),
+            None => {
+                self.fill(left, left)?;
+                (Batch::Damaged, self.resync(0).unwrap_or(self.buffer.len()))
+            }
+        };
         self.buffer.advance(len);
         self.offset += len as u64;
-        Ok(Some((first..).zip(entries).map(|(place, entry)| Stored { place, at, entry }).collect()))
+        Ok(Some(batch))
     }
 
-    /// Has so many bytes in the buffer, if the segment has them.
-    fn fill(&mut self, len: usize, size: u64) -> Result<bool, Error> {
-        let left = size - self.offset;
-        if self.buffer.len() < len && len as u64 <= left {
-            let mut bytes = vec![0; (len as u64).max(READ).min(left) as usize];
+    /// Buffers at least `len` bytes, or all that are `left` of the segment.
+    fn fill(&mut self, len: u64, left: u64) -> Result<(), Error> {
+        if (self.buffer.len() as u64) < len.min(left) {
+            let mut bytes = vec![0; len.max(READ).min(left) as usize];
             let read = self.file.read_exact_at(&mut bytes, self.offset);
             read.map_err(Error::io("read", &self.segment.path))?;
             self.buffer = bytes.into();
         }
-        Ok(self.buffer.len() >= len)
+        Ok(())
+    }
+}
+
+/// Offsets count from the start of the buffer.
+impl Framing for Reader {
+    type Record = Vec<Stored>;
+
+    fn size(&self) -> usize {
+        self.buffer.len()
+    }
+
+    fn read(&self, offset: usize) -> Option<(Vec<Stored>, usize)> {
+        let mut header = self.buffer.get(offset + PREFIX_BYTES..)?;
+        let (first, at) = (header.try_get_u64_le().ok()?, header.try_get_i64_le().ok()?);
+        // Cheap checks come before the checksum: this runs at each byte of a damaged batch.
+        (first.wrapping_sub(self.segment.first) < 1 << 40 && at > 0).then_some(())?;
+        let body = LAYOUT.body(&self.buffer[offset..])?;
+        let entries = entry::take(self.buffer.slice_ref(&body[LAYOUT.uncounted..]))?;
+        let stored = (first..).zip(entries).map(|(place, entry)| Stored { place, at, entry });
+        Some((stored.collect(), offset + PREFIX_BYTES + body.len()))
     }
 }

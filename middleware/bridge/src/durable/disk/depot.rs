@@ -1,7 +1,7 @@
 //! A bridge's folder: all feeds, and how far each neighbour and the recording have come with them.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, TryLockError};
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 use tidewire_bus::now_ns;
+use tidewire_log::{FolderLock, LockError};
 
 use super::book::Book;
 use super::feed::{About, Feed};
@@ -56,7 +57,7 @@ pub struct Depot {
     pub forgotten: AtomicU64,
     /// A feed has come or grown, or a site has answered.
     pub news: Signal,
-    _lock: File,
+    _lock: FolderLock,
 }
 
 impl Depot {
@@ -73,8 +74,7 @@ impl Depot {
                 "it has other files: give the bridge's log a folder of its own",
             ));
         }
-        let lock = lock(dir)?
-            .ok_or_else(|| Error::folder(dir, "another bridge is running with this folder"))?;
+        let lock = lock(dir)?;
         let manifest = match load(&path)? {
             Some(manifest) => manifest,
             None => {
@@ -235,25 +235,21 @@ fn names(dir: &Path) -> Result<Vec<String>, Error> {
     fs::read_dir(dir).and_then(|all| all.map(name).collect()).map_err(Error::io("list", dir))
 }
 
-/// Takes a folder for this process, until what it returns is dropped; `None` if another one has it.
-fn lock(dir: &Path) -> Result<Option<File>, Error> {
-    let path = dir.join("lock");
-    let file = File::create(&path).map_err(Error::io("write", &path))?;
-    // Who only asks whether it is taken holds it for a moment.
+fn lock(dir: &Path) -> Result<FolderLock, Error> {
+    // `is_taken` holds the lock for a moment.
     for _ in 0..20 {
-        match file.try_lock() {
-            Ok(()) => return Ok(Some(file)),
-            Err(TryLockError::WouldBlock) => {
-                std::thread::sleep(std::time::Duration::from_millis(25))
+        match FolderLock::exclusive(dir) {
+            Ok(lock) => return Ok(lock),
+            Err(LockError::Held(_)) => std::thread::sleep(std::time::Duration::from_millis(25)),
+            Err(LockError::Io(action, error)) => {
+                return Err(Error::io(action, &dir.join(FolderLock::FILE))(error));
             }
-            Err(TryLockError::Error(error)) => return Err(Error::io("lock", &path)(error)),
         }
     }
-    Ok(None)
+    Err(Error::folder(dir, "another bridge is running with this folder"))
 }
 
 /// Whether a bridge is running with this folder.
 pub fn is_taken(dir: &Path) -> bool {
-    File::open(dir.join("lock"))
-        .is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)))
+    matches!(FolderLock::shared(dir), Err(LockError::Held(_)))
 }

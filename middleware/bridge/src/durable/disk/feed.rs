@@ -187,7 +187,7 @@ impl Feed {
         if !described.exists() {
             fs::create_dir_all(dir).map_err(Error::io("make", dir))?;
             save(&described, &about)?;
-            let listed = dir.parent().map_or(Ok(()), |all| fs::File::open(all)?.sync_all());
+            let listed = dir.parent().map_or(Ok(()), tidewire_log::files::sync_dir);
             listed.map_err(Error::io("make", dir))?;
         }
         let mut memory: Memory = load(&dir.join("memory.json"))?.unwrap_or_default();

@@ -1,23 +1,23 @@
 //! Entries in the order of their arrival, in files that only grow. Each has a place, counted from 0.
 
 use std::collections::VecDeque;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use tidewire_bus::now_ns;
+use tidewire_log::{Layout, Segments};
 
 use super::cursor::{Cursor, Stored};
 use crate::durable::Error;
 use crate::durable::entry::{self, Entry};
 
-/// Bytes of a batch before its entries: length, CRC-32, first place, time.
-pub const HEAD: usize = 24;
+/// A frame is a batch: the index of its first entry and the time, which its length leaves out, and then the entries.
+pub const LAYOUT: Layout = Layout { lengths: 1..=u32::MAX as usize, uncounted: 16 };
 
 /// Bytes of entries in a batch, about.
 const BATCH: usize = 64 << 10;
@@ -36,7 +36,7 @@ pub struct Segment {
 }
 
 pub struct Log {
-    dir: PathBuf,
+    files: Segments,
     /// Bytes after which another segment begins.
     segment: u64,
     /// The place of the next entry, and of the first that may not be on disk.
@@ -66,23 +66,12 @@ impl Log {
         sure: u64,
         found: &mut dyn FnMut(&Entry),
     ) -> Result<Self, Error> {
-        let mut segments = Vec::new();
-        for file in fs::read_dir(dir).map_err(Error::io("list", dir))? {
-            let path = file.map_err(Error::io("list", dir))?.path();
-            let first =
-                path.file_name().and_then(|name| name.to_str()?.strip_suffix(".log")?.parse().ok());
-            let Some(first) = first else { continue };
+        let (files, mut segments) = (Segments::new(dir, "log"), Vec::new());
+        for (first, path) in files.list().map_err(Error::io("list", dir))? {
             let about = path.metadata().map_err(Error::io("read", &path))?;
             let begun = std::os::unix::fs::MetadataExt::mtime(&about).saturating_mul(1_000_000_000);
-            segments.push(Arc::new(Segment {
-                first,
-                path,
-                len: about.len().into(),
-                begun,
-                is_folded: false,
-            }));
+            segments.push(Segment::new(first, path, about.len(), begun));
         }
-        segments.sort_by_key(|segment| segment.first);
         let unsure = segments.partition_point(|segment| segment.first <= sure).saturating_sub(1);
         let mut next = sure;
         for (at, segment) in segments.iter().enumerate().skip(unsure) {
@@ -101,9 +90,8 @@ impl Log {
             if rest > 0 {
                 tracing::warn!(%path, "cut off {rest} bytes that are no complete batch");
             }
-            let file = OpenOptions::new().write(true).open(&segment.path);
-            let cut = file.and_then(|file| file.set_len(whole).and_then(|()| file.sync_data()));
-            cut.map_err(Error::io("write", &segment.path))?;
+            tidewire_log::truncate(&segment.path, whole)
+                .map_err(Error::io("write", &segment.path))?;
             segment.len.store(whole, Ordering::Release);
         }
         // An empty one would stand in the way of the next of its name.
@@ -114,7 +102,7 @@ impl Log {
             ..State::default()
         });
         Ok(Self {
-            dir: dir.to_owned(),
+            files,
             segment,
             next: next.into(),
             synced: next.into(),
@@ -150,15 +138,10 @@ impl Log {
         let (segment, file) = match last.zip(state.open.clone()) {
             Some(open) => open,
             None => {
-                let path = self.path(next);
-                let file = Arc::new(File::create(&path).map_err(Error::io("write", &path))?);
-                let segment = Arc::new(Segment {
-                    first: next,
-                    path,
-                    len: 0.into(),
-                    begun: now,
-                    is_folded: false,
-                });
+                let path = self.files.path(next);
+                let file =
+                    Arc::new(self.files.create(next, &[]).map_err(Error::io("write", &path))?);
+                let segment = Segment::new(next, path, 0, now);
                 state.segments.push_back(segment.clone());
                 (state.open, state.has_new_files) = (Some(file.clone()), true);
                 (segment, file)
@@ -175,11 +158,8 @@ impl Log {
             batch(&mut state.buffer, next + done as u64, now, &entries[done..done + count]);
             done += count;
         }
-        if let Err(error) = file.write_all_at(&state.buffer, segment.size()) {
-            // Whole batches of a write that failed must not count after a restart.
-            let _ = file.set_len(segment.size());
-            return Err(Error::io("write", &segment.path)(error));
-        }
+        tidewire_log::append(&file, segment.size(), &state.buffer)
+            .map_err(Error::io("write", &segment.path))?;
         segment.len.fetch_add(state.buffer.len() as u64, Ordering::Release);
         self.next.store(next + entries.len() as u64, Ordering::Release);
         if !state.unsynced.last().is_some_and(|last| Arc::ptr_eq(last, &file)) {
@@ -188,10 +168,6 @@ impl Log {
         state.buffer.clear();
         state.buffer.shrink_to(4 * BATCH);
         Ok(entries.len())
-    }
-
-    fn path(&self, first: u64) -> PathBuf {
-        self.dir.join(format!("{first:020}.log"))
     }
 
     /// Waits until the disk has all that was added before. Nobody who adds waits for that.
@@ -204,11 +180,11 @@ impl Log {
         drop(state);
         let sync = || {
             files.iter().try_for_each(|file| file.sync_data())?;
-            if has_new_files { File::open(&self.dir)?.sync_all() } else { Ok(()) }
+            if has_new_files { self.files.sync() } else { Ok(()) }
         };
         // A second try may succeed without having written.
         *failure = failure.or(sync().err().map(|error| error.kind()));
-        failure.map_or(Ok(()), |kind| Err(Error::io("write", &self.dir)(kind.into())))?;
+        failure.map_or(Ok(()), |kind| Err(Error::io("write", self.files.dir())(kind.into())))?;
         self.synced.store(next, Ordering::Release);
         Ok(())
     }
@@ -265,7 +241,12 @@ impl Log {
     /// Removes these, which are its first ones.
     pub fn remove(&self, old: &[Arc<Segment>]) -> Result<(), Error> {
         self.state.lock().segments.drain(..old.len());
-        old.iter()
+        Self::unlink(old)
+    }
+
+    fn unlink(segments: &[Arc<Segment>]) -> Result<(), Error> {
+        segments
+            .iter()
             .try_for_each(|it| fs::remove_file(&it.path).map_err(Error::io("remove", &it.path)))
     }
 
@@ -294,16 +275,16 @@ impl Log {
         state.segments.push_front(Arc::new(folded));
         drop(state);
         // IMPORTANT: the name first. Else a power cut could leave neither the old segments nor what was kept of them.
-        File::open(&self.dir)
-            .and_then(|dir| dir.sync_all())
-            .map_err(Error::io("write", &self.dir))?;
-        old[1..]
-            .iter()
-            .try_for_each(|it| fs::remove_file(&it.path).map_err(Error::io("remove", &it.path)))
+        self.files.sync().map_err(Error::io("write", self.files.dir()))?;
+        Self::unlink(&old[1..])
     }
 }
 
 impl Segment {
+    fn new(first: u64, path: PathBuf, len: u64, begun: i64) -> Arc<Self> {
+        Arc::new(Self { first, path, len: len.into(), begun, is_folded: false })
+    }
+
     pub fn size(&self) -> u64 {
         self.len.load(Ordering::Acquire)
     }
@@ -320,12 +301,9 @@ fn filling(entries: &[Entry], bytes: usize) -> usize {
 }
 
 fn batch(out: &mut Vec<u8>, first: u64, at: i64, entries: &[Entry]) {
-    let start = out.len();
-    out.extend([0; 8]);
-    out.extend(first.to_le_bytes());
-    out.extend(at.to_le_bytes());
-    entry::put(out, entries);
-    let (len, crc) = ((out.len() - start - HEAD) as u32, crc32fast::hash(&out[start + 8..]));
-    out[start..start + 4].copy_from_slice(&len.to_le_bytes());
-    out[start + 4..start + 8].copy_from_slice(&crc.to_le_bytes());
+    LAYOUT.put(out, |out| {
+        out.extend(first.to_le_bytes());
+        out.extend(at.to_le_bytes());
+        entry::put(out, entries);
+    });
 }

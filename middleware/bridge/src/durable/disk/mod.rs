@@ -9,12 +9,13 @@ pub mod log;
 #[cfg(test)]
 mod tests;
 
-use std::fs::{self, File};
-use std::io::{ErrorKind, Write};
+use std::fs;
+use std::io::ErrorKind;
 use std::path::Path;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tidewire_log::files::{self, OsFiles, if_exists};
 
 use super::Error;
 
@@ -23,14 +24,7 @@ pub const RESERVE: &str = "reserve";
 
 /// Puts a file in the place of another one, whole or not at all, and waits for the disk.
 pub fn replace(path: &Path, bytes: &[u8]) -> Result<(), Error> {
-    let draft = path.with_extension("tmp");
-    let write = || {
-        let mut file = File::create(&draft)?;
-        file.write_all(bytes)?;
-        file.sync_data()?;
-        fs::rename(&draft, path)?;
-        path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())
-    };
+    let write = || files::replace(&OsFiles, path, bytes);
     let written = write().or_else(|error| {
         // On a full disk no segment can go before a file is written.
         let is_freed = |dir: &Path| {
@@ -52,9 +46,8 @@ pub fn save(path: &Path, value: &impl Serialize) -> Result<(), Error> {
 
 /// What [`save`] wrote; `None` if there is no such file.
 pub fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, Error> {
-    let bytes = match fs::read(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        bytes => bytes.map_err(Error::io("read", path))?,
+    let Some(bytes) = if_exists(fs::read(path)).map_err(Error::io("read", path))? else {
+        return Ok(None);
     };
     serde_json::from_slice(&bytes).map_err(|error| {
         let what = format!("it is damaged ({error}): remove it to go on without it, and some samples may come twice");

@@ -1,7 +1,6 @@
 //! Lines in a folder, until the server has them.
 
 mod cursor;
-mod lock;
 mod queue;
 mod record;
 mod refused;
@@ -14,11 +13,11 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 use serde::Serialize;
+use tidewire_log::{FolderLock, LockError};
 
 use crate::client::lines;
 use crate::{BufferError, Client};
 use cursor::CursorFile;
-use lock::Lock;
 use queue::Queue;
 use send::Sender;
 
@@ -113,7 +112,7 @@ struct Shared {
     empty: Condvar,
     /// Held by whoever syncs; the others find it done.
     syncing: Mutex<()>,
-    _lock: Lock,
+    _lock: FolderLock,
 }
 
 struct State {
@@ -141,7 +140,11 @@ impl Buffer {
     ) -> Result<Self, BufferError> {
         let dir = dir.as_ref().to_owned();
         std::fs::create_dir_all(&dir).map_err(BufferError::io(&dir, "make it"))?;
-        let lock = Lock::take(&dir)?;
+        let lock = FolderLock::exclusive(&dir).and_then(FolderLock::with_pid);
+        let lock = lock.map_err(|error| match error {
+            LockError::Held(pid) => BufferError::Locked { dir: dir.clone(), pid },
+            LockError::Io(action, e) => BufferError::io(&dir.join(FolderLock::FILE), action)(e),
+        })?;
         let path = dir.join("sent");
         let (file, cursor) = CursorFile::open(&path).map_err(BufferError::io(&path, "open it"))?;
         let queue = Queue::open(&dir, &options, &cursor)?;

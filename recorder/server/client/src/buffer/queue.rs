@@ -7,8 +7,10 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use tidewire_log::{Scanner, Segments, TornWrite};
+
 use super::cursor::Cursor;
-use super::record::{self, Records};
+use super::record::{self, LAYOUT, Lines};
 use crate::{BufferError, BufferOptions, WhenFull};
 
 const MAGIC: [u8; 8] = *b"TWLINE1\n";
@@ -32,7 +34,7 @@ struct Segment {
 /// What waits, the oldest first.
 #[derive(Debug)]
 pub struct Queue {
-    dir: PathBuf,
+    files: Segments,
     limit: u64,
     when_full: WhenFull,
     segments: VecDeque<Segment>,
@@ -73,7 +75,7 @@ impl Queue {
     /// Finds what an earlier process has left. What the server has answered for is removed.
     pub fn open(dir: &Path, options: &BufferOptions, cursor: &Cursor) -> Result<Self, BufferError> {
         let mut queue = Self {
-            dir: dir.to_owned(),
+            files: Segments::new(dir, EXTENSION),
             limit: options.max_bytes,
             when_full: options.when_full,
             segments: VecDeque::new(),
@@ -85,16 +87,7 @@ impl Queue {
             doubt: None,
             dropped: 0,
         };
-        let read = |path: &Path| BufferError::io(path, "read it");
-        let mut numbers = Vec::new();
-        for entry in fs::read_dir(dir).map_err(read(dir))? {
-            let path = entry.map_err(read(dir))?.path();
-            let is_ours = path.extension().is_some_and(|extension| extension == EXTENSION);
-            let number = path.file_stem().and_then(|stem| stem.to_str()?.parse::<u64>().ok());
-            numbers.extend(number.filter(|_| is_ours));
-        }
-        numbers.sort_unstable();
-        for number in numbers {
+        for (number, _) in queue.files.list().map_err(BufferError::io(dir, "read it"))? {
             queue.next = queue.next.max(number + 1);
             let from = if number == cursor.segment { cursor.from } else { 0 };
             let found = if number < cursor.segment { None } else { queue.recover(number, from)? };
@@ -115,11 +108,11 @@ impl Queue {
 
     /// Reads a segment of an earlier process and cuts off what is no line; `None` if nothing of it waits.
     fn recover(&self, number: u64, from: u64) -> Result<Option<Segment>, BufferError> {
-        let path = path(&self.dir, number);
+        let path = self.files.path(number);
         let bytes = fs::read(&path).map_err(BufferError::io(&path, "read it"))?;
-        let mut records = Records::new(bytes.strip_prefix(&MAGIC).unwrap_or_default());
-        // Behind a damaged first record comes a line, which is no place.
-        let place = records.next().filter(|_| records.damaged == 0);
+        let mut scanner = Scanner::new(Lines(&bytes), MAGIC.len());
+        // Only the first record is the destination: what follows a damaged one is a line.
+        let place = scanner.next_adjacent().filter(|_| bytes.starts_with(&MAGIC));
         let place = place.and_then(|place| std::str::from_utf8(place).ok());
         let Some(place) = place.map(Arc::<str>::from) else {
             // The power failed before the first line was on disk, or it is not ours to judge.
@@ -130,26 +123,24 @@ impl Queue {
             }
             return Ok(None);
         };
-        let mut lines = 0;
-        while records.next().is_some() {
-            lines += u64::from((MAGIC.len() + records.at) as u64 > from);
+        let (mut lines, mut damaged) = (0, 0);
+        for frame in &mut scanner {
+            lines += u64::from((frame.offset + record::length(frame.record)) as u64 > from);
+            damaged += frame.skipped;
         }
-        let end = MAGIC.len() + records.at;
+        let end = scanner.end();
         if end < bytes.len() {
             let torn = bytes.len() - end;
-            if records.ends_damaged() {
-                records.damaged += torn;
-            } else {
+            if LAYOUT.is_torn(&bytes, end, TornWrite::Lenient) {
                 tracing::warn!(path = %path.display(), "cut off {torn} bytes that were being written when the program ended");
+            } else {
+                damaged += torn;
             }
-            let cut = File::options().write(true).open(&path).and_then(|file| {
-                file.set_len(end as u64)?;
-                file.sync_all()
-            });
+            let cut = tidewire_log::truncate(&path, end as u64);
             cut.map_err(BufferError::io(&path, "cut off its torn end"))?;
         }
-        if records.damaged > 0 {
-            tracing::warn!(path = %path.display(), "{} bytes of lines are damaged and left out", records.damaged);
+        if damaged > 0 {
+            tracing::warn!(path = %path.display(), "{damaged} bytes of lines are damaged and left out");
         }
         Ok((lines > 0).then_some(Segment { number, place, end: end as u64, lines }))
     }
@@ -166,11 +157,9 @@ impl Queue {
             None => self.begin_segment(place)?,
         };
         let Some(last) = self.segments.back_mut() else { unreachable!("one was begun") };
-        if let Err(error) = file.write_all_at(records, last.end) {
-            // What is there of them must not be found after a crash.
-            let _ = file.set_len(last.end);
-            return Err(BufferError::io(&path(&self.dir, last.number), "write to it")(error));
-        }
+        tidewire_log::append(&file, last.end, records).map_err(|error| {
+            BufferError::io(&self.files.path(last.number), "write to it")(error)
+        })?;
         last.end += records.len() as u64;
         last.lines += lines;
         self.written += records.len() as u64;
@@ -186,7 +175,7 @@ impl Queue {
             && let Some(oldest) = self.segments.remove(1)
         {
             if self.dropped == 0 {
-                let dir = self.dir.display();
+                let dir = self.files.dir().display();
                 tracing::warn!(%dir, "it is full: the oldest lines are dropped from now on");
             }
             self.dropped += oldest.lines;
@@ -195,25 +184,19 @@ impl Queue {
         if used(self) + bytes <= self.limit {
             return Ok(());
         }
-        let (dir, waiting) = (self.dir.clone(), self.waiting_lines());
+        let (dir, waiting) = (self.files.dir().to_owned(), self.waiting_lines());
         Err(BufferError::Full { dir, waiting, limit: self.limit, why: None })
     }
 
     fn begin_segment(&mut self, place: &Arc<str>) -> Result<Arc<File>, BufferError> {
         let (number, mut head) = (self.next, MAGIC.to_vec());
         record::put(&mut head, place.as_bytes());
-        let path = path(&self.dir, number);
-        let make = || {
-            let file =
-                File::options().read(true).write(true).create(true).truncate(true).open(&path)?;
-            file.write_all_at(&head, 0)?;
-            File::open(&self.dir)?.sync_all()?;
-            io::Result::Ok(Arc::new(file))
-        };
-        let file = make().map_err(|error| {
-            let _ = fs::remove_file(&path);
-            BufferError::io(&path, "begin it")(error)
-        })?;
+        let file = self.files.create(number, &head);
+        let file =
+            file.and_then(|file| self.files.sync().map(|()| Arc::new(file))).map_err(|error| {
+                let _ = self.files.remove(number);
+                BufferError::io(&self.files.path(number), "begin it")(error)
+            })?;
         self.next += 1;
         if self.segments.is_empty() {
             self.from = head.len() as u64;
@@ -257,7 +240,7 @@ impl Queue {
     }
 
     fn unsure(&self, error: io::Error) -> BufferError {
-        BufferError::io(&self.dir, "make sure that the last lines are on its disk")(error)
+        BufferError::io(self.files.dir(), "make sure that the last lines are on its disk")(error)
     }
 
     /// Where the next batch begins, if lines wait.
@@ -265,7 +248,7 @@ impl Queue {
         let first = self.segments.front().filter(|first| first.end > self.from)?;
         Some(Front {
             segment: first.number,
-            path: path(&self.dir, first.number),
+            path: self.files.path(first.number),
             place: first.place.clone(),
             from: self.from,
             end: first.end,
@@ -301,11 +284,8 @@ impl Queue {
 
     /// Removes a segment's file.
     pub fn remove(&self, number: u64) {
-        let path = path(&self.dir, number);
-        if let Err(error) = fs::remove_file(&path)
-            && error.kind() != io::ErrorKind::NotFound
-        {
-            tracing::warn!(path = %path.display(), "cannot remove it: {error}");
+        if let Err(error) = self.files.remove(number) {
+            tracing::warn!(path = %self.files.path(number).display(), "cannot remove it: {error}");
         }
     }
 
@@ -329,14 +309,18 @@ impl Front {
             let mut bytes = vec![0; some as usize];
             file.read_exact_at(&mut bytes, self.from)?;
             let mut batch = Batch::default();
-            let mut records =
-                if some == all { Records::new(&bytes) } else { Records::in_part(&bytes) };
-            for line in records.by_ref().take(most) {
+            let mut scanner = Scanner::new(Lines(&bytes), 0);
+            // A partial read may end within a record, which must not be taken for damage.
+            let next = || match some == all {
+                true => scanner.next().map(|frame| frame.record),
+                false => scanner.next_adjacent(),
+            };
+            for line in std::iter::from_fn(next).take(most) {
                 batch.text.extend_from_slice(line);
                 batch.text.push(b'\n');
                 batch.lines += 1;
             }
-            batch.to = self.from + records.at as u64;
+            batch.to = self.from + scanner.end() as u64;
             if batch.lines > 0 {
                 return Ok(batch);
             }
@@ -348,10 +332,6 @@ impl Front {
             (some, most) = (all, 1);
         }
     }
-}
-
-fn path(dir: &Path, number: u64) -> PathBuf {
-    dir.join(format!("{number:020}.{EXTENSION}"))
 }
 
 /// The first byte of a segment's lines.

@@ -1,0 +1,65 @@
+//! One writing process per folder: an advisory lock (`flock`) on the file `lock`.
+
+use std::fs::{File, TryLockError};
+use std::io::{self, Read, Write};
+use std::path::Path;
+
+use crate::files::if_exists;
+
+/// Held until it is dropped. The kernel releases it when the process dies.
+#[derive(Debug)]
+pub struct FolderLock(File);
+
+/// Why a folder was not locked.
+#[derive(Debug)]
+pub enum LockError {
+    /// Another process holds the lock: its pid, or `(unknown)` if it has not written that.
+    Held(String),
+    /// An action on the lock file failed, such as `open for writing`.
+    Io(&'static str, io::Error),
+}
+
+impl FolderLock {
+    /// Name of the lock file.
+    pub const FILE: &str = "lock";
+
+    /// Takes the exclusive lock, without waiting.
+    pub fn exclusive(dir: &Path) -> Result<Self, LockError> {
+        let path = dir.join(Self::FILE);
+        let file = File::options().read(true).write(true).create(true).truncate(false).open(path);
+        Self::acquire(file.map_err(|e| LockError::Io("open for writing", e))?, File::try_lock)
+    }
+
+    /// Writes this process's pid into the lock file, for [`LockError::Held`].
+    pub fn with_pid(mut self) -> Result<Self, LockError> {
+        let written = self.0.set_len(0).and_then(|()| writeln!(self.0, "{}", std::process::id()));
+        written.map(|()| self).map_err(|e| LockError::Io("write", e))
+    }
+
+    /// Keeps writers out without writing, so it works on a read-only disk too. `None` if the folder never had a writer.
+    pub fn shared(dir: &Path) -> Result<Option<Self>, LockError> {
+        let file = if_exists(File::open(dir.join(Self::FILE)));
+        let file = file.map_err(|e| LockError::Io("open", e))?;
+        file.map(|file| Self::acquire(file, File::try_lock_shared)).transpose()
+    }
+
+    fn acquire(file: File, lock: fn(&File) -> Result<(), TryLockError>) -> Result<Self, LockError> {
+        match lock(&file) {
+            Ok(()) => Ok(Self(file)),
+            Err(TryLockError::Error(error)) => Err(LockError::Io("lock", error)),
+            Err(TryLockError::WouldBlock) => {
+                let mut pid = String::new();
+                let _ = (&file).read_to_string(&mut pid);
+                let pid = pid.trim();
+                Err(LockError::Held(if pid.is_empty() { "(unknown)" } else { pid }.to_owned()))
+            }
+        }
+    }
+}
+
+impl Drop for FolderLock {
+    /// Closing is not enough: a child that another thread has just forked shares the open file, and its lock, until it calls exec.
+    fn drop(&mut self) {
+        let _ = self.0.unlock();
+    }
+}
