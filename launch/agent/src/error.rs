@@ -1,9 +1,9 @@
-//! What can go wrong.
+//! Errors of keys and connections.
 
 use std::io;
 use std::path::PathBuf;
 
-/// Why there is no way to an agent.
+/// Why there is no connection to an agent.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -12,16 +12,16 @@ pub enum Error {
     KeyFile {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The cause.
         why: io::Error,
     },
-    /// It holds something else.
+    /// The file holds no key.
     #[error("{} is no key of an agent: `tidewire agent --key FILE` makes one where there is no such file", path.display())]
     NoKey {
         /// The file.
         path: PathBuf,
     },
-    /// Others may read it.
+    /// Other users may read the file.
     #[error("other users may read the key {0}, and so run any program as the agent: `chmod 600 {0}`", path.display())]
     OpenKey {
         /// The file.
@@ -32,7 +32,7 @@ pub enum Error {
     Listen {
         /// As it was given.
         address: String,
-        /// What the system said.
+        /// The cause.
         why: io::Error,
     },
     /// No agent answers.
@@ -42,10 +42,10 @@ pub enum Error {
     Unreachable {
         /// As it was given.
         address: String,
-        /// What happened.
+        /// The cause.
         why: io::Error,
     },
-    /// The one that answers has another key.
+    /// The agent has another key.
     #[error("the agent at {address} has another key: copy the file that its `--key` names")]
     OtherKey {
         /// As it was given.

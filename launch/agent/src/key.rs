@@ -21,7 +21,7 @@ const PKCS8: [u8; 16] = [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4
 pub struct Key(pub(crate) Arc<CertifiedKey>);
 
 impl Key {
-    /// Reads one.
+    /// Reads a key file.
     ///
     /// # Errors
     /// [`Error::KeyFile`], [`Error::NoKey`], or [`Error::OpenKey`] if all users may read the file.
@@ -47,7 +47,7 @@ impl Key {
         }
     }
 
-    /// Makes one, in a new file that only its owner may read.
+    /// Generates a key, in a new file that only its owner may read.
     ///
     /// # Errors
     /// [`Error::KeyFile`], also if the file exists.

@@ -1,19 +1,18 @@
-//! The way from a launcher to the agent of another host.
+//! The authenticated tunnel from a launcher to the agent of another host.
 //!
 //! Both hold the same [`Key`], and each proves that to the other in TLS 1.3 with raw public keys (RFC 7250). Either side then gets
-//! a plain local socket. The room knows nothing of what goes through it, and uses no crate of ours. Start at [`Door`] and
-//! [`connect`].
+//! a plain local socket. This crate knows nothing of the protocol inside. Start at [`Listener`] and [`connect`].
 //!
 //! ```
 //! use std::io::{Read, Write};
 //! use std::time::Duration;
-//! use tidewire_agent::{Door, Key, connect};
+//! use tidewire_agent::{Key, Listener, connect};
 //!
 //! let dir = tempfile::tempdir()?;
 //! let key = Key::create(&dir.path().join("agent.key"))?;
-//! let door = Door::open("127.0.0.1:0", &key)?;
-//! let address = door.address().to_string();
-//! std::thread::spawn(move || door.serve(|mut launcher, _| drop(launcher.write_all(b"at your service"))));
+//! let listener = Listener::open("127.0.0.1:0", &key)?;
+//! let address = listener.address().to_string();
+//! std::thread::spawn(move || listener.serve(|mut launcher, _| drop(launcher.write_all(b"at your service"))));
 //!
 //! let mut said = String::new();
 //! connect(&address, &key, Duration::from_secs(30))?.read_to_string(&mut said)?;
@@ -23,11 +22,14 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod deprecated;
 mod error;
 mod key;
 mod tls;
 mod tunnel;
 
+#[allow(deprecated)]
+pub use deprecated::*;
 pub use error::Error;
 pub use key::Key;
-pub use tunnel::{Door, PORT, connect};
+pub use tunnel::{Listener, PORT, connect};

@@ -18,26 +18,26 @@ use crate::Key;
 
 pub(crate) fn client(key: &Key) -> Result<ClientConfig, Error> {
     let builder = tidewire_tls::client(&[&TLS13])?;
-    let builder = builder.dangerous().with_custom_certificate_verifier(Same::of(key));
+    let builder = builder.dangerous().with_custom_certificate_verifier(SameKeyVerifier::of(key));
     Ok(builder
         .with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(key.0.clone()))))
 }
 
 pub(crate) fn server(key: &Key) -> Result<ServerConfig, Error> {
     let builder = tidewire_tls::server(&[&TLS13])?;
-    let builder = builder.with_client_cert_verifier(Same::of(key));
+    let builder = builder.with_client_cert_verifier(SameKeyVerifier::of(key));
     let mut config =
         builder.with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(key.0.clone())));
-    // Each launcher proves itself anew.
+    // No session resumption: each launcher authenticates in full.
     config.send_tls13_tickets = 0;
     Ok(config)
 }
 
-/// Takes a peer that shows our public key, and signs with it.
+/// Accepts a peer that presents our public key and signs with it.
 #[derive(Debug)]
-struct Same(Vec<CertificateDer<'static>>);
+struct SameKeyVerifier(Vec<CertificateDer<'static>>);
 
-impl Same {
+impl SameKeyVerifier {
     fn of(key: &Key) -> Arc<Self> {
         Arc::new(Self(key.0.cert.clone()))
     }
@@ -84,7 +84,7 @@ macro_rules! signatures {
     };
 }
 
-impl ServerCertVerifier for Same {
+impl ServerCertVerifier for SameKeyVerifier {
     fn verify_server_cert(
         &self,
         shown: &CertificateDer<'_>,
@@ -99,7 +99,7 @@ impl ServerCertVerifier for Same {
     signatures!();
 }
 
-impl ClientCertVerifier for Same {
+impl ClientCertVerifier for SameKeyVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -123,8 +123,8 @@ mod tests {
 
     use super::*;
 
-    /// Whether an agent with `key` ends the handshake well with a launcher that trusts it, and shows `shown`.
-    fn is_let_in(key: &Key, shown: Arc<CertifiedKey>) -> bool {
+    /// Whether an agent with `key` accepts a launcher that trusts it and presents `shown`.
+    fn is_accepted(key: &Key, shown: Arc<CertifiedKey>) -> bool {
         let mut config = client(key).unwrap();
         config.client_auth_cert_resolver = Arc::new(AlwaysResolvesClientRawPublicKeys::new(shown));
         let launcher = ClientConnection::new(config.into(), "agent".try_into().unwrap()).unwrap();
@@ -149,9 +149,9 @@ mod tests {
     fn neither_another_key_nor_the_public_half_of_the_right_one_is_enough() {
         let dir = tempfile::tempdir().unwrap();
         let [key, other] = ["a", "b"].map(|name| Key::create(&dir.path().join(name)).unwrap());
-        assert!(is_let_in(&key, key.0.clone()));
-        assert!(!is_let_in(&key, other.0.clone()));
-        assert!(!is_let_in(
+        assert!(is_accepted(&key, key.0.clone()));
+        assert!(!is_accepted(&key, other.0.clone()));
+        assert!(!is_accepted(
             &key,
             Arc::new(CertifiedKey::new(key.0.cert.clone(), other.0.key.clone()))
         ));

@@ -16,12 +16,12 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::{Error, Key, tls};
 
-/// Where an agent listens unless told.
+/// An agent's default port.
 pub const PORT: u16 = 7350;
 
-/// How long a stranger may take to prove itself, and how many may try at once. Past that the oldest goes.
-const GREETING: Duration = Duration::from_secs(10);
-const STRANGERS: usize = 256;
+/// Limits on unauthenticated connections. Beyond their number the oldest is closed.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_HANDSHAKES: usize = 256;
 
 fn with_port(address: &str) -> String {
     match address.rsplit_once(':') {
@@ -35,7 +35,7 @@ fn runtime() -> io::Result<Runtime> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()
 }
 
-/// A local socket, and the work of carrying its bytes until either side is done.
+/// A local socket, and the future that relays its bytes until either side is done.
 fn tunnel(far: impl AsyncRead + AsyncWrite) -> io::Result<(UnixStream, impl Future<Output = ()>)> {
     let (theirs, ours) = UnixStream::pair()?;
     ours.set_nonblocking(true)?;
@@ -46,7 +46,7 @@ fn tunnel(far: impl AsyncRead + AsyncWrite) -> io::Result<(UnixStream, impl Futu
             tokio::io::copy(&mut near_in, &mut far_out).await?;
             tokio::io::AsyncWriteExt::shutdown(&mut far_out).await
         };
-        // Whoever has the socket sees its end, whatever the reason.
+        // The socket's holder sees end of file, whatever the reason.
         tokio::select! { _ = outward => {}, _ = tokio::io::copy(&mut far_in, &mut near_out) => {} }
     }))
 }
@@ -54,20 +54,20 @@ fn tunnel(far: impl AsyncRead + AsyncWrite) -> io::Result<(UnixStream, impl Futu
 /// A socket to the agent at `HOST` or `HOST:PORT`.
 ///
 /// # Errors
-/// [`Error::OtherKey`], or [`Error::Unreachable`] if no agent has answered within `patience`.
-pub fn connect(address: &str, key: &Key, patience: Duration) -> Result<UnixStream, Error> {
+/// [`Error::OtherKey`], or [`Error::Unreachable`] if no agent has responded within `max_wait`.
+pub fn connect(address: &str, key: &Key, max_wait: Duration) -> Result<UnixStream, Error> {
     let address = with_port(address);
     let attempt = || {
         let connector = TlsConnector::from(Arc::new(tls::client(key).map_err(io::Error::other)?));
         let runtime = runtime()?;
-        let meet = async {
+        let handshake = async {
             let tcp = TcpStream::connect(&address).await?;
             tcp.set_nodelay(true)?;
             let name = tcp.peer_addr()?.ip().into();
             tunnel(connector.connect(name, tcp).await?)
         };
-        let (socket, carry) = runtime.block_on(async { timeout(patience, meet).await })??;
-        std::thread::Builder::new().name("tunnel".into()).spawn(move || runtime.block_on(carry))?;
+        let (socket, relay) = runtime.block_on(async { timeout(max_wait, handshake).await })??;
+        std::thread::Builder::new().name("tunnel".into()).spawn(move || runtime.block_on(relay))?;
         Ok(socket)
     };
     attempt().map_err(|why: io::Error| match why.get_ref().and_then(|it| it.downcast_ref()) {
@@ -76,15 +76,15 @@ pub fn connect(address: &str, key: &Key, patience: Duration) -> Result<UnixStrea
     })
 }
 
-/// Where an agent lets in those who hold its key.
-pub struct Door {
+/// An agent's listening socket. It accepts launchers that hold its key.
+pub struct Listener {
     runtime: Runtime,
     listener: TcpListener,
     address: SocketAddr,
     acceptor: TlsAcceptor,
 }
 
-impl Door {
+impl Listener {
     /// Listens at `HOST` or `HOST:PORT`.
     ///
     /// # Errors
@@ -105,10 +105,10 @@ impl Door {
         self.address
     }
 
-    /// Calls `welcome` on this thread for each launcher that has proved itself, for ever. It must not block.
-    pub fn serve(self, welcome: impl Fn(UnixStream, SocketAddr) + Send + Sync + 'static) -> ! {
-        let welcome = Arc::new(welcome);
-        let mut strangers: VecDeque<JoinHandle<()>> = VecDeque::new();
+    /// Calls `on_accept` on this thread for each authenticated launcher, for ever. It must not block.
+    pub fn serve(self, on_accept: impl Fn(UnixStream, SocketAddr) + Send + Sync + 'static) -> ! {
+        let on_accept = Arc::new(on_accept);
+        let mut handshakes: VecDeque<JoinHandle<()>> = VecDeque::new();
         self.runtime.block_on(async {
             loop {
                 let Ok((tcp, from)) = self.listener.accept().await else {
@@ -116,22 +116,24 @@ impl Door {
                     tokio::time::sleep(Duration::from_millis(100)).await;
                     continue;
                 };
-                strangers.retain(|it| !it.is_finished());
-                if strangers.len() >= STRANGERS {
-                    strangers.pop_front().inspect(JoinHandle::abort);
+                handshakes.retain(|it| !it.is_finished());
+                if handshakes.len() >= MAX_HANDSHAKES {
+                    handshakes.pop_front().inspect(JoinHandle::abort);
                 }
-                let (acceptor, welcome) = (self.acceptor.clone(), welcome.clone());
-                strangers.push_back(tokio::spawn(async move {
-                    let meet = async {
+                let (acceptor, on_accept) = (self.acceptor.clone(), on_accept.clone());
+                handshakes.push_back(tokio::spawn(async move {
+                    let handshake = async {
                         tcp.set_nodelay(true)?;
-                        tunnel(timeout(GREETING, acceptor.accept(tcp)).await??)
+                        tunnel(timeout(HANDSHAKE_TIMEOUT, acceptor.accept(tcp)).await??)
                     };
-                    match meet.await {
-                        Ok((socket, carry)) => {
-                            tokio::spawn(carry);
-                            welcome(socket, from);
+                    match handshake.await {
+                        Ok((socket, relay)) => {
+                            tokio::spawn(relay);
+                            on_accept(socket, from);
                         }
-                        Err(error) => tracing::warn!(%from, %error, "somebody without the key was turned away"),
+                        Err(error) => {
+                            tracing::warn!(%from, %error, "rejected a connection without the key")
+                        }
                     }
                 }));
             }

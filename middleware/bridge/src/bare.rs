@@ -1,4 +1,4 @@
-//! A publisher and a subscriber of zenoh on this host, joined by TCP: no bus at either end, and no disk. Benchmarks stand bridges beside it.
+//! A zenoh publisher and subscriber on this host, joined by TCP, without bus or disk: the baseline for benchmarks of bridges.
 
 use std::time::{Duration, Instant};
 
@@ -17,8 +17,8 @@ pub struct Pair {
 }
 
 impl Pair {
-    /// Returns when they have found each other at a port of loopback, or after `patience`.
-    pub fn start(port: u16, patience: Duration) -> Result<Self, BridgeError> {
+    /// Returns when they have matched over a loopback port, or after `max_wait`.
+    pub fn start(port: u16, max_wait: Duration) -> Result<Self, BridgeError> {
         let endpoint = format!("[\"tcp/127.0.0.1:{port}\"]");
         let open = |listen: &str, connect: &str| {
             let mut config = zenoh::Config::default();
@@ -32,7 +32,7 @@ impl Pair {
         let publisher = sessions[1].declare_publisher("bench");
         let publisher = publisher.congestion_control(CongestionControl::Block).wait()?;
         let begun = Instant::now();
-        while !publisher.matching_status().wait()?.matching() && begun.elapsed() < patience {
+        while !publisher.matching_status().wait()?.matching() && begun.elapsed() < max_wait {
             std::thread::sleep(Duration::from_millis(10));
         }
         Ok(Self { publisher, subscriber, _sessions: sessions })
@@ -43,7 +43,7 @@ impl Pair {
     }
 
     /// Whether a sample has come in time.
-    pub fn take(&self, patience: Duration) -> Result<bool, BridgeError> {
-        Ok(self.subscriber.recv_timeout(patience)?.is_some())
+    pub fn take(&self, max_wait: Duration) -> Result<bool, BridgeError> {
+        Ok(self.subscriber.recv_timeout(max_wait)?.is_some())
     }
 }

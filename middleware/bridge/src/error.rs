@@ -27,10 +27,10 @@ impl From<zenoh::Error> for BridgeError {
     }
 }
 
-/// Takes out where in zenoh's sources an error arose (` at /…/tcp.rs:61.`): it helps no user.
+/// Removes zenoh's source locations (` at /…/tcp.rs:61.`), which help no user.
 fn plain(text: &str) -> String {
-    let place = regex::Regex::new(r" at [^ ]*\.rs:\d+\.?").expect("the pattern is a constant");
-    place.replace_all(text, "").into_owned()
+    let location = regex::Regex::new(r" at [^ ]*\.rs:\d+\.?").expect("the pattern is a constant");
+    location.replace_all(text, "").into_owned()
 }
 
 #[cfg(test)]

@@ -8,9 +8,9 @@ use bytes::Bytes;
 use tidewire_bus::{RawWriter, WriteError};
 use tidewire_idl::InstanceState;
 
+use crate::dedup::Seen;
 use crate::outlet::Outlet;
 use crate::run::{BridgeStats, Bus};
-use crate::seen::Seen;
 use crate::wire::Header;
 
 /// A sample of another site.
@@ -18,14 +18,14 @@ pub struct Arrival {
     pub site: String,
     pub header: Header,
     pub payload: Bytes,
-    /// Its source and its place there, if it was asked for.
-    pub place: Option<(u64, u64)>,
+    /// Its source and its position there, if it was requested.
+    pub position: Option<(u64, u64)>,
 }
 
 impl Arrival {
-    /// One that was not asked for.
+    /// An unsolicited sample.
     pub fn new(site: &str, header: Header, payload: impl Into<Bytes>) -> Self {
-        Self { site: site.to_owned(), header, payload: payload.into(), place: None }
+        Self { site: site.to_owned(), header, payload: payload.into(), position: None }
     }
 }
 

@@ -1,5 +1,5 @@
-//! A topic of other sites on its way to this domain. A thread writes it, and waits where a reader does
-//! not take; other topics have threads of their own.
+//! A topic of other sites on its way to this domain. A thread writes it, and blocks while a reader is full; other topics have
+//! threads of their own.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -11,20 +11,20 @@ use zenoh::query::{ConsolidationMode, Reply};
 use zenoh::sample::Locality;
 
 use crate::inbound::{Arrival, Inbound};
-use crate::lanes::Here;
+use crate::lanes::Shared;
 use crate::log::weight;
-use crate::source::{Question, Source};
-use crate::wire::{Header, Place, feed_key};
+use crate::source::{DueRequest, Source};
+use crate::wire::{Header, Position, feed_key};
 
-/// What may wait of samples that came without being asked for. Those beyond are refused.
-const UNASKED: usize = 64 << 20;
+/// Unsolicited samples beyond this are refused.
+const MAX_UNSOLICITED_BYTES: usize = 64 << 20;
 
 /// One topic.
 pub struct Lane {
     topic: String,
-    here: Arc<Here>,
+    shared: Arc<Shared>,
     state: Mutex<State>,
-    news: Condvar,
+    wakeup: Condvar,
 }
 
 #[derive(Default)]
@@ -34,8 +34,8 @@ struct State {
     sources: HashMap<String, Source>,
     /// How many sources there have been.
     count: u64,
-    /// Bytes that wait and were not asked for.
-    unasked: usize,
+    /// Bytes of queued unsolicited samples.
+    unsolicited: usize,
     /// Since when a sample is being written.
     writing: Option<Instant>,
     /// Nothing more is taken; the thread ends when everything is written.
@@ -45,18 +45,18 @@ struct State {
 
 enum Task {
     Write(Arrival),
-    Ask { site: String, run: String, question: Question },
+    Request { site: String, run: String, due_request: DueRequest },
     End,
 }
 
 impl Lane {
     /// Starts its thread.
-    pub fn open(topic: &str, here: &Arc<Here>) -> Arc<Self> {
+    pub fn open(topic: &str, shared: &Arc<Shared>) -> Arc<Self> {
         let lane = Arc::new(Self {
             topic: topic.to_owned(),
-            here: here.clone(),
+            shared: shared.clone(),
             state: Mutex::default(),
-            news: Condvar::new(),
+            wakeup: Condvar::new(),
         });
         let work = {
             let lane = lane.clone();
@@ -70,33 +70,33 @@ impl Lane {
     }
 
     /// A run of a site's bridge has the topic, or cannot be reached any more.
-    pub fn offer(&self, site: &str, run: &str, is_there: bool) {
+    pub fn offer(&self, site: &str, run: &str, is_reachable: bool) {
         let mut state = self.state.lock();
         let State { sources, count, .. } = &mut *state;
         if sources.get(site).is_none_or(|source| source.run != run) {
-            if !is_there {
+            if !is_reachable {
                 return;
             }
             *count += 1;
             sources.insert(site.to_owned(), Source::new(*count, run));
         }
         if let Some(source) = sources.get_mut(site) {
-            source.offer(is_there);
+            source.offer(is_reachable);
         }
-        self.news.notify_all();
+        self.wakeup.notify_all();
     }
 
-    /// Takes a sample that came without being asked for. False if there is no room for it.
+    /// Queues an unsolicited sample. False if the queue is full.
     pub fn put(&self, site: &str, header: Header, payload: Vec<u8>) -> bool {
         let mut state = self.state.lock();
-        let waiting = state.unasked + weight(payload.len());
-        if waiting > UNASKED {
+        let waiting = state.unsolicited + weight(payload.len());
+        if waiting > MAX_UNSOLICITED_BYTES {
             return false;
         }
         if !state.closing {
-            state.unasked = waiting;
+            state.unsolicited = waiting;
             state.queue.push_back(Arrival::new(site, header, payload));
-            self.news.notify_all();
+            self.wakeup.notify_all();
         }
         true
     }
@@ -109,7 +109,7 @@ impl Lane {
     /// Lets the thread end when what has come is written.
     pub fn close(&self) {
         self.state.lock().closing = true;
-        self.news.notify_all();
+        self.wakeup.notify_all();
     }
 
     /// Samples still to be written; `None` when the thread has ended.
@@ -119,14 +119,14 @@ impl Lane {
     }
 
     fn work(self: &Arc<Self>) {
-        let mut inbound = Inbound::new(&self.topic, &self.here.bus);
+        let mut inbound = Inbound::new(&self.topic, &self.shared.bus);
         loop {
             match self.task() {
                 Task::Write(arrival) => {
-                    inbound.write(&arrival, &self.here.stats);
+                    inbound.write(&arrival, &self.shared.stats);
                     self.written(&arrival);
                 }
-                Task::Ask { site, run, question } => self.ask(site, &run, &question),
+                Task::Request { site, run, due_request } => self.request(site, &run, &due_request),
                 Task::End => return,
             }
         }
@@ -142,8 +142,9 @@ impl Lane {
             if due.is_some_and(|due| due <= now)
                 && let Some((site, source)) = state.sources.iter_mut().find(|(_, one)| is_due(one))
             {
-                let question = source.question((&self.here.site, &self.here.run), closing);
-                return Task::Ask { site: site.clone(), run: source.run.clone(), question };
+                let due_request =
+                    source.due_request((&self.shared.site, &self.shared.run), closing);
+                return Task::Request { site: site.clone(), run: source.run.clone(), due_request };
             }
             if let Some(arrival) = state.queue.pop_front() {
                 state.writing = Some(now);
@@ -155,9 +156,9 @@ impl Lane {
             }
             match due {
                 Some(due) => {
-                    self.news.wait_until(&mut state, due);
+                    self.wakeup.wait_until(&mut state, due);
                 }
-                None => self.news.wait(&mut state),
+                None => self.wakeup.wait(&mut state),
             }
         }
     }
@@ -166,8 +167,8 @@ impl Lane {
         let mut state = self.state.lock();
         state.writing = None;
         let size = weight(arrival.payload.len());
-        let Some((id, at)) = arrival.place else {
-            state.unasked -= size;
+        let Some((id, at)) = arrival.position else {
+            state.unsolicited -= size;
             return;
         };
         let source = state.sources.get_mut(&arrival.site).filter(|source| source.id == id);
@@ -176,51 +177,56 @@ impl Lane {
         }
     }
 
-    fn ask(self: &Arc<Self>, site: String, run: &str, question: &Question) {
+    fn request(self: &Arc<Self>, site: String, run: &str, due_request: &DueRequest) {
         let key = feed_key(&site, run, &self.topic);
-        let asked =
-            Asked { lane: self.clone(), site, number: question.number, since: Instant::now() };
-        let ask = serde_json::to_vec(&question.ask).expect("numbers and strings always serialise");
-        let get = self.here.session.get(key).payload(ask).timeout(question.answer);
+        let pending = PendingRequest {
+            lane: self.clone(),
+            site,
+            number: due_request.number,
+            since: Instant::now(),
+        };
+        let request =
+            serde_json::to_vec(&due_request.request).expect("numbers and strings always serialise");
+        let get = self.shared.session.get(key).payload(request).timeout(due_request.timeout);
         let get = get.allowed_destination(Locality::Remote).consolidation(ConsolidationMode::None);
-        if let Err(error) = get.callback(move |reply| asked.take(&reply)).wait() {
-            tracing::debug!(topic = self.topic, %error, "a site could not be asked");
+        if let Err(error) = get.callback(move |reply| pending.take(&reply)).wait() {
+            tracing::debug!(topic = self.topic, %error, "a request to a site failed");
         }
     }
 }
 
-/// An open question. zenoh drops it when there is no more to come.
-struct Asked {
+/// A pending request. zenoh drops it after the last reply.
+struct PendingRequest {
     lane: Arc<Lane>,
     site: String,
     number: u64,
     since: Instant,
 }
 
-impl Asked {
-    /// Runs on zenoh's thread of the link: it must not wait.
+impl PendingRequest {
+    /// Runs on zenoh's thread of the link: it must not block.
     fn take(&self, reply: &Reply) {
         let Ok(sample) = reply.result() else {
             self.with_source(|_, source| source.cut_short());
             return;
         };
         let attachment = sample.attachment().map(|bytes| bytes.to_bytes()).unwrap_or_default();
-        let (place, header) = match Place::parse(&attachment) {
-            Ok(parcel) => parcel,
-            Err(error) => return self.lane.here.refuse(&self.lane.topic, &self.site, &error),
+        let (position, header) = match Position::parse(&attachment) {
+            Ok(parsed) => parsed,
+            Err(error) => return self.lane.shared.refuse(&self.lane.topic, &self.site, &error),
         };
         let payload = sample.payload().to_bytes().into_owned();
         let size = weight(payload.len());
         let arrived = self.with_source(|queue, source| {
-            let is_next = source.arrive(self.number, place, size);
+            let is_next = source.arrive(self.number, position, size);
             if is_next {
-                let place = Some((source.id, place.at));
-                queue.push_back(Arrival { place, ..Arrival::new(&self.site, header, payload) });
+                let position = Some((source.id, position.at));
+                queue.push_back(Arrival { position, ..Arrival::new(&self.site, header, payload) });
             }
             is_next
         });
-        if arrived == Some(true) && place.missed > 0 {
-            self.lane.here.miss(&self.lane.topic, &self.site, place.missed);
+        if arrived == Some(true) && position.missed > 0 {
+            self.lane.shared.miss(&self.lane.topic, &self.site, position.missed);
         }
     }
 
@@ -231,13 +237,13 @@ impl Asked {
         let mut state = self.lane.state.lock();
         let State { queue, sources, .. } = &mut *state;
         let done = sources.get_mut(&self.site).map(|source| act(queue, source));
-        self.lane.news.notify_all();
+        self.lane.wakeup.notify_all();
         done
     }
 }
 
-impl Drop for Asked {
+impl Drop for PendingRequest {
     fn drop(&mut self) {
-        self.with_source(|_, source| source.answered(self.number, self.since));
+        self.with_source(|_, source| source.finished(self.number, self.since));
     }
 }

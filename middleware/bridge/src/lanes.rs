@@ -14,12 +14,11 @@ use crate::lane::Lane;
 use crate::run::{BridgeStats, Bus};
 use crate::wire::{Header, feed_of, topic_of};
 
-/// So long a reader may hold up a topic before it is told. Longer than a first sample waits for those who
-/// follow the topic.
-const PATIENCE: Duration = Duration::from_secs(8);
+/// How long a reader may block a topic before a warning. Longer than a first sample waits for the topic's followers.
+const BLOCKED_WARN_DELAY: Duration = Duration::from_secs(8);
 
 /// What all topics share.
-pub struct Here {
+pub struct Shared {
     pub site: String,
     /// Which start of this bridge.
     pub run: String,
@@ -30,10 +29,10 @@ pub struct Here {
     warned: Mutex<HashSet<(String, String)>>,
 }
 
-/// So many topics of sites are warned of: whoever is on zenoh makes up names.
-const WARNED: usize = 4096;
+/// Bounded, since any program on zenoh can make up names.
+const MAX_WARNINGS: usize = 4096;
 
-impl Here {
+impl Shared {
     pub fn new(
         (site, run): (&str, &str),
         bus: &Arc<Bus>,
@@ -50,18 +49,18 @@ impl Here {
         })
     }
 
-    /// A sample cannot be taken.
+    /// Counts a sample that cannot be accepted.
     pub fn refuse(&self, topic: &str, site: &str, why: &dyn Display) {
         self.stats.refused.fetch_add(1, Ordering::Relaxed);
-        if self.is_news(topic, site) {
+        if self.should_warn(topic, site) {
             tracing::warn!("samples of topic {topic:?} of site {site:?} are refused: {why}");
         }
     }
 
-    /// Samples have given way at their site before they could come here.
+    /// Counts samples that their site dropped before it could send them.
     pub fn miss(&self, topic: &str, site: &str, samples: u64) {
         self.stats.missed.fetch_add(samples, Ordering::Relaxed);
-        if self.is_news(topic, site) {
+        if self.should_warn(topic, site) {
             tracing::warn!(
                 "{samples} samples of topic {topic:?} of site {site:?} did not come: the link was broken for \
                  too long, or is too slow for a BEST_EFFORT topic; further ones are only counted"
@@ -69,22 +68,22 @@ impl Here {
         }
     }
 
-    fn is_news(&self, topic: &str, site: &str) -> bool {
+    fn should_warn(&self, topic: &str, site: &str) -> bool {
         let mut warned = self.warned.lock();
-        warned.len() < WARNED && warned.insert((topic.to_owned(), site.to_owned()))
+        warned.len() < MAX_WARNINGS && warned.insert((topic.to_owned(), site.to_owned()))
     }
 }
 
 /// All topics of other sites.
 pub struct Lanes {
-    here: Arc<Here>,
+    shared: Arc<Shared>,
     filter: Filter,
     lanes: Mutex<HashMap<String, Arc<Lane>>>,
 }
 
 impl Lanes {
-    pub fn new(here: Arc<Here>, filter: Filter) -> Self {
-        Self { here, filter, lanes: Mutex::default() }
+    pub fn new(shared: Arc<Shared>, filter: Filter) -> Self {
+        Self { shared, filter, lanes: Mutex::default() }
     }
 
     /// The token of a topic has come or gone.
@@ -95,7 +94,7 @@ impl Lanes {
         }
     }
 
-    /// A program, or a bridge of an older release, has put a sample without being asked.
+    /// A program, or a bridge of an older release, has put an unsolicited sample.
     pub fn put(&self, sample: &Sample) {
         let Some((site, topic)) = topic_of(sample.key_expr().as_str()) else { return };
         let Some(lane) = self.lane(site, &topic) else { return };
@@ -105,31 +104,32 @@ impl Lanes {
                 if !lane.put(site, header, sample.payload().to_bytes().into_owned()) {
                     let why =
                         "they come faster than readers here take them, and nothing holds them back";
-                    self.here.refuse(&topic, site, &why);
+                    self.shared.refuse(&topic, site, &why);
                 }
             }
-            Err(error) => self.here.refuse(&topic, site, &error),
+            Err(error) => self.shared.refuse(&topic, site, &error),
         }
     }
 
-    /// The topic's, if it crosses.
+    /// The topic's lane, if it crosses.
     fn lane(&self, site: &str, topic: &str) -> Option<Arc<Lane>> {
-        if site == self.here.site || !self.filter.passes(topic) {
+        if site == self.shared.site || !self.filter.passes(topic) {
             return None;
         }
         let mut lanes = self.lanes.lock();
-        let lane = lanes.entry(topic.to_owned()).or_insert_with(|| Lane::open(topic, &self.here));
+        let lane = lanes.entry(topic.to_owned()).or_insert_with(|| Lane::open(topic, &self.shared));
         Some(lane.clone())
     }
 
-    /// Notes the topics that wait for a reader, and tells of new ones.
+    /// Records the topics that a reader blocks, and warns of new ones.
     pub fn review(&self) {
         let lanes = self.lanes.lock();
-        let waits =
-            lanes.iter().filter(|(_, lane)| lane.held().is_some_and(|time| time > PATIENCE));
+        let waits = lanes
+            .iter()
+            .filter(|(_, lane)| lane.held().is_some_and(|time| time > BLOCKED_WARN_DELAY));
         let held: Vec<String> = waits.map(|(topic, _)| topic.clone()).collect();
         drop(lanes);
-        let mut known = self.here.stats.held.lock();
+        let mut known = self.shared.stats.held.lock();
         for topic in held.iter().filter(|topic| !known.contains(topic)) {
             tracing::warn!(
                 "topic {topic:?} of other sites waits for a RELIABLE reader here that takes nothing; other \
@@ -139,7 +139,7 @@ impl Lanes {
         *known = held;
     }
 
-    /// Writes what has come, `limit` at most. What is left then is told.
+    /// Writes what was received, for at most `limit`, and warns of the rest.
     pub fn close(&self, limit: Duration) {
         let deadline = Instant::now() + limit;
         let lanes: Vec<_> = self.lanes.lock().values().cloned().collect();
@@ -169,13 +169,13 @@ mod tests {
     use crate::testing::{bus, header};
 
     const PAYLOAD: &[u8] = &[0, 1, 0, 0, 1, 2, 3, 4];
-    const SOON: Duration = Duration::from_secs(2);
+    const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
     fn lanes() -> Lanes {
         use zenoh::Wait;
         let session = zenoh::open(BridgeOptions::default().zenoh().unwrap()).wait().unwrap();
-        let here = Here::new(("here", "1"), &bus(), &session, &BridgeStats::default());
-        Lanes::new(here, Filter::new(&["*".into()], &[]).unwrap())
+        let shared = Shared::new(("here", "1"), &bus(), &session, &BridgeStats::default());
+        Lanes::new(shared, Filter::new(&["*".into()], &[]).unwrap())
     }
 
     fn put(lanes: &Lanes, topic: &str, header: Header) -> bool {
@@ -183,7 +183,7 @@ mod tests {
     }
 
     fn received(lanes: &Lanes) -> u64 {
-        lanes.here.stats.received.load(Ordering::Relaxed)
+        lanes.shared.stats.received.load(Ordering::Relaxed)
     }
 
     #[test]
@@ -225,19 +225,19 @@ mod tests {
         let one = ResourceLimits { max_samples: Some(1), ..ResourceLimits::default() };
         let full = Qos { history: History::KeepAll, resource_limits: one, ..Qos::reliable() };
         let raw = RawTopic::new("held", "T", true);
-        let reader = lanes.here.bus.participant.raw_reader(&raw, &full).unwrap();
+        let reader = lanes.shared.bus.participant.raw_reader(&raw, &full).unwrap();
         const MANY: u64 = 5000;
         for sequence in 1..=MANY {
             put(&lanes, "held", Header { sequence, ..header() });
             put(&lanes, "free", Header { sequence, writer: [2; 16], ..header() });
         }
-        while lanes.here.stats.written.lock().get("free") != Some(&MANY) {
+        while lanes.shared.stats.written.lock().get("free") != Some(&MANY) {
             thread::sleep(Duration::from_millis(1));
         }
-        lanes.close(SOON);
-        let written = lanes.here.stats.written.lock().clone();
+        lanes.close(CLOSE_TIMEOUT);
+        let written = lanes.shared.stats.written.lock().clone();
         assert!(written["held"] < MANY, "{written:?}");
-        // It goes on where it stopped.
+        // It resumes where it stopped.
         for _ in 0..MANY {
             assert!(reader.recv_timeout(Duration::from_secs(20)).unwrap().is_some());
         }

@@ -1,15 +1,14 @@
 //! Joins sites over zenoh: chosen topics of a DDS domain appear in another one.
 //!
-//! The room knows zenoh and nobody else does. It may touch `bus`, `idl` and `qos`. A sample's way:
+//! This is the only crate that uses zenoh. A sample's path:
 //!
-//! 1. `outbound` reads it from the bus and appends it to the topic's `log`.
-//! 2. The other site's bridge asks for as many bytes of the topic as it has room for (`lane`).
-//! 3. `serve` answers out of the log. zenoh carries the answer ([`wire`]).
+//! 1. `outbound` reads it from the bus and appends it to the topic's in-memory `log`.
+//! 2. The other site's bridge requests as many bytes of the topic as it can buffer (`lane`).
+//! 3. `serve` replies from the log. zenoh carries the reply ([`wire`]).
 //! 4. `inbound` writes it onto the other bus, byte for byte, and waits for RELIABLE readers there.
-//! 5. The next question tells how far that site has come; the log lets go of what every site has.
+//! 5. The next request acknowledges it; the log drops what every site has acknowledged.
 //!
-//! So nobody sends what the other side has no room for, and zenoh's own threads never wait. A topic whose
-//! reader is stopped fills its own log, nothing else.
+//! This is credit-based flow control, so zenoh's own threads never block. A topic whose reader is stopped fills only its own log.
 //!
 //! | where | what waits at most | what then |
 //! |---|---|---|
@@ -17,7 +16,7 @@
 //! | log, history | `history_mib` over all topics | the topic's oldest samples give way |
 //! | lane, per topic and site | 3 MiB, or one sample | the site is not asked for more |
 //!
-//! Start reading at [`run`]; [`filter`] says what crosses, `seen` what was written here already.
+//! Start reading at [`run`]; [`filter`] selects the topics, and `dedup` detects samples that were written here already.
 //!
 //! ```
 //! use tidewire_bridge::BridgeOptions;
@@ -33,11 +32,12 @@
 //! No loops: a sample crosses once. A bridge never forwards what a bridge has written, so sites
 //! are joined as a full mesh (zenoh peers, or all through one router), not in a chain.
 //!
-//! [`durable`] is the bridge that keeps all on disk, for links that break and for chains. [`Tls`] encrypts the links of both.
+//! [`durable`] is the store-and-forward bridge, for links that break and for chains. [`Tls`] encrypts the links of both.
 
 #[doc(hidden)]
 pub mod bare;
 mod connect;
+mod dedup;
 pub mod durable;
 mod error;
 pub mod filter;
@@ -49,7 +49,6 @@ mod options;
 mod outbound;
 mod outlet;
 mod run;
-mod seen;
 mod serve;
 mod signal;
 mod source;

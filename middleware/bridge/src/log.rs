@@ -1,4 +1,4 @@
-//! The samples of a topic of this site that other sites have yet to get.
+//! The in-memory log of a local topic: the samples that other sites have yet to get.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -8,20 +8,20 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use tidewire_idl::Sample;
 
-use crate::wire::{Ask, Header, Place};
+use crate::wire::{Header, Position, Request};
 
-/// What may wait for other sites beside history, per topic. More than a site asks for at a time.
-const ROOM: usize = 8 << 20;
+/// Bytes per topic that may wait for other sites, beside history. More than a site requests at a time.
+const MAX_BACKLOG_BYTES: usize = 8 << 20;
 
-/// So long a site that is gone is expected back before what waits for it is given up.
-const EXPECTED: Duration = Duration::from_secs(60);
+/// How long a disconnected site's backlog is kept.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What a sample takes beside its payload, here and on the link.
-const OVERHEAD: usize = 400;
+const OVERHEAD_BYTES: usize = 400;
 
-/// What a sample of so many bytes counts.
+/// What a sample of `payload` bytes counts against the limits.
 pub fn weight(payload: usize) -> usize {
-    payload + OVERHEAD
+    payload + OVERHEAD_BYTES
 }
 
 /// What all samples of a topic have in common.
@@ -39,23 +39,23 @@ pub struct Budget {
     pub used: AtomicUsize,
 }
 
-/// One topic. Each sample has a place; each site that follows goes from place to place at its own pace.
+/// One topic. Each sample has a position, and each subscribed site advances at its own pace.
 ///
-/// A sample stays as long as it is among the last of its instance, if late sites get those, and until
-/// each site that follows has written it.
+/// A sample stays as long as it is among the last of its instance, if late sites get those, and until each subscribed site has
+/// written it.
 pub struct Log {
     kind: Kind,
     entries: BTreeMap<u64, Entry>,
-    /// The last place given.
+    /// The last position assigned.
     head: u64,
-    /// Places of samples that are no history: they stay for sites that follow alone.
+    /// Positions of samples that are not history: they stay only for subscribed sites.
     passing: BTreeSet<u64>,
     passing_bytes: usize,
-    /// Places of the last samples of each instance.
+    /// Positions of the last samples of each instance.
     history: HashMap<[u8; 16], VecDeque<u64>>,
     budget: Arc<Budget>,
     /// By site.
-    followers: HashMap<String, Follower>,
+    subscribers: HashMap<String, Subscriber>,
     outrun: u64,
 }
 
@@ -64,25 +64,25 @@ struct Entry {
     is_history: bool,
 }
 
-struct Follower {
+struct Subscriber {
     run: String,
     /// It has written everything up to here.
     done: u64,
-    /// The last place sent.
+    /// The last position sent.
     sent: u64,
-    /// It still gets history, in which older samples give way to newer ones: nothing else waits for it.
+    /// It is still receiving history, in which newer samples replace older ones: nothing else is kept for it.
     catches_up: bool,
     /// Nothing up to here waits for it.
     since: u64,
-    /// Since when it is gone, or has not asked yet.
-    away: Option<Instant>,
-    /// Whether it has ever asked: its patterns may exclude the topic.
-    has_asked: bool,
-    /// Samples that gave way while it was away.
+    /// Since when it is disconnected, or has not sent its first request.
+    gone_since: Option<Instant>,
+    /// Whether it has ever sent a request: its patterns may exclude the topic.
+    has_requested: bool,
+    /// Samples that were dropped while it was disconnected.
     dropped: usize,
 }
 
-impl Follower {
+impl Subscriber {
     fn new(run: &str, from: u64, catches_up: bool) -> Self {
         Self {
             run: run.to_owned(),
@@ -90,25 +90,25 @@ impl Follower {
             sent: from,
             catches_up,
             since: from,
-            away: None,
-            has_asked: true,
+            gone_since: None,
+            has_requested: true,
             dropped: 0,
         }
     }
 
-    /// What comes after this place stays for it.
+    /// Samples after this position are kept for it.
     fn settled(&self) -> u64 {
         if self.catches_up { u64::MAX } else { self.done.max(self.since) }
     }
 
     fn waits_for(&self, at: u64) -> bool {
-        self.has_asked && self.settled() < at
+        self.has_requested && self.settled() < at
     }
 }
 
 /// A sample on its way to a site.
-pub struct Parcel {
-    pub place: Place,
+pub struct Outgoing {
+    pub position: Position,
     pub header: Header,
     pub payload: Bytes,
 }
@@ -121,16 +121,16 @@ pub struct Loss {
 }
 
 impl Log {
-    /// A new topic. Sites that are `present` get it from its first sample on if they ask soon.
+    /// A new topic. Sites that are `present` get it from its first sample on if they request it soon.
     pub fn new<'a>(
         kind: Kind,
         budget: Arc<Budget>,
         present: impl Iterator<Item = (&'a str, &'a str)>,
     ) -> Self {
-        let expected = |run| Follower {
-            has_asked: false,
-            away: Some(Instant::now()),
-            ..Follower::new(run, 0, false)
+        let expected = |run| Subscriber {
+            has_requested: false,
+            gone_since: Some(Instant::now()),
+            ..Subscriber::new(run, 0, false)
         };
         Self {
             kind,
@@ -140,7 +140,7 @@ impl Log {
             passing_bytes: 0,
             history: HashMap::new(),
             budget,
-            followers: present.map(|(site, run)| (site.to_owned(), expected(run))).collect(),
+            subscribers: present.map(|(site, run)| (site.to_owned(), expected(run))).collect(),
             outrun: 0,
         }
     }
@@ -183,7 +183,7 @@ impl Log {
         self.passing_bytes += size;
     }
 
-    /// All topics together keep too much: the oldest sample of this one gives way, but not the last.
+    /// The history budget is exceeded: evicts this topic's oldest sample, unless that is its last.
     fn forget_oldest(&mut self) -> bool {
         let mut history = self.entries.iter().filter(|(_, entry)| entry.is_history);
         let Some((at, key)) = history.next().map(|(&at, entry)| (at, entry.sample.info.key.0))
@@ -203,9 +203,9 @@ impl Log {
         true
     }
 
-    /// Lets go of what nobody waits for.
+    /// Drops what no site is waiting for.
     fn trim(&mut self) {
-        let settled = self.followers.values().map(Follower::settled).min().unwrap_or(u64::MAX);
+        let settled = self.subscribers.values().map(Subscriber::settled).min().unwrap_or(u64::MAX);
         while let Some(&first) = self.passing.first()
             && first <= settled
         {
@@ -220,10 +220,10 @@ impl Log {
         }
     }
 
-    /// Whether another sample may come. If not, a site is slower than the writers here, which have to
-    /// wait, as the topic is RELIABLE. Else the oldest samples give way.
-    pub fn has_room(&mut self) -> bool {
-        while self.passing_bytes >= ROOM {
+    /// Whether another sample may be appended. If a site is too slow, a RELIABLE topic has no space, which blocks its writers; a
+    /// BEST_EFFORT one drops its oldest samples.
+    pub fn has_space(&mut self) -> bool {
+        while self.passing_bytes >= MAX_BACKLOG_BYTES {
             let Some(&first) = self.passing.first() else { break };
             if self.kind.reliable && self.slowest(first).is_some() {
                 return false;
@@ -232,11 +232,11 @@ impl Log {
             if first == self.head {
                 break;
             }
-            for follower in self.followers.values_mut().filter(|one| one.waits_for(first)) {
-                match follower.away {
-                    Some(_) => follower.dropped += 1,
+            for subscriber in self.subscribers.values_mut().filter(|one| one.waits_for(first)) {
+                match subscriber.gone_since {
+                    Some(_) => subscriber.dropped += 1,
                     // What was sent arrives there, though that is not known here yet.
-                    None => self.outrun += u64::from(follower.sent < first),
+                    None => self.outrun += u64::from(subscriber.sent < first),
                 }
             }
             self.drop_passing(first);
@@ -244,119 +244,130 @@ impl Log {
         true
     }
 
-    /// A site that is there and has not written the sample at `at` yet.
+    /// A connected site that has not written the sample at `at` yet.
     fn slowest(&self, at: u64) -> Option<&str> {
-        let waits = |follower: &Follower| follower.away.is_none() && follower.waits_for(at);
-        self.followers.iter().find(|(_, one)| waits(one)).map(|(site, _)| site.as_str())
+        let waits =
+            |subscriber: &Subscriber| subscriber.gone_since.is_none() && subscriber.waits_for(at);
+        self.subscribers.iter().find(|(_, one)| waits(one)).map(|(site, _)| site.as_str())
     }
 
     /// The site for which the writers here have to wait.
     pub fn held_by(&self) -> Option<&str> {
-        let is_full = self.kind.reliable && self.passing_bytes >= ROOM;
+        let is_full = self.kind.reliable && self.passing_bytes >= MAX_BACKLOG_BYTES;
         self.passing.first().filter(|_| is_full).and_then(|&first| self.slowest(first))
     }
 
-    /// BEST_EFFORT samples that gave way because a site is slower than their writers.
+    /// BEST_EFFORT samples that were dropped because a site is slower than their writers.
     pub fn outrun(&self) -> u64 {
         self.outrun
     }
 
-    /// A site asks for more and says how far it has come. What its bridge's last run has not written is
-    /// lost to it.
-    pub fn ask(&mut self, ask: &Ask) -> Option<Loss> {
+    /// A site requests more and acknowledges what it has written. What its bridge's previous run had not written is lost.
+    pub fn request(&mut self, request: &Request) -> Option<Loss> {
         let durable = self.kind.late > 0;
-        // Whoever is on zenoh may ask: no place is beyond the last one.
-        let (after, done) = (ask.after.map(|at| at.min(self.head)), ask.done.min(self.head));
-        let before = self.followers.remove(&ask.site);
+        // Any program on zenoh may send a request, so positions are clamped.
+        let (after, done) =
+            (request.after.map(|at| at.min(self.head)), request.done.min(self.head));
+        let before = self.subscribers.remove(&request.site);
         let (same, other) = match before {
-            Some(follower) if follower.run == ask.run => (Some(follower), None),
+            Some(subscriber) if subscriber.run == request.run => (Some(subscriber), None),
             other => (None, other),
         };
-        let follower = match (same, after) {
-            (Some(mut follower), Some(after)) => {
-                (follower.sent, follower.done) = (after, follower.done.max(done));
-                follower
+        let subscriber = match (same, after) {
+            (Some(mut subscriber), Some(after)) => {
+                (subscriber.sent, subscriber.done) = (after, subscriber.done.max(done));
+                subscriber
             }
             // Nothing has come there yet.
-            (Some(mut follower), None) => {
-                follower.sent = follower.done;
-                follower
+            (Some(mut subscriber), None) => {
+                subscriber.sent = subscriber.done;
+                subscriber
             }
-            (None, Some(after)) => Follower { done, ..Follower::new(&ask.run, after, durable) },
+            (None, Some(after)) => {
+                Subscriber { done, ..Subscriber::new(&request.run, after, durable) }
+            }
             // It begins: with the history if there is one, else with what comes now.
-            (None, None) => Follower::new(&ask.run, if durable { 0 } else { self.head }, durable),
+            (None, None) => {
+                Subscriber::new(&request.run, if durable { 0 } else { self.head }, durable)
+            }
         };
-        let follower = Follower { away: None, has_asked: true, dropped: 0, ..follower };
-        self.followers.insert(ask.site.clone(), follower);
-        let loss = other.and_then(|other| self.loss(&ask.site, &other));
+        let subscriber =
+            Subscriber { gone_since: None, has_requested: true, dropped: 0, ..subscriber };
+        self.subscribers.insert(request.site.clone(), subscriber);
+        let loss = other.and_then(|other| self.loss(&request.site, &other));
         self.trim();
         loss
     }
 
     /// What was there for a follower that will not come back.
-    fn loss(&self, site: &str, follower: &Follower) -> Option<Loss> {
-        let left = self.passing.range(follower.done + 1..).filter(|&&at| follower.waits_for(at));
-        let samples = left.count() + follower.dropped;
+    fn loss(&self, site: &str, subscriber: &Subscriber) -> Option<Loss> {
+        let left =
+            self.passing.range(subscriber.done + 1..).filter(|&&at| subscriber.waits_for(at));
+        let samples = left.count() + subscriber.dropped;
         (samples > 0).then(|| Loss { site: site.to_owned(), samples })
     }
 
-    /// The next sample for a site, which has asked.
-    pub fn next(&mut self, site: &str) -> Option<Parcel> {
-        let follower = self.followers.get_mut(site)?;
-        let mut rest = self.entries.range(follower.sent + 1..);
-        let Some((&at, entry)) = rest.find(|(_, one)| one.is_history || !follower.catches_up)
+    /// The next sample for a site that has sent a request.
+    pub fn next(&mut self, site: &str) -> Option<Outgoing> {
+        let subscriber = self.subscribers.get_mut(site)?;
+        let mut rest = self.entries.range(subscriber.sent + 1..);
+        let Some((&at, entry)) = rest.find(|(_, one)| one.is_history || !subscriber.catches_up)
         else {
-            if follower.catches_up {
-                (follower.catches_up, follower.since, follower.sent) =
+            if subscriber.catches_up {
+                (subscriber.catches_up, subscriber.since, subscriber.sent) =
                     (false, self.head, self.head);
             }
             return None;
         };
-        let before = follower.sent.max(follower.since);
-        let missed = if follower.catches_up { 0 } else { (at - 1).saturating_sub(before) };
-        follower.sent = at;
+        let before = subscriber.sent.max(subscriber.since);
+        let missed = if subscriber.catches_up { 0 } else { (at - 1).saturating_sub(before) };
+        subscriber.sent = at;
         let (sample, kind) = (&entry.sample, &self.kind);
-        Some(Parcel {
-            place: Place { at, missed },
+        Some(Outgoing {
+            position: Position { at, missed },
             header: Header::of(sample, &kind.type_name, kind.keyed, kind.reliable, kind.late),
             payload: sample.payload.clone(),
         })
     }
 
-    /// Whether everybody who is there has written everything.
+    /// Whether all connected sites have written everything.
     pub fn is_done(&self) -> bool {
-        let mut there = self.followers.values().filter(|follower| follower.away.is_none());
-        there.all(|follower| follower.done >= self.head)
+        let mut there =
+            self.subscribers.values().filter(|subscriber| subscriber.gone_since.is_none());
+        there.all(|subscriber| subscriber.done >= self.head)
     }
 
-    /// A bridge can be reached again, or its question came before the news that it is there.
+    /// A bridge is reachable again, or its request came before its liveliness token.
     pub fn come(&mut self, site: &str, run: &str) {
-        let follower = self.followers.get_mut(site).filter(|one| one.run == run && one.has_asked);
-        if let Some(follower) = follower {
-            follower.away = None;
+        let subscriber =
+            self.subscribers.get_mut(site).filter(|one| one.run == run && one.has_requested);
+        if let Some(subscriber) = subscriber {
+            subscriber.gone_since = None;
         }
     }
 
     /// A bridge has gone, or its link has broken.
     pub fn leave(&mut self, site: &str, run: &str) {
-        let follower = self.followers.get_mut(site).filter(|follower| follower.run == run);
-        if let Some(follower) = follower {
-            follower.away.get_or_insert_with(Instant::now);
+        let subscriber = self.subscribers.get_mut(site).filter(|subscriber| subscriber.run == run);
+        if let Some(subscriber) = subscriber {
+            subscriber.gone_since.get_or_insert_with(Instant::now);
         }
     }
 
     /// The bridge ends: what sites are missing then they will not get.
     pub fn give_up(&mut self) -> Vec<Loss> {
-        let followers = std::mem::take(&mut self.followers);
-        followers.iter().filter_map(|(site, one)| self.loss(site, one)).collect()
+        let subscribers = std::mem::take(&mut self.subscribers);
+        subscribers.iter().filter_map(|(site, one)| self.loss(site, one)).collect()
     }
 
     /// Gives up sites that have not come back by `now`.
     pub fn review(&mut self, now: Instant) -> Vec<Loss> {
-        let is_over = |follower: &Follower| {
-            follower.away.is_some_and(|since| now.saturating_duration_since(since) > EXPECTED)
+        let is_over = |subscriber: &Subscriber| {
+            subscriber
+                .gone_since
+                .is_some_and(|since| now.saturating_duration_since(since) > RECONNECT_TIMEOUT)
         };
-        let over = self.followers.extract_if(|_, follower| is_over(follower));
+        let over = self.subscribers.extract_if(|_, subscriber| is_over(subscriber));
         let over: Vec<_> = over.collect();
         let losses = over.iter().filter_map(|(site, one)| self.loss(site, one)).collect();
         if !over.is_empty() {
@@ -371,7 +382,7 @@ mod tests {
     use super::*;
     use crate::testing::sample;
 
-    const BIG: usize = ROOM / 4;
+    const BIG: usize = MAX_BACKLOG_BYTES / 4;
 
     fn log(reliable: bool, late: u32, present: &[(&str, &str)]) -> Log {
         let kind = Kind { type_name: "T".into(), keyed: true, reliable, late };
@@ -383,13 +394,13 @@ mod tests {
         instances.iter().for_each(|&instance| log.append(&sample(instance, 4)));
     }
 
-    fn ask(log: &mut Log, run: &str, after: Option<u64>, done: u64) -> Option<Loss> {
-        log.ask(&Ask { site: "there".into(), run: run.into(), after, done, room: 1 })
+    fn request(log: &mut Log, run: &str, after: Option<u64>, done: u64) -> Option<Loss> {
+        log.request(&Request { site: "there".into(), run: run.into(), after, done, room: 1 })
     }
 
     /// The places of what is sent, and how many were missed before each.
     fn sent(log: &mut Log) -> Vec<(u64, u64)> {
-        let next = || log.next("there").map(|one| (one.place.at, one.place.missed));
+        let next = || log.next("there").map(|one| (one.position.at, one.position.missed));
         std::iter::from_fn(next).collect()
     }
 
@@ -397,12 +408,12 @@ mod tests {
     fn a_newcomer_gets_the_last_samples_of_each_instance_and_then_every_one() {
         let mut log = log(true, 1, &[]);
         append(&mut log, &[1, 2, 1, 3]);
-        assert_eq!(log.entries.len(), 3, "nobody needs the first");
-        ask(&mut log, "a", None, 0);
+        assert_eq!(log.entries.len(), 3, "no site needs the first");
+        request(&mut log, "a", None, 0);
         assert_eq!(sent(&mut log), [(2, 0), (3, 0), (4, 0)]);
         append(&mut log, &[1, 1, 1]);
         assert_eq!(sent(&mut log), [(5, 0), (6, 0), (7, 0)]);
-        ask(&mut log, "a", Some(7), 7);
+        request(&mut log, "a", Some(7), 7);
         assert_eq!(log.entries.len(), 3);
         assert!(log.is_done());
     }
@@ -411,12 +422,12 @@ mod tests {
     fn what_a_site_has_not_written_comes_again_after_the_link_broke() {
         let mut log = log(true, 0, &[]);
         append(&mut log, &[1]);
-        ask(&mut log, "a", None, 0);
+        request(&mut log, "a", None, 0);
         append(&mut log, &[1, 1, 1]);
         assert_eq!(sent(&mut log), [(2, 0), (3, 0), (4, 0)], "VOLATILE: not the past");
         log.leave("there", "a");
         append(&mut log, &[1]);
-        assert_eq!(ask(&mut log, "a", Some(2), 2), None);
+        assert_eq!(request(&mut log, "a", Some(2), 2), None);
         assert_eq!(sent(&mut log), [(3, 0), (4, 0), (5, 0)]);
     }
 
@@ -424,11 +435,11 @@ mod tests {
     fn a_site_that_was_there_before_the_topic_gets_its_first_sample() {
         let mut log = log(true, 0, &[("there", "a"), ("elsewhere", "b")]);
         append(&mut log, &[1, 1]);
-        ask(&mut log, "a", None, 0);
+        request(&mut log, "a", None, 0);
         assert_eq!(sent(&mut log), [(1, 0), (2, 0)]);
-        // The other has never asked: nothing is lost to it.
-        assert_eq!(log.review(Instant::now() + 2 * EXPECTED), []);
-        ask(&mut log, "a", Some(2), 2);
+        // The other site never sent a request, so it has lost nothing.
+        assert_eq!(log.review(Instant::now() + 2 * RECONNECT_TIMEOUT), []);
+        request(&mut log, "a", Some(2), 2);
         assert!(log.entries.is_empty());
     }
 
@@ -436,18 +447,18 @@ mod tests {
     fn a_slow_site_holds_back_reliable_writers_alone() {
         for reliable in [true, false] {
             let mut log = log(reliable, 0, &[]);
-            ask(&mut log, "a", None, 0);
+            request(&mut log, "a", None, 0);
             let taken = (0..16)
-                .take_while(|_| log.has_room().then(|| log.append(&sample(1, BIG))).is_some());
+                .take_while(|_| log.has_space().then(|| log.append(&sample(1, BIG))).is_some());
             let taken = taken.count();
             assert_eq!(log.held_by(), reliable.then_some("there"));
-            assert!(log.passing_bytes < ROOM + weight(BIG), "{}", log.passing_bytes);
-            let first = log.next("there").unwrap().place;
+            assert!(log.passing_bytes < MAX_BACKLOG_BYTES + weight(BIG), "{}", log.passing_bytes);
+            let first = log.next("there").unwrap().position;
             if reliable {
                 assert_eq!((taken, first.at, first.missed), (4, 1, 0));
-                // Gone, it holds back nobody.
+                // A disconnected site blocks no writer.
                 log.leave("there", "a");
-                assert!(log.has_room());
+                assert!(log.has_space());
             } else {
                 assert_eq!((taken, log.outrun()), (16, first.missed));
                 assert_eq!(first.at, first.missed + 1);
@@ -456,12 +467,12 @@ mod tests {
     }
 
     #[test]
-    fn a_best_effort_sample_larger_than_the_room_crosses() {
+    fn a_best_effort_sample_larger_than_the_backlog_limit_crosses() {
         let mut log = log(false, 0, &[]);
-        ask(&mut log, "a", None, 0);
+        request(&mut log, "a", None, 0);
         for at in 1..=3 {
-            log.append(&sample(1, 2 * ROOM));
-            assert!(log.has_room());
+            log.append(&sample(1, 2 * MAX_BACKLOG_BYTES));
+            assert!(log.has_space());
             assert_eq!(sent(&mut log), [(at, 0)]);
         }
         assert_eq!((log.entries.len(), log.outrun()), (1, 0));
@@ -470,49 +481,49 @@ mod tests {
     #[test]
     fn a_site_that_asks_again_before_anything_came_gets_every_sample() {
         let mut log = log(true, 1, &[]);
-        ask(&mut log, "a", None, 0);
+        request(&mut log, "a", None, 0);
         assert!(sent(&mut log).is_empty());
         append(&mut log, &[1, 1, 1]);
-        ask(&mut log, "a", None, 0);
+        request(&mut log, "a", None, 0);
         assert_eq!(sent(&mut log), [(1, 0), (2, 0), (3, 0)]);
     }
 
     #[test]
     fn places_that_were_never_given_are_no_harm() {
         let mut log = log(true, 0, &[]);
-        ask(&mut log, "a", Some(u64::MAX), u64::MAX);
+        request(&mut log, "a", Some(u64::MAX), u64::MAX);
         append(&mut log, &[1]);
         assert_eq!(sent(&mut log), [(1, 0)]);
         assert!(!log.is_done());
     }
 
     #[test]
-    fn what_gave_way_while_a_site_was_away_is_told() {
+    fn samples_dropped_while_a_site_was_disconnected_are_reported() {
         let mut log = log(true, 0, &[]);
-        ask(&mut log, "a", None, 0);
+        request(&mut log, "a", None, 0);
         log.leave("there", "a");
         (0..8).for_each(|_| {
-            assert!(log.has_room());
+            assert!(log.has_space());
             log.append(&sample(1, BIG));
         });
-        ask(&mut log, "a", None, 0);
-        let first = log.next("there").unwrap().place;
+        request(&mut log, "a", None, 0);
+        let first = log.next("there").unwrap().position;
         assert!(first.missed > 0 && first.at == first.missed + 1, "{first:?}");
         // It does not come back: all eight are lost.
         log.leave("there", "a");
         let lost = |samples| vec![Loss { site: "there".into(), samples }];
         assert_eq!(log.review(Instant::now()), []);
         let left = 8 - first.missed as usize;
-        assert_eq!(log.review(Instant::now() + 2 * EXPECTED), lost(left));
+        assert_eq!(log.review(Instant::now() + 2 * RECONNECT_TIMEOUT), lost(left));
     }
 
     #[test]
-    fn a_bridge_that_was_started_anew_is_told_from_the_last_one() {
+    fn a_restarted_bridge_is_a_new_subscriber() {
         let mut log = log(true, 0, &[]);
-        ask(&mut log, "a", None, 0);
+        request(&mut log, "a", None, 0);
         append(&mut log, &[1, 1, 1]);
         sent(&mut log);
-        let loss = ask(&mut log, "b", None, 0);
+        let loss = request(&mut log, "b", None, 0);
         assert_eq!(loss, Some(Loss { site: "there".into(), samples: 3 }));
         append(&mut log, &[1]);
         assert_eq!(sent(&mut log), [(4, 0)]);

@@ -43,8 +43,8 @@ pub struct BridgeOptions {
     pub interfaces: Vec<String>,
     /// Addresses of hosts to look for the domain's participants on instead of by multicast.
     pub peers: Vec<String>,
-    /// What is kept for sites that join later, all topics together, in MiB: the last samples of
-    /// TRANSIENT_LOCAL writers. Beyond that a topic's oldest give way.
+    /// The limit on the history for sites that join later, over all topics, in MiB: the last samples of TRANSIENT_LOCAL writers.
+    /// Beyond it a topic's oldest are dropped.
     pub history_mib: u64,
     /// Name of the participant, else the site's; `tidewire-bridge:` comes before it, by which bridges know
     /// each other's samples.
@@ -118,14 +118,14 @@ impl BridgeOptions {
         if !self.listen.is_empty() {
             set("listen/endpoints", list(&self.listen))?;
         } else if self.connect.iter().any(|endpoint| is_secured(endpoint)) {
-            // No door without certificates.
+            // No listener without certificates.
             set("listen/endpoints", "[]".into())?;
         } else if self.mode == Mode::Peer {
             // Zenoh's default listens on every interface: only on request.
             set("listen/endpoints", "[\"tcp/127.0.0.1:0\"]".into())?;
         }
         if self.listen.iter().chain(&self.connect).any(|endpoint| is_secured(endpoint)) {
-            // Nor a link to whom another site names.
+            // Nor a link to an address that another site names.
             set("scouting/gossip/enabled", "false".into())?;
         }
         set("connect/endpoints", list(&self.connect))?;
@@ -133,7 +133,10 @@ impl BridgeOptions {
         set("connect/exit_on_failure", "false".into())?;
         set("connect/retry", RETRY.into())?;
         set("scouting/multicast/enabled", self.scouting.to_string())?;
-        set("transport/link/tx/queue/congestion_control/block/wait_before_close", SLOWEST.into())?;
+        set(
+            "transport/link/tx/queue/congestion_control/block/wait_before_close",
+            SEND_TIMEOUT_US.into(),
+        )?;
         Ok(config)
     }
 }
@@ -156,9 +159,8 @@ fn is_endpoint(text: &str) -> bool {
         .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
 }
 
-/// How long a link may need for 64 KiB, in µs, before zenoh takes it for broken. Only threads that do nothing
-/// else wait for it.
-const SLOWEST: &str = "30000000";
+/// How long a link may need for 64 KiB, in µs, before zenoh closes it. Only dedicated threads wait for it.
+const SEND_TIMEOUT_US: &str = "30000000";
 
 /// First retry after 0.2 s, then slower up to one in 4 s.
 const RETRY: &str = "{ period_init_ms: 200, period_max_ms: 4000, period_increase_factor: 2 }";

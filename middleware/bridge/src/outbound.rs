@@ -14,19 +14,19 @@ use zenoh::liveliness::LivelinessToken;
 
 use crate::filter::Filter;
 use crate::log::{Budget, Kind, Log};
-use crate::run::{BRIDGE_NAME, Bus};
-use crate::serve::Shelf;
+use crate::run::{Bus, is_bridge};
+use crate::serve::FeedServer;
 use crate::wire::{feed_key, key_of};
 use crate::{BridgeError, BridgeOptions};
 
-/// Topics are looked at when somebody has come or gone, and so often besides.
-const DISCOVER: Duration = Duration::from_millis(200);
+/// Topics are examined on each discovery event, and at this interval.
+const DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// So long writers may have to wait for a site before it is told.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// How long a site may block writers before a warning.
+const BLOCKED_WARN_DELAY: Duration = Duration::from_secs(5);
 
 /// Samples of a topic that are read before it is another one's turn.
-const TURN: usize = 4096;
+const SAMPLES_PER_TURN: usize = 4096;
 
 /// Reads the topics that cross and keeps their samples for other sites.
 pub struct Outbound {
@@ -35,12 +35,12 @@ pub struct Outbound {
     bus: Arc<Bus>,
     session: zenoh::Session,
     filter: Filter,
-    shelf: Arc<Shelf>,
+    server: Arc<FeedServer>,
     budget: Arc<Budget>,
     topics: HashMap<String, Feed>,
     /// How many bridges have come that know nothing of feeds.
     older: Arc<AtomicUsize>,
-    /// When topics were last looked at, and what had [changed](tidewire_bus::Participant::changes) until then.
+    /// When topics were last examined, and the count of [changes](tidewire_bus::Participant::changes) then.
     looked: Option<(Instant, u64)>,
     batch: Vec<Sample>,
     /// Lets writers wait until their topic is read here.
@@ -50,13 +50,13 @@ pub struct Outbound {
 struct Feed {
     reader: RawReader,
     log: Arc<Mutex<Log>>,
-    /// Tells other sites that they may ask.
+    /// Announces the feed to other sites.
     _token: LivelinessToken,
-    /// Samples lost on the way here, and those that gave way, as counted last.
+    /// Samples lost on the bus or dropped from the log, as last counted.
     lost: u64,
-    /// Since when another site is too slow, and whether that was told.
+    /// Since when another site is too slow, and whether that was logged.
     held: Option<(Instant, bool)>,
-    /// How many older bridges were told on this topic that they get nothing.
+    /// How many older bridges were notified on this topic that they get nothing.
     refused: usize,
 }
 
@@ -65,7 +65,7 @@ impl Outbound {
         options: &BridgeOptions,
         bus: &Arc<Bus>,
         session: &zenoh::Session,
-        shelf: &Arc<Shelf>,
+        server: &Arc<FeedServer>,
         older: &Arc<AtomicUsize>,
     ) -> Result<Self, BridgeError> {
         let limit = options.history_mib.saturating_mul(1 << 20);
@@ -76,7 +76,7 @@ impl Outbound {
             bus: bus.clone(),
             session: session.clone(),
             filter: options.filter()?,
-            shelf: shelf.clone(),
+            server: server.clone(),
             budget: Arc::new(Budget { limit, used: AtomicUsize::new(0) }),
             topics: HashMap::new(),
             older: older.clone(),
@@ -91,9 +91,12 @@ impl Outbound {
 
     /// Opens a reader for each topic that crosses and has a writer that is no bridge.
     pub fn discover(&mut self) -> Result<(), BridgeError> {
-        // Before looking: what comes meanwhile is found the next time.
+        // Read first, so that a concurrent change is found next time.
         let changes = self.bus.participant.changes();
-        if self.looked.is_some_and(|(then, seen)| seen == changes && then.elapsed() < DISCOVER) {
+        if self
+            .looked
+            .is_some_and(|(then, seen)| seen == changes && then.elapsed() < DISCOVERY_INTERVAL)
+        {
             return Ok(());
         }
         self.looked = Some((Instant::now(), changes));
@@ -146,23 +149,22 @@ impl Outbound {
             reliable,
             late: if durable { depth } else { 0 },
         };
-        let log = self.shelf.open(&topic.name, kind, &self.budget);
+        let log = self.server.open(&topic.name, kind, &self.budget);
         let key = feed_key(&self.site, &self.run, &topic.name);
         let token = self.session.liveliness().declare_token(key).wait()?;
         Ok(Some(Feed { reader, log, _token: token, lost: 0, held: None, refused: 0 }))
     }
 
-    /// Keeps what has arrived and for which there is room. True if a topic has used up its turn: there may be
-    /// more.
+    /// Appends received samples while their logs have space. True if a topic has used up its turn: there may be more.
     pub fn drain(&mut self) -> Result<bool, BridgeError> {
         let own = self.bus.participant.guid_prefix();
         let (mut taken, mut is_more) = (0, false);
         for (topic, feed) in &mut self.topics {
             let mut is_new = false;
-            for left in (0..TURN).rev() {
+            for left in (0..SAMPLES_PER_TURN).rev() {
                 let mut log = feed.log.lock();
                 self.batch.clear();
-                if !log.has_room() || feed.reader.take_into(&mut self.batch, 1) == 0 {
+                if !log.has_space() || feed.reader.take_into(&mut self.batch, 1) == 0 {
                     break;
                 }
                 is_more |= left == 0;
@@ -176,55 +178,55 @@ impl Outbound {
             }
             let older = self.older.load(Ordering::Relaxed);
             if is_new && std::mem::replace(&mut feed.refused, older) != older {
-                // They say then that they do not know this version and what to do.
+                // An unknown header version makes them log what to do.
                 let put = self.session.put(key_of(&self.site, topic), Vec::new());
                 put.attachment(r#"{"v":2}"#).wait()?;
             }
         }
         if taken > 0 {
-            self.shelf.put_in(taken);
+            self.server.count_appended(taken);
         }
         Ok(is_more)
     }
 
-    /// Whether some topic has no room for what its writers may have written since.
+    /// Whether some topic's log is full.
     pub fn is_held(&self) -> bool {
-        self.topics.values().any(|feed| !feed.log.lock().has_room())
+        self.topics.values().any(|feed| !feed.log.lock().has_space())
     }
 
-    /// Counts what the readers still have: nobody will fetch it.
+    /// Counts what the readers still have as unsent.
     pub fn leave(&mut self) {
         let own = self.bus.participant.guid_prefix();
         for feed in self.topics.values_mut() {
-            // What comes meanwhile may never cease.
-            for _ in 0..TURN {
+            // Bounded, since writers may never cease.
+            for _ in 0..SAMPLES_PER_TURN {
                 self.batch.clear();
-                if feed.reader.take_into(&mut self.batch, TURN) == 0 {
+                if feed.reader.take_into(&mut self.batch, SAMPLES_PER_TURN) == 0 {
                     break;
                 }
                 let left = self.batch.iter().filter(|sample| {
                     sample.info.writer.prefix() != own && !is_bridge(&sample.info.point)
                 });
-                self.shelf.count_unsent(left.count() as u64);
+                self.server.count_unsent(left.count() as u64);
             }
         }
         self.batch.clear();
     }
 
-    /// Tells what is lost, and where writers have to wait.
+    /// Reports losses, and writers that a site blocks.
     fn review(&mut self) {
-        self.shelf.review();
+        self.server.review();
         for (topic, feed) in &mut self.topics {
             let log = feed.log.lock();
             let lost = feed.reader.lost() + log.outrun();
-            let news = lost.saturating_sub(std::mem::replace(&mut feed.lost, lost));
-            self.shelf.count_unsent(news);
+            let new = lost.saturating_sub(std::mem::replace(&mut feed.lost, lost));
+            self.server.count_unsent(new);
             let Some(site) = log.held_by() else {
                 feed.held = None;
                 continue;
             };
-            let (since, told) = feed.held.get_or_insert_with(|| (Instant::now(), false));
-            if since.elapsed() > PATIENCE && !std::mem::replace(told, true) {
+            let (since, warned) = feed.held.get_or_insert_with(|| (Instant::now(), false));
+            if since.elapsed() > BLOCKED_WARN_DELAY && !std::mem::replace(warned, true) {
                 tracing::warn!(
                     "writers of topic {topic:?} have to wait for site {site:?}: its link or a reader there is \
                      slower than they are"
@@ -232,8 +234,4 @@ impl Outbound {
             }
         }
     }
-}
-
-fn is_bridge(participant: &str) -> bool {
-    participant.starts_with(BRIDGE_NAME)
 }

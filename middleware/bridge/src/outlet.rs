@@ -11,22 +11,21 @@ use tidewire_qos::{Durability, Duration, History, Qos, Reliability, ResourceLimi
 use crate::run::Bus;
 use crate::wire::Header;
 
-/// So many sites are warned of per topic; whoever is on zenoh makes up names of sites.
-const WARNED: usize = 64;
+/// Per topic. Bounded, since any program on zenoh can make up names of sites.
+const MAX_WARNINGS: usize = 64;
 
-/// A topic of whose type nothing has come for so long takes another: its writers may have been started
-/// anew with that.
-const LEFT: std::time::Duration = std::time::Duration::from_secs(10);
+/// After this long without a sample of its type, a topic accepts another type: its writers may have been restarted with that.
+const TYPE_CHANGE_DELAY: std::time::Duration = std::time::Duration::from_secs(10);
 
-/// Longer than any writer waits for them.
-const FOLLOWERS: std::time::Duration = std::time::Duration::from_secs(10);
+/// Longer than any writer waits for the followers of its topic.
+const FOLLOWER_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 
 /// One topic. The first sample decides its type: a topic has one in a domain.
 pub struct Outlet {
     raw: RawTopic,
-    /// Who sent the first sample.
+    /// The site that sent the first sample.
     site: String,
-    /// By representation: readers are told which one they get. `None` where none could be made.
+    /// By data representation, which a writer has to announce. `None` where none could be created.
     writers: [OnceCell<Option<RawWriter>>; 2],
     /// Sites whose samples are of another type.
     warned: HashSet<String>,
@@ -49,7 +48,7 @@ impl Outlet {
     pub fn takes(&mut self, site: &str, header: &Header, now: Instant) -> bool {
         if self.raw.type_name == header.type_name && self.raw.keyed == header.keyed {
             self.last = now;
-        } else if now.saturating_duration_since(self.last) > LEFT {
+        } else if now.saturating_duration_since(self.last) > TYPE_CHANGE_DELAY {
             *self = Self { last: now, ..Self::new(&self.raw.name, site, header) };
         }
         self.last == now
@@ -57,14 +56,14 @@ impl Outlet {
 
     /// Warns of a site whose samples are of another type: once, it may send many.
     pub fn warn_of(&mut self, site: &str, header: &Header) {
-        if self.warned.len() >= WARNED || !self.warned.insert(site.to_owned()) {
+        if self.warned.len() >= MAX_WARNINGS || !self.warned.insert(site.to_owned()) {
             return;
         }
         let here = kind(&self.raw.type_name, self.raw.keyed);
         let there = kind(&header.type_name, header.keyed);
         tracing::warn!(
             "topic {:?} is written here as {here} of site {:?}; site {site:?} sends {there}: its \
-             samples are refused until nobody has sent the other for ten seconds; let them agree, \
+             samples are refused until no site has sent the other for ten seconds; let them agree, \
              or deny the topic at one of them",
             self.raw.name,
             self.site,
@@ -110,7 +109,7 @@ impl Outlet {
         };
         let writer = writer.map_err(warn).ok()?;
         // A recorder here reads the topic once it has seen the writer.
-        writer.wait_for_followers(FOLLOWERS);
+        writer.wait_for_followers(FOLLOWER_TIMEOUT);
         Some(writer)
     }
 }
@@ -125,7 +124,7 @@ mod tests {
     use crate::testing::header;
 
     #[test]
-    fn a_type_that_nobody_sends_any_more_gives_way() {
+    fn a_type_that_is_no_longer_sent_is_replaced() {
         let first = header();
         let second = Header { type_name: "Second".into(), ..header() };
         let mut outlet = Outlet::new("t", "a", &first);

@@ -11,17 +11,21 @@ use zenoh::Wait;
 use zenoh::sample::{Locality, SampleKind};
 
 use crate::connect::Connecting;
-use crate::lanes::{Here, Lanes};
+use crate::lanes::{Lanes, Shared};
 use crate::outbound::Outbound;
-use crate::serve::Shelf;
+use crate::serve::FeedServer;
 use crate::wire::{here_key, here_of};
 use crate::{BridgeError, BridgeOptions};
 
 /// Participants of bridges carry a name that starts so: how bridges know each other's samples.
 pub const BRIDGE_NAME: &str = "tidewire-bridge:";
 
-/// How long the end waits for samples that are on their way, there and here.
-const LAST_SAMPLES: Duration = Duration::from_secs(2);
+pub fn is_bridge(participant: &str) -> bool {
+    participant.starts_with(BRIDGE_NAME)
+}
+
+/// How long shutdown waits for samples in flight, in both directions.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// After this a client is ready although no router answers: nodes that need it start during an outage, too.
 const READY_WITHOUT_ROUTER: Duration = Duration::from_secs(2);
@@ -84,8 +88,7 @@ impl Bus {
 /// DDS. `ready` is called once when both sides are open.
 ///
 /// # Errors
-/// Options that make no sense, a domain that cannot be joined, or zenoh cannot start. A site that
-/// cannot be reached is no error: it is tried again for ever.
+/// Invalid options, a domain that cannot be joined, or zenoh cannot start. An unreachable site is no error: it is retried for ever.
 pub fn run(
     options: &BridgeOptions,
     types: &TypeRegistry,
@@ -112,18 +115,18 @@ pub fn run(
     };
 
     let run = session.zid().to_string();
-    let here = Here::new((&options.site, &run), &bus, &session, stats);
-    let lanes = Arc::new(Lanes::new(here, filter));
-    let shelf = Shelf::new(stats);
+    let shared = Shared::new((&options.site, &run), &bus, &session, stats);
+    let lanes = Arc::new(Lanes::new(shared, filter));
+    let server = FeedServer::new(stats);
     let older = Arc::new(AtomicUsize::new(0));
-    let mut outbound = Outbound::new(options, &bus, &session, &shelf, &older)?;
-    // These functions run on zenoh's thread of a link. Who waits in one stops the link, which closes then.
+    let mut outbound = Outbound::new(options, &bus, &session, &server, &older)?;
+    // These callbacks run on zenoh's thread of a link. Blocking in one stalls the link, which then closes.
     let _feeds = session
         .declare_queryable(format!("tidewire/{}/@feed/{run}/**", options.site))
         .callback({
-            let counter = shelf.counter()?;
+            let query_queue = server.query_queue()?;
             // Its thread lives as long as this function.
-            move |query| drop(counter.send(query))
+            move |query| drop(query_queue.send(query))
         })
         .wait()?;
     let _topics = session
@@ -148,11 +151,11 @@ pub fn run(
         .declare_subscriber("tidewire/*/@here/*")
         .history(true)
         .callback({
-            let (site, shelf) = (options.site.clone(), shelf.clone());
+            let (site, server) = (options.site.clone(), server.clone());
             move |token| match here_of(token.key_expr().as_str()) {
                 Some((other, run)) if other != site => match token.kind() {
-                    SampleKind::Put => shelf.come(other, run),
-                    SampleKind::Delete => shelf.leave(other, run),
+                    SampleKind::Put => server.come(other, run),
+                    SampleKind::Delete => server.leave(other, run),
                 },
                 _ => {}
             }
@@ -193,8 +196,8 @@ pub fn run(
             participant.wait(Duration::from_millis(20));
         }
     }
-    // What came before the end still crosses. What comes now may never cease.
-    let deadline = Instant::now() + LAST_SAMPLES;
+    // Samples from before the stop still cross. The deadline is for writers that never cease.
+    let deadline = Instant::now() + DRAIN_TIMEOUT;
     while (outbound.drain()? || outbound.is_held()) && Instant::now() < deadline {
         if outbound.is_held() {
             participant.wait(Duration::from_millis(5));
@@ -202,8 +205,8 @@ pub fn run(
     }
     outbound.leave();
     std::thread::scope(|scope| {
-        scope.spawn(|| lanes.close(LAST_SAMPLES));
-        shelf.close(LAST_SAMPLES);
+        scope.spawn(|| lanes.close(DRAIN_TIMEOUT));
+        server.close(DRAIN_TIMEOUT);
     });
     drop(outbound);
     session.close().wait()?;

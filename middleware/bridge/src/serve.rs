@@ -1,4 +1,4 @@
-//! Answers other sites that ask for samples. Each has a thread, so that a slow link holds up no other.
+//! Serves the requests of other sites. Each site has a thread, so that a slow link blocks no other.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,79 +13,78 @@ use zenoh::query::Query;
 use crate::BridgeStats;
 use crate::log::{Budget, Kind, Log, Loss, weight};
 use crate::signal::Signal;
-use crate::wire::{Ask, feed_of};
+use crate::wire::{Request, feed_of};
 
-/// How long a question stays open where nothing is written.
-const OPEN: Duration = Duration::from_secs(30);
+/// How long a request stays open while nothing is written.
+const MAX_IDLE: Duration = Duration::from_secs(30);
 
-/// How long it stays open after the last and after the first sample. The next question tells how far the site has
-/// come: what it has not told by then would count as lost if it went.
-const QUIET: Duration = Duration::from_millis(200);
-const UNTOLD: Duration = Duration::from_secs(5);
+/// How long it stays open after the last and after the first sample. Only the next request acknowledges them: if the site left
+/// before that, they would count as lost.
+const ACK_DELAY: Duration = Duration::from_millis(200);
+const MAX_ACK_DELAY: Duration = Duration::from_secs(5);
 
 /// Bytes of a topic that are sent before it is another one's turn.
-const TURN: usize = 64 << 10;
+const BYTES_PER_TURN: usize = 64 << 10;
 
 /// How a topic's turn went.
-enum Given {
+enum Sent {
     /// There was nothing new.
     Nothing,
     /// What its turn allowed.
-    All,
-    /// The question is answered: the site asks again.
+    More,
+    /// The request is complete: the site sends another.
     Last,
 }
 
-/// What this site has for others, by topic.
+/// The logs of this site's topics, and the threads that serve them.
 #[derive(Default)]
-pub struct Shelf {
+pub struct FeedServer {
     logs: Mutex<HashMap<String, Arc<Mutex<Log>>>>,
     /// A thread per site.
-    desks: Mutex<HashMap<String, Sender<Question>>>,
-    /// Samples or questions have come.
-    news: Signal,
-    /// Nothing more will be written: questions are answered with what is there.
+    workers: Mutex<HashMap<String, Sender<OpenRequest>>>,
+    /// Raised when samples or requests have come.
+    events: Signal,
+    /// Nothing more will be written: requests get what is there.
     closing: AtomicBool,
     ended: AtomicBool,
     stats: BridgeStats,
 }
 
 /// A query that is being answered.
-struct Question {
+struct OpenRequest {
     query: Query,
     log: Arc<Mutex<Log>>,
-    ask: Ask,
+    request: Request,
     topic: String,
-    room: usize,
+    credit: usize,
     since: Instant,
     /// When the first and the last sample were sent.
     sent: Option<(Instant, Instant)>,
 }
 
-impl Question {
+impl OpenRequest {
     /// Whether it is to end, as there is nothing to send now.
     fn is_over(&self) -> bool {
-        let told = |(first, last): (Instant, Instant)| {
-            last.elapsed() >= QUIET || first.elapsed() >= UNTOLD
+        let is_ack_due = |(first, last): (Instant, Instant)| {
+            last.elapsed() >= ACK_DELAY || first.elapsed() >= MAX_ACK_DELAY
         };
-        self.since.elapsed() >= OPEN || self.sent.is_some_and(told)
+        self.since.elapsed() >= MAX_IDLE || self.sent.is_some_and(is_ack_due)
     }
 }
 
-impl Shelf {
+impl FeedServer {
     pub fn new(stats: &BridgeStats) -> Arc<Self> {
         Arc::new(Self { stats: stats.clone(), ..Self::default() })
     }
 
-    /// Where queries are put by zenoh's threads, which must not wait for anything: to drop one sends its
-    /// end.
+    /// The queue for queries from zenoh's threads, which must not block. Even dropping a query sends a message.
     ///
     /// # Errors
     /// No thread can be started.
-    pub fn counter(self: &Arc<Self>) -> std::io::Result<Sender<Query>> {
-        let (queries, asked) = crossbeam_channel::unbounded();
-        let shelf = self.clone();
-        let work = move || asked.iter().for_each(|query| shelf.take(query));
+    pub fn query_queue(self: &Arc<Self>) -> std::io::Result<Sender<Query>> {
+        let (queries, queue) = crossbeam_channel::unbounded();
+        let server = self.clone();
+        let work = move || queue.iter().for_each(|query| server.take(query));
         std::thread::Builder::new().name("bridge-asked".into()).spawn(work)?;
         Ok(queries)
     }
@@ -99,116 +98,119 @@ impl Shelf {
         log
     }
 
-    /// So many samples were appended to logs.
-    pub fn put_in(&self, samples: u64) {
+    /// Counts samples that were appended to logs.
+    pub fn count_appended(&self, samples: u64) {
         self.stats.taken.fetch_add(samples, Ordering::Relaxed);
-        self.news.raise();
+        self.events.raise();
     }
 
     fn take(self: &Arc<Self>, query: Query) {
         let Some((_, _, topic)) = feed_of(query.key_expr().as_str()) else { return };
         let Some(log) = self.logs.lock().get(&topic).cloned() else { return };
         let payload = query.payload().map(|bytes| bytes.to_bytes()).unwrap_or_default();
-        let ask: Ask = match serde_json::from_slice(&payload) {
-            Ok(ask) => ask,
+        let request: Request = match serde_json::from_slice(&payload) {
+            Ok(request) => request,
             Err(error) => {
-                tracing::warn!(%topic, %error, "a question of another site is not understood");
+                tracing::warn!(%topic, %error, "a request of another site is malformed");
                 return;
             }
         };
-        let (site, room) = (ask.site.clone(), usize::try_from(ask.room).unwrap_or(usize::MAX));
-        let question = Question { query, log, ask, topic, room, since: Instant::now(), sent: None };
-        let mut desks = self.desks.lock();
-        let desk = desks.entry(site.clone()).or_insert_with(|| self.desk(site));
+        let (site, credit) =
+            (request.site.clone(), usize::try_from(request.room).unwrap_or(usize::MAX));
+        let open_request =
+            OpenRequest { query, log, request, topic, credit, since: Instant::now(), sent: None };
+        let mut workers = self.workers.lock();
+        let worker = workers.entry(site.clone()).or_insert_with(|| self.worker(site));
         // Its thread ends with the bridge.
-        let _ = desk.send(question);
-        drop(desks);
-        self.news.raise();
+        let _ = worker.send(open_request);
+        drop(workers);
+        self.events.raise();
     }
 
-    fn desk(self: &Arc<Self>, site: String) -> Sender<Question> {
-        let (questions, asked) = crossbeam_channel::unbounded();
-        let shelf = self.clone();
-        let work = move || shelf.answer(&site, &asked);
+    fn worker(self: &Arc<Self>, site: String) -> Sender<OpenRequest> {
+        let (sender, queue) = crossbeam_channel::unbounded();
+        let server = self.clone();
+        let work = move || server.serve_site(&site, &queue);
         if let Err(error) = std::thread::Builder::new().name("bridge-serve".into()).spawn(work) {
             tracing::error!(%error, "no thread for another site: it gets nothing");
         }
-        questions
+        sender
     }
 
-    /// Answers one site until the bridge ends: some samples of each topic in turn.
-    fn answer(&self, site: &str, asked: &Receiver<Question>) {
-        let mut open: HashMap<String, Question> = HashMap::new();
+    /// Serves one site until the bridge ends: some samples of each topic in turn.
+    fn serve_site(&self, site: &str, queue: &Receiver<OpenRequest>) {
+        let mut open: HashMap<String, OpenRequest> = HashMap::new();
         while !self.ended.load(Ordering::Acquire) {
-            let seen = self.news.count();
-            for question in asked.try_iter() {
-                self.hear(&question.topic, &question.log, &question.ask);
-                open.insert(question.topic.clone(), question);
+            let seen = self.events.count();
+            for open_request in queue.try_iter() {
+                self.acknowledge(&open_request.topic, &open_request.log, &open_request.request);
+                open.insert(open_request.topic.clone(), open_request);
             }
             let mut is_idle = true;
-            open.retain(|_, question| {
-                let sent = self.give(site, question);
-                is_idle &= !matches!(sent, Given::All);
+            open.retain(|_, open_request| {
+                let sent = self.send_next(site, open_request);
+                is_idle &= !matches!(sent, Sent::More);
                 match sent {
-                    Given::All => true,
-                    Given::Nothing => !self.closing.load(Ordering::Acquire) && !question.is_over(),
-                    Given::Last => false,
+                    Sent::More => true,
+                    Sent::Nothing => {
+                        !self.closing.load(Ordering::Acquire) && !open_request.is_over()
+                    }
+                    Sent::Last => false,
                 }
             });
             if is_idle {
-                let is_untold = open.values().any(|question| question.sent.is_some());
-                self.news.wait(seen, if is_untold { QUIET } else { Duration::from_secs(1) });
+                let is_unacked = open.values().any(|open_request| open_request.sent.is_some());
+                self.events.wait(seen, if is_unacked { ACK_DELAY } else { Duration::from_secs(1) });
             }
         }
     }
 
-    /// Notes how far a site has come. It may have gone while its question waited here: nobody waits for it
-    /// then.
-    fn hear(&self, topic: &str, log: &Mutex<Log>, ask: &Ask) {
+    /// Records a site's acknowledgement. If the site left while its request was queued, nothing is kept for it.
+    fn acknowledge(&self, topic: &str, log: &Mutex<Log>, request: &Request) {
         let others = self.stats.sites.lock();
-        let mut heard = log.lock();
-        let loss = heard.ask(ask);
-        if others.get(&ask.site) != Some(&ask.run) {
-            heard.leave(&ask.site, &ask.run);
+        let mut locked = log.lock();
+        let loss = locked.request(request);
+        if others.get(&request.site) != Some(&request.run) {
+            locked.leave(&request.site, &request.run);
         }
-        drop((heard, others));
+        drop((locked, others));
         self.count(topic, loss);
     }
 
     /// Sends the next samples of a topic, a few, so that other topics have their turn.
-    fn give(&self, site: &str, question: &mut Question) -> Given {
-        let mut turn = TURN;
+    fn send_next(&self, site: &str, open_request: &mut OpenRequest) -> Sent {
+        let mut turn = BYTES_PER_TURN;
         while turn > 0 {
-            if question.room == 0 {
-                return Given::Last;
+            if open_request.credit == 0 {
+                return Sent::Last;
             }
-            let next = question.log.lock().next(site);
-            let Some(parcel) = next else {
-                return if turn == TURN { Given::Nothing } else { Given::All };
+            let next = open_request.log.lock().next(site);
+            let Some(outgoing) = next else {
+                return if turn == BYTES_PER_TURN { Sent::Nothing } else { Sent::More };
             };
-            let weight = weight(parcel.payload.len());
-            question.room = question.room.saturating_sub(weight);
+            let weight = weight(outgoing.payload.len());
+            open_request.credit = open_request.credit.saturating_sub(weight);
             turn = turn.saturating_sub(weight);
-            let attachment = parcel.place.before(&parcel.header);
-            let key = question.query.key_expr();
-            let reply = question.query.reply(key, parcel.payload).attachment(attachment);
+            let attachment = outgoing.position.before(&outgoing.header);
+            let key = open_request.query.key_expr();
+            let reply = open_request.query.reply(key, outgoing.payload).attachment(attachment);
             if let Err(error) = reply.wait() {
-                // The site asks again for what it has not got.
-                tracing::debug!(site, %error, "an answer could not be sent");
-                return Given::Last;
+                // The site requests again what it has not received.
+                tracing::debug!(site, %error, "a reply could not be sent");
+                return Sent::Last;
             }
             let now = Instant::now();
-            question.sent = Some((question.sent.map_or(now, |(first, _)| first), now));
+            open_request.sent = Some((open_request.sent.map_or(now, |(first, _)| first), now));
             self.stats.sent.fetch_add(1, Ordering::Relaxed);
         }
-        Given::All
+        Sent::More
     }
 
     pub fn count_unsent(&self, samples: u64) {
         self.stats.unsent.fetch_add(samples, Ordering::Relaxed);
     }
 
-    /// Counts and tells what a site will not get.
+    /// Counts and logs what a site will not get.
     fn count(&self, topic: &str, losses: impl IntoIterator<Item = Loss>) {
         for Loss { site, samples } in losses {
             self.count_unsent(samples as u64);
@@ -248,11 +250,11 @@ impl Shelf {
         }
     }
 
-    /// Waits until all sites that are there have everything, `limit` at most. Ends the threads then.
+    /// Waits at most `limit` until all connected sites have everything, and then stops the threads.
     pub fn close(&self, limit: Duration) {
         let deadline = Instant::now() + limit;
         self.closing.store(true, Ordering::Release);
-        self.news.raise();
+        self.events.raise();
         let logs: Vec<_> =
             self.logs.lock().iter().map(|(topic, log)| (topic.clone(), log.clone())).collect();
         let is_done = || logs.iter().all(|(_, log)| log.lock().is_done());
@@ -264,7 +266,7 @@ impl Shelf {
             self.count(topic, losses);
         }
         self.ended.store(true, Ordering::Release);
-        self.news.raise();
+        self.events.raise();
     }
 }
 
@@ -276,24 +278,25 @@ mod tests {
     use crate::testing::sample;
 
     #[test]
-    fn a_site_that_went_before_its_question_was_read_is_not_waited_for() {
-        let shelf = Shelf::new(&BridgeStats::default());
+    fn a_site_that_left_before_its_request_was_read_is_not_waited_for() {
+        let server = FeedServer::new(&BridgeStats::default());
         let kind = Kind { type_name: "T".into(), keyed: true, reliable: true, late: 0 };
         let budget = Arc::new(Budget { limit: 0, used: AtomicUsize::new(0) });
-        let log = shelf.open("topic", kind, &budget);
-        let ask = Ask { site: "there".into(), run: "a".into(), after: None, done: 0, room: 1 };
+        let log = server.open("topic", kind, &budget);
+        let request =
+            Request { site: "there".into(), run: "a".into(), after: None, done: 0, room: 1 };
         let is_waited_for = || {
             let mut log = log.lock();
             log.append(&sample(1, 4));
             !log.is_done()
         };
-        shelf.come("there", "a");
-        shelf.hear("topic", &log, &ask);
+        server.come("there", "a");
+        server.acknowledge("topic", &log, &request);
         assert!(is_waited_for());
-        shelf.leave("there", "a");
-        shelf.hear("topic", &log, &ask);
+        server.leave("there", "a");
+        server.acknowledge("topic", &log, &request);
         assert!(!is_waited_for());
-        shelf.come("there", "a");
+        server.come("there", "a");
         assert!(is_waited_for());
     }
 }

@@ -1,10 +1,10 @@
-//! News that threads wait for.
+//! An event count that threads wait on.
 
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
-/// Counts news. Who looks at the count first and for the news then misses none.
+/// A thread that reads the count before it checks its condition misses no event.
 #[derive(Default)]
 pub struct Signal {
     count: Mutex<u64>,
@@ -12,18 +12,17 @@ pub struct Signal {
 }
 
 impl Signal {
-    /// How much there has been.
     pub fn count(&self) -> u64 {
         *self.count.lock()
     }
 
-    /// There is something new.
+    /// Wakes all waiting threads.
     pub fn raise(&self) {
         *self.count.lock() += 1;
         self.changed.notify_all();
     }
 
-    /// Waits until there is more than `seen`.
+    /// Waits until the count differs from `seen`.
     pub fn wait(&self, seen: u64, timeout: Duration) {
         let mut count = self.count.lock();
         if *count == seen {

@@ -1,49 +1,48 @@
-//! Where a site's samples of a topic are had, and how far we are with them.
+//! The request state for one topic of one site.
 
 use std::time::{Duration, Instant};
 
-use crate::wire::{Ask, Place};
+use crate::wire::{Position, Request};
 
-/// Bytes of a topic that a site is asked for at a time. Half as many may still wait then.
-pub const ROOM: usize = 2 << 20;
+/// Bytes of a topic that are requested at a time. Half as many may still be queued then.
+pub const CREDIT_BYTES: usize = 2 << 20;
 
-/// How soon a site is asked again that gave no answer.
-const AGAIN: Duration = Duration::from_millis(200);
+/// How soon a request without any reply is repeated.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How long zenoh waits for the end of an answer. Doubled where that was too short, as it is for a large
-/// sample on a slow link.
-const ANSWER: Duration = Duration::from_secs(300);
+/// How long zenoh waits for the last reply. Doubled when that was too short, as for a large sample on a slow link.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// One run of a site's bridge. Asks for as much as there is room for, and again when that has come.
+/// One run of a site's bridge. Requests as much as can be buffered, and again when that has come.
 pub struct Source {
-    /// Tells its samples from those of the run before.
+    /// Distinguishes its samples from those of the previous run.
     pub id: u64,
     pub run: String,
     /// Whether the site can be reached.
-    is_there: bool,
-    /// The place of the last sample that has come.
+    is_reachable: bool,
+    /// The position of the last sample received.
     after: Option<u64>,
-    /// The place of the last sample that is written.
+    /// The position of the last sample written.
     done: u64,
     /// Bytes that have come and are not written yet.
     waiting: usize,
-    /// The number of the question that is open, and whether anything has come in answer.
+    /// The number of the pending request, and whether it has had a reply.
     open: Option<u64>,
-    heard: bool,
-    questions: u64,
-    /// When to ask next.
+    has_reply: bool,
+    requests: u64,
+    /// When to send the next request.
     due: Instant,
-    answer: Duration,
-    /// Whether the site was told how far we were in the end.
-    parted: bool,
+    timeout: Duration,
+    /// Whether the final acknowledgement was sent.
+    has_final_ack: bool,
 }
 
-/// What to ask a site.
+/// A request that is due.
 #[derive(Debug)]
-pub struct Question {
-    pub ask: Ask,
+pub struct DueRequest {
+    pub request: Request,
     pub number: u64,
-    pub answer: Duration,
+    pub timeout: Duration,
 }
 
 impl Source {
@@ -51,56 +50,56 @@ impl Source {
         Self {
             id,
             run: run.to_owned(),
-            is_there: false,
+            is_reachable: false,
             after: None,
             done: 0,
             waiting: 0,
             open: None,
-            heard: false,
-            questions: 0,
+            has_reply: false,
+            requests: 0,
             due: Instant::now(),
-            answer: ANSWER,
-            parted: false,
+            timeout: REPLY_TIMEOUT,
+            has_final_ack: false,
         }
     }
 
-    /// The site can be reached, or not any more. What was asked before is not answered then.
-    pub fn offer(&mut self, is_there: bool) {
-        self.is_there = is_there;
+    /// The site became reachable or unreachable. A pending request gets no more replies.
+    pub fn offer(&mut self, is_reachable: bool) {
+        self.is_reachable = is_reachable;
         (self.open, self.due) = (None, Instant::now());
     }
 
-    /// When it is to be asked. At the end that is once, to tell how far we are.
+    /// When the next request is due. At shutdown there is one, as the final acknowledgement.
     pub fn due(&self, closing: bool) -> Option<Instant> {
         let wants = if closing {
-            !self.parted && self.waiting == 0
+            !self.has_final_ack && self.waiting == 0
         } else {
-            self.open.is_none() && self.waiting <= ROOM / 2
+            self.open.is_none() && self.waiting <= CREDIT_BYTES / 2
         };
-        (self.is_there && wants).then_some(self.due)
+        (self.is_reachable && wants).then_some(self.due)
     }
 
-    /// The question that is due.
-    pub fn question(&mut self, here: (&str, &str), closing: bool) -> Question {
-        self.questions += 1;
-        (self.open, self.heard) = (Some(self.questions), false);
-        self.parted = closing;
-        let ask = Ask {
+    /// The request that is due.
+    pub fn due_request(&mut self, here: (&str, &str), closing: bool) -> DueRequest {
+        self.requests += 1;
+        (self.open, self.has_reply) = (Some(self.requests), false);
+        self.has_final_ack = closing;
+        let request = Request {
             site: here.0.to_owned(),
             run: here.1.to_owned(),
             after: self.after,
             done: self.done,
-            room: if closing { 0 } else { ROOM as u64 },
+            room: if closing { 0 } else { CREDIT_BYTES as u64 },
         };
-        Question { ask, number: self.questions, answer: self.answer }
+        DueRequest { request, number: self.requests, timeout: self.timeout }
     }
 
-    /// A sample has come in answer to a question. False if it is none of the open one: it comes again.
-    pub fn arrive(&mut self, question: u64, place: Place, size: usize) -> bool {
-        if self.open != Some(question) || self.after.is_some_and(|after| place.at <= after) {
+    /// A sample has come in reply to a request. False if that is not the pending one: the sample will be resent.
+    pub fn arrive(&mut self, due_request: u64, position: Position, size: usize) -> bool {
+        if self.open != Some(due_request) || self.after.is_some_and(|after| position.at <= after) {
             return false;
         }
-        (self.after, self.heard) = (Some(place.at), true);
+        (self.after, self.has_reply) = (Some(position.at), true);
         self.waiting += size;
         true
     }
@@ -110,16 +109,16 @@ impl Source {
         (self.done, self.waiting) = (at, self.waiting - size);
     }
 
-    /// zenoh gave the answer up before its end.
+    /// zenoh timed the request out.
     pub fn cut_short(&mut self) {
-        self.answer = self.answer.saturating_mul(2);
+        self.timeout = self.timeout.saturating_mul(2);
     }
 
-    /// A question that was asked at `since` has no more answers. Where there was none at all the site may
-    /// not have heard it.
-    pub fn answered(&mut self, question: u64, since: Instant) {
-        if self.open == Some(question) {
-            (self.open, self.due) = (None, if self.heard { since } else { since + AGAIN });
+    /// A request sent at `since` has no more replies. If it had none at all, the site may not have received it.
+    pub fn finished(&mut self, due_request: u64, since: Instant) {
+        if self.open == Some(due_request) {
+            (self.open, self.due) =
+                (None, if self.has_reply { since } else { since + RETRY_INTERVAL });
         }
     }
 }
@@ -128,8 +127,8 @@ impl Source {
 mod tests {
     use super::*;
 
-    fn place(at: u64) -> Place {
-        Place { at, missed: 0 }
+    fn position(at: u64) -> Position {
+        Position { at, missed: 0 }
     }
 
     #[test]
@@ -137,55 +136,55 @@ mod tests {
         let mut source = Source::new(1, "a");
         assert_eq!(source.due(false), None, "it is not there yet");
         source.offer(true);
-        let first = source.question(("here", "r"), false);
-        assert_eq!((first.ask.after, first.ask.done), (None, 0));
-        assert_eq!(source.due(false), None, "one question at a time");
-        assert!(source.arrive(first.number, place(1), ROOM / 2));
-        assert!(source.arrive(first.number, place(2), ROOM / 2));
-        source.answered(first.number, Instant::now());
-        assert_eq!(source.due(false), None, "no room yet");
-        source.written(1, ROOM / 2);
+        let first = source.due_request(("here", "r"), false);
+        assert_eq!((first.request.after, first.request.done), (None, 0));
+        assert_eq!(source.due(false), None, "one request at a time");
+        assert!(source.arrive(first.number, position(1), CREDIT_BYTES / 2));
+        assert!(source.arrive(first.number, position(2), CREDIT_BYTES / 2));
+        source.finished(first.number, Instant::now());
+        assert_eq!(source.due(false), None, "no space yet");
+        source.written(1, CREDIT_BYTES / 2);
         assert!(source.due(false).is_some_and(|due| due <= Instant::now()));
-        let second = source.question(("here", "r"), false);
-        assert_eq!((second.ask.after, second.ask.done), (Some(2), 1));
+        let second = source.due_request(("here", "r"), false);
+        assert_eq!((second.request.after, second.request.done), (Some(2), 1));
     }
 
     #[test]
-    fn answers_to_a_question_from_before_the_link_broke_are_not_taken() {
+    fn replies_to_a_request_from_before_the_link_broke_are_ignored() {
         let mut source = Source::new(1, "a");
         source.offer(true);
-        let before = source.question(("here", "r"), false).number;
-        assert!(source.arrive(before, place(1), 1));
+        let before = source.due_request(("here", "r"), false).number;
+        assert!(source.arrive(before, position(1), 1));
         source.offer(false);
-        assert!(!source.arrive(before, place(2), 1));
+        assert!(!source.arrive(before, position(2), 1));
         source.offer(true);
-        let after = source.question(("here", "r"), false);
-        assert_eq!(after.ask.after, Some(1));
-        assert!(!source.arrive(before, place(2), 1));
-        assert!(!source.arrive(after.number, place(1), 1), "a second time");
-        assert!(source.arrive(after.number, place(2), 1));
+        let after = source.due_request(("here", "r"), false);
+        assert_eq!(after.request.after, Some(1));
+        assert!(!source.arrive(before, position(2), 1));
+        assert!(!source.arrive(after.number, position(1), 1), "a second time");
+        assert!(source.arrive(after.number, position(2), 1));
     }
 
     #[test]
     fn a_site_that_says_nothing_is_not_asked_at_once() {
         let mut source = Source::new(1, "a");
         source.offer(true);
-        let asked = Instant::now();
-        let question = source.question(("here", "r"), false);
-        source.answered(question.number, asked);
-        assert_eq!(source.due(false), Some(asked + AGAIN));
+        let pending = Instant::now();
+        let due_request = source.due_request(("here", "r"), false);
+        source.finished(due_request.number, pending);
+        assert_eq!(source.due(false), Some(pending + RETRY_INTERVAL));
     }
 
     #[test]
-    fn in_the_end_the_site_is_told_once_what_was_written() {
+    fn one_final_acknowledgement_is_sent_at_shutdown() {
         let mut source = Source::new(1, "a");
         source.offer(true);
-        let open = source.question(("here", "r"), false).number;
-        source.arrive(open, place(1), 1);
+        let open = source.due_request(("here", "r"), false).number;
+        source.arrive(open, position(1), 1);
         assert_eq!(source.due(true), None, "not written yet");
         source.written(1, 1);
         assert!(source.due(true).is_some());
-        let last = source.question(("here", "r"), true).ask;
+        let last = source.due_request(("here", "r"), true).request;
         assert_eq!((last.done, last.room), (1, 0));
         assert_eq!(source.due(true), None);
     }

@@ -1,4 +1,4 @@
-//! Links that are encrypted, between sites that show each other certificates.
+//! Links with mutual TLS.
 
 use std::io::Read;
 use std::net::{TcpStream, ToSocketAddrs};
@@ -40,7 +40,7 @@ pub struct Tls {
 const MUTUAL: &str = "enable_mtls=true";
 
 /// How long the other side gets for each step of a handshake.
-const PATIENCE: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Tls {
     /// Has all endpoints use these files.
@@ -63,9 +63,9 @@ impl Tls {
             [("listen", &mut options.listen), ("connect", &mut options.connect)]
         {
             for endpoint in endpoints {
-                if let Some(place) = endpoint.strip_prefix("tcp/") {
+                if let Some(host_port) = endpoint.strip_prefix("tcp/") {
                     return Err(TlsError(format!(
-                        "{side} {endpoint:?} would not be encrypted; write tls/{place}"
+                        "{side} {endpoint:?} would not be encrypted; write tls/{host_port}"
                     )));
                 }
                 let sign = if endpoint.contains('#') { ';' } else { '#' };
@@ -77,31 +77,33 @@ impl Tls {
         Ok(())
     }
 
-    /// Shakes hands with an endpoint to find out why TLS fails there, which zenoh does not tell. `Ok(None)` if it does not fail.
+    /// Performs a handshake with an endpoint to find out why TLS fails there, which zenoh does not report. `Ok(None)` if it
+    /// succeeds.
     ///
     /// # Errors
     /// The endpoint cannot be reached now.
     pub fn why_not(&self, endpoint: &str) -> std::io::Result<Option<String>> {
-        let place =
+        let host_port =
             endpoint.trim_start_matches("tls/").split(['?', '#']).next().unwrap_or_default();
-        let host = place.rsplit_once(':').map_or(place, |(host, _)| host).trim_matches(['[', ']']);
-        let address = place.to_socket_addrs()?.next().ok_or(std::io::ErrorKind::NotFound)?;
-        let socket = TcpStream::connect_timeout(&address, PATIENCE)?;
-        socket.set_read_timeout(Some(PATIENCE))?;
+        let host =
+            host_port.rsplit_once(':').map_or(host_port, |(host, _)| host).trim_matches(['[', ']']);
+        let address = host_port.to_socket_addrs()?.next().ok_or(std::io::ErrorKind::NotFound)?;
+        let socket = TcpStream::connect_timeout(&address, HANDSHAKE_TIMEOUT)?;
+        socket.set_read_timeout(Some(HANDSHAKE_TIMEOUT))?;
         let name = ServerName::try_from(host.to_owned()).map_err(std::io::Error::other)?;
         let config = Arc::new(self.client().map_err(std::io::Error::other)?);
         let link = ClientConnection::new(config, name).map_err(std::io::Error::other)?;
-        // That it refuses our certificate is heard only after the handshake.
+        // A rejection of our certificate arrives only after the handshake.
         let Err(error) = StreamOwned::new(link, socket).read(&mut [0]) else { return Ok(None) };
         Ok(error.get_ref().and_then(|inner| inner.downcast_ref()).map(|error| match error {
             rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
-                format!("the certificate of {place} is not signed by the authority in {}", self.ca.display())
+                format!("the certificate of {host_port} is not signed by the authority in {}", self.ca.display())
             }
-            rustls::Error::InvalidCertificate(why) => format!("the certificate of {place} is refused: {why}"),
+            rustls::Error::InvalidCertificate(why) => format!("the certificate of {host_port} is refused: {why}"),
             rustls::Error::AlertReceived(why) => {
-                format!("{place} refuses the certificate in {} ({why:?}): is it of the authority that is trusted there?", self.cert.display())
+                format!("{host_port} refuses the certificate in {} ({why:?}): is it of the authority that is trusted there?", self.cert.display())
             }
-            error => format!("{place} does not speak TLS as expected: {error}"),
+            error => format!("{host_port} does not speak TLS as expected: {error}"),
         }))
     }
 

@@ -1,14 +1,14 @@
-//! What travels between sites: keys, and what stands beside a payload.
+//! The wire format between sites: zenoh keys and attachments.
 //!
 //! | key | who declares it | for what |
 //! |---|---|---|
 //! | `tidewire/SITE/@here/RUN` | each bridge, as a liveliness token | others see it come and go |
-//! | `tidewire/SITE/@feed/RUN/TOPIC` | the bridge of a site with writers of the topic, as a token | others ask for the topic's samples with a query to this key ([`Ask`]) |
+//! | `tidewire/SITE/@feed/RUN/TOPIC` | the bridge of a site with writers of the topic, as a token | others request the topic's samples with a query to this key ([`Request`]) |
 //! | `tidewire/SITE/TOPIC` | any zenoh program | it may put samples here, which bridges write to their domains |
 //!
 //! RUN is new with each start of a bridge. A payload is the sample's CDR, untouched. Its attachment is a
 //! [`Header`] as JSON, a few hundred bytes; `v` guards against a layout that the other side does not
-//! know. In replies to a query a [`Place`] comes before the header.
+//! know. In replies to a query a [`Position`] comes before the header.
 //!
 //! ```
 //! use tidewire_bridge::wire::{Header, topic_of, key_of};
@@ -120,31 +120,32 @@ impl Header {
     }
 }
 
-/// What a site asks for, as JSON: the payload of a query to a topic's feed.
+/// A site's request, as JSON: the payload of a query to a topic's feed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Ask {
-    /// Who asks.
+pub struct Request {
+    /// The requesting site.
     pub site: String,
     /// Which start of its bridge.
     pub run: String,
-    /// The place of the last sample it has received; `None` if it has none yet.
+    /// The position of the last sample it has received; `None` if it has none yet.
     pub after: Option<u64>,
-    /// The place of the last sample that it has written to its domain, and all before it.
+    /// The position up to which it has written all samples to its domain.
     pub done: u64,
-    /// How many bytes it has room for: about so many come at most, and one sample at least.
+    /// Its credit in bytes: about this many are sent at most, and at least one sample.
+    #[doc(alias = "credit")]
     pub room: u64,
 }
 
-/// Where a sample stands in its topic's feed.
+/// A sample's position in its topic's feed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct Position {
     /// Counts the samples of the feed from 1.
     pub at: u64,
     /// How many right before it this site will never get.
     pub missed: u64,
 }
 
-impl Place {
+impl Position {
     /// The attachment of a reply.
     pub fn before(self, header: &Header) -> Vec<u8> {
         let json = header.to_bytes();
@@ -160,8 +161,8 @@ impl Place {
             return Err(HeaderError::Place(bytes.len()));
         };
         let number = |half: &[u8]| half.iter().rev().fold(0, |n, &byte| n << 8 | u64::from(byte));
-        let place = Self { at: number(&numbers[..8]), missed: number(&numbers[8..]) };
-        Ok((place, Header::parse(json)?))
+        let position = Self { at: number(&numbers[..8]), missed: number(&numbers[8..]) };
+        Ok((position, Header::parse(json)?))
     }
 }
 
@@ -176,7 +177,7 @@ pub(crate) fn here_of(key: &str) -> Option<(&str, &str)> {
     Some((site, run))
 }
 
-/// Where the samples of a topic of a site are asked for.
+/// The key to which requests for a site's topic are sent.
 pub(crate) fn feed_key(site: &str, run: &str, topic: &str) -> String {
     escaped(format!("tidewire/{site}/@feed/{run}/"), topic)
 }
@@ -235,6 +236,14 @@ fn unescaped(escaped: &str) -> Option<String> {
     Some(topic)
 }
 
+#[doc(hidden)]
+#[deprecated(note = "use `Request`")]
+pub type Ask = Request;
+
+#[doc(hidden)]
+#[deprecated(note = "use `Position`")]
+pub type Place = Position;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -268,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_of_somebody_else_is_no_topic() {
+    fn a_foreign_key_is_no_topic() {
         for key in ["demo/x", "tidewire/only-site", "tidewire/s/bad%zz", "tidewire/s/cut%2"] {
             assert_eq!(topic_of(key), None, "{key}");
         }
@@ -276,10 +285,10 @@ mod tests {
 
     #[test]
     fn a_place_comes_before_its_header() {
-        let place = Place { at: 0x0102_0304_0506, missed: 7 };
+        let position = Position { at: 0x0102_0304_0506, missed: 7 };
         let header = crate::testing::header();
-        assert_eq!(Place::parse(&place.before(&header)).unwrap(), (place, header));
-        assert!(matches!(Place::parse(b"short"), Err(HeaderError::Place(5))));
+        assert_eq!(Position::parse(&position.before(&header)).unwrap(), (position, header));
+        assert!(matches!(Position::parse(b"short"), Err(HeaderError::Place(5))));
     }
 
     #[test]

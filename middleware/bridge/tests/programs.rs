@@ -37,10 +37,10 @@ fn site(endpoint: &str) -> zenoh::Session {
 }
 
 /// Sends as fast as the bridge takes it.
-fn send(session: &zenoh::Session, go_on: &AtomicBool) {
+fn send(session: &zenoh::Session, keep_sending: &AtomicBool) {
     let key = key_of("there", "topic");
     for sequence in 1.. {
-        if !go_on.load(Ordering::Relaxed) {
+        if !keep_sending.load(Ordering::Relaxed) {
             return;
         }
         let header = Header {
@@ -98,18 +98,18 @@ impl Bridge {
 #[test]
 fn a_bridge_ends_while_another_site_keeps_sending() {
     let bridge = Bridge::start(free_domain());
-    let go_on = Arc::new(AtomicBool::new(true));
+    let keep_sending = Arc::new(AtomicBool::new(true));
     let sender = thread::spawn({
-        let (go_on, endpoint) = (go_on.clone(), bridge.endpoint.clone());
-        move || send(&site(&endpoint), &go_on)
+        let (keep_sending, endpoint) = (keep_sending.clone(), bridge.endpoint.clone());
+        move || send(&site(&endpoint), &keep_sending)
     });
     until("samples cross", || bridge.stats.received.load(Ordering::Relaxed) > 0);
     bridge.end();
-    go_on.store(false, Ordering::Relaxed);
+    keep_sending.store(false, Ordering::Relaxed);
     sender.join().unwrap();
 }
 
-/// They subscribe to all topics and know version 1 of headers alone. They tell their user of others.
+/// They subscribe to all topics and know only version 1 of headers. They warn their user of other versions.
 #[test]
 fn a_bridge_of_an_older_release_hears_that_it_is_too_old() {
     let domain = free_domain();
@@ -120,15 +120,15 @@ fn a_bridge_of_an_older_release_hears_that_it_is_too_old() {
 
     let bus = Participant::builder().domain(domain).name("writer").build().unwrap();
     let writer = bus.raw_writer(&RawTopic::new("a//topic", "T", false), &Qos::reliable()).unwrap();
-    let mut told = None;
+    let mut notice = None;
     until("it is told", || {
         writer.write(&[0, 1, 0, 0, 1, 2, 3, 4], 1, None).unwrap();
-        told = samples.try_recv().unwrap();
-        told.is_some()
+        notice = samples.try_recv().unwrap();
+        notice.is_some()
     });
-    let told = told.unwrap();
-    assert_eq!(told.key_expr().as_str(), key_of("here", "a//topic"));
-    let header = Header::parse(&told.attachment().unwrap().to_bytes());
+    let notice = notice.unwrap();
+    assert_eq!(notice.key_expr().as_str(), key_of("here", "a//topic"));
+    let header = Header::parse(&notice.attachment().unwrap().to_bytes());
     assert!(matches!(header, Err(HeaderError::Version(2))), "{header:?}");
     bridge.end();
 }

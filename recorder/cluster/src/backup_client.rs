@@ -1,4 +1,4 @@
-//! A program that talks to the cluster of a recording without being a member: a backup.
+//! An RPC client for backups, which is not a member of the cluster.
 
 use std::io;
 use std::path::Path;
@@ -11,19 +11,19 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::ClusterError;
 use crate::cluster::Identity;
-use crate::link::{Answer, Call, Greeter, Peer, Tls};
+use crate::raft::applied::AppliedState;
 use crate::raft::files;
-use crate::raft::saved::Saved;
+use crate::rpc::{Handshaker, Peer, Request, Response, Tls};
 use crate::snapshot::DIR;
-use crate::volumes::lend::MOST;
+use crate::volumes::serve::MAX_READ_BYTES;
 
-/// Connections to the recorder of a folder and to the others of its cluster. It lends the volumes that only those keep.
+/// Connections to the recorder of a folder and to its peers. It fetches the volumes that only the peers store.
 pub struct BackupClient {
     runtime: Arc<Runtime>,
     own: Option<Peer>,
     others: Vec<Arc<Peer>>,
-    /// The entry of the log that a lender must have applied.
-    reached: u64,
+    /// The log index that a peer must have applied to serve a volume.
+    applied_index: u64,
 }
 
 impl std::fmt::Debug for BackupClient {
@@ -33,7 +33,7 @@ impl std::fmt::Debug for BackupClient {
 }
 
 impl BackupClient {
-    /// For the recording in a folder; `None` if it belongs to no cluster. It connects when it has to.
+    /// A client for the recording in a folder; `None` if that belongs to no cluster. It connects on demand.
     ///
     /// # Errors
     /// The recorder's files cannot be read.
@@ -42,8 +42,8 @@ impl BackupClient {
         let Some(identity) = files::read::<Identity>(&dir.join(Identity::FILE))? else {
             return Ok(None);
         };
-        let saved: Saved = files::read(&dir.join("applied.json"))?.unwrap_or_default();
-        let greeter = Arc::new(Greeter {
+        let saved: AppliedState = files::read(&dir.join("applied.json"))?.unwrap_or_default();
+        let handshaker = Arc::new(Handshaker {
             node: 0,
             name: "backup".into(),
             http: String::new(),
@@ -51,28 +51,28 @@ impl BackupClient {
             secret: secret.to_owned(),
             tls: Tls::new(secret, false),
             moved: Mutex::default(),
-            strangers: Mutex::default(),
+            foreign_peers: Mutex::default(),
         });
-        let peer = |address: String, node| Peer::new(address, Some(node), greeter.clone());
+        let peer = |address: String, node| Peer::new(address, Some(node), handshaker.clone());
         let others = saved.members.nodes().filter(|(node, _)| **node != identity.node);
         let runtime = Builder::new_current_thread().enable_all().build();
         Ok(Some(Self {
             runtime: runtime.map_err(ClusterError::io(&dir))?.into(),
             own: identity.address.map(|address| peer(address.to_string(), identity.node)),
             others: others.map(|(node, it)| peer(it.addr.clone(), *node).into()).collect(),
-            reached: saved.applied.map_or(0, |id| id.index),
+            applied_index: saved.applied.map_or(0, |id| id.index),
         }))
     }
 
     /// Returns once the recording's files have everything that the cluster has acknowledged.
     ///
     /// # Errors
-    /// [`io::ErrorKind::ConnectionRefused`] if its recorder does not run, [`io::ErrorKind::ResourceBusy`] if that cannot catch up
-    /// now, and others if it does not let this client in.
+    /// [`io::ErrorKind::ConnectionRefused`] if its recorder is not running, [`io::ErrorKind::ResourceBusy`] if that cannot catch up
+    /// now, and others if it rejects this client.
     pub fn flush(&self) -> io::Result<()> {
         let own = self.own.as_ref().ok_or(io::ErrorKind::ConnectionRefused)?;
-        match self.runtime.block_on(own.call(Call::Flush, Bytes::new()))? {
-            Answer::Failed { what } => Err(io::Error::new(io::ErrorKind::ResourceBusy, what)),
+        match self.runtime.block_on(own.call(Request::Flush, Bytes::new()))? {
+            Response::Failed { what } => Err(io::Error::new(io::ErrorKind::ResourceBusy, what)),
             _ => Ok(()),
         }
     }
@@ -82,14 +82,14 @@ impl Lend for BackupClient {
     fn borrow(&self, volume: u64) -> Result<Loans, String> {
         let mut reasons = Vec::new();
         for peer in &self.others {
-            let call = Call::Lend { volume, reached: self.reached };
+            let call = Request::ListVolume { volume, applied_index: self.applied_index };
             let reason = match self.runtime.block_on(peer.call(call, Bytes::new())) {
-                Ok(Answer::Lent { items: Some(items), .. }) => {
+                Ok(Response::VolumeFiles { items: Some(items), .. }) => {
                     let loan = |item: Item| {
                         let path =
                             format!("{}/volume {volume}/{}", peer.address, item.number).into();
                         let (runtime, peer) = (self.runtime.clone(), peer.clone());
-                        let file = Remote {
+                        let file = RemoteFile {
                             runtime,
                             peer,
                             volume,
@@ -100,7 +100,7 @@ impl Lend for BackupClient {
                     };
                     return Ok(Arc::new(items.into_iter().map(loan).collect()));
                 }
-                Ok(Answer::Failed { what }) => what,
+                Ok(Response::Failed { what }) => what,
                 Ok(_) => "it does not keep it".to_owned(),
                 Err(error) => error.to_string(),
             };
@@ -111,7 +111,7 @@ impl Lend for BackupClient {
 }
 
 /// A file of another recorder.
-struct Remote {
+struct RemoteFile {
     runtime: Arc<Runtime>,
     peer: Arc<Peer>,
     volume: u64,
@@ -119,23 +119,23 @@ struct Remote {
     bytes: u64,
 }
 
-impl std::fmt::Debug for Remote {
+impl std::fmt::Debug for RemoteFile {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Remote {{ {}, file {} }}", self.peer.address, self.number)
     }
 }
 
-impl ReadAt for Remote {
+impl ReadAt for RemoteFile {
     fn size(&self) -> io::Result<u64> {
         Ok(self.bytes)
     }
 
     fn read_at(&self, into: &mut [u8], mut offset: u64) -> io::Result<()> {
-        for piece in into.chunks_mut(MOST as usize) {
+        for piece in into.chunks_mut(MAX_READ_BYTES as usize) {
             let length = piece.len() as u64;
-            let call = Call::Read { volume: self.volume, file: self.number, offset, length };
-            match self.runtime.block_on(self.peer.ask(call, Bytes::new()))? {
-                (Answer::Failed { what }, _) => return Err(io::Error::other(what)),
+            let call = Request::Read { volume: self.volume, file: self.number, offset, length };
+            match self.runtime.block_on(self.peer.call_with_payload(call, Bytes::new()))? {
+                (Response::Failed { what }, _) => return Err(io::Error::other(what)),
                 (_, bytes) if bytes.len() == piece.len() => piece.copy_from_slice(&bytes),
                 _ => return Err(io::ErrorKind::UnexpectedEof.into()),
             }

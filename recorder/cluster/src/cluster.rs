@@ -1,4 +1,4 @@
-//! A recorder's part in a cluster, from its start to its end.
+//! Starts and stops a member of a cluster.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs;
@@ -22,66 +22,65 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::desk::Desk;
-use crate::link::{Call, Greeter, Peer, Tls, listen};
-use crate::packed::Packs;
-use crate::raft::keys::Keys;
+use crate::batcher::Batcher;
+use crate::file_shipping::FileShipping;
+use crate::proposer::{PROBE_TIMEOUT, Proposer, RaftReplicator, Stopped};
+use crate::raft::idempotency::IdempotencyKeys;
 use crate::raft::log::Log;
-use crate::raft::machine::Machine;
 use crate::raft::network::Network;
+use crate::raft::state_machine::StateMachine;
 use crate::raft::{Raft, config, files, repair};
-use crate::room::Room;
-use crate::voice::{Agreed, Ended, SOON, Voice};
+use crate::rpc::{Handshaker, Peer, Request, Tls, listen};
+use crate::rpc_handler::RpcHandler;
 use crate::{
-    ClusterError, ClusterOptions, Extensions, company, gossip, heal, keeper, packed, snapshot,
-    volumes,
+    ClusterError, ClusterOptions, Extensions, failure_detector, file_shipping, gossip, heal,
+    maintenance, snapshot, volumes,
 };
 
-/// Threads that talk to the others and write the log.
-const THREADS: usize = 4;
+/// Threads for RPCs and log writes.
+const WORKER_THREADS: usize = 4;
 
-/// How long stopping waits.
-const LAST: Duration = Duration::from_secs(5);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A recorder among others. It takes part until it is stopped or dropped.
+/// A member of a cluster, until it is stopped or dropped.
 #[derive(Debug)]
 pub struct Cluster {
     store: Arc<Store>,
-    voice: Arc<Voice>,
+    proposer: Arc<Proposer>,
     address: SocketAddr,
     replaced: Arc<AtomicBool>,
     runtime: Option<Runtime>,
 }
 
-/// Tells who is there. It keeps neither the cluster nor the store.
+/// A handle on the cluster's membership. It keeps neither the cluster nor the store alive.
 #[derive(Clone, Debug)]
-pub struct View(Arc<Voice>);
+pub struct View(Arc<Proposer>);
 
 impl View {
-    /// Who is there now.
+    /// The current membership.
     pub fn status(&self) -> Status {
         let known = self.0.raft.metrics().borrow().clone();
         let members = known.membership_config.membership();
         Status {
-            node: self.0.me,
+            node: self.0.node_id,
             leader: known.current_leader,
             nodes: members.nodes().map(|(id, node)| (*id, node.addr.clone())).collect(),
         }
     }
 }
 
-/// Who is there, as one recorder sees it.
+/// The membership, as one recorder sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Status {
-    /// This recorder.
+    /// This recorder's node id.
     pub node: u64,
-    /// The one that leads, if there is one.
+    /// The leader's node id, if there is one.
     pub leader: Option<u64>,
-    /// All of them, with their addresses.
+    /// The node ids and addresses of all voters and learners.
     pub nodes: Vec<(u64, String)>,
 }
 
-/// What a recorder is called, and where it belongs.
+/// A recorder's node id, and the name of its cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Identity {
     pub node: u64,
@@ -100,23 +99,23 @@ impl Identity {
 }
 
 impl Cluster {
-    /// To be called before the recording in a folder is opened: takes over what has come from another recorder.
+    /// To be called before the recording in a folder is opened: installs a snapshot that was received.
     ///
     /// # Errors
-    /// The disk refuses.
+    /// An I/O error.
     pub fn prepare(dir: impl AsRef<Path>) -> Result<(), ClusterError> {
         snapshot::prepare(dir.as_ref())
     }
 
-    /// Takes part with a store. From now on it has what all recorders of the cluster have.
+    /// Starts replicating a store.
     ///
     /// # Errors
-    /// The address cannot be used, the store has rows of its own and joins others, or the log is damaged.
+    /// The address cannot be used, a store that is not empty would join a cluster, or the Raft log is damaged.
     pub fn start(store: &Arc<Store>, options: ClusterOptions) -> Result<Self, ClusterError> {
         Self::start_with(store, options, Extensions::default())
     }
 
-    /// The same with encryption, or with more state to keep alike.
+    /// [`Self::start`] with encryption or gossiped state.
     ///
     /// # Errors
     /// As [`Self::start`], and encryption without a secret.
@@ -136,59 +135,57 @@ impl Cluster {
             return Err(ClusterError::NoSecret(address));
         }
         let runtime = Builder::new_multi_thread()
-            .worker_threads(THREADS)
+            .worker_threads(WORKER_THREADS)
             .thread_name("cluster")
             .enable_all()
             .build()
             .map_err(|source| ClusterError::Listen { address, source })?;
         let replaced = Arc::new(AtomicBool::new(false));
         let begun = runtime.block_on(begin(store, options, extensions, replaced.clone()));
-        let (voice, address) = match begun {
+        let (proposer, address) = match begun {
             Ok(begun) => begun,
             Err(error) => {
-                runtime.shutdown_timeout(LAST);
+                runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
                 return Err(error);
             }
         };
-        store.agree(Some(Arc::new(Agreed(voice.clone()))));
-        Ok(Self { store: store.clone(), voice, address, replaced, runtime: Some(runtime) })
+        store.agree(Some(Arc::new(RaftReplicator(proposer.clone()))));
+        Ok(Self { store: store.clone(), proposer, address, replaced, runtime: Some(runtime) })
     }
 
-    /// Where it listens, with the port that was free if port 0 was asked for.
+    /// The address it listens on, with the chosen port if port 0 was given.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Whether another recorder has sent all it has, since this one missed too much. The store has to be closed then,
-    /// and opened again behind [`Self::prepare`].
+    /// Whether this recorder has received a snapshot. The store then has to be closed, and reopened after [`Self::prepare`].
     pub fn is_replaced(&self) -> bool {
         self.replaced.load(Ordering::Acquire)
     }
 
-    /// Whether the others took this recorder for dead while it was stopped. Wherever it was introduced, nobody knows it
-    /// any more.
-    pub fn is_mourned(&self) -> bool {
-        self.voice.is_mourned.load(Ordering::Acquire)
+    /// Whether another recorder declared this one dead while it was suspended. Its participant on the bus is then no longer known.
+    pub fn is_declared_dead(&self) -> bool {
+        self.proposer.is_declared_dead.load(Ordering::Acquire)
     }
 
-    /// Waits until this recorder has what the others have now, so that it shows no less than they do, or than itself before
-    /// it was started. If too few of them answer, it goes on as it is.
-    pub fn catch_up(&self, most: Duration) {
-        let until = Instant::now() + most;
+    /// Waits until this recorder has applied the leader's log, so that its reads are no staler than its peers' or its own before a
+    /// restart. Without a quorum it returns after `max_wait`.
+    pub fn catch_up(&self, max_wait: Duration) {
+        let until = Instant::now() + max_wait;
         while Instant::now() < until && !self.is_replaced() && self.failure().is_none() {
-            if self.voice.trouble().is_none() {
-                return Agreed(self.voice.clone()).catch_up();
+            if self.proposer.trouble().is_none() {
+                return RaftReplicator(self.proposer.clone()).catch_up();
             }
             sleep(Duration::from_millis(10));
         }
     }
 
-    /// Why this recorder had better stop, if so.
+    /// The fatal error for which this recorder should stop, if any.
     pub fn failure(&self) -> Option<String> {
-        if let Some(wrong) = self.voice.wrong.lock().clone() {
-            return Some(wrong);
+        if let Some(error) = self.proposer.fatal.lock().clone() {
+            return Some(error);
         }
-        let metrics = self.voice.raft.metrics();
+        let metrics = self.proposer.raft.metrics();
         let running = metrics.borrow().running_state.clone();
         let why = match running {
             Ok(()) if metrics.has_changed().is_err() => "it has panicked".to_owned(),
@@ -206,17 +203,17 @@ impl Cluster {
         dir.as_ref().join(snapshot::DIR).join(Identity::FILE).exists()
     }
 
-    /// Who is there.
+    /// The current membership.
     pub fn status(&self) -> Status {
         self.view().status()
     }
 
-    /// Tells who is there for as long as anybody wants to know.
+    /// A handle on the membership that may outlive this one.
     pub fn view(&self) -> View {
-        View(self.voice.clone())
+        View(self.proposer.clone())
     }
 
-    /// Takes no part any more. The store takes no rows from now on, since only this one would have them.
+    /// Leaves replication. The store refuses writes from now on, since they would not be replicated.
     pub fn stop(self) {
         drop(self);
     }
@@ -224,13 +221,13 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        self.store.agree(Some(Arc::new(Ended)));
+        self.store.agree(Some(Arc::new(Stopped)));
         self.store.on_packed(None);
         self.store.expect_packed(false);
         if let Some(runtime) = self.runtime.take() {
-            let raft = self.voice.raft.clone();
-            let _ = runtime.block_on(async { timeout(LAST, raft.shutdown()).await });
-            runtime.shutdown_timeout(LAST);
+            let raft = self.proposer.raft.clone();
+            let _ = runtime.block_on(async { timeout(SHUTDOWN_TIMEOUT, raft.shutdown()).await });
+            runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
         }
     }
 }
@@ -240,7 +237,7 @@ async fn begin(
     options: ClusterOptions,
     extensions: Extensions,
     replaced: Arc<AtomicBool>,
-) -> Result<(Arc<Voice>, SocketAddr), ClusterError> {
+) -> Result<(Arc<Proposer>, SocketAddr), ClusterError> {
     let dir: PathBuf = store.dir().join(snapshot::DIR);
     let file = dir.join(Identity::FILE);
     let known: Option<Identity> = files::read(&file)?;
@@ -250,15 +247,15 @@ async fn begin(
     }
     let address = options.address;
     let failed = |source| ClusterError::Listen { address, source };
-    // Where any port will do, the others best find it where it was.
+    // If any port will do, prefer the previous one, which the peers know.
     let before = known.as_ref().and_then(|known| known.address);
     let free = before.filter(|before| address.port() == 0 && before.ip() == address.ip());
-    let again = match free {
+    let same_port = match free {
         Some(before) => TcpListener::bind(before).await.ok(),
         None => None,
     };
-    let listener = match again {
-        Some(again) => again,
+    let listener = match same_port {
+        Some(same_port) => same_port,
         None => TcpListener::bind(address).await.map_err(failed)?,
     };
     let address = listener.local_addr().map_err(failed)?;
@@ -273,89 +270,97 @@ async fn begin(
         Some(known) => Identity { address: Some(address), ..known },
         None => {
             let alone = options.join.is_empty();
-            // Numbers that JSON keeps whole in any language.
+            // 53 bits, which every JSON parser keeps exact.
             let node = rand::random::<u64>() >> 11;
             let cluster = alone.then(new_name).flatten();
             let new = Identity { node, cluster, address: Some(address) };
             if has_rows {
-                keeper::set_apart(&dir).map_err(ClusterError::io(&dir))?;
-                Keys::forget_log(store)?;
+                maintenance::mark_unlogged_rows(&dir).map_err(ClusterError::io(&dir))?;
+                IdempotencyKeys::forget_log(store)?;
             }
             new.write(&dir).map_err(ClusterError::io(&file))?;
             new
         }
     };
-    let me = identity.node;
+    let node_id = identity.node;
     let cluster = Mutex::new(identity.cluster.clone());
     let secret = options.secret.clone().unwrap_or_default();
-    let greeter = Arc::new(Greeter {
-        node: me,
+    let handshaker = Arc::new(Handshaker {
+        node: node_id,
         name: name.clone(),
         http: options.http.clone(),
         cluster,
         tls: Tls::new(&secret, extensions.encrypt),
         secret,
         moved: Mutex::default(),
-        strangers: Mutex::default(),
+        foreign_peers: Mutex::default(),
     });
     if let Some(before) = before.filter(|before| *before != address) {
-        // Two of one number would vote twice.
-        let other = Peer::new(before.to_string(), Some(me), greeter.clone());
-        if let Ok(Ok(_)) = timeout(SOON, other.call(Call::Tell, Bytes::new())).await {
+        // Two recorders with one node id would vote twice.
+        let other = Peer::new(before.to_string(), Some(node_id), handshaker.clone());
+        if let Ok(Ok(_)) = timeout(PROBE_TIMEOUT, other.call(Request::Status, Bytes::new())).await {
             return Err(ClusterError::Copy { dir: store.dir().to_owned(), address: before });
         }
     }
-    let (reach, reached) = watch::channel(0);
-    let repair = repair::prepare(&dir, me)?;
+    let (applied_sender, applied_index) = watch::channel(0);
+    let repair = repair::prepare(&dir, node_id)?;
     let log = Log::open(&dir, options.keep_log_bytes)?;
     let last =
         log.last().map_or(0, |last| last.index).max(repair.as_ref().map_or(0, |it| it.ahead));
-    let machine = Machine::open(store.clone(), dir.clone(), last, reach)?;
-    let heard = (machine.writers(), machine.held(), Packs::new(machine.marks()));
+    let machine = StateMachine::open(store.clone(), dir.clone(), last, applied_sender)?;
+    let shared = (machine.writers(), machine.volumes(), FileShipping::new(machine.seq_index()));
     let network = Network {
-        greeter: greeter.clone(),
+        handshaker: handshaker.clone(),
         store: store.clone(),
         log: log.clone(),
         peers: HashMap::new(),
     };
     let start = |error: &dyn std::fmt::Display| ClusterError::Start(error.to_string());
     let config = Config { enable_elect: repair.is_none(), ..config() };
-    let raft = Raft::new(me, Arc::new(config), network, log.clone(), machine).await;
+    let raft = Raft::new(node_id, Arc::new(config), network, log.clone(), machine).await;
     let raft = raft.map_err(|error| start(&error))?;
-    let desk = Desk::open(raft.clone());
-    let voice = Voice::new(raft.clone(), desk, greeter.clone(), reached, heard, store);
-    *voice.repair.lock() = repair;
-    voice.unsynced.store(extensions.gossip.len(), Ordering::Release);
+    let batcher = Batcher::open(raft.clone());
+    let proposer =
+        Proposer::new(raft.clone(), batcher, handshaker.clone(), applied_index, shared, store);
+    *proposer.repair.lock() = repair;
+    proposer.unsynced.store(extensions.gossip.len(), Ordering::Release);
     let states = extensions.gossip.clone();
-    let room = Room::new(voice.clone(), store.clone(), log.clone(), dir.clone(), replaced, states);
-    let room = Arc::new(room);
-    tokio::spawn(listen(listener, greeter, room));
+    let handler = RpcHandler::new(
+        proposer.clone(),
+        store.clone(),
+        log.clone(),
+        dir.clone(),
+        replaced,
+        states,
+    );
+    let handler = Arc::new(handler);
+    tokio::spawn(listen(listener, handshaker, handler));
     let begun = raft.is_initialized().await.map_err(|error| start(&error))?;
     if !begun && options.join.is_empty() {
         if identity.cluster.is_none() {
-            // It was to join others before, and never did.
+            // An earlier start was to join a cluster, and never did.
             identity.cluster = new_name();
             identity.write(&dir).map_err(ClusterError::io(&file))?;
-            voice.greeter.cluster.lock().clone_from(&identity.cluster);
+            proposer.handshaker.cluster.lock().clone_from(&identity.cluster);
         }
-        let members = BTreeMap::from([(me, BasicNode::new(&name))]);
+        let members = BTreeMap::from([(node_id, BasicNode::new(&name))]);
         raft.initialize(members).await.map_err(|error| start(&error))?;
     }
     for (name, state) in extensions.gossip {
-        tokio::spawn(gossip::pull(voice.clone(), name, state));
+        tokio::spawn(gossip::pull(proposer.clone(), name, state));
     }
-    tokio::spawn(heal::watch(voice.clone(), store.clone(), log.clone()));
-    tokio::spawn(keeper::keep(
-        voice.clone(),
+    tokio::spawn(heal::watch(proposer.clone(), store.clone(), log.clone()));
+    tokio::spawn(maintenance::run(
+        proposer.clone(),
         store.clone(),
         log,
         options.keep_log_bytes,
         dir.clone(),
     ));
-    tokio::spawn(company::keep(voice.clone()));
-    tokio::spawn(packed::give(voice.clone(), store.clone()));
-    tokio::spawn(volumes::keep::keep(voice.clone(), store.clone()));
-    tokio::spawn(volumes::lead::lead(voice.clone(), store.clone()));
-    tokio::spawn(keeper::belong(voice.clone(), dir, identity, name, options.join));
-    Ok((voice, address))
+    tokio::spawn(failure_detector::run(proposer.clone()));
+    tokio::spawn(file_shipping::ship(proposer.clone(), store.clone()));
+    tokio::spawn(volumes::reconcile::run(proposer.clone(), store.clone()));
+    tokio::spawn(volumes::leader::run(proposer.clone(), store.clone()));
+    tokio::spawn(maintenance::join_cluster(proposer.clone(), dir, identity, name, options.join));
+    Ok((proposer, address))
 }

@@ -1,4 +1,4 @@
-//! Why a recorder takes no part in a cluster.
+//! Errors of starting a cluster member.
 
 use std::io;
 use std::net::SocketAddr;
@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use tidewire_store::StoreError;
 
-/// A recorder cannot take part in a cluster.
+/// A recorder cannot join or start a cluster.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClusterError {
@@ -15,12 +15,12 @@ pub enum ClusterError {
         "cannot listen on {address} for the cluster: {source}; choose another port, or an address of this machine"
     )]
     Listen {
-        /// Where it should.
+        /// The address.
         address: SocketAddr,
-        /// The system's answer.
+        /// The cause.
         source: io::Error,
     },
-    /// Others can reach it, and anybody could write.
+    /// The address is reachable from other hosts, and there is no secret.
     #[error(
         "{0} can be reached from other machines: give all recorders of the cluster the same secret in \
          TIDEWIRE_CLUSTER_SECRET, or use 127.0.0.1"
@@ -45,16 +45,16 @@ pub enum ClusterError {
         /// What is wrong there.
         what: String,
     },
-    /// The others would not find it.
+    /// Peers cannot connect to an unspecified address.
     #[error("{0} is no address under which others reach this machine: give the one that they use")]
     Nowhere(SocketAddr),
-    /// It has rows that the cluster does not know.
+    /// The recording is not empty, and would be replaced by the cluster's.
     #[error(
         "{}: this recording is not empty, and would lose what it has in the cluster that it joins; join with a new \
          folder, or begin the cluster with this one", .0.display()
     )]
     HasRows(PathBuf),
-    /// The same recorder runs already.
+    /// A recorder with the same node id is running.
     #[error(
         "{}: this folder is a copy of that of the recorder at {address}, which runs: join with an empty folder",
         dir.display()
@@ -65,10 +65,10 @@ pub enum ClusterError {
         /// Where the other one listens.
         address: SocketAddr,
     },
-    /// It cannot let itself in.
+    /// The only address to join is its own.
     #[error("{0} is this recorder itself: name one that is in the cluster already")]
     Itself(String),
-    /// What it remembers of the cluster cannot be used.
+    /// A file of its cluster state is damaged.
     #[error(
         "{}: {what}; to take part again, remove this recorder from the cluster and join with a new folder",
         path.display()
@@ -79,18 +79,18 @@ pub enum ClusterError {
         /// What is wrong in it.
         what: String,
     },
-    /// The disk refuses.
+    /// An I/O error.
     #[error("{}: {source}", path.display())]
     Io {
         /// The file or folder.
         path: PathBuf,
-        /// The system's answer.
+        /// The cause.
         source: io::Error,
     },
-    /// The recording fails.
+    /// An error of the store.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The log or the recording stops it.
+    /// Raft fails to start.
     #[error("the cluster cannot be started: {0}")]
     Start(String),
 }
@@ -100,4 +100,9 @@ impl ClusterError {
         let path = path.to_owned();
         move |source| Self::Io { path, source }
     }
+}
+
+/// An error as the text that an RPC response carries.
+pub(crate) fn text(error: impl ToString) -> String {
+    error.to_string()
 }

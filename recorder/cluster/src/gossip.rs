@@ -1,4 +1,4 @@
-//! State beside the rows that all recorders have alike, such as tokens. Each pulls it from all others and merges it, so it needs no
+//! Replicated state outside the Raft log, such as tokens. Each recorder pulls it from all peers and merges it, so it needs no
 //! quorum (`docs/decisions/0020-gossip.md`).
 
 use std::collections::{BTreeMap, HashMap};
@@ -11,8 +11,8 @@ use sha2::{Digest, Sha256};
 use tokio::task::{JoinSet, block_in_place};
 use tokio::time::{sleep, timeout};
 
-use crate::link::{Answer, Call};
-use crate::voice::{SOON, Voice};
+use crate::proposer::{PROBE_TIMEOUT, Proposer};
+use crate::rpc::{Request, Response};
 
 /// Pause between rounds.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -35,7 +35,7 @@ pub trait Gossip: Send + Sync {
     fn merge(&self, other: &[u8]) -> Result<(), String>;
 }
 
-/// All of them, by name.
+/// Gossiped states, by name.
 pub type States = BTreeMap<String, Arc<dyn Gossip>>;
 
 fn digest(state: &[u8]) -> String {
@@ -50,7 +50,7 @@ pub fn serve(states: &States, name: &str, known: &str) -> Result<Bytes, String> 
 }
 
 /// Pulls one state for as long as the cluster runs.
-pub async fn pull(voice: Arc<Voice>, name: String, state: Arc<dyn Gossip>) {
+pub async fn pull(proposer: Arc<Proposer>, name: String, state: Arc<dyn Gossip>) {
     // The digest of what was last merged from each peer, as long as the own state stays the same.
     let (mut merged, mut own) = (HashMap::<String, String>::new(), String::new());
     let (mut is_synced, mut reported) = (false, None);
@@ -60,30 +60,31 @@ pub async fn pull(voice: Arc<Voice>, name: String, state: Arc<dyn Gossip>) {
             (merged, own) = (HashMap::new(), now);
         }
         let mut calls = JoinSet::new();
-        for (address, peer) in voice.others() {
+        for (address, peer) in proposer.others() {
             let known = merged.get(&address).unwrap_or(&own).clone();
-            let call = Call::Gossip { name: name.clone(), known };
-            calls
-                .spawn(async move { (address, timeout(SOON, peer.ask(call, Bytes::new())).await) });
+            let call = Request::Gossip { name: name.clone(), known };
+            calls.spawn(async move {
+                (address, timeout(PROBE_TIMEOUT, peer.call_with_payload(call, Bytes::new())).await)
+            });
         }
-        let mut has_answer = calls.is_empty() && voice.leader().is_some();
-        while let Some(Ok((address, answer))) = calls.join_next().await {
-            let Ok(Ok((answer, theirs))) = answer else { continue };
+        let mut has_answer = calls.is_empty() && proposer.leader().is_some();
+        while let Some(Ok((address, response))) = calls.join_next().await {
+            let Ok(Ok((response, theirs))) = response else { continue };
             // An older release has nothing to share.
             has_answer = true;
-            if matches!(answer, Answer::Bytes) && !theirs.is_empty() {
+            if matches!(response, Response::Bytes) && !theirs.is_empty() {
                 match block_in_place(|| state.merge(&theirs)) {
                     Ok(()) => drop(merged.insert(address, digest(&theirs))),
                     Err(error) if reported.as_ref() == Some(&error) => {}
                     Err(error) => {
-                        tracing::error!("cannot take over the {name} of {address}: {error}");
+                        tracing::error!("cannot merge the {name} of {address}: {error}");
                         reported = Some(error);
                     }
                 }
             }
         }
         if has_answer && !std::mem::replace(&mut is_synced, true) {
-            voice.unsynced.fetch_sub(1, Ordering::AcqRel);
+            proposer.unsynced.fetch_sub(1, Ordering::AcqRel);
         }
         sleep(if is_synced { INTERVAL } else { FIRST_INTERVAL }).await;
     }

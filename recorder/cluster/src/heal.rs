@@ -11,43 +11,47 @@ use tidewire_store::repair::ASIDE;
 use tokio::task::{JoinHandle, block_in_place};
 use tokio::time::sleep;
 
-use crate::link::{Answer, Call, Peer};
+use crate::error::text;
+use crate::proposer::Proposer;
 use crate::raft::log::Log;
+use crate::rpc::{Peer, Request, Response};
 use crate::snapshot::{self, Purpose};
-use crate::voice::Voice;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Pause after no other recorder could help.
+/// Pause after no peer could send its files.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How long a source may take to write down how far its recording has come.
+/// How long a source may take to build its snapshot.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Asks the others for their files whenever the scrub has found damage.
-pub async fn watch(voice: Arc<Voice>, store: Arc<Store>, log: Log) {
+/// Requests a snapshot from the peers whenever the scrub has found damage.
+pub async fn watch(proposer: Arc<Proposer>, store: Arc<Store>, log: Log) {
     let mut reported = String::new();
     loop {
         sleep(POLL_INTERVAL).await;
-        if voice.others().is_empty() || block_in_place(|| snapshot::damage(&store)).is_none() {
+        if proposer.others().is_empty() || block_in_place(|| snapshot::damage(&store)).is_none() {
             continue;
         }
-        // The files that come are a little older than the log, which must reach back to them.
-        let hold = log.hold(voice.me, 0);
+        // The snapshot is a little older than the log, which must reach back to it.
+        let pinned = log.pin(proposer.node_id, 0);
         let mut reasons = Vec::new();
-        for (address, peer) in voice.others() {
-            let call = || Call::Heal { node: voice.me, address: voice.greeter.name.clone() };
+        for (address, peer) in proposer.others() {
+            let call = || Request::Heal {
+                node: proposer.node_id,
+                address: proposer.handshaker.name.clone(),
+            };
             let reason = loop {
                 match peer.call(call(), Bytes::new()).await {
-                    Ok(Answer::Failed { what }) => break what,
+                    Ok(Response::Failed { what }) => break what,
                     Ok(_) => sleep(POLL_INTERVAL).await,
                     Err(error) => break error.to_string(),
                 }
             };
             reasons.push(format!("{address}: {reason}"));
         }
-        log.release(hold);
-        if voice.raft.metrics().borrow().running_state.is_err() {
+        log.release(pinned);
+        if proposer.raft.metrics().borrow().running_state.is_err() {
             return;
         }
         let reasons = reasons.join("; ");
@@ -59,15 +63,15 @@ pub async fn watch(voice: Arc<Voice>, store: Arc<Store>, log: Log) {
     }
 }
 
-/// Recordings on their way to damaged recorders.
+/// Snapshots being sent to damaged recorders.
 #[derive(Default)]
 pub struct Transfers(Mutex<HashMap<u64, JoinHandle<Result<(), String>>>>);
 
 impl Transfers {
-    /// Starts a transfer unless it runs. Its end is an error: a recorder that still asks was not healed by it.
+    /// Starts a transfer unless one is running. A finished one is an error: a recorder that still polls was not healed by it.
     pub async fn poll(
         &self,
-        voice: &Arc<Voice>,
+        proposer: &Arc<Proposer>,
         store: &Arc<Store>,
         log: &Log,
         node: u64,
@@ -76,8 +80,8 @@ impl Transfers {
         let ended = {
             let mut all = self.0.lock();
             let start = || {
-                let peer = Peer::new(address, Some(node), voice.greeter.clone());
-                tokio::spawn(send(voice.clone(), store.clone(), log.clone(), peer))
+                let peer = Peer::new(address, Some(node), proposer.handshaker.clone());
+                tokio::spawn(send(proposer.clone(), store.clone(), log.clone(), peer))
             };
             let is_finished = all.entry(node).or_insert_with(start).is_finished();
             if is_finished { all.remove(&node) } else { None }
@@ -92,21 +96,24 @@ impl Transfers {
     }
 }
 
-async fn send(voice: Arc<Voice>, store: Arc<Store>, log: Log, peer: Peer) -> Result<(), String> {
-    let text = |error: &dyn std::fmt::Display| error.to_string();
+async fn send(
+    proposer: Arc<Proposer>,
+    store: Arc<Store>,
+    log: Log,
+    peer: Peer,
+) -> Result<(), String> {
     if store.dir().join(ASIDE).exists() {
         return Err(format!(
             "it was repaired and may lack rows; remove its folder `{ASIDE}` to accept that"
         ));
     }
-    let raft = &voice.raft;
+    let raft = &proposer.raft;
     let applied = raft.metrics().borrow().last_applied;
-    raft.trigger().snapshot().await.map_err(|error| text(&error))?;
+    raft.trigger().snapshot().await.map_err(text)?;
     let wait = raft.wait(Some(SAVE_TIMEOUT));
-    let now =
-        wait.metrics(|now| now.snapshot >= applied, "saved").await.map_err(|error| text(&error))?;
-    let saved = raft.get_snapshot().await.map_err(|error| text(&error))?;
+    let now = wait.metrics(|now| now.snapshot >= applied, "saved").await.map_err(text)?;
+    let saved = raft.get_snapshot().await.map_err(text)?;
     let saved = *saved.ok_or("it has no rows yet")?.snapshot;
     let sent = snapshot::send(&peer, &store, &log, now.vote, saved, Purpose::Heal).await;
-    sent.map(drop).map_err(|error| text(&error))
+    sent.map(drop).map_err(text)
 }

@@ -1,10 +1,9 @@
-//! Recorders that keep the same rows and survive each other.
+//! Replication of a recording across recorders, with Raft.
 //!
-//! Each recorder of a cluster has a whole [`Store`](tidewire_store::Store). A
-//! [`Cluster`] carries what is written to one of them to all, in one order, and answers when most have it on disk.
-//! `order` is what they agree on. `raft` agrees, by way of openraft. `link` talks to the others. `volumes` has old data kept by
-//! some of them only.
-//! `docs/cluster.md` is what a user reads, and draws the bytes on disk.
+//! Each recorder has a whole [`Store`](tidewire_store::Store), which is Raft's state machine. A [`Cluster`] turns each write into a
+//! `command`. The `proposer` forwards it to the leader, whose `batcher` appends it to the `raft` log. The write returns once a
+//! quorum has committed it. `rpc` connects the recorders, `snapshot` catches up followers that lag too far, and `volumes` places
+//! old data on some recorders only. `docs/cluster.md` has the guarantees and the files on disk.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -20,29 +19,30 @@
 //! let (oslo, degrees) = (rows.series([("city", "oslo")]), rows.column("degrees", Value::Float(0.0).kind()));
 //! rows.set(degrees, Value::Float(21.5));
 //! rows.end(oslo, 1_700_000_000_000_000_000);
-//! store.write(batch)?; // most recorders have it on disk now: here, the only one
+//! store.write(batch)?; // committed by a quorum: here, by the only recorder
 //! assert_eq!(store.stats().rows, 1);
 //! cluster.stop();
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
 mod backup_client;
+mod batcher;
+mod chunks;
 mod cluster;
-mod company;
-mod desk;
+mod command;
+mod deprecated;
 mod error;
+mod failure_detector;
+mod file_shipping;
 mod gossip;
 mod heal;
-mod keeper;
-mod link;
+mod maintenance;
 mod options;
-mod order;
-mod packed;
-mod pieces;
+mod proposer;
 mod raft;
-mod room;
+mod rpc;
+mod rpc_handler;
 mod snapshot;
-mod voice;
 mod volumes;
 
 pub use backup_client::BackupClient;

@@ -1,4 +1,4 @@
-//! Where a recorder meets the others.
+//! Settings of a cluster member.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -21,18 +21,17 @@ use crate::Gossip;
 /// ```
 #[derive(Clone)]
 pub struct ClusterOptions {
-    /// Where it listens, and where the others reach it.
+    /// The address it listens on for its peers.
     pub address: SocketAddr,
-    /// A name with a port under which the others reach it, where its address may change.
+    /// A host name with a port under which the peers reach it, if its address may change.
     pub name: Option<String>,
-    /// Where programs write and ask, for people who look after the cluster.
+    /// Its HTTP address, which the cluster's status shows.
     pub http: String,
-    /// Recorders of the cluster that it joins. Without any, it begins a cluster of its own. Once it belongs to one,
-    /// this has no effect.
+    /// Members of the cluster to join. Without any, it starts a new cluster. Once it is a member, this has no effect.
     pub join: Vec<String>,
-    /// What all recorders of the cluster know, and nobody else. Beyond loopback it has to be there.
+    /// The cluster's shared secret. It is required unless the address is on loopback.
     pub secret: Option<String>,
-    /// Bytes of the log that are kept for recorders that come back. One that missed more gets all files anew.
+    /// Bytes of the Raft log that are retained for followers that lag. One that lags further gets a snapshot.
     pub keep_log_bytes: u64,
 }
 
@@ -42,7 +41,7 @@ pub struct ClusterOptions {
 pub struct Extensions {
     /// Talk to other recorders over TLS only. The key is derived from the secret.
     pub encrypt: bool,
-    /// State beside the rows that is kept the same on all recorders, by name.
+    /// State outside the Raft log that is replicated by gossip, by name.
     pub gossip: BTreeMap<String, Arc<dyn Gossip>>,
 }
 
@@ -53,7 +52,7 @@ impl std::fmt::Debug for Extensions {
 }
 
 impl ClusterOptions {
-    /// A cluster of its own.
+    /// Options that start a new cluster.
     pub fn new(address: SocketAddr) -> Self {
         Self {
             address,
@@ -68,7 +67,7 @@ impl ClusterOptions {
 
 impl std::fmt::Debug for ClusterOptions {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        // The secret stays one.
+        // The secret is left out.
         let Self { address, join, keep_log_bytes, .. } = self;
         write!(
             f,

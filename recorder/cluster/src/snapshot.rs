@@ -1,7 +1,7 @@
-//! Whole recordings for those who missed too much of the log.
+//! Snapshots: whole recordings, for followers that need purged entries or have damaged files.
 //!
-//! The sender links its files into a folder and sends them. The receiver keeps them beside its own recording, and takes
-//! them over before it opens that the next time: [`prepare`].
+//! The sender hard-links its files into a folder and sends them. The receiver stages them beside its own recording, and installs
+//! them before it next opens that: [`prepare`].
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -17,50 +17,49 @@ use tidewire_store::{Problem, Store, StoreError};
 use tokio::task::{block_in_place, spawn_blocking};
 
 use crate::ClusterError;
-use crate::link::{Answer, Call, Peer};
+use crate::raft::applied::AppliedState;
 use crate::raft::log::Log;
-use crate::raft::saved::Saved;
 use crate::raft::{Vote, files};
+use crate::rpc::{Peer, Request, Response};
 
-/// What a recorder remembers of its cluster, inside its recording.
+/// The folder of the cluster's state, inside a recording.
 pub const DIR: &str = "cluster";
 
-/// Bytes that are sent at once.
-const PIECE: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 
-/// So many bytes that came wait for the disk together.
-const LOOSE: usize = 32 << 20;
+/// Received bytes are synced in steps of this size.
+const SYNC_BYTES: usize = 32 << 20;
 
-/// Folders of what is being sent.
+/// Prefix of the folders of snapshots being sent.
 const COPY: &str = "copy-";
 
-/// What a recorder had before it got all files of another one, as long as it may be the only one that has some of it.
+/// The recording that a snapshot replaced, for as long as it may have the only copy of a volume.
 pub const BEFORE: &str = "before";
 
 const INCOMING: &str = "incoming";
 const RECORDING: &str = "recording";
 const READY: &str = "ready.json";
 
-/// What a recording consists of, as far as the cluster keeps it alike.
+/// The replicated files and folders of a recording.
 const PARTS: [&str; 7] =
     ["journal", "catalog.twl", "parts", "index", "volumes.json", ROLLUPS, "tidewire.json"];
 
 /// Older releases refuse this file, and never ask to be healed.
 const ROLLUPS: &str = "rollups.json";
 
-/// A recording that has come whole.
+/// Marks a snapshot that was received completely.
 #[derive(Serialize, Deserialize)]
 struct Ready {
     vote: Vote,
-    saved: Saved,
+    saved: AppliedState,
     #[serde(default)]
     purpose: Purpose,
 }
 
-/// Why a recording is sent.
+/// Why a snapshot is sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Purpose {
-    /// The receiver has missed too much of the log. Its own log goes.
+    /// The receiver needs purged entries. Its own log is discarded.
     #[default]
     CatchUp,
     /// The receiver's files are damaged. Its log stays, since it has acknowledged those entries.
@@ -74,25 +73,25 @@ pub fn damage(store: &Store) -> Option<Problem> {
     store.damage().into_iter().find(is_sent)
 }
 
-/// Removes a folder in the end.
-struct Gone(PathBuf);
+/// Removes a folder when dropped.
+struct RemoveOnDrop(PathBuf);
 
-impl Drop for Gone {
+impl Drop for RemoveOnDrop {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }
 }
 
-/// Sends a recording that has everything up to some entry. Returns the highest vote of both.
+/// Sends a snapshot. Returns the higher of both recorders' votes.
 pub async fn send(
     peer: &Peer,
     store: &Arc<Store>,
     log: &Log,
     vote: Vote,
-    saved: Saved,
+    saved: AppliedState,
     purpose: Purpose,
 ) -> io::Result<Vote> {
-    // Without it the other would build rollups again, also those whose rows have expired. It is read before the rows.
+    // Without it the receiver would rebuild rollups, even those whose rows have expired. It is read before the rows.
     let rollups = fs::read(store.dir().join(ROLLUPS)).ok();
     match send_files(peer, store, log, vote, (saved.clone(), rollups), purpose).await {
         // An earlier release refuses that file.
@@ -108,7 +107,7 @@ async fn send_files(
     store: &Arc<Store>,
     log: &Log,
     vote: Vote,
-    (mut saved, rollups): (Saved, Option<Vec<u8>>),
+    (mut saved, rollups): (AppliedState, Option<Vec<u8>>),
     purpose: Purpose,
 ) -> io::Result<Vote> {
     let check = || match block_in_place(|| damage(store)) {
@@ -117,18 +116,17 @@ async fn send_files(
     };
     check()?;
     let (own, number) = (vote, rand::random::<u64>() >> 11);
-    let ask = async |call, body| match peer.call(call, body).await? {
-        Answer::Taken { vote } => Ok(vote),
-        Answer::Failed { what } => Err(io::Error::other(what)),
-        other => Err(io::Error::other(format!("an answer that does not fit: {other:?}"))),
+    let request = async |call, body| match peer.call(call, body).await? {
+        Response::Accepted { vote } => Ok(vote),
+        other => Err(other.into_error()),
     };
     let bytes = block_in_place(|| store.stats().bytes_on_disk);
-    let vote = ask(Call::Begin { vote, number, bytes }, Bytes::new()).await?;
+    let vote = request(Request::BeginSnapshot { vote, number, bytes }, Bytes::new()).await?;
     if vote > own {
         return Ok(vote);
     }
     let dir = store.dir().join(DIR).join(format!("{COPY}{:016x}", rand::random::<u64>()));
-    let copy = Gone(dir.clone());
+    let copy = RemoveOnDrop(dir.clone());
     let source = store.clone();
     let copied = spawn_blocking(move || source.copy_to(&dir).map(|()| source.scrub())).await?;
     copied.map_err(|error| io::Error::other(error.to_string()))?;
@@ -139,18 +137,23 @@ async fn send_files(
         let name = path.strip_prefix(&copy.0).unwrap_or(&path).to_string_lossy().into_owned();
         let mut file = File::open(&path)?;
         loop {
-            let mut piece = Vec::new();
-            block_in_place(|| (&mut file).take(PIECE as u64).read_to_end(&mut piece))?;
-            if piece.is_empty() {
+            let mut chunk = Vec::new();
+            block_in_place(|| (&mut file).take(CHUNK_BYTES as u64).read_to_end(&mut chunk))?;
+            if chunk.is_empty() {
                 break;
             }
-            ask(Call::Piece { vote: own, number, file: name.clone() }, piece.into()).await?;
+            request(Request::SnapshotChunk { vote: own, number, file: name.clone() }, chunk.into())
+                .await?;
         }
     }
-    ask(Call::End { vote: own, number, saved: Box::new(saved), purpose }, Bytes::new()).await
+    request(
+        Request::EndSnapshot { vote: own, number, saved: Box::new(saved), purpose },
+        Bytes::new(),
+    )
+    .await
 }
 
-/// All files in a folder and those in it.
+/// All files under a folder.
 fn list(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(dir)? {
@@ -163,24 +166,24 @@ fn list(dir: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// A recording that comes.
+/// A snapshot that is being received.
 pub struct Incoming {
     /// Of the sender.
     pub vote: Vote,
-    /// Tells it from others.
+    /// Identifies the transfer.
     pub number: u64,
     dir: PathBuf,
     file: Option<(String, File)>,
-    /// Bytes that nobody has waited for yet.
-    loose: usize,
-    /// It is ready, and stays.
-    whole: bool,
+    /// Bytes written since the last sync.
+    unsynced: usize,
+    /// It is complete, and survives being dropped.
+    is_complete: bool,
 }
 
 impl Drop for Incoming {
     fn drop(&mut self) {
-        if !self.whole {
-            // IMPORTANT: first, so that a part never counts as a recording.
+        if !self.is_complete {
+            // IMPORTANT: first, so that a partly removed snapshot never counts as complete.
             let _ = fs::remove_file(self.dir.join(READY));
             let _ = fs::remove_dir_all(&self.dir);
         }
@@ -188,20 +191,20 @@ impl Drop for Incoming {
 }
 
 impl Incoming {
-    /// Makes room for one in a cluster's folder. An earlier one that did not come whole goes.
+    /// Creates the staging folder, in place of that of an incomplete snapshot.
     pub fn begin(cluster: &Path, vote: Vote, number: u64) -> io::Result<Self> {
         let dir = cluster.join(INCOMING);
         if dir.exists() {
             fs::remove_dir_all(&dir)?;
         }
         fs::create_dir_all(dir.join(RECORDING).join("journal"))?;
-        Ok(Self { vote, number, dir, file: None, loose: 0, whole: false })
+        Ok(Self { vote, number, dir, file: None, unsynced: 0, is_complete: false })
     }
 
-    /// Takes bytes of a file. They come in order, file after file.
-    pub fn take(&mut self, name: String, bytes: &[u8]) -> io::Result<()> {
+    /// Appends to a file. Chunks come in order, file after file.
+    pub fn append(&mut self, name: String, bytes: &[u8]) -> io::Result<()> {
         if self.file.as_ref().is_none_or(|(file, _)| *file != name) {
-            self.settle()?;
+            self.sync_file()?;
             let path = Path::new(&name);
             let mut parts = path.components();
             let is_own = parts.clone().all(|part| matches!(part, Component::Normal(_)))
@@ -219,24 +222,24 @@ impl Incoming {
         }
         let Some((_, file)) = &mut self.file else { return Ok(()) };
         file.write_all(bytes)?;
-        self.loose += bytes.len();
-        if self.loose >= LOOSE {
-            // All at once, a large file would make the sender give up.
+        self.unsynced += bytes.len();
+        if self.unsynced >= SYNC_BYTES {
+            // Syncing a large file at once would make the sender time out.
             file.sync_data()?;
-            self.loose = 0;
+            self.unsynced = 0;
         }
         Ok(())
     }
 
-    fn settle(&mut self) -> io::Result<()> {
+    fn sync_file(&mut self) -> io::Result<()> {
         self.file.take().map_or(Ok(()), |(_, file)| file.sync_all())
     }
 
-    /// All is there: it takes the place of the old one when the recorder opens its recording the next time.
-    pub fn end(mut self, saved: Saved, purpose: Purpose) -> io::Result<()> {
-        self.settle()?;
+    /// Marks the snapshot as complete. It is installed when the recorder next opens its recording.
+    pub fn end(mut self, saved: AppliedState, purpose: Purpose) -> io::Result<()> {
+        self.sync_file()?;
         let recording = self.dir.join(RECORDING);
-        // The one that is here speaks of the files that are replaced.
+        // The existing file describes the rows that are being replaced.
         if let Ok(mut file) = File::create_new(recording.join(ROLLUPS)) {
             file.write_all(b"[]").and_then(|()| file.sync_all())?;
         }
@@ -249,20 +252,19 @@ impl Incoming {
         sync_dir(&recording)?;
         files::write(&self.dir.join(READY), &Ready { vote: self.vote, saved, purpose })?;
         sync_dir(self.dir.parent().unwrap_or(Path::new(".")))?;
-        self.whole = true;
+        self.is_complete = true;
         Ok(())
     }
 }
 
-/// Takes over a recording that has come from another recorder, if there is one. A crash in between does not matter:
-/// then this goes on.
+/// Installs a received snapshot, if there is one. After a crash in between, the next call resumes.
 pub fn prepare(recording: &Path) -> Result<(), ClusterError> {
     let cluster = recording.join(DIR);
     if !cluster.exists() {
         return Ok(());
     }
     while_closed(recording, || {
-        // What was being sent when the recorder ended.
+        // Snapshots that were being sent when the recorder ended.
         for old in fs::read_dir(&cluster).into_iter().flatten().flatten() {
             if old.file_name().to_string_lossy().starts_with(COPY) {
                 fs::remove_dir_all(old.path()).map_err(ClusterError::io(&cluster))?;
@@ -270,20 +272,20 @@ pub fn prepare(recording: &Path) -> Result<(), ClusterError> {
         }
         let incoming = cluster.join(INCOMING);
         if incoming.join(READY).exists() {
-            take_over(recording, &cluster, &incoming)?;
+            install(recording, &cluster, &incoming)?;
             tracing::info!("all files were replaced by those of another recorder");
         } else if incoming.exists() {
-            // They did not come whole.
+            // The snapshot is incomplete.
             fs::remove_dir_all(&incoming).map_err(ClusterError::io(&incoming))?;
         }
         Ok(())
     })?
 }
 
-fn take_over(recording: &Path, cluster: &Path, incoming: &Path) -> Result<(), ClusterError> {
+fn install(recording: &Path, cluster: &Path, incoming: &Path) -> Result<(), ClusterError> {
     let Some(ready) = files::read::<Ready>(&incoming.join(READY))? else { return Ok(()) };
     let before = cluster.join(BEFORE);
-    // After a crash in between, it is known by then.
+    // After a crash in between, `before` already exists if it is needed.
     let has_more = match has_more(recording, &incoming.join(RECORDING)) {
         Err(StoreError::Damaged { .. }) if ready.purpose == Purpose::Heal => false,
         has_more => has_more?,
@@ -309,7 +311,7 @@ fn take_over(recording: &Path, cluster: &Path, incoming: &Path) -> Result<(), Cl
         }
         sync_dir(recording)?;
         if ready.purpose == Purpose::CatchUp {
-            // The log goes on behind it.
+            // The log continues after the snapshot.
             let log = cluster.join("log");
             if log.exists() {
                 fs::remove_dir_all(&log)?;
@@ -326,7 +328,7 @@ fn take_over(recording: &Path, cluster: &Path, incoming: &Path) -> Result<(), Cl
             files::write(&vote, &ready.vote)?;
         }
         fs::remove_file(incoming.join(READY))?;
-        // Or it could come back with the machine's power, and the log go.
+        // Otherwise the marker could reappear after a power failure, and the new log be discarded.
         sync_dir(incoming)?;
         fs::remove_dir_all(incoming)
     };

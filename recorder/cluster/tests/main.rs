@@ -1,4 +1,4 @@
-//! The tests of this crate from outside, as one program: each is a module below.
+//! The crate's integration tests, as one binary.
 
-mod packed;
-mod together;
+mod file_shipping;
+mod replication;

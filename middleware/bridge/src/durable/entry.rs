@@ -1,4 +1,4 @@
-//! Samples as bytes, on disk and on the link alike. Each tells only what differs from the one before it (`docs/sites.md`).
+//! The encoding of samples, on disk and on the link. Each stores only what differs from the one before it (`docs/sites.md`).
 
 use bytes::{Buf, Bytes};
 use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};
@@ -7,10 +7,10 @@ const WRITER: u8 = 4;
 const KEY: u8 = 8;
 const POINT: u8 = 16;
 
-/// Entries that are written together, at most. No batch and no parcel has half as many.
-const MOST: usize = 1 << 16;
+/// A decoding limit. No frame and no batch has half as many.
+const MAX_ENTRIES: usize = 1 << 16;
 
-/// A sample with the number that the site where it was written gave it.
+/// A sample with the number that its origin site gave it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     pub number: u64,
@@ -18,13 +18,13 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// About how many bytes it takes.
+    /// Its approximate encoded size.
     pub fn size(&self) -> usize {
         self.sample.payload.len() + 12
     }
 }
 
-pub fn put_number(out: &mut Vec<u8>, mut number: u64) {
+pub fn put_varint(out: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
         number >>= 7;
@@ -32,7 +32,7 @@ pub fn put_number(out: &mut Vec<u8>, mut number: u64) {
     out.push(number as u8);
 }
 
-pub fn take_number(bytes: &mut Bytes) -> Option<u64> {
+pub fn take_varint(bytes: &mut Bytes) -> Option<u64> {
     let mut number = 0;
     for shift in (0..64).step_by(7) {
         let byte = bytes.try_get_u8().ok()?;
@@ -45,22 +45,22 @@ pub fn take_number(bytes: &mut Bytes) -> Option<u64> {
 }
 
 pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
-    put_number(out, bytes.len() as u64);
+    put_varint(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
 }
 
 pub fn take_bytes(bytes: &mut Bytes) -> Option<Bytes> {
-    let len = usize::try_from(take_number(bytes)?).ok().filter(|len| *len <= bytes.len())?;
+    let len = usize::try_from(take_varint(bytes)?).ok().filter(|len| *len <= bytes.len())?;
     Some(bytes.split_to(len))
 }
 
-/// The numbers of an entry that are written as differences.
+/// The fields that are delta-encoded.
 fn counts(number: u64, info: &SampleInfo) -> [u64; 4] {
-    let way = info.reception_time.wrapping_sub(info.source_time);
-    [number, info.sequence, info.source_time as u64, way as u64]
+    let delay = info.reception_time.wrapping_sub(info.source_time);
+    [number, info.sequence, info.source_time as u64, delay as u64]
 }
 
-fn nothing() -> SampleInfo {
+fn zero_info() -> SampleInfo {
     SampleInfo {
         source_time: 0,
         reception_time: 0,
@@ -73,7 +73,7 @@ fn nothing() -> SampleInfo {
 }
 
 pub fn put<'e>(out: &mut Vec<u8>, entries: impl IntoIterator<Item = &'e Entry>) {
-    let first = nothing();
+    let first = zero_info();
     let (mut before, mut last) = (&first, [0; 4]);
     for Entry { number, sample: Sample { info, payload } } in entries {
         let flag = |differs: bool, flag: u8| if differs { flag } else { 0 };
@@ -84,7 +84,7 @@ pub fn put<'e>(out: &mut Vec<u8>, entries: impl IntoIterator<Item = &'e Entry>) 
         let own = counts(*number, info);
         for (own, last) in own.into_iter().zip(last) {
             let step = own.wrapping_sub(last) as i64;
-            put_number(out, (step << 1 ^ step >> 63) as u64);
+            put_varint(out, (step << 1 ^ step >> 63) as u64);
         }
         if flags & WRITER != 0 {
             out.extend(info.writer.0);
@@ -100,14 +100,14 @@ pub fn put<'e>(out: &mut Vec<u8>, entries: impl IntoIterator<Item = &'e Entry>) 
     }
 }
 
-/// All that [`put`] wrote; `None` if these are other bytes.
+/// Decodes what [`put`] wrote; `None` if the bytes are malformed.
 pub fn take(mut bytes: Bytes) -> Option<Vec<Entry>> {
-    let (mut all, mut info, mut counts) = (Vec::new(), nothing(), [0_u64; 4]);
+    let (mut all, mut info, mut counts) = (Vec::new(), zero_info(), [0_u64; 4]);
     while let Ok(flags) = bytes.try_get_u8() {
-        (all.len() < MOST).then_some(())?;
+        (all.len() < MAX_ENTRIES).then_some(())?;
         info.state = InstanceState::from_u8(flags & !(WRITER | KEY | POINT))?;
         for count in &mut counts {
-            let step = take_number(&mut bytes)?;
+            let step = take_varint(&mut bytes)?;
             *count = count.wrapping_add(step >> 1 ^ (step & 1).wrapping_neg());
         }
         (info.sequence, info.source_time) = (counts[1], counts[2] as i64);

@@ -9,17 +9,17 @@ pub enum Error {
     /// What can stop any bridge.
     #[error(transparent)]
     Bridge(#[from] BridgeError),
-    /// The disk refuses.
+    /// An I/O error.
     #[error("cannot {doing} {}: {source}", path.display())]
     Io {
-        /// What was to be done.
+        /// The action that failed.
         doing: &'static str,
         /// The file or folder.
         path: PathBuf,
-        /// The reason.
+        /// The cause.
         source: std::io::Error,
     },
-    /// The folder is not this bridge's, or a file in it makes no sense.
+    /// The folder is not this bridge's, or a file in it is invalid.
     #[error("{}: {what}", path.display())]
     Folder {
         /// The file or folder.
@@ -27,7 +27,7 @@ pub enum Error {
         /// What is wrong, and what helps.
         what: String,
     },
-    /// An option makes no sense.
+    /// An option is invalid.
     #[error("{0}")]
     Option(String),
 }

@@ -1,20 +1,21 @@
-//! A bridge that loses nothing to an outage or a restart: all that crosses goes through a log on disk at each site.
+//! A store-and-forward bridge, which loses nothing to an outage or a restart: all samples go through a log on disk at each site.
 //!
 //! ```text
-//! bus → intake → log → courier ~ zenoh ~ porter → log → outlet → bus
-//!                                                     → courier → the next site
-//!                                                     → recording
+//! bus → intake → log → sender ~ zenoh ~ receiver → log → outlet → bus
+//!                                                      → sender → the next site
+//!                                                      → recording
 //! ```
 //!
-//! Whoever reads a log remembers its place in it, and the log lets go of what all have. The site where a sample is written numbers it,
-//! and every log takes each number once: so a sample may be sent again, or come by two ways. `docs/sites.md` has the promises and the bytes.
+//! Each consumer of a log remembers its index, and the log is trimmed to what some consumer still lacks. The origin site numbers
+//! each sample, and every log accepts each number once, so a sample may be resent or come by two routes. `docs/sites.md` has the
+//! guarantees and the formats.
 //!
-//! Start reading at [`run`]. `disk` has the logs, `link` what goes on between two sites, `bus` what goes on within one.
+//! Start reading at [`run`]. `disk` has the logs, `link` the protocol between two sites, `bus` the readers and writers within one.
 //!
 //! ```
 //! use std::sync::atomic::{AtomicBool, Ordering};
 //! use tidewire_bridge::BridgeOptions;
-//! use tidewire_bridge::durable::{self, Beside, Options, Status};
+//! use tidewire_bridge::durable::{self, Hooks, Options, Status};
 //!
 //! let dir = tempfile::tempdir()?;
 //! let domain = tidewire_bus::testing::free_domain();
@@ -24,10 +25,10 @@
 //! options.priority.push(("alarm*".into(), 10));
 //!
 //! let stop = AtomicBool::new(false);
-//! let told = |_: &Status| stop.store(true, Ordering::Relaxed);
-//! let mut beside = Beside::default();
-//! beside.told = Some(&told);
-//! durable::run(&bridge, &options, &Default::default(), &stop, beside)?;
+//! let on_status = |_: &Status| stop.store(true, Ordering::Relaxed);
+//! let mut hooks = Hooks::default();
+//! hooks.told = Some(&on_status);
+//! durable::run(&bridge, &options, &Default::default(), &stop, hooks)?;
 //! assert_eq!(Status::read(dir.path())?.sites[0].site, "office");
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
@@ -36,27 +37,27 @@ mod bus;
 mod disk;
 mod entry;
 mod error;
-mod here;
 mod link;
 mod options;
 mod ranges;
 mod record;
 mod run;
+mod shared;
 mod status;
 mod trim;
 
-pub use bus::past::Past;
+pub use bus::backfill::Past;
 pub use disk::feed::Topic;
 pub use error::Error;
 pub use options::Options;
 pub use record::Recording;
-pub use run::{Beside, run};
+pub use run::{Hooks, run};
 pub use status::{Behind, Dropped, Flow, Site, Status, forget};
 
-/// Why a [`Recording`] or a [`Past`] cannot do its work.
+/// An error of a [`Recording`] or a [`Past`].
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// Reasons for losses that several parts meet.
+/// Reasons for dropped samples that several modules report.
 const DAMAGED: &str = "the log is damaged";
 const NOT_LIVE: &str = "the topic crosses live only, and the link was down or too slow";
 
@@ -70,14 +71,18 @@ fn spawn(
         .map_err(crate::BridgeError::Thread)?)
 }
 
-/// Reads bytes as a message of another site, and its pieces as parcels. Says whether they are one. For fuzzing.
+/// Whether bytes decode as a message of another site, and its fragments as batches. For fuzzing.
 #[doc(hidden)]
 pub fn is_message(bytes: &[u8]) -> bool {
-    use link::message::{Ask, Message};
+    use link::message::{Message, Request};
     match Message::parse(bytes.to_vec().into()) {
-        Some(Message::Ask(_, Ask::Data { pieces, .. })) => {
-            pieces.into_iter().all(|piece| link::parcel::unpack(piece.bytes).is_some())
+        Some(Message::Request(_, Request::Data { fragments, .. })) => {
+            fragments.into_iter().all(|fragment| link::batch::decode(fragment.bytes).is_some())
         }
         message => message.is_some(),
     }
 }
+
+#[doc(hidden)]
+#[deprecated(note = "use `Hooks`")]
+pub type Beside<'a> = Hooks<'a>;

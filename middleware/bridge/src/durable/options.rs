@@ -1,4 +1,4 @@
-//! What a durable bridge is told beside what any bridge is.
+//! The settings that a durable bridge has beyond those of every bridge.
 
 use std::path::PathBuf;
 
@@ -6,19 +6,19 @@ use super::Error;
 use crate::filter::Filter;
 use crate::options::is_site;
 
-/// Settings of a durable bridge. Where several patterns fit a topic, the first one counts.
+/// Settings of a durable bridge. Where several patterns match a topic, the first one counts.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Options {
     /// The folder of the log.
     pub dir: PathBuf,
-    /// Sites that samples are kept for though they have never been here.
+    /// Sites that samples are kept for even though they have never connected.
     pub sites: Vec<String>,
-    /// Bytes that the log takes at most. Beyond that the oldest samples go.
+    /// The log's size limit in bytes. Beyond it the oldest samples are dropped.
     pub max_size: Option<u64>,
-    /// Bytes a second that go to each site at most, the heads of packets included.
+    /// The limit in bytes per second to each site, including packet headers.
     pub bandwidth: Option<u64>,
-    /// Whether what comes from one site goes on to the others.
+    /// Whether samples from one site are relayed to the others.
     pub relay: bool,
     /// Patterns of this site's topics, with the samples a second that cross of each instance.
     pub rate: Vec<(String, f64)>,
@@ -28,7 +28,7 @@ pub struct Options {
     pub compress: Vec<String>,
     /// Patterns of this site's topics whose live samples wait for the older ones.
     pub in_order: Vec<String>,
-    /// Patterns of topics that are not made up for after an outage.
+    /// Patterns of topics whose backlog is not sent after an outage.
     pub live_only: Vec<String>,
 }
 
@@ -49,7 +49,7 @@ impl Options {
         }
     }
 
-    /// Refuses what makes no sense.
+    /// Validates the options.
     ///
     /// # Errors
     /// [`Error::Option`] says what to write instead.
@@ -72,7 +72,7 @@ impl Options {
         Ok(())
     }
 
-    /// What holds for a topic.
+    /// The options that apply to a topic.
     pub(super) fn rule(&self, topic: &str) -> Rule {
         let fits = |pattern: &String| {
             Filter::new(std::slice::from_ref(pattern), &[]).is_ok_and(|it| it.passes(topic))
@@ -87,7 +87,7 @@ impl Options {
     }
 }
 
-/// What the options say of one topic.
+/// The options of one topic.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Rule {
     pub rate: Option<f64>,

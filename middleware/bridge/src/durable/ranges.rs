@@ -41,7 +41,7 @@ impl Ranges {
         self.gaps(within).map(|gap| gap.end - gap.start).sum()
     }
 
-    /// Leaves out all from `end` on.
+    /// Removes all numbers from `end` on.
     pub fn cut(&mut self, end: u64) {
         self.0.retain_mut(|own| {
             own.end = own.end.min(end);

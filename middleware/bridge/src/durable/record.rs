@@ -1,7 +1,7 @@
-//! Logs → a recording, each sample once whatever is killed when.
+//! Logs → a recording, each sample exactly once, even across crashes.
 //!
-//! A round hands over the next samples of each feed, has the recording put them on disk, and then notes the places. After a crash the
-//! recording may have some of the first round, and of no other: each round takes at least what the same round took before.
+//! A round hands over the next samples of each feed, syncs the recording, and then saves the indexes. After a crash the recording
+//! may already have samples of the first round, and of no other: each round takes at least what the same round took before.
 
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
@@ -11,35 +11,35 @@ use tidewire_idl::Sample;
 
 use super::disk::cursor::Cursor;
 use super::disk::save;
-use super::here::Here;
+use super::shared::Shared;
 use super::{DAMAGED, Failure, Topic};
 
 /// Bytes of a feed in one round.
-const ROUND: usize = 4 << 20;
+const ROUND_BYTES: usize = 4 << 20;
 
-const WHO: &str = "samples cannot be recorded, and wait in the log";
+const ACTIVITY: &str = "samples cannot be recorded, and wait in the log";
 
 /// Where a bridge records all that crosses, both ways.
 pub trait Recording: Send {
-    /// Takes samples of a topic. With `may_have` it may have some of them already, and leaves these out.
+    /// Appends samples of a topic. With `may_have` it may already contain some of them, and skips those.
     ///
     /// # Errors
-    /// It cannot now. The same samples come again.
+    /// It cannot store them now. The same samples are passed again.
     fn keep(&mut self, topic: &Topic, samples: &[Sample], may_have: bool) -> Result<(), Failure>;
 
-    /// Waits until all that it has taken is on disk.
+    /// Waits until all appended samples are on disk.
     ///
     /// # Errors
     /// As [`Self::keep`].
     fn sync(&mut self) -> Result<(), Failure>;
 }
 
-/// Works until the bridge has ended and the recording has everything.
-pub fn run(here: &Here, recording: &mut dyn Recording) {
+/// Runs until the bridge has ended and the recording has everything.
+pub fn run(shared: &Shared, recording: &mut dyn Recording) {
     let mut cursors = HashMap::new();
     loop {
-        let has_ended = here.has_ended.load(Ordering::Acquire);
-        let is_more = here.note(WHO, round(here, recording, &mut cursors));
+        let has_ended = shared.has_ended.load(Ordering::Acquire);
+        let is_more = shared.note(ACTIVITY, round(shared, recording, &mut cursors));
         if is_more.is_none() {
             cursors.clear();
         }
@@ -52,32 +52,35 @@ pub fn run(here: &Here, recording: &mut dyn Recording) {
     }
 }
 
-/// Says whether there is more. Beside each cursor stands whether it has yet to hand over its first samples.
+/// Returns whether there is more. Each cursor has a flag that is set until it has handed over its first samples.
 fn round(
-    here: &Here,
+    shared: &Shared,
     recording: &mut dyn Recording,
     cursors: &mut HashMap<String, (Cursor, bool)>,
 ) -> Result<bool, Failure> {
-    let (before, mut is_more) = (here.depot.recorded.lock().clone(), false);
-    let mut places = before.clone();
-    for feed in here.depot.feeds() {
-        let place = places.entry(feed.key.clone()).or_default();
+    let (before, mut is_more) = (shared.store.recorded.lock().clone(), false);
+    let mut indexes = before.clone();
+    for feed in shared.store.feeds() {
+        let index = indexes.entry(feed.key.clone()).or_default();
         let (cursor, may_have) =
-            cursors.entry(feed.key.clone()).or_insert_with(|| (Cursor::new(*place), true));
-        // Only what the log will have after a power cut: the rest would come from its site again.
+            cursors.entry(feed.key.clone()).or_insert_with(|| (Cursor::new(*index), true));
+        // Only synced entries: after a power failure the rest would come from their site again.
         let until = feed.log.synced();
-        let samples: Vec<_> =
-            cursor.read(&feed.log, until, ROUND)?.into_iter().map(|it| it.entry.sample).collect();
-        feed.lose(std::mem::take(&mut cursor.damaged), DAMAGED);
+        let samples: Vec<_> = cursor
+            .read(&feed.log, until, ROUND_BYTES)?
+            .into_iter()
+            .map(|it| it.entry.sample)
+            .collect();
+        feed.count_dropped(std::mem::take(&mut cursor.damaged), DAMAGED);
         if !samples.is_empty() {
-            recording.keep(&feed.about.topic, &samples, std::mem::take(may_have))?;
+            recording.keep(&feed.meta.topic, &samples, std::mem::take(may_have))?;
         }
-        (*place, is_more) = (cursor.place(), is_more || cursor.place() < until);
+        (*index, is_more) = (cursor.index(), is_more || cursor.index() < until);
     }
-    if places != before {
+    if indexes != before {
         recording.sync()?;
-        save(&here.depot.path("recorded.json"), &places)?;
-        *here.depot.recorded.lock() = places;
+        save(&shared.store.path("recorded.json"), &indexes)?;
+        *shared.store.recorded.lock() = indexes;
     }
     Ok(is_more)
 }

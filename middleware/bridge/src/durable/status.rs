@@ -1,4 +1,4 @@
-//! How a bridge does: who is behind by how much, since when, and why.
+//! A bridge's status: which site lags by how much, since when, and why.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs;
@@ -12,37 +12,37 @@ use tidewire_bus::now_ns;
 
 use super::Error;
 use super::disk::cursor::Cursor;
-use super::disk::depot::{FORGET, MANIFEST, is_taken};
 use super::disk::feed::Feed;
 use super::disk::load;
-use super::here::{Here, LinkState};
+use super::disk::log_store::{FORGET, MANIFEST, is_taken};
+use super::shared::{LinkState, Shared};
 
 const FILE: &str = "status.json";
 
-/// Its size is a multiple of this.
-const ROOM: usize = 8 << 10;
+/// The file is padded to a multiple of this.
+const PADDING_BYTES: usize = 8 << 10;
 
-/// How long, in ns, a sample may be on its way before anybody is said to be behind.
-const USUAL: i64 = 3_000_000_000;
+/// How long a sample may be in flight before its consumer counts as lagging.
+const MAX_IN_FLIGHT_NS: i64 = 3_000_000_000;
 
-/// How a bridge does. Times are ns since 1970.
+/// A bridge's status. Times are ns since 1970.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct Status {
     /// Its site.
     pub site: String,
-    /// Whether it runs. If not, this is how it did last.
+    /// Whether it is running. If not, this is its last status.
     pub running: bool,
     /// When that was.
     pub time: i64,
-    /// What its log takes on disk.
+    /// The log's size on disk.
     pub log_bytes: u64,
     /// Its neighbours, and those that are expected.
     pub sites: Vec<Site>,
     /// What is in its log, by topic and the site where that is written.
     pub topics: Vec<Flow>,
-    /// What keeps samples from the log or the recording.
+    /// Errors that keep samples from the log or the recording.
     pub troubles: Vec<String>,
 }
 
@@ -55,30 +55,30 @@ pub struct Site {
     pub site: String,
     /// Whether samples can go there now.
     pub joined: bool,
-    /// When it was heard last; `None` if never.
+    /// When it last responded; `None` if never.
     pub heard: Option<i64>,
-    /// All that is not on its disk yet.
+    /// Its backlog: all that is not on its disk yet.
     pub behind: Behind,
     /// The same by topic, of those that have some.
     pub topics: BTreeMap<String, Behind>,
-    /// Why it is behind; `None` if it is not, beyond what is on its way.
+    /// Why it lags; `None` if it only lacks samples in flight.
     pub why: Option<String>,
-    /// What goes there now, the heads of packets included.
+    /// The current send rate, including packet headers.
     pub bytes_per_second: u64,
-    /// There and back, without queues.
+    /// Without queueing delay.
     pub round_trip_ms: Option<f64>,
-    /// Old samples that it has for this site, as it said last.
+    /// Its backlog for this site, as it last reported.
     pub to_come: u64,
 }
 
-/// Samples that somebody lacks.
+/// A consumer's backlog.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct Behind {
     /// How many.
     pub samples: u64,
-    /// About what they take in the log.
+    /// Their approximate size in the log.
     pub bytes: u64,
     /// When the oldest of them came to this bridge.
     pub since: Option<i64>,
@@ -97,13 +97,13 @@ pub struct Flow {
     pub samples: u64,
     /// Those that were written onto this site's bus since the bridge started.
     pub written: u64,
-    /// Those that have yet to be.
+    /// Those that have yet to be written onto it.
     pub waiting: Behind,
     /// Why they wait.
     pub why: Option<String>,
-    /// Samples that gave way to later ones for the topic's rate, since the bridge started.
+    /// Samples that the topic's rate limit replaced by later ones, since the bridge started.
     pub thinned: u64,
-    /// Samples that somebody will never get, since the bridge started.
+    /// Samples that some consumer will never get, since the bridge started.
     pub dropped: Vec<Dropped>,
 }
 
@@ -119,7 +119,7 @@ pub struct Dropped {
 }
 
 impl Status {
-    /// How the bridge with this folder does, or did when it ended.
+    /// The status of the bridge with this folder, or its last one if it is not running.
     ///
     /// # Errors
     /// It is no folder of a bridge, or cannot be read.
@@ -146,11 +146,11 @@ impl Status {
     }
 
     pub(super) fn write(&self, dir: &Path) -> std::io::Result<()> {
-        let draft = dir.join("status.tmp");
+        let temp = dir.join("status.tmp");
         let (path, mut bytes) = (dir.join(FILE), serde_json::to_vec(self)?);
-        // With room for what a full disk makes it say, which can then take its place where it is.
-        bytes.resize(bytes.len().next_multiple_of(ROOM), b' ');
-        fs::write(&draft, &bytes).and_then(|()| fs::rename(draft, &path)).or_else(|_| {
+        // The padding lets a longer status be written in place when the disk is full.
+        bytes.resize(bytes.len().next_multiple_of(PADDING_BYTES), b' ');
+        fs::write(&temp, &bytes).and_then(|()| fs::rename(temp, &path)).or_else(|_| {
             let mut file = fs::File::options().write(true).open(&path)?;
             file.write_all(&bytes)?;
             file.set_len(bytes.len() as u64)
@@ -158,7 +158,7 @@ impl Status {
     }
 }
 
-/// Has the bridge with this folder keep nothing more for a site: at once if it runs, else when it starts.
+/// Makes the bridge with this folder drop a site's backlog: at once if it is running, else when it starts.
 ///
 /// # Errors
 /// The bridge knows no such site, or the folder cannot be written.
@@ -187,45 +187,45 @@ pub fn forget(dir: &Path, site: &str) -> Result<(), Error> {
     }
 }
 
-/// Finds out how a bridge does, again and again.
+/// Computes the status, and caches what the next one needs.
 #[derive(Default)]
 pub struct Watch {
-    /// The oldest entry that each follower lacks of each feed, and when it came.
+    /// The oldest entry that each consumer lacks of each feed, and when it was appended.
     oldest: HashMap<(String, String), (Cursor, Option<i64>)>,
-    /// Bytes that had gone to each site when it looked last.
+    /// Bytes sent to each site as of the last status.
     sent: HashMap<String, (Instant, u64)>,
 }
 
 impl Watch {
-    pub fn look(&mut self, here: &Here) -> Status {
-        let (feeds, now) = (here.depot.feeds(), now_ns());
+    pub fn look(&mut self, shared: &Shared) -> Status {
+        let (feeds, now) = (shared.store.feeds(), now_ns());
         let mut sites = Vec::new();
-        let names: Vec<String> = here.depot.books.lock().keys().cloned().collect();
+        let names: Vec<String> = shared.store.peers.lock().keys().cloned().collect();
         for name in names {
             let link =
-                here.links.lock().get(&name).map(|link| link.lock().clone()).unwrap_or_default();
+                shared.links.lock().get(&name).map(|link| link.lock().clone()).unwrap_or_default();
             let mut site = Site {
                 site: name.clone(),
                 joined: link.is_joined,
                 to_come: link.to_come,
                 ..Site::default()
             };
-            for feed in feeds.iter().filter(|feed| here.passes_on(feed)) {
-                let (places, mut books) = (feed.log.places(), here.depot.books.lock());
-                let Some(book) = books.get_mut(&name) else { continue };
-                if !book.wants(&name, feed) {
+            for feed in feeds.iter().filter(|feed| shared.passes_on(feed)) {
+                let (indexes, mut peers) = (feed.log.indexes(), shared.store.peers.lock());
+                let Some(peer) = peers.get_mut(&name) else { continue };
+                if !peer.wants(&name, feed) {
                     continue;
                 }
-                let has = book.of(&feed.key);
-                let (first, samples) = (has.gaps(places.clone()).next(), has.lacks(places));
-                drop(books);
+                let has = peer.of(&feed.key);
+                let (first, samples) = (has.gaps(indexes.clone()).next(), has.lacks(indexes));
+                drop(peers);
                 let behind = self.behind(&name, feed, first.map_or(0, |gap| gap.start), samples);
                 site.behind.add(behind);
                 if samples > 0 {
-                    site.topics.entry(feed.about.topic.name.clone()).or_default().add(behind);
+                    site.topics.entry(feed.meta.topic.name.clone()).or_default().add(behind);
                 }
             }
-            site.heard = here.depot.books.lock().get(&name).and_then(|book| book.heard);
+            site.heard = shared.store.peers.lock().get(&name).and_then(|peer| peer.heard);
             site.why = why(&site, &link, now);
             site.round_trip_ms = (link.round_trip > 0.0).then_some(link.round_trip * 1e3);
             if let Some((then, sent)) = self.sent.insert(name, (Instant::now(), link.sent)) {
@@ -234,23 +234,23 @@ impl Watch {
             }
             sites.push(site);
         }
-        let mut topics: Vec<Flow> = feeds.iter().map(|feed| self.flow(here, feed, now)).collect();
+        let mut topics: Vec<Flow> = feeds.iter().map(|feed| self.flow(shared, feed, now)).collect();
         topics.sort_by(|one, other| (&one.from, &one.topic).cmp(&(&other.from, &other.topic)));
         Status {
-            site: here.depot.site.clone(),
+            site: shared.store.site.clone(),
             running: true,
             time: now,
             log_bytes: feeds.iter().map(|feed| feed.log.size()).sum(),
             sites,
             topics,
-            troubles: here.troubles.lock().values().cloned().collect(),
+            troubles: shared.troubles.lock().values().cloned().collect(),
         }
     }
 
-    fn flow(&mut self, here: &Here, feed: &Feed, now: i64) -> Flow {
+    fn flow(&mut self, shared: &Shared, feed: &Feed, now: i64) -> Flow {
         let mut flow = Flow {
-            topic: feed.about.topic.name.clone(),
-            from: feed.about.origin().to_owned(),
+            topic: feed.meta.topic.name.clone(),
+            from: feed.meta.origin().to_owned(),
             samples: feed.log.next(),
             thinned: feed.thinned.load(Ordering::Relaxed),
             dropped: feed
@@ -261,11 +261,11 @@ impl Watch {
                 .collect(),
             ..Flow::default()
         };
-        let outlet = here.outlets.lock().get(&feed.key).cloned();
+        let outlet = shared.outlets.lock().get(&feed.key).cloned();
         if let Some(outlet) = outlet {
-            let (place, places) = (outlet.place.load(Ordering::Relaxed), feed.log.places());
+            let (index, indexes) = (outlet.index.load(Ordering::Relaxed), feed.log.indexes());
             flow.written = outlet.written.load(Ordering::Relaxed);
-            flow.waiting = self.behind("", feed, place, places.end - place.max(places.start));
+            flow.waiting = self.behind("", feed, index, indexes.end - index.max(indexes.start));
             let slow = || {
                 "a RELIABLE reader here is slower than the samples come, or takes nothing"
                     .to_owned()
@@ -276,19 +276,19 @@ impl Watch {
         flow
     }
 
-    fn behind(&mut self, who: &str, feed: &Feed, first: u64, samples: u64) -> Behind {
-        let key = (who.to_owned(), feed.key.clone());
+    fn behind(&mut self, consumer: &str, feed: &Feed, first: u64, samples: u64) -> Behind {
+        let key = (consumer.to_owned(), feed.key.clone());
         if samples == 0 {
             self.oldest.remove(&key);
             return Behind::default();
         }
         let (cursor, since) = self.oldest.entry(key).or_insert_with(|| (Cursor::new(first), None));
-        if since.is_none() || cursor.place() != first {
+        if since.is_none() || cursor.index() != first {
             cursor.seek(&feed.log, first);
             *since = cursor.peek(&feed.log).ok().flatten().map(|it| it.at);
         }
-        let places = feed.log.places();
-        let each = feed.log.size() as f64 / (places.end - places.start).max(1) as f64;
+        let indexes = feed.log.indexes();
+        let each = feed.log.size() as f64 / (indexes.end - indexes.start).max(1) as f64;
         Behind { samples, bytes: (each * samples as f64) as u64, since: *since }
     }
 }
@@ -301,12 +301,12 @@ impl Behind {
     }
 
     fn is_late(&self, now: i64) -> bool {
-        self.since.is_some_and(|since| now - since > USUAL)
+        self.since.is_some_and(|since| now - since > MAX_IN_FLIGHT_NS)
     }
 }
 
 fn why(site: &Site, link: &LinkState, now: i64) -> Option<String> {
-    let is_silent = site.heard.is_some_and(|heard| now - heard > 2 * USUAL);
+    let is_silent = site.heard.is_some_and(|heard| now - heard > 2 * MAX_IN_FLIGHT_NS);
     let why = match link.trouble.as_deref() {
         Some(trouble) => trouble,
         None if site.heard.is_none() => "it has never been reached",

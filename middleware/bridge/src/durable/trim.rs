@@ -1,83 +1,85 @@
-//! What the logs let go of: what everybody has, and the oldest where there is no room.
+//! Trims the logs: what all consumers have, and the oldest entries when space runs out.
 
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 
 use super::Error;
 use super::disk::feed::Feed;
-use super::here::Here;
+use super::shared::Shared;
 
 /// Bytes that stay free on the disk, or a tenth of a small one.
-const FREE: u64 = 256 << 20;
+const MIN_FREE_BYTES: u64 = 256 << 20;
 
 const FULL: &str = "the log has reached its size, or the disk is nearly full";
 
-/// What goes wrong with one feed keeps no other from making room.
-pub fn trim(here: &Here, is_recording: bool) -> Result<(), Error> {
-    let (depot, feeds, is_short) = (&here.depot, here.depot.feeds(), is_short_of_room(here));
+/// An error in one feed does not keep the others from being trimmed.
+pub fn trim(shared: &Shared, is_recording: bool) -> Result<(), Error> {
+    let (store, feeds, is_short) = (&shared.store, shared.store.feeds(), is_short_of_space(shared));
     let mut outcome = Ok(());
     for feed in &feeds {
-        let until = lacking(here, feed, feed.log.places(), is_recording).0;
-        outcome = outcome.and(feed.let_go(until, is_short, depot.is_newest(feed)));
-        // So that a start reads little.
-        outcome = outcome.and(feed.remember(feed.log.end().1.map_or(0, |(last, _)| last.first)));
+        let until = lacking(shared, feed, feed.log.indexes(), is_recording).0;
+        outcome = outcome.and(feed.trim_before(until, is_short, store.is_newest(feed)));
+        // A checkpoint, so that recovery reads little.
+        outcome =
+            outcome.and(feed.save_checkpoint(feed.log.end().1.map_or(0, |(last, _)| last.first)));
     }
-    while is_short_of_room(here) {
+    while is_short_of_space(shared) {
         let oldest = feeds.iter().filter_map(|feed| Some((feed, feed.log.oldest()?)));
         let oldest = oldest.min_by_key(|(feed, (begun, _))| (feed.rule.priority, *begun));
-        let Some((feed, (begun, places))) = oldest else { return outcome };
-        let lost = lacking(here, feed, places.clone(), is_recording).1;
-        feed.let_go(places.end, true, depot.is_newest(feed))?;
-        if feed.log.oldest().is_some_and(|(then, now)| (then, now.start) == (begun, places.start)) {
+        let Some((feed, (begun, indexes))) = oldest else { return outcome };
+        let lost = lacking(shared, feed, indexes.clone(), is_recording).1;
+        feed.trim_before(indexes.end, true, store.is_newest(feed))?;
+        if feed.log.oldest().is_some_and(|(then, now)| (then, now.start) == (begun, indexes.start))
+        {
             // It has grown meanwhile.
             return outcome;
         }
-        feed.lose(lost, FULL);
+        feed.count_dropped(lost, FULL);
     }
-    depot.reserve();
+    store.reserve();
     outcome
 }
 
-fn is_short_of_room(here: &Here) -> bool {
-    let options = &here.depot.options;
-    let size = || here.depot.feeds().iter().map(|feed| feed.log.size()).sum::<u64>();
+fn is_short_of_space(shared: &Shared) -> bool {
+    let options = &shared.store.options;
+    let size = || shared.store.feeds().iter().map(|feed| feed.log.size()).sum::<u64>();
     let disk = rustix::fs::statvfs(&options.dir);
-    options.max_size.is_some_and(|most| size() > most)
+    options.max_size.is_some_and(|max| size() > max)
         || disk.is_ok_and(|disk| {
-            disk.f_bavail * disk.f_frsize < FREE.min(disk.f_blocks * disk.f_frsize / 10)
+            disk.f_bavail * disk.f_frsize < MIN_FREE_BYTES.min(disk.f_blocks * disk.f_frsize / 10)
         })
 }
 
-/// The first of some places that somebody lacks, and how many the one lacks who lacks most.
-fn lacking(here: &Here, feed: &Feed, places: Range<u64>, is_recording: bool) -> (u64, u64) {
-    let (start, until, mut first, mut most) = (places.start, places.end, places.end, 0);
-    let mut follows = |place: u64, count: Option<u64>| {
-        let place = place.clamp(start.min(until), until);
-        (first, most) = (first.min(place), most.max(count.unwrap_or(until - place)));
+/// The first of some indexes that any consumer lacks, and the largest number that one consumer lacks.
+fn lacking(shared: &Shared, feed: &Feed, indexes: Range<u64>, is_recording: bool) -> (u64, u64) {
+    let (start, until, mut first, mut max) = (indexes.start, indexes.end, indexes.end, 0);
+    let mut follows = |index: u64, count: Option<u64>| {
+        let index = index.clamp(start.min(until), until);
+        (first, max) = (first.min(index), max.max(count.unwrap_or(until - index)));
     };
     if is_recording {
-        follows(here.depot.recorded.lock().get(&feed.key).copied().unwrap_or(0), None);
+        follows(shared.store.recorded.lock().get(&feed.key).copied().unwrap_or(0), None);
     }
-    if !feed.is_own && here.filter.passes(&feed.about.topic.name) {
+    if !feed.is_own && shared.filter.passes(&feed.meta.topic.name) {
         follows(
-            here.outlets.lock().get(&feed.key).map_or(0, |it| it.place.load(Ordering::Relaxed)),
+            shared.outlets.lock().get(&feed.key).map_or(0, |it| it.index.load(Ordering::Relaxed)),
             None,
         );
     }
-    if here.passes_on(feed) {
-        let links = here.links.lock().clone();
-        let mut books = here.depot.books.lock();
-        if books.is_empty() && !feed.is_live_only() {
-            // Somebody will come.
+    if shared.passes_on(feed) {
+        let links = shared.links.lock().clone();
+        let mut peers = shared.store.peers.lock();
+        if peers.is_empty() && !feed.is_live_only() {
+            // No site is known yet: keep everything for the first one.
             follows(0, None);
         }
-        for (site, book) in books.iter_mut() {
-            if !book.wants(site, feed) {
+        for (site, peer) in peers.iter_mut() {
+            if !peer.wants(site, feed) {
                 continue;
             }
-            let has = book.of(&feed.key);
+            let has = peer.of(&feed.key);
             if feed.is_live_only() && !links.get(site).is_some_and(|link| link.lock().is_joined) {
-                feed.lose(has.lacks(start..until), super::NOT_LIVE);
+                feed.count_dropped(has.lacks(start..until), super::NOT_LIVE);
                 has.add(0..until);
             }
             follows(
@@ -86,5 +88,5 @@ fn lacking(here: &Here, feed: &Feed, places: Range<u64>, is_recording: bool) -> 
             );
         }
     }
-    (first, most)
+    (first, max)
 }

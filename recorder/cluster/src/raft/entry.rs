@@ -1,12 +1,12 @@
-//! Entries of the log as bytes, on disk and between recorders.
+//! The encoding of Raft entries, on disk and on the wire.
 
 use bytes::{Buf, Bytes};
 use openraft::EntryPayload;
 use tidewire_log::{Framing, Layout, PREFIX_BYTES};
 
 use super::Entry;
-use crate::order::{Bundle, take};
-use crate::pieces::Pieces;
+use crate::chunks::Chunks;
+use crate::command::{CommandBatch, take};
 
 pub const LAYOUT: Layout = Layout { lengths: 0..=u32::MAX as usize, uncounted: 0 };
 
@@ -35,20 +35,19 @@ impl Framing for Entries<'_> {
     }
 }
 
-/// Writes an entry.
-pub fn put(out: &mut Pieces, entry: &Entry) {
+pub fn put(out: &mut Chunks, entry: &Entry) {
     let head = serde_json::to_vec(entry).expect("plain data with string keys");
-    let mut body = Pieces::default();
+    let mut body = Chunks::default();
     body.copy(&(head.len() as u32).to_le_bytes());
     body.copy(&head);
-    if let EntryPayload::Normal(bundle) = &entry.payload {
-        bundle.put(&mut body);
+    if let EntryPayload::Normal(batch) = &entry.payload {
+        batch.put(&mut body);
     }
     out.copy(&LAYOUT.prefix(body.len(), body.crc()));
     out.append(body);
 }
 
-/// Takes the next entry off some bytes. `None` if they end in the middle of one, or it is not what was written.
+/// Consumes the next entry. `None` if it is incomplete or fails its checksum.
 pub fn get(bytes: &mut Bytes) -> Option<Result<Entry, String>> {
     let len = LAYOUT.body(bytes)?.len();
     bytes.advance(PREFIX_BYTES);
@@ -56,9 +55,9 @@ pub fn get(bytes: &mut Bytes) -> Option<Result<Entry, String>> {
     let head = take(&mut body)?;
     Some(match serde_json::from_slice::<Entry>(&head) {
         Ok(mut entry) => {
-            if let EntryPayload::Normal(bundle) = &mut entry.payload {
-                match Bundle::read(body) {
-                    Ok(orders) => *bundle = orders,
+            if let EntryPayload::Normal(batch) = &mut entry.payload {
+                match CommandBatch::read(body) {
+                    Ok(commands) => *batch = commands,
                     Err(error) => return Some(Err(error)),
                 }
             }

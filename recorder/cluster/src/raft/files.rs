@@ -1,4 +1,4 @@
-//! Small files that are replaced as a whole.
+//! Small JSON files that are replaced atomically.
 
 use std::path::Path;
 use std::thread::sleep;
@@ -12,24 +12,24 @@ use tidewire_store::json;
 
 use crate::ClusterError;
 
-/// Reads one, if it is there.
+/// `None` if the file does not exist.
 pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, ClusterError> {
     let text = if_exists(fs::read(path)).map_err(ClusterError::io(path))?;
     let damaged = |what| ClusterError::Damaged { path: path.to_owned(), what };
     text.map(|text| json::decode(&text).map_err(damaged)).transpose()
 }
 
-/// Writes one. After a crash there is the old or the new one.
+/// After a crash the file has either the old or the new content.
 pub fn write<T: Serialize>(path: &Path, content: &T) -> io::Result<()> {
     replace_via(&OsFiles, path, &path.with_extension("new"), &json::encode(content))
 }
 
 /// Pause between attempts while the disk is full.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Writes as soon as the disk has room: others of the cluster go on meanwhile.
-pub fn insist<T>(mut write: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-    let mut told = false;
+/// Retries a write while the disk is full. The rest of the cluster continues meanwhile.
+pub fn retry_while_full<T>(mut write: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    let mut warned = false;
     loop {
         match write() {
             Err(error)
@@ -38,10 +38,10 @@ pub fn insist<T>(mut write: impl FnMut() -> io::Result<T>) -> io::Result<T> {
                     io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
                 ) =>
             {
-                if !std::mem::replace(&mut told, true) {
-                    tracing::warn!(%error, "this recorder takes nothing until its disk has room");
+                if !std::mem::replace(&mut warned, true) {
+                    tracing::warn!(%error, "this recorder accepts no writes until its disk has free space");
                 }
-                sleep(PAUSE);
+                sleep(RETRY_INTERVAL);
             }
             done => return done,
         }

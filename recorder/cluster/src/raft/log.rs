@@ -1,4 +1,4 @@
-//! The log on disk: files of entries, each made durable before openraft hears of it.
+//! The Raft log on disk. Entries are durable before openraft is notified.
 //!
 //! ```text
 //! cluster/log/00000000000000000001.twr  entries, named by the first
@@ -25,25 +25,25 @@ use tokio::task::block_in_place;
 
 use super::{Entry, LogId, StorageError, Types, Vote, entry, files};
 use crate::ClusterError;
-use crate::pieces::Pieces;
+use crate::chunks::Chunks;
 
-/// Files that the log that is kept is spread over, and their least size: only whole ones go.
-const SEGMENTS: u64 = 8;
-const LEAST: u64 = 4 << 10;
+/// The retained log is spread over this many segments, since only whole ones are purged.
+const RETAINED_SEGMENTS: u64 = 8;
+const MIN_SEGMENT_BYTES: u64 = 4 << 10;
 
-/// Bytes of entries that stay in memory for recorders that are a little behind.
-const RECENT: usize = 32 << 20;
+/// Bytes of entries cached in memory for followers that lag a little.
+const CACHE_BYTES: usize = 32 << 20;
 
-/// How long a recorder that got a recording may take to go on from there.
-const PATIENCE: Duration = Duration::from_secs(600);
+/// How long a follower may take to resume replication after a snapshot.
+const PIN_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// A recorder that lacks no more entries has caught up.
-pub const NEAR: u64 = 100;
+/// A follower that lacks at most this many entries has caught up.
+pub const MAX_CAUGHT_UP_LAG: u64 = 100;
 
-/// Bytes that are sent or carried out at once.
-const PIECE: usize = 2 << 20;
+/// Bytes of entries that are replicated or applied at once.
+const MAX_READ_BYTES: usize = 2 << 20;
 
-/// The log of one group. Clones share it.
+/// The log of one Raft group. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Log(Arc<Mutex<Inner>>);
 
@@ -51,26 +51,26 @@ pub struct Log(Arc<Mutex<Inner>>);
 struct Inner {
     dir: PathBuf,
     files: Segments,
-    /// A file is closed at this size.
-    most: u64,
+    /// A segment is rolled at this size.
+    segment_bytes: u64,
     segments: VecDeque<Segment>,
     /// One for each entry, ascending.
-    places: VecDeque<Place>,
-    /// Bytes of entries in memory, and the place before which there are none.
-    recent: usize,
-    kept_from: u64,
+    locations: VecDeque<Location>,
+    /// Bytes of cached entries, and the index before which none is cached.
+    cached_bytes: usize,
+    cached_from: u64,
     purged: Option<LogId>,
     committed: File,
-    /// A write failed: nobody knows what the file holds.
+    /// A write failed, so the file's content is unknown.
     broken: bool,
-    /// Recorders that get a recording, and the entry up to which it goes.
-    held: HashMap<u64, Held>,
+    /// Followers that are sent a snapshot, and the entry up to which it goes.
+    pins: HashMap<u64, PinState>,
 }
 
 #[derive(Debug)]
-struct Held {
+struct PinState {
     from: u64,
-    /// When the recording had been sent.
+    /// When the snapshot had been sent.
     sent: Option<Instant>,
 }
 
@@ -83,7 +83,7 @@ struct Segment {
 }
 
 #[derive(Debug)]
-struct Place {
+struct Location {
     id: LogId,
     file: Arc<File>,
     offset: u64,
@@ -97,7 +97,7 @@ pub fn segments(dir: &Path) -> Segments {
 }
 
 impl Log {
-    /// Opens the log in a cluster's folder, or makes one. So many bytes of it will be kept.
+    /// Opens or creates the log in a cluster folder. `keep` bytes of it will be retained.
     pub fn open(dir: &Path, keep: u64) -> Result<Self, ClusterError> {
         let logs = segments(dir);
         fs::create_dir_all(logs.dir()).map_err(ClusterError::io(logs.dir()))?;
@@ -112,15 +112,15 @@ impl Log {
         let mut inner = Inner {
             dir: dir.to_owned(),
             files: logs.clone(),
-            most: (keep / SEGMENTS).max(LEAST),
+            segment_bytes: (keep / RETAINED_SEGMENTS).max(MIN_SEGMENT_BYTES),
             segments: VecDeque::new(),
-            places: VecDeque::new(),
-            recent: 0,
-            kept_from: 0,
+            locations: VecDeque::new(),
+            cached_bytes: 0,
+            cached_from: 0,
             purged: files::read(&dir.join("purged.json"))?,
             committed,
             broken: false,
-            held: HashMap::new(),
+            pins: HashMap::new(),
         };
         let paths = logs.list().map_err(ClusterError::io(logs.dir()))?;
         let last = paths.len().saturating_sub(1);
@@ -131,18 +131,18 @@ impl Log {
         Ok(Self(Arc::new(Mutex::new(inner))))
     }
 
-    /// Makes entries durable. Others may read meanwhile, and only one writes.
+    /// Makes entries durable. Readers may run concurrently; there is only one writer.
     fn write(&self, entries: Vec<Entry>) -> io::Result<()> {
         let Some(first) = entries.first().map(|entry| entry.log_id.index) else { return Ok(()) };
-        let (mut out, mut ends) = (Pieces::default(), Vec::with_capacity(entries.len()));
+        let (mut out, mut ends) = (Chunks::default(), Vec::with_capacity(entries.len()));
         for entry in &entries {
             entry::put(&mut out, entry);
             ends.push(out.len());
         }
-        let file = files::insist(|| self.0.lock().open_segment(first))?;
+        let file = files::retry_while_full(|| self.0.lock().open_segment(first))?;
         let len = file.metadata()?.len();
         let write = || out.write(&mut &*file).and_then(|()| file.sync_data());
-        let written = files::insist(|| tidewire_log::append_with(&file, len, write));
+        let written = files::retry_while_full(|| tidewire_log::append_with(&file, len, write));
         let mut inner = self.0.lock();
         match &written {
             Ok(()) => inner.add(entries, &ends),
@@ -151,48 +151,47 @@ impl Log {
         written
     }
 
-    /// The last entry.
     pub fn last(&self) -> Option<LogId> {
         let inner = self.0.lock();
-        inner.places.back().map(|place| place.id).max(inner.purged)
+        inner.locations.back().map(|location| location.id).max(inner.purged)
     }
 
-    /// The last entry that is gone from the log.
+    /// The last purged entry.
     pub fn purged(&self) -> Option<LogId> {
         self.0.lock().purged
     }
 
-    /// Keeps what follows on an entry for a recorder that gets everything up to there.
-    pub fn hold(&self, node: u64, from: u64) -> Hold {
-        self.0.lock().held.insert(node, Held { from, sent: None });
-        Hold { log: self.clone(), node, from }
+    /// Retains the entries after `from` for a follower whose snapshot ends there.
+    pub fn pin(&self, node: u64, from: u64) -> LogPin {
+        self.0.lock().pins.insert(node, PinState { from, sent: None });
+        LogPin { log: self.clone(), node, from }
     }
 
-    /// Ends a hold at once.
-    pub fn release(&self, hold: Hold) {
-        self.0.lock().held.remove(&hold.node);
+    /// Ends a pin at once.
+    pub fn release(&self, pin: LogPin) {
+        self.0.lock().pins.remove(&pin.node);
     }
 
-    /// The last entry that may go before others have passed it. `reached` tells how far a recorder has come.
-    pub fn free(&self, reached: impl Fn(u64) -> Option<u64>) -> u64 {
+    /// The last entry that pins allow to be purged. `reached` gives a follower's matched index.
+    pub fn purge_limit(&self, reached: impl Fn(u64) -> Option<u64>) -> u64 {
         let mut inner = self.0.lock();
-        let last = inner.places.back().map_or(0, |place| place.id.index);
-        inner.held.retain(|node, held| {
-            let Some(sent) = held.sent else { return true };
-            match reached(*node).filter(|now| *now > held.from) {
-                // It goes on from there, and needs all that follows.
+        let last = inner.locations.back().map_or(0, |location| location.id.index);
+        inner.pins.retain(|node, pin| {
+            let Some(sent) = pin.sent else { return true };
+            match reached(*node).filter(|now| *now > pin.from) {
+                // The follower is catching up, and needs all later entries.
                 Some(now) => {
-                    *held = Held { from: now, sent: Some(Instant::now()) };
-                    now + NEAR < last
+                    *pin = PinState { from: now, sent: Some(Instant::now()) };
+                    now + MAX_CAUGHT_UP_LAG < last
                 }
-                None => sent.elapsed() < PATIENCE,
+                None => sent.elapsed() < PIN_TIMEOUT,
             }
         });
-        inner.held.values().map(|held| held.from).min().unwrap_or(u64::MAX)
+        inner.pins.values().map(|pin| pin.from).min().unwrap_or(u64::MAX)
     }
 
-    /// The last entry that may go if so many bytes of later ones are to stay.
-    pub fn before(&self, keep: u64) -> Option<u64> {
+    /// The last entry that may be purged if `keep` bytes of later ones are to stay.
+    pub fn last_expendable(&self, keep: u64) -> Option<u64> {
         let (inner, mut bytes) = (self.0.lock(), 0);
         let old = inner.segments.iter().rev().find(|segment| {
             let later = bytes;
@@ -203,21 +202,21 @@ impl Log {
     }
 }
 
-/// While this is there, a recording is being sent.
+/// Exists while a snapshot is being sent.
 #[derive(Debug)]
-pub struct Hold {
+pub struct LogPin {
     log: Log,
     node: u64,
     from: u64,
 }
 
-impl Drop for Hold {
+impl Drop for LogPin {
     fn drop(&mut self) {
-        // Another one may be on its way by now.
+        // Another snapshot may have been started meanwhile.
         let mut inner = self.log.0.lock();
-        let held = inner.held.get_mut(&self.node).filter(|held| held.from == self.from);
-        if let Some(held) = held {
-            held.sent = Some(Instant::now());
+        let pin = inner.pins.get_mut(&self.node).filter(|pin| pin.from == self.from);
+        if let Some(pin) = pin {
+            pin.sent = Some(Instant::now());
         }
     }
 }
@@ -233,12 +232,12 @@ impl Inner {
         while let Some(entry) = scanner.next_adjacent() {
             let entry = entry.map_err(damaged)?;
             let id = entry.log_id;
-            if self.places.back().is_some_and(|before| before.id.index + 1 != id.index) {
+            if self.locations.back().is_some_and(|before| before.id.index + 1 != id.index) {
                 return Err(damaged(format!("entries before number {} are missing", id.index)));
             }
             let end = scanner.end() as u64;
             let len = (end - offset) as u32;
-            self.places.push_back(Place { id, file: file.clone(), offset, len, entry: None });
+            self.locations.push_back(Location { id, file: file.clone(), offset, len, entry: None });
             offset = end;
         }
         if offset < whole {
@@ -249,21 +248,23 @@ impl Inner {
             file.set_len(offset).map_err(ClusterError::io(&path))?;
         }
         file.sync_data().map_err(ClusterError::io(&path))?;
-        let last = self.places.back().map_or(0, |place| place.id.index);
+        let last = self.locations.back().map_or(0, |location| location.id.index);
         self.segments.push_back(Segment { path, file, len: offset, last });
         Ok(())
     }
 
     fn first(&self) -> u64 {
-        self.places.front().map_or(0, |place| place.id.index)
+        self.locations.front().map_or(0, |location| location.id.index)
     }
 
-    /// The file that entries from `first` on go to.
+    /// The segment that entries from `first` on are appended to.
     fn open_segment(&mut self, first: u64) -> io::Result<Arc<File>> {
         if self.broken {
-            return Err(io::Error::other("an earlier write failed: start this recorder again"));
+            return Err(io::Error::other("an earlier write failed: restart this recorder"));
         }
-        if let Some(segment) = self.segments.back().filter(|segment| segment.len < self.most) {
+        if let Some(segment) =
+            self.segments.back().filter(|segment| segment.len < self.segment_bytes)
+        {
             return Ok(segment.file.clone());
         }
         let path = self.files.path(first);
@@ -274,42 +275,42 @@ impl Inner {
         Ok(file)
     }
 
-    /// Takes in entries that are on disk. `ends` are those of their bytes.
+    /// Indexes entries that are on disk. `ends` are their end offsets within the write.
     fn add(&mut self, entries: Vec<Entry>, ends: &[usize]) {
         let Some(segment) = self.segments.back_mut() else { return };
         let (base, mut start) = (segment.len, 0);
         for (entry, end) in entries.into_iter().zip(ends) {
             let (offset, len) = (base + start as u64, (end - start) as u32);
-            self.recent += len as usize;
+            self.cached_bytes += len as usize;
             segment.last = entry.log_id.index;
             let (id, file) = (entry.log_id, segment.file.clone());
-            self.places.push_back(Place { id, file, offset, len, entry: Some(entry) });
+            self.locations.push_back(Location { id, file, offset, len, entry: Some(entry) });
             start = *end;
         }
         segment.len = base + start as u64;
-        self.forget();
+        self.evict();
     }
 
-    /// Lets go of entries in memory, the oldest first.
-    fn forget(&mut self) {
+    /// Evicts cached entries, the oldest first.
+    fn evict(&mut self) {
         let first = self.first();
-        let mut at = self.kept_from.saturating_sub(first) as usize;
-        while self.recent > RECENT && at < self.places.len() {
-            if self.places[at].entry.take().is_some() {
-                self.recent -= self.places[at].len as usize;
+        let mut at = self.cached_from.saturating_sub(first) as usize;
+        while self.cached_bytes > CACHE_BYTES && at < self.locations.len() {
+            if self.locations[at].entry.take().is_some() {
+                self.cached_bytes -= self.locations[at].len as usize;
             }
             at += 1;
         }
-        self.kept_from = first + at as u64;
+        self.cached_from = first + at as u64;
     }
 
     fn get(&self, at: usize) -> io::Result<Entry> {
-        let place = &self.places[at];
-        if let Some(entry) = &place.entry {
+        let location = &self.locations[at];
+        if let Some(entry) = &location.entry {
             return Ok(entry.clone());
         }
-        let mut bytes = vec![0; place.len as usize];
-        place.file.read_exact_at(&mut bytes, place.offset)?;
+        let mut bytes = vec![0; location.len as usize];
+        location.file.read_exact_at(&mut bytes, location.offset)?;
         match entry::get(&mut Bytes::from(bytes)) {
             Some(Ok(entry)) => Ok(entry),
             Some(Err(what)) => Err(io::Error::other(what)),
@@ -317,16 +318,16 @@ impl Inner {
         }
     }
 
-    /// Entries of a range, as many as fit into some bytes, and at least one.
-    fn range(&self, first: u64, end: u64, most: usize) -> io::Result<Vec<Entry>> {
-        // Others get no gaps.
+    /// Entries of a range, up to `max_bytes`, and at least one.
+    fn range(&self, first: u64, end: u64, max_bytes: usize) -> io::Result<Vec<Entry>> {
+        // A range that begins with purged entries is empty: followers must see no gap.
         let Some(start) = first.checked_sub(self.first()) else { return Ok(Vec::new()) };
         let start = start as usize;
-        let end = end.saturating_sub(self.first()).min(self.places.len() as u64) as usize;
+        let end = end.saturating_sub(self.first()).min(self.locations.len() as u64) as usize;
         let (mut entries, mut bytes) = (Vec::new(), 0);
         for at in start..end {
-            bytes += self.places[at].len as usize;
-            if bytes > most && !entries.is_empty() {
+            bytes += self.locations[at].len as usize;
+            if bytes > max_bytes && !entries.is_empty() {
                 break;
             }
             entries.push(self.get(at)?);
@@ -335,20 +336,20 @@ impl Inner {
     }
 
     fn truncate(&mut self, from: u64) -> io::Result<()> {
-        while self.places.back().is_some_and(|place| place.id.index >= from) {
-            let Some(place) = self.places.pop_back() else { break };
-            self.recent -= place.entry.map_or(0, |_| place.len as usize);
+        while self.locations.back().is_some_and(|location| location.id.index >= from) {
+            let Some(location) = self.locations.pop_back() else { break };
+            self.cached_bytes -= location.entry.map_or(0, |_| location.len as usize);
             while let Some(segment) = self.segments.back_mut() {
-                if Arc::ptr_eq(&segment.file, &place.file) {
-                    segment.len = place.offset;
-                    segment.last = place.id.index.saturating_sub(1);
+                if Arc::ptr_eq(&segment.file, &location.file) {
+                    segment.len = location.offset;
+                    segment.last = location.id.index.saturating_sub(1);
                     break;
                 }
                 fs::remove_file(&segment.path)?;
                 self.segments.pop_back();
             }
         }
-        self.kept_from = self.kept_from.min(from);
+        self.cached_from = self.cached_from.min(from);
         if let Some(segment) = self.segments.back() {
             segment.file.set_len(segment.len)?;
             segment.file.sync_data()?;
@@ -358,9 +359,9 @@ impl Inner {
 
     fn drop_purged(&mut self) -> io::Result<()> {
         let Some(purged) = self.purged else { return Ok(()) };
-        while self.places.front().is_some_and(|place| place.id.index <= purged.index) {
-            if let Some(place) = self.places.pop_front() {
-                self.recent -= place.entry.map_or(0, |_| place.len as usize);
+        while self.locations.front().is_some_and(|location| location.id.index <= purged.index) {
+            if let Some(location) = self.locations.pop_front() {
+                self.cached_bytes -= location.entry.map_or(0, |_| location.len as usize);
             }
         }
         while self.segments.front().is_some_and(|segment| segment.last <= purged.index) {
@@ -403,7 +404,7 @@ impl RaftLogReader<Types> for Log {
         start: u64,
         end: u64,
     ) -> Result<Vec<Entry>, StorageError> {
-        block_in_place(|| self.0.lock().range(start, end, PIECE)).map_err(reading)
+        block_in_place(|| self.0.lock().range(start, end, MAX_READ_BYTES)).map_err(reading)
     }
 }
 
@@ -411,9 +412,7 @@ impl RaftLogStorage<Types> for Log {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<Types>, StorageError> {
-        let inner = self.0.lock();
-        let last = inner.places.back().map(|place| place.id).max(inner.purged);
-        Ok(LogState { last_purged_log_id: inner.purged, last_log_id: last })
+        Ok(LogState { last_purged_log_id: self.purged(), last_log_id: self.last() })
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -422,7 +421,7 @@ impl RaftLogStorage<Types> for Log {
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
         let path = self.0.lock().dir.join("vote.json");
-        block_in_place(|| files::insist(|| files::write(&path, vote)))
+        block_in_place(|| files::retry_while_full(|| files::write(&path, vote)))
             .map_err(|error| StorageIOError::write_vote(&error).into())
     }
 
@@ -432,7 +431,7 @@ impl RaftLogStorage<Types> for Log {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
-        // Without it the recorder would only carry out less before it hears from the leader.
+        // Only a hint: without it the recorder applies less before the leader contacts it.
         let mut text = serde_json::to_vec(&committed).unwrap_or_default();
         text.resize(200, b' ');
         let _ = self.0.lock().committed.write_all_at(&text, 0);
@@ -444,8 +443,8 @@ impl RaftLogStorage<Types> for Log {
         let known = inner.committed.read_exact_at(&mut text, 0).ok();
         let committed: Option<LogId> =
             known.and_then(|()| serde_json::from_slice(&text).ok()).flatten();
-        // The log's end may have been lost with the machine's power, the hint not.
-        Ok(committed.filter(|id| inner.places.back().is_some_and(|last| last.id >= *id)))
+        // A power failure may have lost the log's end but not the hint.
+        Ok(committed.filter(|id| inner.locations.back().is_some_and(|last| last.id >= *id)))
     }
 
     async fn append<I>(
@@ -458,7 +457,7 @@ impl RaftLogStorage<Types> for Log {
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
-        // openraft waits for the disk before it does anything else.
+        // openraft waits for this write before it does anything else.
         callback.log_io_completed(block_in_place(|| self.write(entries)));
         Ok(())
     }
@@ -470,7 +469,7 @@ impl RaftLogStorage<Types> for Log {
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
         block_in_place(|| {
             let path = self.0.lock().dir.join("purged.json");
-            files::insist(|| files::write(&path, &log_id))?;
+            files::retry_while_full(|| files::write(&path, &log_id))?;
             let mut inner = self.0.lock();
             inner.purged = Some(log_id);
             inner.drop_purged()

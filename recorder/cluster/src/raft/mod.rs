@@ -1,29 +1,29 @@
-//! Agreeing on one order, by way of openraft: its log, its network and what it carries out.
+//! Raft, by way of openraft: its log store, network and state machine.
 
-pub mod again;
+pub mod applied;
 pub mod entry;
 pub mod files;
-pub mod keys;
+pub mod idempotency;
 pub mod log;
-pub mod machine;
 pub mod network;
 pub mod repair;
-pub mod saved;
+pub mod replay;
+pub mod state_machine;
 pub mod writers;
 
 use openraft::{BasicNode, Config, SnapshotPolicy};
 
-use crate::order::{Bundle, Done};
-use saved::Saved;
+use crate::command::{Applied, CommandBatch};
+use applied::AppliedState;
 
 openraft::declare_raft_types!(
-    /// What goes through the log, and what comes back.
+    /// `D` is what an entry carries, `R` the outcome of each of its commands.
     pub Types:
-        D = Bundle,
-        R = Vec<Done>,
+        D = CommandBatch,
+        R = Vec<Applied>,
         NodeId = u64,
         Node = BasicNode,
-        SnapshotData = Saved,
+        SnapshotData = AppliedState,
 );
 
 pub type Raft = openraft::Raft<Types>;
@@ -32,22 +32,22 @@ pub type LogId = openraft::LogId<u64>;
 pub type Vote = openraft::Vote<u64>;
 pub type StorageError = openraft::StorageError<u64>;
 
-/// How often the leader is heard, in milliseconds. It also bounds how long openraft waits for an answer to some entries.
-const HEARTBEAT: u64 = 200;
+/// In milliseconds. It is also openraft's timeout for an AppendEntries RPC.
+const HEARTBEAT_INTERVAL_MS: u64 = 200;
 
-/// Without hearing it for the second of these and then up to the second once more, another one becomes leader.
-pub const ELECTION: (u64, u64) = (400, 800);
+/// Bounds of the election timeout, in milliseconds. openraft adds the upper one as the leader's lease.
+pub const ELECTION_TIMEOUT_MS: (u64, u64) = (400, 800);
 
 pub fn config() -> Config {
     Config {
         cluster_name: "tidewire".into(),
-        heartbeat_interval: HEARTBEAT,
-        election_timeout_min: ELECTION.0,
-        election_timeout_max: ELECTION.1,
-        // A recording can take long to copy.
+        heartbeat_interval: HEARTBEAT_INTERVAL_MS,
+        election_timeout_min: ELECTION_TIMEOUT_MS.0,
+        election_timeout_max: ELECTION_TIMEOUT_MS.1,
+        // A snapshot is a whole recording, and can take long to copy.
         install_snapshot_timeout: 3_600_000,
         max_payload_entries: 64,
-        // Both are done by bytes, not by entries.
+        // `maintenance` triggers snapshots and purges, by time and bytes rather than by entries.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         ..Config::default()

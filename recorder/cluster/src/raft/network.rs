@@ -1,4 +1,4 @@
-//! What openraft sends to another recorder.
+//! openraft's network: its RPCs to a peer.
 
 use std::collections::HashMap;
 use std::io;
@@ -16,54 +16,53 @@ use tokio::sync::oneshot;
 
 use super::log::Log;
 use super::{LogId, Types, Vote, entry};
-use crate::link::{Answer, Call, Greeter, Peer};
-use crate::pieces::Pieces;
+use crate::chunks::Chunks;
+use crate::rpc::{Handshaker, Peer, Request, Response};
 use crate::snapshot;
 
 type Failed = RPCError<u64, BasicNode, RaftError<u64>>;
 
-/// Makes the ways to the others.
+/// Creates a client for each peer.
 pub struct Network {
-    pub greeter: Arc<Greeter>,
+    pub handshaker: Arc<Handshaker>,
     pub store: Arc<Store>,
     pub log: Log,
-    /// A way that is there is used again: an election has no time for greetings.
+    /// Connections are reused: an election has no time for handshakes.
     pub peers: HashMap<u64, Arc<Peer>>,
 }
 
-/// The way to one of them.
-pub struct Way {
+pub struct RaftClient {
     node: u64,
-    /// Where it is, as all have agreed.
-    place: String,
+    /// Its address in the committed membership.
+    member_address: String,
     peer: Arc<Peer>,
-    greeter: Arc<Greeter>,
+    handshaker: Arc<Handshaker>,
     store: Arc<Store>,
     log: Log,
     pending: Option<Pending>,
 }
 
-/// Entries that were sent and are not answered for. openraft soon asks again, and they may be large.
+/// An unanswered AppendEntries. openraft soon retries, and the entries may be large, so the retry waits for this one.
 struct Pending {
     vote: Vote,
     before: Option<LogId>,
     last: Option<LogId>,
-    answer: oneshot::Receiver<io::Result<Answer>>,
+    response: oneshot::Receiver<io::Result<Response>>,
 }
 
 impl RaftNetworkFactory<Types> for Network {
-    type Network = Way;
+    type Network = RaftClient;
 
-    async fn new_client(&mut self, node: u64, place: &BasicNode) -> Way {
-        let greeter = self.greeter.clone();
-        let new = || Arc::new(Peer::new(place.addr.clone(), Some(node), greeter.clone()));
+    async fn new_client(&mut self, node: u64, member: &BasicNode) -> RaftClient {
+        let handshaker = self.handshaker.clone();
+        let new = || Arc::new(Peer::new(member.addr.clone(), Some(node), handshaker.clone()));
         let peer = self.peers.entry(node).or_insert_with(new);
-        if peer.address != place.addr {
+        if peer.address != member.addr {
             *peer = new();
         }
-        let (peer, place) = (peer.clone(), place.addr.clone());
+        let (peer, member_address) = (peer.clone(), member.addr.clone());
         let (store, log) = (self.store.clone(), self.log.clone());
-        Way { node, place, peer, greeter, store, log, pending: None }
+        RaftClient { node, member_address, peer, handshaker, store, log, pending: None }
     }
 }
 
@@ -71,24 +70,15 @@ fn unreachable(error: &io::Error) -> Unreachable {
     Unreachable::new(error)
 }
 
-/// An answer to another question, or none for now: openraft waits a little before it asks again.
-fn odd(answer: Answer) -> Unreachable {
-    let what = match answer {
-        Answer::Failed { what } => what,
-        other => format!("an answer that does not fit: {other:?}"),
-    };
-    unreachable(&io::Error::other(what))
-}
-
-impl Way {
-    /// The other recorder, wherever it is now.
+impl RaftClient {
+    /// The peer at its latest known address.
     fn peer(&mut self) -> Arc<Peer> {
-        let moved = self.greeter.moved.lock().get(&self.node).cloned();
-        // Later they agree on the new address.
-        let moved = moved.filter(|(from, _)| *from == self.place).map(|(_, to)| to);
-        let address = moved.unwrap_or_else(|| self.place.clone());
+        let moved = self.handshaker.moved.lock().get(&self.node).cloned();
+        // The new address is committed later.
+        let moved = moved.filter(|(from, _)| *from == self.member_address).map(|(_, to)| to);
+        let address = moved.unwrap_or_else(|| self.member_address.clone());
         if address != self.peer.address {
-            self.peer = Arc::new(Peer::new(address, Some(self.node), self.greeter.clone()));
+            self.peer = Arc::new(Peer::new(address, Some(self.node), self.handshaker.clone()));
         }
         self.peer.clone()
     }
@@ -96,20 +86,20 @@ impl Way {
     fn send(&mut self, rpc: AppendEntriesRequest<Types>) -> Pending {
         let (vote, before) = (rpc.vote, rpc.prev_log_id);
         let last = rpc.entries.last().map(|entry| entry.log_id).or(before);
-        let (tell, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let peer = self.peer();
         tokio::spawn(async move {
-            let mut body = Pieces::default();
+            let mut body = Chunks::default();
             rpc.entries.iter().for_each(|entry| entry::put(&mut body, entry));
             let commit = rpc.leader_commit;
-            let answer = peer.call(Call::Append { vote, before, commit }, body).await;
-            let _ = tell.send(answer);
+            let response = peer.call(Request::Append { vote, before, commit }, body).await;
+            let _ = reply.send(response);
         });
-        Pending { vote, before, last, answer }
+        Pending { vote, before, last, response }
     }
 }
 
-impl RaftNetwork<Types> for Way {
+impl RaftNetwork<Types> for RaftClient {
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<Types>,
@@ -121,22 +111,22 @@ impl RaftNetwork<Types> for Way {
             Some(pending) => pending,
             None => self.send(rpc),
         };
-        // openraft drops this when it has waited long enough, and asks again.
-        let answer = {
+        // openraft drops this future on a timeout, and retries.
+        let response = {
             let slot = self.pending.insert(pending);
-            (&mut slot.answer).await
+            (&mut slot.response).await
         };
         pending = match self.pending.take() {
             Some(pending) => pending,
             None => return Err(unreachable(&io::ErrorKind::Interrupted.into()).into()),
         };
-        let answer = answer.unwrap_or_else(|_| Err(io::ErrorKind::ConnectionAborted.into()));
-        match answer.map_err(|error| unreachable(&error))? {
-            Answer::Append(AppendEntriesResponse::Success) if pending.last < wanted => {
+        let response = response.unwrap_or_else(|_| Err(io::ErrorKind::ConnectionAborted.into()));
+        match response.map_err(|error| unreachable(&error))? {
+            Response::Append(AppendEntriesResponse::Success) if pending.last < wanted => {
                 Ok(AppendEntriesResponse::PartialSuccess(pending.last))
             }
-            Answer::Append(answer) => Ok(answer),
-            other => Err(odd(other).into()),
+            Response::Append(response) => Ok(response),
+            other => Err(unreachable(&other.into_error()).into()),
         }
     }
 
@@ -145,10 +135,10 @@ impl RaftNetwork<Types> for Way {
         rpc: VoteRequest<u64>,
         _: RPCOption,
     ) -> Result<VoteResponse<u64>, Failed> {
-        let answer = self.peer().call(Call::Vote(rpc), Pieces::default()).await;
-        match answer.map_err(|error| unreachable(&error))? {
-            Answer::Vote(answer) => Ok(answer),
-            other => Err(odd(other).into()),
+        let response = self.peer().call(Request::Vote(rpc), Chunks::default()).await;
+        match response.map_err(|error| unreachable(&error))? {
+            Response::Vote(response) => Ok(response),
+            other => Err(unreachable(&other.into_error()).into()),
         }
     }
 
@@ -160,9 +150,9 @@ impl RaftNetwork<Types> for Way {
         _: RPCOption,
     ) -> Result<SnapshotResponse<u64>, StreamingError<Types, Fatal<u64>>> {
         let peer = self.peer();
-        // It goes on from there.
+        // Replication resumes from there.
         let from = snapshot.meta.last_log_id.map_or(0, |id| id.index);
-        let _hold = self.log.hold(self.node, from);
+        let _pinned = self.log.pin(self.node, from);
         let (saved, purpose) = (*snapshot.snapshot, snapshot::Purpose::CatchUp);
         let sent = snapshot::send(&peer, &self.store, &self.log, vote, saved, purpose);
         let (mut cancel, mut sent) = (pin!(cancel), pin!(sent));

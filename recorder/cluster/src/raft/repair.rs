@@ -1,4 +1,4 @@
-//! Damage in the log: telling it from a torn write, and getting the lost entries back.
+//! Damage in the Raft log: distinguishing it from a torn write, and recovering the lost entries.
 //!
 //! Raft relies on a node never forgetting an entry that it has acknowledged. A node that has forgotten some cuts its log at the
 //! damage and enters a new term, so that no leader counts on them any more. It does not campaign, and does not vote for a candidate
@@ -14,9 +14,9 @@ use tidewire_log::files::{if_exists, sync_dir};
 use tidewire_log::{Frame, Scanner, TornWrite};
 use tidewire_store::Problem;
 
+use super::applied::AppliedState;
 use super::entry::{Entries, LAYOUT};
 use super::log::segments;
-use super::saved::Saved;
 use super::{LogId, Vote, files};
 use crate::ClusterError;
 use crate::snapshot::DIR;
@@ -41,7 +41,7 @@ pub struct Repair {
     had: Option<LogId>,
     /// Whether a quorum takes all nodes. Then the others have every committed entry.
     is_unanimous: bool,
-    /// The recording may have something of the entries up to this one.
+    /// The state machine may have partly applied the entries up to this one.
     pub ahead: u64,
 }
 
@@ -62,18 +62,18 @@ impl Repair {
     }
 }
 
-/// What reading the whole log has found.
+/// The result of reading the whole log.
 #[derive(Default)]
 struct Scan {
     /// The first damage.
     damage: Option<Problem>,
-    /// The last entry that can be read, also behind damage.
+    /// The last readable entry, even after damage.
     last: Option<LogId>,
-    /// Whether there may have been entries behind it.
+    /// Whether there may have been entries after it.
     is_end_lost: bool,
     /// Whether entries follow the damage.
     is_followed: bool,
-    /// Members of the cluster, by the last entry that names them.
+    /// Number of members, by the last membership entry.
     nodes: usize,
     /// The highest index that the log is known to have had.
     reached: u64,
@@ -90,13 +90,13 @@ struct Scan {
 /// A file cannot be read.
 pub fn verify(recording: impl AsRef<Path>) -> Result<Option<Problem>, ClusterError> {
     let dir = recording.as_ref().join(DIR);
-    // A recorder that runs may have removed or cut a file in between.
+    // A running recorder may have purged or truncated a segment during the scan.
     let first = scan(&dir)?.damage;
     Ok(if first.is_some() { scan(&dir)?.damage } else { None })
 }
 
 /// To be called before the log is opened: cuts a damaged one, and returns the repair that is in progress.
-pub fn prepare(dir: &Path, me: u64) -> Result<Option<Repair>, ClusterError> {
+pub fn prepare(dir: &Path, node_id: u64) -> Result<Option<Repair>, ClusterError> {
     let before: Option<Repair> = files::read(&dir.join(FILE))?;
     let scan = scan(dir)?;
     let Some(Problem { file, offset, what, .. }) = scan.damage else { return Ok(before) };
@@ -109,7 +109,7 @@ pub fn prepare(dir: &Path, me: u64) -> Result<Option<Repair>, ClusterError> {
         return Ok(None);
     }
     tracing::error!(
-        "{}, offset {offset}: {what}; this recorder gets the entries from the others, and does not lead before",
+        "{}, offset {offset}: {what}; this recorder gets the entries from the leader, and does not stand for election until then",
         file.display()
     );
     let vote: Option<Vote> = files::read(&dir.join("vote.json"))?;
@@ -122,13 +122,13 @@ pub fn prepare(dir: &Path, me: u64) -> Result<Option<Repair>, ClusterError> {
     };
     // IMPORTANT: both are on disk before the evidence goes.
     files::write(&dir.join(FILE), &repair)
-        .and_then(|()| files::write(&dir.join("vote.json"), &Vote::new(repair.term, me)))
+        .and_then(|()| files::write(&dir.join("vote.json"), &Vote::new(repair.term, node_id)))
         .and_then(|()| cut(dir, &file, offset))
         .map_err(ClusterError::io(dir))?;
     Ok(Some(repair))
 }
 
-/// Ends the log at an offset of one of its files, and keeps what it had from that file on.
+/// Truncates the log at an offset of a segment, and sets aside what it had from that segment on.
 fn cut(dir: &Path, file: &Path, offset: u64) -> std::io::Result<()> {
     let aside = dir.join(ASIDE);
     let _ = fs::remove_dir_all(&aside);
@@ -148,7 +148,8 @@ fn cut(dir: &Path, file: &Path, offset: u64) -> std::io::Result<()> {
 
 fn scan(dir: &Path) -> Result<Scan, ClusterError> {
     // Before the log, which only grows. Their own damage is reported where they are used.
-    let saved = files::read::<Saved>(&dir.join("applied.json")).ok().flatten().unwrap_or_default();
+    let saved =
+        files::read::<AppliedState>(&dir.join("applied.json")).ok().flatten().unwrap_or_default();
     let committed = files::read::<Option<LogId>>(&dir.join("committed")).ok().flatten().flatten();
     let paths = segments(dir).list().map_err(ClusterError::io(dir))?;
     let purged = files::read::<LogId>(&dir.join("purged.json")).ok().flatten();

@@ -1,4 +1,4 @@
-//! Which samples of the bus have come through the log. It follows from the log alone, so that all recorders know the same.
+//! Which samples of the bus the log has carried. This follows from the log alone, so all recorders have the same.
 
 use std::collections::HashMap;
 
@@ -6,41 +6,41 @@ use serde::{Deserialize, Serialize};
 use tidewire_idl::SampleInfo;
 use tidewire_store::agree::{Heard, Span};
 
-/// So many writers are remembered; those that were not heard for the longest time go first.
-const MOST: usize = 16_384;
+/// The writers that have been silent longest are evicted first.
+const MAX_WRITERS: usize = 16_384;
 
 /// By their GUIDs.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(from = "Vec<Writer>", into = "Vec<Writer>")]
-pub struct Writers(HashMap<[u8; 16], Writer>);
+pub struct SeenWriters(HashMap<[u8; 16], Writer>);
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Writer {
     guid: [u8; 16],
     heard: Heard,
-    /// The entry that it was heard in last.
+    /// The last entry with a sample of it.
     entry: u64,
 }
 
-impl From<Vec<Writer>> for Writers {
+impl From<Vec<Writer>> for SeenWriters {
     fn from(all: Vec<Writer>) -> Self {
         Self(all.into_iter().map(|writer| (writer.guid, writer)).collect())
     }
 }
 
-impl From<Writers> for Vec<Writer> {
-    fn from(all: Writers) -> Self {
+impl From<SeenWriters> for Vec<Writer> {
+    fn from(all: SeenWriters) -> Self {
         all.0.into_values().collect()
     }
 }
 
-impl Writers {
+impl SeenWriters {
     fn of(&mut self, guid: [u8; 16], entry: u64) -> &mut Heard {
-        if self.0.len() >= MOST && !self.0.contains_key(&guid) {
+        if self.0.len() >= MAX_WRITERS && !self.0.contains_key(&guid) {
             let mut ages: Vec<(u64, [u8; 16])> =
                 self.0.values().map(|it| (it.entry, it.guid)).collect();
             ages.sort_unstable();
-            ages.iter().take(MOST / 4).for_each(|(_, old)| drop(self.0.remove(old)));
+            ages.iter().take(MAX_WRITERS / 4).for_each(|(_, old)| drop(self.0.remove(old)));
         }
         let new = || Writer { guid, heard: Heard::default(), entry };
         let writer = self.0.entry(guid).or_insert_with(new);
@@ -48,17 +48,17 @@ impl Writers {
         &mut writer.heard
     }
 
-    /// Takes a sample that comes in some entry, and returns whether it is new.
+    /// Notes a sample of an entry, and returns whether it is new.
     pub fn take(&mut self, info: &SampleInfo, entry: u64) -> bool {
         self.of(info.writer.0, entry).add(info)
     }
 
-    /// Takes several samples of a writer, and returns whether any is new.
+    /// Notes a span of samples, and returns whether any is new.
     pub fn take_span(&mut self, span: &Span, entry: u64) -> bool {
         self.of(span.writer, entry).add_span(span.first, span.last)
     }
 
-    /// How many of some samples of one writer are taken already, from the first one on.
+    /// How many leading samples of one writer are already in the log.
     pub fn known(&self, samples: &mut dyn Iterator<Item = &SampleInfo>) -> usize {
         let mut samples = samples.peekable();
         let writer = samples.peek().and_then(|first| self.0.get(&first.writer.0));
@@ -80,16 +80,16 @@ mod tests {
 
     #[test]
     fn they_come_back_from_disk_and_old_ones_are_forgotten() {
-        let mut writers = Writers::default();
-        for writer in 0..=MOST as u64 {
+        let mut writers = SeenWriters::default();
+        for writer in 0..=MAX_WRITERS as u64 {
             assert!(writers.take_span(&span(writer, 3), writer));
         }
-        assert_eq!(writers.0.len(), MOST - MOST / 4 + 1);
+        assert_eq!(writers.0.len(), MAX_WRITERS - MAX_WRITERS / 4 + 1);
         assert!(!writers.0.contains_key(&guid(0)), "the oldest one");
-        // As on the way to another recorder.
+        // As in a snapshot.
         let text = serde_json::to_value(&writers).unwrap();
-        let mut back: Writers = serde_json::from_value(text).unwrap();
-        let newest = guid(MOST as u64);
+        let mut back: SeenWriters = serde_json::from_value(text).unwrap();
+        let newest = guid(MAX_WRITERS as u64);
         assert!(!back.of(newest, 0).add_span(2, 3) && back.of(newest, 0).add_span(4, 4));
     }
 }

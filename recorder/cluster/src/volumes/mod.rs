@@ -1,16 +1,16 @@
-//! Old rows and samples, which only some recorders keep.
+//! Placement of old rows and samples on some of the recorders.
 //!
-//! All take in everything. What is old goes into volumes ([`tidewire_store::volumes`]), and once there are more recorders than
-//! copies, each volume has keepers. The recorder that leads says who they are (`lead`, by `plan`), through the log. Each sees to
-//! it that it has what it shall keep, and lets go of the rest once all keepers have it (`keep`). Whoever is asked for something
-//! that it does not have borrows the files (`borrow`) from one that keeps them (`lend`).
+//! Every recorder applies every write. Old data goes into volumes ([`tidewire_store::volumes`]), and once there are more recorders
+//! than copies, each volume has a set of replicas. The `leader` assigns them by a `plan`, through the Raft log. Each recorder
+//! fetches the volumes it is assigned, and offloads the rest once all replicas have them (`reconcile`). A query for an offloaded
+//! volume reads its files (`fetch`) from a replica (`serve`).
 
-pub mod borrow;
-pub mod keep;
-pub mod lead;
-pub mod lend;
-mod people;
+mod admin;
+pub mod fetch;
+pub mod leader;
 pub mod plan;
+pub mod reconcile;
+pub mod serve;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicU64;
@@ -18,52 +18,63 @@ use std::sync::atomic::AtomicU64;
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 
-/// Who keeps which volume. It is the same on all recorders that have come equally far in the log.
+/// The replicas of each volume. It is the same on all recorders with the same applied index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Placement {
-    /// Recorders that keep each volume.
+    /// The replication factor.
     pub copies: usize,
     /// Age in s from which on there are volumes.
     pub after_s: u64,
-    /// Recorders that are to leave.
+    /// Recorders that are being drained.
     pub leaving: BTreeSet<u64>,
-    /// By the entry of the log that began it.
-    pub volumes: BTreeMap<u64, Kept>,
+    /// By the index of the entry that began it.
+    pub volumes: BTreeMap<u64, PlacedVolume>,
 }
 
-/// A volume.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Kept {
-    /// The first time that it has nothing of, in ns since the Unix epoch.
+pub struct PlacedVolume {
+    /// Its exclusive upper time bound, in ns since the Unix epoch.
     pub until: i64,
-    pub keepers: BTreeSet<u64>,
-    /// Nobody has it any more.
+    #[serde(rename = "keepers")]
+    pub replicas: BTreeSet<u64>,
+    /// All its copies are lost.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lost: bool,
 }
 
-/// What else has to be done for a step.
+/// What the store has to do when a placement command is applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Then {
+pub enum Effect {
     Nothing,
     /// A volume begins, with everything before a time.
     Begin(i64),
     GiveUp(u64),
 }
 
-/// A change of that.
+/// A change of the placement.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Step {
+pub enum PlacementCommand {
     /// Everything before a time that is in no volume goes into a new one.
-    Begin { until: i64, keepers: BTreeSet<u64> },
-    /// Others keep it from now on.
-    Keep { volume: u64, keepers: BTreeSet<u64> },
-    /// How it is done from now on.
-    All { copies: Option<usize>, after_s: Option<u64> },
-    /// A recorder is to leave, or stays after all.
-    Leave { node: u64, stays: bool },
-    /// Nobody has a volume any more.
+    Begin {
+        until: i64,
+        #[serde(rename = "keepers")]
+        replicas: BTreeSet<u64>,
+    },
+    /// Assigns new replicas.
+    #[serde(rename = "Keep")]
+    Assign {
+        volume: u64,
+        #[serde(rename = "keepers")]
+        replicas: BTreeSet<u64>,
+    },
+    /// Changes the settings.
+    #[serde(rename = "All")]
+    Configure { copies: Option<usize>, after_s: Option<u64> },
+    /// Drains a recorder, or ends that.
+    #[serde(rename = "Leave")]
+    Drain { node: u64, stays: bool },
+    /// Declares a volume lost.
     GiveUp { volume: u64 },
 }
 
@@ -74,54 +85,55 @@ impl Default for Placement {
 }
 
 impl Placement {
-    /// Carries out a step that is in an entry of the log.
-    pub fn take(&mut self, step: Step, entry: u64) -> Then {
+    /// Applies the command of a log entry.
+    pub fn apply(&mut self, step: PlacementCommand, entry: u64) -> Effect {
         match step {
-            Step::Begin { until, keepers } => {
+            PlacementCommand::Begin { until, replicas } => {
                 let last = self.volumes.last_key_value();
                 let is_new = last.is_none_or(|(id, last)| *id < entry && last.until < until);
                 if is_new {
-                    self.volumes.insert(entry, Kept { until, keepers, lost: false });
-                    return Then::Begin(until);
+                    self.volumes.insert(entry, PlacedVolume { until, replicas, lost: false });
+                    return Effect::Begin(until);
                 }
             }
-            Step::Keep { volume, keepers } => {
-                // Somebody has to.
-                if let Some(known) = self.volumes.get_mut(&volume).filter(|_| !keepers.is_empty()) {
-                    known.keepers = keepers;
+            PlacementCommand::Assign { volume, replicas } => {
+                // A volume needs at least one replica.
+                if let Some(known) = self.volumes.get_mut(&volume).filter(|_| !replicas.is_empty())
+                {
+                    known.replicas = replicas;
                 }
             }
-            Step::All { copies, after_s } => {
+            PlacementCommand::Configure { copies, after_s } => {
                 self.copies = copies.unwrap_or(self.copies).max(1);
                 self.after_s = after_s.unwrap_or(self.after_s);
             }
-            Step::Leave { node, stays: true } => drop(self.leaving.remove(&node)),
-            Step::Leave { node, stays: false } => drop(self.leaving.insert(node)),
-            Step::GiveUp { volume } => {
+            PlacementCommand::Drain { node, stays: true } => drop(self.leaving.remove(&node)),
+            PlacementCommand::Drain { node, stays: false } => drop(self.leaving.insert(node)),
+            PlacementCommand::GiveUp { volume } => {
                 if let Some(known) = self.volumes.get_mut(&volume) {
                     known.lost = true;
-                    return Then::GiveUp(volume);
+                    return Effect::GiveUp(volume);
                 }
             }
         }
-        Then::Nothing
+        Effect::Nothing
     }
 
-    /// Whether a recorder is to keep a volume. All keep those that nobody was named for.
+    /// Whether a recorder is a replica of a volume. All are, of one without an assignment.
     pub fn keeps(&self, volume: u64, node: u64) -> bool {
-        self.volumes.get(&volume).is_none_or(|known| !known.lost && known.keepers.contains(&node))
+        self.volumes.get(&volume).is_none_or(|known| !known.lost && known.replicas.contains(&node))
     }
 }
 
-/// What a recorder knows of volumes while it runs.
+/// The placement at run time.
 #[derive(Debug, Default)]
-pub struct Held {
+pub struct SharedPlacement {
     pub placement: RwLock<Placement>,
-    /// The last entry of the log that changed rows or samples which were there already.
+    /// The last entry that changed existing rows or samples.
     pub changed: AtomicU64,
-    /// IMPORTANT: held while a volume is given away, and while others are told that this one keeps it. Else two could
-    /// rely on each other, and nobody would have it.
-    pub turn: Mutex<()>,
+    /// IMPORTANT: held while a volume is offloaded, and while this recorder reports that it has one. Otherwise two recorders could
+    /// rely on each other, and both offload it.
+    pub offload_lock: Mutex<()>,
 }
 
 #[cfg(test)]
@@ -131,20 +143,20 @@ mod tests {
     #[test]
     fn steps_mean_the_same_whenever_they_come_again() {
         let mut placement = Placement::default();
-        let keepers = BTreeSet::from([1, 2]);
-        let begin = |until| Step::Begin { until, keepers: keepers.clone() };
-        assert_eq!(placement.take(begin(100), 5), Then::Begin(100));
+        let replicas = BTreeSet::from([1, 2]);
+        let begin = |until| PlacementCommand::Begin { until, replicas: replicas.clone() };
+        assert_eq!(placement.apply(begin(100), 5), Effect::Begin(100));
         // Of the same entry, and one that would have nothing.
-        assert_eq!(placement.take(begin(200), 5), Then::Nothing);
-        assert_eq!(placement.take(begin(100), 6), Then::Nothing);
+        assert_eq!(placement.apply(begin(200), 5), Effect::Nothing);
+        assert_eq!(placement.apply(begin(100), 6), Effect::Nothing);
         assert!(placement.keeps(5, 1) && !placement.keeps(5, 3) && placement.keeps(7, 3));
-        placement.take(Step::Keep { volume: 5, keepers: BTreeSet::new() }, 7);
+        placement.apply(PlacementCommand::Assign { volume: 5, replicas: BTreeSet::new() }, 7);
         assert!(placement.keeps(5, 1));
-        placement.take(Step::Keep { volume: 5, keepers: [3].into() }, 8);
+        placement.apply(PlacementCommand::Assign { volume: 5, replicas: [3].into() }, 8);
         assert!(placement.keeps(5, 3) && !placement.keeps(5, 1));
-        placement.take(Step::All { copies: Some(0), after_s: None }, 9);
+        placement.apply(PlacementCommand::Configure { copies: Some(0), after_s: None }, 9);
         assert_eq!((placement.copies, placement.after_s), (1, 86_400));
-        assert_eq!(placement.take(Step::GiveUp { volume: 5 }, 10), Then::GiveUp(5));
+        assert_eq!(placement.apply(PlacementCommand::GiveUp { volume: 5 }, 10), Effect::GiveUp(5));
         assert!(!placement.keeps(5, 3));
         let text = serde_json::to_string(&placement).unwrap();
         assert_eq!(serde_json::from_str::<Placement>(&text).unwrap(), placement);

@@ -1,4 +1,4 @@
-//! Sends lines over HTTP and understands the answers.
+//! The HTTP client: writes line protocol, and runs queries.
 
 use std::borrow::Cow;
 use std::fs;
@@ -13,20 +13,18 @@ use ureq::http::header::{
 };
 use ureq::http::{Response, Uri};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
-use ureq::typestate::WithoutBody;
 use ureq::{Agent, Body, BodyReader, Proxy, RequestBuilder};
 
-use crate::answer::{Answer, Mistake, Need, Refusal, Reply, Trouble};
-use crate::key::Key;
-use crate::pause::Pause;
+use crate::key::IdempotencyKey;
+use crate::response::{LineError, Outcome, Prerequisite, Refusal, Reply, Retryable};
+use crate::retry::RetryDelay;
 use crate::{ClientError, ClientOptions, Packing};
 
-/// Longest way to a server that is there.
-const CONNECT: Duration = Duration::from_secs(10);
-/// So much of an answer is read.
-const ANSWER: u64 = 64 << 10;
-/// Fewer bytes are not worth packing.
-const SMALL: usize = 512;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// More of a response is not read.
+const MAX_RESPONSE_BYTES: u64 = 64 << 10;
+/// Smaller bodies are not worth compressing.
+const MIN_COMPRESSED_BYTES: usize = 512;
 
 /// A connection to a server that takes line protocol: Tidewire, or one that understands InfluxDB 1.
 ///
@@ -43,33 +41,33 @@ pub struct Client {
     server: String,
     options: ClientOptions,
     token: Mutex<Option<HeaderValue>>,
-    /// Set when the server did not understand a packed body.
+    /// Set when the server rejected a compressed body.
     plain: AtomicBool,
-    /// Set when a connection broke: ask before a body is sent whether it may come.
-    ask: AtomicBool,
+    /// Set when a connection broke: the next request has `Expect: 100-continue`.
+    expect_continue: AtomicBool,
     /// The last time that was given to a line.
     last: Mutex<i64>,
 }
 
-/// What became of lines that were sent.
+/// The outcome of a write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Written {
     /// Lines that are stored.
     pub stored: u64,
-    /// Lines that the server refuses, whenever they come.
+    /// Lines that the server rejects for good.
     pub refused: u64,
-    /// What is wrong with those that the server tells of.
-    pub mistakes: Vec<Mistake>,
+    /// The errors that the server lists.
+    pub mistakes: Vec<LineError>,
 }
 
-/// The answer to a question, read as it comes.
-pub struct Answered {
-    /// What is to be known beside the rows.
+/// The result of a query, read as it arrives.
+pub struct QueryResult {
+    /// The server's notes on the result.
     pub notes: Option<String>,
     body: BodyReader<'static>,
 }
 
-impl Read for Answered {
+impl Read for QueryResult {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         self.body.read(buffer)
     }
@@ -79,7 +77,7 @@ impl Client {
     /// Checks the options. Nothing is sent yet.
     ///
     /// # Errors
-    /// An address that is none, or a file that cannot be read.
+    /// An invalid address, or a file that cannot be read.
     pub fn new(options: ClientOptions) -> Result<Self, ClientError> {
         let server = options.server.trim_end_matches('/').to_owned();
         let host = host(&server)?;
@@ -89,12 +87,12 @@ impl Client {
             .max_redirects(0)
             .max_redirects_will_error(false)
             .user_agent(concat!("tidewire/", env!("CARGO_PKG_VERSION")))
-            .timeout_resolve(Some(CONNECT.min(options.timeout)))
-            .timeout_connect(Some(CONNECT.min(options.timeout)))
+            .timeout_resolve(Some(CONNECT_TIMEOUT.min(options.timeout)))
+            .timeout_connect(Some(CONNECT_TIMEOUT.min(options.timeout)))
             .timeout_per_read(Some(options.timeout))
             .timeout_per_write(Some(options.timeout))
             .timeout_recv_response(Some(options.timeout));
-        if is_here(&host) {
+        if is_loopback(&host) {
             config = config.proxy(None::<Proxy>);
         }
         if let Some(path) = &options.ca_file {
@@ -106,7 +104,7 @@ impl Client {
             server,
             token: Mutex::default(),
             plain: AtomicBool::new(options.packing == Packing::Plain),
-            ask: AtomicBool::new(false),
+            expect_continue: AtomicBool::new(false),
             last: Mutex::default(),
             options,
         };
@@ -119,8 +117,8 @@ impl Client {
         &self.server
     }
 
-    /// Sends lines and returns when the server has stored them. If it does not take them now, they are sent
-    /// again until [`patience`](ClientOptions::patience) is over. The server counts them once.
+    /// Sends lines and returns when the server has stored them. If it does not accept them now, they are retried for
+    /// [`patience`](ClientOptions::patience). The server counts them once.
     ///
     /// # Errors
     /// The server has not taken all of them. Those of a text that was too large for one request may be stored in
@@ -128,7 +126,7 @@ impl Client {
     pub fn write(&self, lines: impl AsRef<[u8]>) -> Result<Written, ClientError> {
         let text = self.stamped(lines.as_ref());
         let mut written = Written::default();
-        // The next part is the last.
+        // A stack: the next part is the last.
         let mut parts = Vec::new();
         parts.push(0..text.len());
         let until = Instant::now() + self.options.patience;
@@ -137,7 +135,7 @@ impl Client {
             if count(lines) == 0 {
                 continue;
             }
-            let refusal = match (self.insist(lines, until)?, middle(lines)) {
+            let refusal = match (self.send_with_retries(lines, until)?, middle(lines)) {
                 (Ok(refusal), _) => refusal,
                 (Err(_), Some(middle)) => {
                     let middle = part.start + middle;
@@ -155,94 +153,86 @@ impl Client {
     /// Reads what is at a path of the server, such as `/api/v1/cluster`.
     ///
     /// # Errors
-    /// It refuses, or does not answer.
+    /// The server returns an error, or does not respond.
     pub fn get(&self, path: &str) -> Result<String, ClientError> {
-        self.ask(self.agent.get(format!("{}{path}", self.server)))
+        self.body_of(self.authorized(self.agent.get(format!("{}{path}", self.server))).call())
     }
 
     /// Deletes what the parameters name at a path of the server.
     ///
     /// # Errors
-    /// It refuses, or does not answer.
+    /// The server returns an error, or does not respond.
     pub fn delete(&self, path: &str, parameters: &[(&str, &str)]) -> Result<String, ClientError> {
-        self.ask(
-            self.agent
-                .delete(format!("{}{path}", self.server))
-                .query_pairs(parameters.iter().copied()),
-        )
+        let request = self.authorized(self.agent.delete(format!("{}{path}", self.server)));
+        self.body_of(request.query_pairs(parameters.iter().copied()).call())
     }
 
-    /// Has a path of the server do what the parameters say.
+    /// Posts parameters to a path of the server.
     ///
     /// # Errors
-    /// It refuses, or does not answer.
+    /// The server returns an error, or does not respond.
     pub fn post(&self, path: &str, parameters: &[(&str, &str)]) -> Result<String, ClientError> {
-        let request = self.agent.post(format!("{}{path}", self.server));
-        let mut request = request.query_pairs(parameters.iter().copied());
-        if let Some(token) = self.token.lock().clone() {
-            request = request.header(AUTHORIZATION, token);
-        }
-        self.hear(request.send_empty())
+        let request = self.authorized(self.agent.post(format!("{}{path}", self.server)));
+        self.body_of(request.query_pairs(parameters.iter().copied()).send_empty())
     }
 
-    /// Asks in SQL. The answer is in a format that the server knows, such as `csv` or `arrow`.
+    /// Runs an SQL query. `format` is one that the server supports, such as `csv` or `arrow`.
     ///
     /// # Errors
-    /// It refuses, or does not answer.
-    pub fn sql(&self, question: &str, format: &str) -> Result<Answered, ClientError> {
-        let request = self.agent.post(format!("{}/api/v1/sql", self.server));
-        let mut request =
-            request.query("format", format).header(CONTENT_TYPE, "text/plain; charset=utf-8");
-        if let Some(token) = self.token.lock().clone() {
-            request = request.header(AUTHORIZATION, token);
-        }
-        let answer = request.send(question);
-        match answer {
-            Ok(answer) if answer.status().is_success() => {
-                let notes = answer.headers().get("tidewire-notes");
+    /// The server returns an error, or does not respond.
+    pub fn sql(&self, query: &str, format: &str) -> Result<QueryResult, ClientError> {
+        let request = self.authorized(self.agent.post(format!("{}/api/v1/sql", self.server)));
+        let request = request.query("format", format);
+        match request.header(CONTENT_TYPE, "text/plain; charset=utf-8").send(query) {
+            Ok(response) if response.status().is_success() => {
+                let notes = response.headers().get("tidewire-notes");
                 let notes =
                     notes.map(|notes| String::from_utf8_lossy(notes.as_bytes()).into_owned());
-                Ok(Answered { notes, body: answer.into_body().into_reader() })
+                Ok(QueryResult { notes, body: response.into_body().into_reader() })
             }
-            answer => Err(match answer.and_then(reply) {
+            response => Err(match response.and_then(reply) {
                 Ok(reply) => ClientError::Refused(reply.reason()),
-                Err(error) => self.away(&error),
+                Err(error) => self.unreachable(&error),
             }),
         }
     }
 
-    fn ask(&self, mut request: RequestBuilder<WithoutBody>) -> Result<String, ClientError> {
-        if let Some(token) = self.token.lock().clone() {
-            request = request.header(AUTHORIZATION, token);
+    fn authorized<B>(&self, request: RequestBuilder<B>) -> RequestBuilder<B> {
+        match self.token.lock().clone() {
+            Some(token) => request.header(AUTHORIZATION, token),
+            None => request,
         }
-        self.hear(request.call())
     }
 
-    fn hear(&self, answer: Result<Response<Body>, ureq::Error>) -> Result<String, ClientError> {
-        let why = match answer.and_then(reply) {
+    fn body_of(
+        &self,
+        response: Result<Response<Body>, ureq::Error>,
+    ) -> Result<String, ClientError> {
+        let why = match response.and_then(reply) {
             Ok(reply) if (200..300).contains(&reply.status) => return Ok(reply.body),
-            Ok(reply) => reply.words(),
-            Err(error) => return Err(self.away(&error)),
+            Ok(reply) => reply.summary(),
+            Err(error) => return Err(self.unreachable(&error)),
         };
         Err(ClientError::Away { server: self.server.clone(), why })
     }
 
-    fn away(&self, error: &ureq::Error) -> ClientError {
+    fn unreachable(&self, error: &ureq::Error) -> ClientError {
         ClientError::Away { server: self.server.clone(), why: self.unreached(error).why }
     }
 
-    /// Sends the same until there is an answer that settles it: it is taken, or too large.
-    fn insist(
+    /// Retries until the lines are accepted, or rejected as too large.
+    fn send_with_retries(
         &self,
         part: &[u8],
         until: Instant,
     ) -> Result<Result<Option<Refusal>, String>, ClientError> {
-        let (key, place, mut pause) = (Key::new(), self.place(), Pause::default());
+        let (key, destination, mut pause) =
+            (IdempotencyKey::new(), self.destination(), RetryDelay::default());
         loop {
-            let Trouble { why, after } = match self.send(&place, key, part) {
-                Answer::Taken(refusal) => return Ok(Ok(refusal)),
-                Answer::TooLarge(why) => return Ok(Err(why)),
-                Answer::Later(trouble) => trouble,
+            let Retryable { why, after } = match self.send(&destination, key, part) {
+                Outcome::Accepted(refusal) => return Ok(Ok(refusal)),
+                Outcome::TooLarge(why) => return Ok(Err(why)),
+                Outcome::Retry(trouble) => trouble,
             };
             let pause = pause.next(after);
             if Instant::now() + pause > until {
@@ -252,18 +242,18 @@ impl Client {
         }
     }
 
-    /// Lines as they go out: if it was asked for, those without a time get one.
+    /// With `stamp`, adds the current time to lines that have none.
     pub(crate) fn stamped<'a>(&self, text: &'a [u8]) -> Cow<'a, [u8]> {
         if !self.options.stamp {
             return text.into();
         }
         let unit = self.options.precision.nanos();
         let mut out = Vec::with_capacity(text.len() + 32);
-        // Comments and empty lines stay, so that mistakes are told by the numbers of the lines.
+        // Comments and empty lines stay, so that the line numbers in errors are right.
         for line in tidewire_line::lines(text) {
             let line = line.strip_suffix(b"\r").unwrap_or(line);
             out.extend_from_slice(line);
-            // What is no line protocol is for the server to refuse.
+            // Malformed lines are left for the server to reject.
             let text = std::str::from_utf8(line).ok();
             let parsed = text.and_then(|line| tidewire_line::parse(line).ok()).flatten();
             if parsed.is_some_and(|line| line.timestamp.is_none()) {
@@ -285,92 +275,90 @@ impl Client {
         *last
     }
 
-    /// Where lines go, as the parameters of a request.
-    pub(crate) fn place(&self) -> String {
-        let mut place = form_urlencoded::Serializer::new(String::new());
-        place.append_pair("db", &self.options.database);
+    /// The destination of lines, as a query string.
+    pub(crate) fn destination(&self) -> String {
+        let mut destination = form_urlencoded::Serializer::new(String::new());
+        destination.append_pair("db", &self.options.database);
         if !self.options.policy.is_empty() {
-            place.append_pair("rp", &self.options.policy);
+            destination.append_pair("rp", &self.options.policy);
         }
-        place.append_pair("precision", self.options.precision.name()).finish()
+        destination.append_pair("precision", self.options.precision.name()).finish()
     }
 
     /// Sends lines once. If their database is missing, it is created first.
-    pub(crate) fn send(&self, place: &str, key: Key, lines: &[u8]) -> Answer {
-        let (mut created, mut unpacked) = (false, false);
+    pub(crate) fn send(&self, destination: &str, key: IdempotencyKey, lines: &[u8]) -> Outcome {
+        let (mut created, mut is_plain) = (false, false);
         loop {
-            let why = match self.post_lines(place, key, lines) {
-                Ok(answer) => return answer,
-                Err(Need::Database(_)) if !created => match self.create(place) {
+            let why = match self.post_lines(destination, key, lines) {
+                Ok(response) => return response,
+                Err(Prerequisite::Database(_)) if !created => match self.create(destination) {
                     Ok(()) => {
                         created = true;
                         continue;
                     }
-                    Err(trouble) => return Answer::Later(trouble),
+                    Err(trouble) => return Outcome::Retry(trouble),
                 },
-                Err(Need::Plain(_)) if !unpacked => {
-                    unpacked = true;
+                Err(Prerequisite::Plain(_)) if !is_plain => {
+                    is_plain = true;
                     self.plain.store(true, Ordering::Relaxed);
                     continue;
                 }
-                Err(Need::Database(why) | Need::Plain(why)) => why,
+                Err(Prerequisite::Database(why) | Prerequisite::Plain(why)) => why,
             };
-            return Answer::Later(Trouble::new(why));
+            return Outcome::Retry(Retryable::new(why));
         }
     }
 
-    /// Breaks off whatever is being sent; nothing more can be.
-    pub(crate) fn hang_up(&self) {
+    /// Aborts all requests; no more can be sent.
+    pub(crate) fn disconnect(&self) {
         self.agent.clone().shutdown();
     }
 
-    fn post_lines(&self, place: &str, key: Key, lines: &[u8]) -> Result<Answer, Need> {
-        let (body, packing) = self.pack(lines);
+    fn post_lines(
+        &self,
+        destination: &str,
+        key: IdempotencyKey,
+        lines: &[u8],
+    ) -> Result<Outcome, Prerequisite> {
+        let (body, packing) = self.compress(lines);
         let mut request = self
             .agent
-            .post(format!("{}/write?{place}", self.server))
+            .post(format!("{}/write?{destination}", self.server))
             .header(CONTENT_TYPE, "text/plain; charset=utf-8")
             .header("idempotency-key", key.to_string());
         if let Some(packing) = packing {
             request = request.header(CONTENT_ENCODING, packing);
         }
-        // A server that refuses a large body at once may end the connection before its answer is read.
-        if self.ask.load(Ordering::Relaxed) {
+        // A server that rejects a large body early may close the connection before its response is read.
+        if self.expect_continue.load(Ordering::Relaxed) {
             request = request.header(EXPECT, "100-continue");
         }
-        let token = self.token.lock().clone();
-        if let Some(token) = token {
-            request = request.header(AUTHORIZATION, token);
-        }
-        match request.send(&body[..]).and_then(reply) {
+        match self.authorized(request).send(&body[..]).and_then(reply) {
             Ok(reply) => {
-                self.ask.store(false, Ordering::Relaxed);
-                self.learn(&reply);
-                reply.meaning()
+                self.expect_continue.store(false, Ordering::Relaxed);
+                self.reload_token(&reply);
+                reply.outcome()
             }
             Err(error) => {
-                self.ask.store(true, Ordering::Relaxed);
-                Ok(Answer::Later(self.unreached(&error)))
+                self.expect_continue.store(true, Ordering::Relaxed);
+                Ok(Outcome::Retry(self.unreached(&error)))
             }
         }
     }
 
-    /// Creates the database of a place.
-    fn create(&self, place: &str) -> Result<(), Trouble> {
-        let database = form_urlencoded::parse(place.as_bytes()).find(|(name, _)| name == "db");
+    /// Creates the database of a destination.
+    fn create(&self, destination: &str) -> Result<(), Retryable> {
+        let database =
+            form_urlencoded::parse(destination.as_bytes()).find(|(name, _)| name == "db");
         let database = database.map(|(_, database)| database.into_owned()).unwrap_or_default();
         let name = database.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
-        let mut request = self.agent.post(format!("{}/query", self.server));
-        let token = self.token.lock().clone();
-        if let Some(token) = token {
-            request = request.header(AUTHORIZATION, token);
-        }
-        let question = format!("CREATE DATABASE \"{name}\"");
-        let reply = request.send_form([("q", question.as_str())]).and_then(reply);
+        let request = self.authorized(self.agent.post(format!("{}/query", self.server)));
+        let statement = format!("CREATE DATABASE \"{name}\"");
+        let reply = request.send_form([("q", statement.as_str())]).and_then(reply);
         let reply = reply.map_err(|error| self.unreached(&error))?;
         let failed = serde_json::from_str::<serde_json::Value>(&reply.body)
             .ok()
-            .and_then(|answer| Some(answer["results"][0]["error"].as_str()?.to_owned()));
+            .and_then(|response| Some(response["results"][0]["error"].as_str()?.to_owned()));
         match failed {
             None if reply.status == 200 => {
                 tracing::info!(server = self.server, database, "created the database");
@@ -382,13 +370,13 @@ impl Client {
                 Err(trouble)
             }
             Some(error) => {
-                Err(Trouble::new(format!("cannot create database `{database}`: {error}")))
+                Err(Retryable::new(format!("cannot create database `{database}`: {error}")))
             }
         }
     }
 
     /// A token may have been replaced since it was read.
-    fn learn(&self, reply: &Reply) {
+    fn reload_token(&self, reply: &Reply) {
         if matches!(reply.status, 401 | 403)
             && let Ok(Some(token)) = self.read_token()
         {
@@ -408,30 +396,32 @@ impl Client {
         Ok(Some(header))
     }
 
-    fn pack<'a>(&self, lines: &'a [u8]) -> (Cow<'a, [u8]>, Option<&'static str>) {
-        if lines.len() < SMALL || self.plain.load(Ordering::Relaxed) {
+    fn compress<'a>(&self, lines: &'a [u8]) -> (Cow<'a, [u8]>, Option<&'static str>) {
+        if lines.len() < MIN_COMPRESSED_BYTES || self.plain.load(Ordering::Relaxed) {
             return (lines.into(), None);
         }
-        let packed = match self.options.packing {
+        let compressed = match self.options.packing {
             Packing::Plain => None,
             Packing::Gzip => {
                 let level = flate2::Compression::fast();
-                let mut packed = Vec::with_capacity(lines.len() / 4);
-                let read = flate2::read::GzEncoder::new(lines, level).read_to_end(&mut packed);
-                read.ok().map(|_| (packed, "gzip"))
+                let mut compressed = Vec::with_capacity(lines.len() / 4);
+                let read = flate2::read::GzEncoder::new(lines, level).read_to_end(&mut compressed);
+                read.ok().map(|_| (compressed, "gzip"))
             }
-            Packing::Zstd => zstd::bulk::compress(lines, 1).ok().map(|packed| (packed, "zstd")),
+            Packing::Zstd => {
+                zstd::bulk::compress(lines, 1).ok().map(|compressed| (compressed, "zstd"))
+            }
         };
-        match packed {
-            Some((packed, name)) => (packed.into(), Some(name)),
+        match compressed {
+            Some((compressed, name)) => (compressed.into(), Some(name)),
             None => (lines.into(), None),
         }
     }
 
-    /// Why there is no answer.
-    fn unreached(&self, error: &ureq::Error) -> Trouble {
+    /// Why there is no response.
+    fn unreached(&self, error: &ureq::Error) -> Retryable {
         use std::io::ErrorKind::{ConnectionRefused, TimedOut};
-        Trouble::new(match error {
+        Retryable::new(match error {
             ureq::Error::Io(error) if error.kind() == ConnectionRefused => {
                 "nobody listens there: start the server, or give its address".to_owned()
             }
@@ -444,25 +434,23 @@ impl Client {
 }
 
 impl Written {
-    /// Counts lines that were sent, with so many line feeds before them.
+    /// Counts lines that were sent, with `before` line feeds in front of them.
     fn add(&mut self, lines: u64, refusal: Option<Refusal>, before: u64) {
         let refusal = refusal.unwrap_or(Refusal { lines: Some(0), ..Refusal::default() });
         let refused = refusal.lines.unwrap_or(lines).min(lines);
         self.refused += refused;
         self.stored += lines - refused;
-        self.mistakes.extend(
-            refusal
-                .mistakes
-                .into_iter()
-                .map(|mistake| Mistake { line: mistake.line.map(|line| line + before), ..mistake }),
-        );
+        self.mistakes.extend(refusal.mistakes.into_iter().map(|line_error| LineError {
+            line: line_error.line.map(|line| line + before),
+            ..line_error
+        }));
     }
 }
 
 /// What went wrong with a connection, with what to do about a certificate.
 fn certificate(error: &str) -> String {
     let remedy = if error.contains("UnknownIssuer") {
-        "; name the file with the certificate of whoever signed it (--ca-file)"
+        "; name the file with the certificate of its issuer (--ca-file)"
     } else if error.contains("InvalidContentType") {
         "; it does not speak HTTPS: write http://"
     } else if error.contains("CaUsedAsEndEntity") {
@@ -473,7 +461,7 @@ fn certificate(error: &str) -> String {
     format!("{error}{remedy}")
 }
 
-/// The host of an address that is one.
+/// Validates an address and returns its host.
 fn host(server: &str) -> Result<String, ClientError> {
     let wrong = |what: &str| ClientError::Server { server: server.into(), what: what.into() };
     let uri: Uri = server.parse().map_err(|_| wrong("it cannot be read"))?;
@@ -487,8 +475,8 @@ fn host(server: &str) -> Result<String, ClientError> {
     host.map(str::to_owned).ok_or_else(|| wrong("the host is missing"))
 }
 
-/// Whether a host is this machine: no proxy leads there.
-fn is_here(host: &str) -> bool {
+/// Whether a host is loopback, which bypasses proxies.
+fn is_loopback(host: &str) -> bool {
     let host = host.trim_start_matches('[').trim_end_matches(']');
     host == "localhost" || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
 }
@@ -517,12 +505,12 @@ fn reply(mut response: Response<Body>) -> Result<Reply, ureq::Error> {
     let (retry_after, location) = (header(RETRY_AFTER), header(LOCATION));
     let status = response.status().as_u16();
     let mut body = Vec::new();
-    response.body_mut().as_reader().take(ANSWER).read_to_end(&mut body)?;
+    response.body_mut().as_reader().take(MAX_RESPONSE_BYTES).read_to_end(&mut body)?;
     let body = String::from_utf8_lossy(&body).into_owned();
     Ok(Reply { status, retry_after, location, body })
 }
 
-/// Lines that say something.
+/// The number of points.
 fn count(text: &[u8]) -> u64 {
     lines(text).count() as u64
 }
@@ -534,7 +522,7 @@ pub(crate) fn lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
         .filter(|line| !matches!(line.trim_ascii_start().first(), None | Some(b'#')))
 }
 
-/// Where to cut a text in two: behind the line in its middle.
+/// Where to split a text in two: after the line in its middle.
 fn middle(text: &[u8]) -> Option<usize> {
     let (mut at, mut last) = (0, 0);
     for line in tidewire_line::lines(text) {
@@ -573,7 +561,7 @@ mod tests {
 
     #[test]
     fn addresses_are_checked() {
-        for (server, words) in [
+        for (server, summary) in [
             ("plant:8080", "http:// or https://"),
             ("ftp://plant", "http:// or https://"),
             ("http://", ""),
@@ -581,9 +569,9 @@ mod tests {
             ("two words", ""),
         ] {
             let error = host(server).unwrap_err().to_string();
-            assert!(error.contains(words) && error.contains("http://HOST:8080"), "{error}");
+            assert!(error.contains(summary) && error.contains("http://HOST:8080"), "{error}");
         }
         assert_eq!(host("https://plant/tidewire").unwrap(), "plant");
-        assert!(is_here(&host("http://[::1]:8080").unwrap()) && !is_here("plant"));
+        assert!(is_loopback(&host("http://[::1]:8080").unwrap()) && !is_loopback("plant"));
     }
 }

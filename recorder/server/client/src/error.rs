@@ -26,7 +26,7 @@ pub enum ClientError {
     /// The token holds what no header can.
     #[error("the token holds characters that cannot be sent: a token is one line of plain text")]
     Token,
-    /// The server does not answer the question: what it says of it.
+    /// The server rejects the query: its message.
     #[error("{0}")]
     Refused(String),
     /// The server has not taken the lines in time. Some of them may be stored.
@@ -34,7 +34,7 @@ pub enum ClientError {
     Away {
         /// Its address.
         server: String,
-        /// What it answers last, or why it does not.
+        /// Its last response, or why there is none.
         why: String,
     },
 }
@@ -51,10 +51,10 @@ pub enum BufferError {
     Locked {
         /// The folder.
         dir: PathBuf,
-        /// Who holds it, as far as its lock file says.
+        /// The holder's pid, from the lock file.
         pid: String,
     },
-    /// So much waits that nothing more may come. Try again when the server has taken some of it.
+    /// The buffer is full. Try again when the server has accepted some lines.
     #[error(
         "{}: {waiting} lines wait for the server, which are all that may ({limit} bytes){}",
         dir.display(), .why.as_deref().map(|why| format!(": {why}")).unwrap_or_default()
@@ -77,14 +77,14 @@ pub enum BufferError {
         /// The longest that is taken.
         most: usize,
     },
-    /// The file system refused.
+    /// An I/O error.
     #[error("{}: cannot {doing}: {source}{}", path.display(), remedy(source))]
     Io {
         /// The file or folder.
         path: PathBuf,
         /// What was tried.
         doing: &'static str,
-        /// The system's answer.
+        /// The cause.
         source: io::Error,
     },
 }
@@ -109,7 +109,7 @@ impl BufferError {
 
 fn remedy(error: &io::Error) -> &'static str {
     match error.kind() {
-        io::ErrorKind::StorageFull => "; make room on the disk",
+        io::ErrorKind::StorageFull => "; free some disk space",
         io::ErrorKind::PermissionDenied => "; choose a folder that this user may write to",
         io::ErrorKind::ReadOnlyFilesystem => "; choose a folder on a disk that can be written",
         _ => "",

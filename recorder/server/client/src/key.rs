@@ -1,18 +1,17 @@
-//! What a server knows a batch by.
+//! The Idempotency-Key of a batch.
 
 use std::fmt;
 
-/// A number that no other batch has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Key(pub u128);
+pub(crate) struct IdempotencyKey(pub u128);
 
-impl Key {
+impl IdempotencyKey {
     pub fn new() -> Self {
         Self(rand::random())
     }
 }
 
-impl fmt::Display for Key {
+impl fmt::Display for IdempotencyKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:032x}", self.0)
     }

@@ -1,8 +1,8 @@
-//! Points to a Tidewire server, kept on disk until they are there.
+//! A client that writes points to a Tidewire server, with a store-and-forward buffer on disk.
 //!
-//! A [`Buffer`] takes lines of InfluxDB's line protocol at any time. It keeps them in a folder and sends them
-//! when the server answers, the oldest first. Nothing is lost or doubled when the server restarts, the link
-//! breaks, or this program is killed and started again.
+//! A [`Buffer`] accepts lines of InfluxDB's line protocol at any time. It keeps them in a folder and sends them when the server is
+//! reachable, the oldest first. Nothing is lost or duplicated when the server restarts, the link breaks, or this program is killed
+//! and restarted.
 //!
 //! ```
 //! use std::time::Duration;
@@ -12,7 +12,7 @@
 //! # let folder = folder.path().join("waiting");
 //! # let silent = std::net::TcpListener::bind("127.0.0.1:0")?;
 //! # let server = format!("http://{}", silent.local_addr()?);
-//! // Such as http://plant.example:8080. Nobody answers there yet.
+//! // Such as http://plant.example:8080. It does not respond yet.
 //! let options = ClientOptions { server, database: "plant".into(), ..ClientOptions::default() };
 //! let buffer = Buffer::open(&folder, Client::new(options)?, BufferOptions::default())?;
 //! buffer.push("pump,site=oslo flow=1.5 1777636800000000000")?;
@@ -26,19 +26,21 @@
 //!
 //! [`Client::write`] sends lines without a folder, and returns when they are stored.
 //!
-//! This crate knows line protocol and HTTP. It uses no other crate of ours but `tidewire-line`. Start reading
-//! at `client.rs`, which sends, and at `buffer/mod.rs`. docs/format.md describes the folder.
+//! Start reading at `client.rs`, which sends, and at `buffer/mod.rs`. docs/format.md describes the folder.
 
-mod answer;
 mod buffer;
 mod client;
+mod deprecated;
 mod error;
 mod key;
 mod options;
-mod pause;
+mod response;
+mod retry;
 
-pub use answer::Mistake;
-pub use buffer::{Away, Buffer, BufferOptions, Status, WhenFull};
-pub use client::{Answered, Client, Written};
+pub use buffer::{Buffer, BufferOptions, Outage, Status, WhenFull};
+pub use client::{Client, QueryResult, Written};
+#[allow(deprecated)]
+pub use deprecated::*;
 pub use error::{BufferError, ClientError};
 pub use options::{ClientOptions, Packing, Precision};
+pub use response::LineError;

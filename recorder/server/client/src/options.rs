@@ -1,4 +1,4 @@
-//! Where points go, and how.
+//! The client's settings.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,22 +12,23 @@ pub struct ClientOptions {
     pub database: String,
     /// The retention policy; empty: the database's default.
     pub policy: String,
-    /// What the times in lines count.
+    /// The unit of timestamps.
     pub precision: Precision,
-    /// Lines without a time get the one at which they are given to us. Without this the server gives them that of
-    /// the request, and of lines with the same tags and fields only the last counts.
+    /// Lines without a timestamp get the time at which the client receives them. Without this the server gives them that of the
+    /// request, and of lines with the same tags and fields only the last counts.
     pub stamp: bool,
-    /// What the server knows this program by.
+    /// The API token.
     pub token: Option<String>,
     /// A file that holds the token. It is read again when the server refuses the token.
     pub token_file: Option<PathBuf>,
     /// Certificates (PEM) that may sign the server's own, instead of the public authorities.
     pub ca_file: Option<PathBuf>,
-    /// How bodies are packed.
+    /// How bodies are compressed.
+    #[doc(alias = "compression")]
     pub packing: Packing,
-    /// How long the server may say nothing before the connection counts as broken.
+    /// How long the server may be silent before the connection counts as broken.
     pub timeout: Duration,
-    /// How long [`Client::write`](crate::Client::write) tries again while the server does not take lines.
+    /// How long [`Client::write`](crate::Client::write) retries while the server does not accept lines.
     pub patience: Duration,
 }
 
@@ -49,7 +50,7 @@ impl Default for ClientOptions {
     }
 }
 
-/// What a line's time counts.
+/// The unit of timestamps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Precision {
     /// Nanoseconds.
@@ -64,7 +65,7 @@ pub enum Precision {
 }
 
 impl Precision {
-    /// As a server is told it.
+    /// The value of the `precision` parameter.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Ns => "ns",
@@ -85,7 +86,7 @@ impl Precision {
     }
 }
 
-/// How bodies are packed. A server that does not know the way gets them plain.
+/// How bodies are compressed. A server that does not support it gets them uncompressed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Packing {
     /// Not at all: the quickest on the same machine.

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::support::{Ledger, Mock, PATIENCE, Reply, Request, STORED, until};
+use crate::support::{Ledger, Mock, Reply, Request, STORED, TEST_TIMEOUT, until};
 use tidewire_client::{Buffer, BufferError, BufferOptions, Client, ClientOptions, WhenFull};
 
 fn line(number: usize) -> String {
@@ -23,7 +23,7 @@ fn segments(dir: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// A server that nobody reaches: it takes connections and says nothing.
+/// A server that accepts connections and never responds.
 fn silent() -> (std::net::TcpListener, ClientOptions) {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let server = format!("http://{}", listener.local_addr().unwrap());
@@ -71,7 +71,7 @@ fn whatever_the_server_answers_each_line_is_there_once_and_in_order() {
             until(&buffer, |status| status.away.is_some() || status.waiting_lines == 0);
         }
     }
-    let status = buffer.close(PATIENCE).unwrap();
+    let status = buffer.close(TEST_TIMEOUT).unwrap();
     assert_eq!((status.sent_lines, status.waiting_lines, status.away), (300, 0, None));
     assert_eq!(ledger.lock().unwrap().lines, (0..300).map(line).collect::<Vec<_>>());
 }
@@ -92,7 +92,7 @@ fn what_waits_is_sent_after_the_next_opening_to_where_it_should_go() {
     let buffer = server.buffer(dir.path());
     assert!(buffer.status().waiting_lines <= 2);
     buffer.push("b f=1").unwrap();
-    assert_eq!(buffer.close(PATIENCE).unwrap().sent_lines, 3);
+    assert_eq!(buffer.close(TEST_TIMEOUT).unwrap().sent_lines, 3);
     let seen: Vec<_> = server.seen().iter().map(|it| (it.path.clone(), it.text())).collect();
     let (old, new) =
         ("/write?db=north+%26+south&rp=week&precision=ns", "/write?db=tidewire&precision=ns");
@@ -100,7 +100,11 @@ fn what_waits_is_sent_after_the_next_opening_to_where_it_should_go() {
         seen,
         [(old.into(), "a f=1\na f=\"two\nlines\"\n".into()), (new.into(), "b f=1\n".to_owned())]
     );
-    assert_eq!(server.buffer(dir.path()).close(PATIENCE).unwrap().sent_lines, 0, "nothing is left");
+    assert_eq!(
+        server.buffer(dir.path()).close(TEST_TIMEOUT).unwrap().sent_lines,
+        0,
+        "nothing is left"
+    );
 }
 
 /// The program that is killed: see the next test.
@@ -154,10 +158,10 @@ fn a_killed_program_loses_nothing_and_doubles_nothing() {
             }
         }
         child.wait().unwrap();
-        // One more may have been taken, whose number nobody heard. It is pushed under another number.
+        // One more line may have been pushed without being reported, so its number is skipped.
         next = last + 2;
     }
-    let status = server.buffer(dir.path()).close(PATIENCE).unwrap();
+    let status = server.buffer(dir.path()).close(TEST_TIMEOUT).unwrap();
     assert_eq!(status.waiting_lines, 0, "{status:?}");
     let lines = std::mem::take(&mut ledger.lock().unwrap().lines);
     let mut numbers: Vec<usize> = lines
@@ -167,7 +171,7 @@ fn a_killed_program_loses_nothing_and_doubles_nothing() {
     assert!(numbers.is_sorted(), "the oldest first");
     numbers.dedup();
     assert_eq!(numbers.len(), lines.len(), "no line is there twice");
-    // Of each round one number may be missing: that which nobody heard.
+    // That unreported number of each round may be missing.
     let missing = (0..next - 1).filter(|number| numbers.binary_search(number).is_err()).count();
     assert!(missing <= 8, "{missing} lines are missing");
 }
@@ -195,7 +199,7 @@ fn a_torn_end_costs_what_was_being_written() {
     fs::write(dir.path().join("00000000000000000077.lines"), b"TWLI").unwrap();
     fs::write(dir.path().join("00000000000000000078.lines"), b"TWLINE9\nsomething new").unwrap();
     let server = Mock::new(|_| STORED);
-    assert_eq!(server.buffer(dir.path()).close(PATIENCE).unwrap().sent_lines, 1);
+    assert_eq!(server.buffer(dir.path()).close(TEST_TIMEOUT).unwrap().sent_lines, 1);
     assert!(segments(dir.path()).is_empty());
     assert!(dir.path().join("00000000000000000078.unknown").exists(), "it is not thrown away");
 }
@@ -223,7 +227,7 @@ fn a_full_folder_refuses_lines_or_drops_the_oldest() {
     outcome.unwrap();
     assert_eq!(status.waiting_lines + status.dropped_lines, full.waiting_lines + 5000);
 
-    // The newest are there, and there is room again when they are sent.
+    // The newest lines were kept.
     let server = Mock::new(|_| STORED);
     let buffer = server.buffer(dir.path());
     until(&buffer, |status| status.waiting_lines == 0);
@@ -261,7 +265,7 @@ fn lines_that_are_refused_are_written_down_and_the_others_go_on() {
     let buffer = server.buffer(dir.path());
     let long = format!("pump text=\"{}\"", "x".repeat(100));
     buffer.push(format!("pump flow=x\n{long}\npump flow=1\npump flow=2\n")).unwrap();
-    let status = buffer.close(PATIENCE).unwrap();
+    let status = buffer.close(TEST_TIMEOUT).unwrap();
     assert_eq!((status.sent_lines, status.refused_lines, status.waiting_lines), (2, 2, 0));
     assert!(status.last_refusal.unwrap().contains("too large"));
     let refused = fs::read_to_string(dir.path().join("refused.txt")).unwrap();
@@ -289,7 +293,7 @@ fn closing_takes_no_longer_than_it_may_and_hurries() {
     let buffer = server.buffer(dir.path());
     until(&buffer, |status| status.away.is_some());
     back.store(true, Ordering::Relaxed);
-    assert_eq!(buffer.close(PATIENCE).unwrap().sent_lines, 1);
+    assert_eq!(buffer.close(TEST_TIMEOUT).unwrap().sent_lines, 1);
 }
 
 #[test]
@@ -308,7 +312,7 @@ fn threads_that_sync_share_it() {
             });
         }
     });
-    assert_eq!(buffer.close(PATIENCE).unwrap().sent_lines, 500);
+    assert_eq!(buffer.close(TEST_TIMEOUT).unwrap().sent_lines, 500);
     let sent: String = server.seen().iter().map(Request::text).collect();
     let mut lines: Vec<_> = sent.lines().collect();
     lines.sort_unstable();

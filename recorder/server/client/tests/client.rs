@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::support::{Mock, Reply, STORED};
-use tidewire_client::{Client, ClientError, ClientOptions, Mistake, Packing, Precision, Written};
+use tidewire_client::{Client, ClientError, ClientOptions, LineError, Packing, Precision, Written};
 
 #[test]
 fn a_missing_database_is_created_once() {
@@ -32,7 +32,7 @@ fn a_missing_database_is_created_once() {
 }
 
 #[test]
-fn a_database_that_cannot_be_created_is_told() {
+fn a_database_that_cannot_be_created_is_reported() {
     let server = Mock::new(|request| match request.path.as_str() {
         "/query" => Reply::Status(403, r#"{"error":"this token may only write"}"#),
         _ => Reply::Status(404, r#"{"error":"database not found: \"tidewire\""}"#),
@@ -45,7 +45,7 @@ fn a_database_that_cannot_be_created_is_told() {
 }
 
 #[test]
-fn a_server_that_does_not_unpack_gets_plain_text() {
+fn a_server_that_does_not_decompress_gets_plain_text() {
     let text: String = (0..100).map(|number| format!("pump flow={number}\n")).collect();
     for (packing, name) in [(Packing::Gzip, "gzip"), (Packing::Zstd, "zstd")] {
         let server = Mock::new(|request| match request.header("content-encoding") {
@@ -75,7 +75,7 @@ fn a_text_is_halved_until_it_fits_and_refusals_are_counted() {
     let text: String = (0..20).map(|number| format!("pump n={number}i\n")).collect();
     let written = Client::new(server.options()).unwrap().write(&text).unwrap();
     // Line 2 of its part, and 8 of all.
-    let mistakes = vec![Mistake { line: Some(8), reason: "`n`: a number".into() }];
+    let mistakes = vec![LineError { line: Some(8), reason: "`n`: a number".into() }];
     assert_eq!(written, Written { stored: 19, refused: 1, mistakes });
     let all: String = (server.seen().iter().map(|it| it.text()))
         .filter(|text| text.lines().count() <= 3)
@@ -124,7 +124,7 @@ fn lines_without_a_time_get_one_if_asked_for() {
 }
 
 #[test]
-fn an_unreachable_server_is_told_with_what_to_do() {
+fn an_unreachable_server_is_reported_with_a_remedy() {
     // A port that was ours a moment ago.
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let server = format!("http://{}/", listener.local_addr().unwrap());

@@ -10,36 +10,36 @@ use tidewire_bus::{RawReader, RawTopic, TopicInfo, now_ns};
 use tidewire_idl::{Sample, TypeHandle};
 use tidewire_qos::{DataRepresentation, Durability, History, Qos, Reliability};
 
-use super::past::{Past, Runs};
-use super::thin::Thin;
-use crate::durable::disk::feed::{About, Feed, Writers};
+use super::backfill::{Past, Runs};
+use super::throttle::Throttle;
+use crate::durable::disk::feed::{Feed, FeedMeta, Writers};
 use crate::durable::disk::random;
-use crate::durable::here::Here;
+use crate::durable::shared::Shared;
 use crate::durable::{Error, Topic};
-use crate::run::{BRIDGE_NAME, Bus};
+use crate::run::{Bus, is_bridge};
 
-/// Topics are looked at when somebody has come or gone, and so often besides.
-const DISCOVER: Duration = Duration::from_millis(200);
+/// Topics are examined on each discovery event, and at this interval.
+const DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Samples of a topic that are read before it is another one's turn.
-const TURN: usize = 1024;
+const SAMPLES_PER_TURN: usize = 1024;
 
-/// How long a writer's type is waited for, where the bus can ask for it.
-const DESCRIBED: Duration = Duration::from_millis(500);
+/// How long to wait for a writer's type, where the bus supports type discovery.
+const TYPE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// How far, in ns, a sample's time may lie before the last time that the bridge is known to have read the bus.
-const MARGIN: i64 = 60_000_000_000;
+/// How far a sample's source time may lie before the last time that the bridge is known to have read the bus.
+const BACKFILL_MARGIN_NS: i64 = 60_000_000_000;
 
 const LOG: &str = "samples of this site cannot be kept, and their writers wait";
 const LOST: &str = "they were lost on the bus before the bridge got them";
-const UNKEPT: &str = "the log could not take them before the bridge ended";
+const NOT_APPENDED: &str = "the log could not take them before the bridge ended";
 
 /// A feed of this site, and what is on its way into it.
 struct Inlet {
     feed: Arc<Feed>,
-    /// What the feed had when this source of samples began.
+    /// The writers' positions when this source of samples began.
     before: Writers,
-    thin: Option<Thin>,
+    throttle: Option<Throttle>,
     ready: Vec<Sample>,
     is_warned: bool,
 }
@@ -48,7 +48,7 @@ struct Inlet {
 struct Source {
     reader: RawReader,
     topic: Topic,
-    /// `None` while the recording has older samples to give. What comes meanwhile is held.
+    /// `None` during the backfill from a recording. Live samples are held meanwhile.
     inlet: Option<Inlet>,
     held: Vec<Sample>,
     lost: u64,
@@ -56,22 +56,22 @@ struct Source {
 }
 
 pub struct Intake {
-    here: Arc<Here>,
+    shared: Arc<Shared>,
     runs: Runs,
     sources: HashMap<String, Source>,
     /// Whether samples are held back.
     pub holds: bool,
-    /// When topics were last looked at, and what had [changed](tidewire_bus::Participant::changes) until then.
+    /// When topics were last examined, and the count of [changes](tidewire_bus::Participant::changes) then.
     looked: Option<(Instant, u64)>,
-    /// When the log last had all that had come.
+    /// When the log last had every received sample.
     reached: i64,
 }
 
 impl Intake {
-    pub fn new(here: &Arc<Here>) -> Result<Self, Error> {
-        let runs = Runs::load(&here.depot)?;
+    pub fn new(shared: &Arc<Shared>) -> Result<Self, Error> {
+        let runs = Runs::load(&shared.store)?;
         Ok(Self {
-            here: here.clone(),
+            shared: shared.clone(),
             runs,
             sources: HashMap::new(),
             holds: false,
@@ -85,10 +85,10 @@ impl Intake {
         self.runs.begin(bus.participant.guid_prefix())
     }
 
-    /// Takes from a recording what was written since the bridge last read the bus.
-    pub fn make_up(&mut self, past: &mut dyn Past, stop: &AtomicBool) -> Result<(), Error> {
+    /// Backfills from a recording what was written since the bridge last read the bus.
+    pub fn backfill(&mut self, past: &mut dyn Past, stop: &AtomicBool) -> Result<(), Error> {
         let Some(until) = self.runs.until else { return Ok(()) };
-        let (here, begun) = (&self.here, now_ns());
+        let (shared, begun) = (&self.shared, now_ns());
         let (mut inlets, mut failed) = (HashMap::new(), None);
         let mut take = |topic: &Topic, samples: Vec<Sample>| {
             let is_local = |it: &Sample| {
@@ -100,24 +100,24 @@ impl Intake {
             }
             let inlet = match inlets.entry(topic.name.clone()) {
                 std::collections::hash_map::Entry::Occupied(known) => known.into_mut(),
-                free => free.or_insert(Inlet::open(here, topic, false)?),
+                free => free.or_insert(Inlet::open(shared, topic, false)?),
             };
             samples.for_each(|sample| inlet.offer(sample));
-            inlet.write(here)
+            inlet.write(shared)
         };
         let read = past.since(
-            until.saturating_sub(MARGIN),
-            &|topic| here.filter.passes(topic),
+            until.saturating_sub(BACKFILL_MARGIN_NS),
+            &|topic| shared.filter.passes(topic),
             &mut |topic, samples| {
                 failed = take(topic, samples).err();
                 failed.is_none() && !stop.load(Ordering::Relaxed)
             },
         );
         failed.map_or(Ok(()), Err)?;
-        inlets.values_mut().try_for_each(|inlet| inlet.end(here))?;
+        inlets.values_mut().try_for_each(|inlet| inlet.end(shared))?;
         match read {
             Err(error) => tracing::warn!(
-                "what was written while the bridge did not run cannot be made up for: {error}"
+                "what was written while the bridge did not run cannot be backfilled: {error}"
             ),
             Ok(()) if !stop.load(Ordering::Relaxed) => self.runs.until = Some(begun),
             Ok(()) => {}
@@ -127,54 +127,62 @@ impl Intake {
 
     /// Opens a reader for each topic that crosses and has a writer that is no bridge.
     pub fn discover(&mut self, bus: &Bus) {
-        // Before looking: what comes meanwhile is found the next time.
+        // Read first, so that a concurrent change is found next time.
         let changes = bus.participant.changes();
-        if self.looked.is_some_and(|(then, seen)| seen == changes && then.elapsed() < DISCOVER) {
+        if self
+            .looked
+            .is_some_and(|(then, seen)| seen == changes && then.elapsed() < DISCOVERY_INTERVAL)
+        {
             return;
         }
         self.looked = Some((Instant::now(), changes));
         for mut topic in bus.participant.topics() {
             topic.writers.retain(|writer| !is_bridge(&writer.participant_name));
-            if topic.writers.is_empty() || !self.here.filter.passes(&topic.name) {
+            if topic.writers.is_empty() || !self.shared.filter.passes(&topic.name) {
                 continue;
             }
-            if self.sources.get_mut(&topic.name).is_some_and(|source| source.goes_on(&topic)) {
+            if self.sources.get_mut(&topic.name).is_some_and(|source| source.still_matches(&topic))
+            {
                 continue;
             }
             if let Some(mut before) = self.sources.remove(&topic.name) {
-                while before.drain(&self.here, bus, false).unwrap_or(false) {}
-                before.end(&self.here);
+                while before.drain(&self.shared, bus, false).unwrap_or(false) {}
+                before.end(&self.shared);
             }
             self.sources.extend(Source::open(bus, &topic).map(|source| (topic.name, source)));
         }
     }
 
-    /// Keeps what has come. True if a topic has used up its turn: there may be more.
+    /// Appends received samples to the logs. True if a topic has used up its turn: there may be more.
     pub fn drain(&mut self, bus: &Bus) -> bool {
         let (now, mut is_more, mut outcome) = (now_ns(), false, Ok(()));
         for source in self.sources.values_mut() {
-            match source.drain(&self.here, bus, self.holds) {
+            match source.drain(&self.shared, bus, self.holds) {
                 Ok(has_more) => is_more |= has_more,
                 Err(error) => outcome = Err(error),
             }
         }
-        if self.here.note(LOG, outcome).is_some() && !is_more && !self.holds {
+        if self.shared.note(LOG, outcome).is_some() && !is_more && !self.holds {
             self.reached = now;
         }
         is_more
     }
 
-    /// Notes on disk how far the bus was read, from time to time.
+    /// Periodically saves how far the bus was read.
     pub fn review(&mut self) {
-        if self.runs.until.is_some_and(|until| self.reached.saturating_sub(until) > MARGIN / 4) {
-            // If the disk refuses, more of the recording is looked at.
+        if self
+            .runs
+            .until
+            .is_some_and(|until| self.reached.saturating_sub(until) > BACKFILL_MARGIN_NS / 4)
+        {
+            // If this fails, the next backfill only reads more of the recording.
             let _ = self.runs.reach(self.reached);
         }
     }
 
-    /// Keeps what waited for its time.
+    /// Appends the samples that a rate limit held back.
     pub fn end(self) {
-        self.sources.into_values().for_each(|source| source.end(&self.here));
+        self.sources.into_values().for_each(|source| source.end(&self.shared));
     }
 }
 
@@ -195,15 +203,16 @@ impl Source {
         // DDS does not announce it.
         qos.history =
             profile.as_ref().map_or(qos.history, |profile| profile.writer_qos(name).history);
-        let asked =
+        let requested =
             profile.as_ref().map_or_else(|| request(&qos), |profile| profile.reader_qos(name));
-        let announced =
-            || participant.reads_types().then(|| participant.discovered_type(name, DESCRIBED).ok());
+        let announced = || {
+            participant.reads_types().then(|| participant.discovered_type(name, TYPE_TIMEOUT).ok())
+        };
         let ty: Option<TypeHandle> = types.get(type_name).or_else(|| announced().flatten());
         let raw = RawTopic::new(name, type_name, info.keyed);
         let reader = match &ty {
-            Some(ty) => participant.raw_reader_of(&raw, ty, &asked),
-            None => participant.raw_reader(&raw, &asked),
+            Some(ty) => participant.raw_reader_of(&raw, ty, &requested),
+            None => participant.raw_reader(&raw, &requested),
         };
         let reader = reader
             .inspect_err(|error| tracing::warn!(topic = name, %error, "topic not bridged"))
@@ -219,80 +228,84 @@ impl Source {
         Some(Self { reader, topic, inlet: None, held: Vec::new(), lost: 0, is_warned: false })
     }
 
-    /// Whether its reader is still the right one: some writer serves it. Those that do not are warned of.
-    fn goes_on(&mut self, topic: &TopicInfo) -> bool {
+    /// Whether some writer still matches its reader. Logs a warning about writers that do not.
+    fn still_matches(&mut self, topic: &TopicInfo) -> bool {
         let serves = |writer: &&tidewire_bus::EndpointInfo| {
             writer.type_name == self.topic.type_name
                 && tidewire_qos::check(&writer.qos, self.reader.qos()).is_empty()
         };
         let serving = topic.writers.iter().filter(serves).count();
-        // A profile asks for the same again.
-        let goes_on = serving > 0
+        // With a profile, a new reader would request the same QoS.
+        let still_matches = serving > 0
             || self.inlet.is_none()
             || topic
                 .writers
                 .iter()
                 .any(|it| it.type_name == self.topic.type_name && it.qos == self.topic.qos);
-        if goes_on && serving < topic.writers.len() && !std::mem::replace(&mut self.is_warned, true)
+        if still_matches
+            && serving < topic.writers.len()
+            && !std::mem::replace(&mut self.is_warned, true)
         {
             let name = &topic.name;
             tracing::warn!(
                 "some writers of topic {name:?} have another type or QoS, and their samples do not cross: `tidewire why {name}` tells more"
             );
         }
-        goes_on
+        still_matches
     }
 
     /// True if it has used up its turn.
-    fn drain(&mut self, here: &Here, bus: &Bus, holds: bool) -> Result<bool, Error> {
+    fn drain(&mut self, shared: &Shared, bus: &Bus, holds: bool) -> Result<bool, Error> {
         let own = bus.participant.guid_prefix();
         let is_local = |it: &Sample| it.info.writer.prefix() != own && !is_bridge(&it.info.point);
         let mut samples = Vec::new();
         if holds {
-            let count = self.reader.take_into(&mut samples, TURN);
+            let count = self.reader.take_into(&mut samples, SAMPLES_PER_TURN);
             // Copies: a payload may lie in memory that its writer needs back.
             let copy =
                 |it: Sample| Sample { payload: Bytes::copy_from_slice(&it.payload), info: it.info };
             self.held.extend(samples.into_iter().filter(is_local).map(copy));
-            return Ok(count == TURN);
+            return Ok(count == SAMPLES_PER_TURN);
         }
         let inlet = match &mut self.inlet {
             Some(inlet) => inlet,
-            none => none.insert(Inlet::open(here, &self.topic, true)?),
+            none => none.insert(Inlet::open(shared, &self.topic, true)?),
         };
         std::mem::take(&mut self.held).into_iter().for_each(|sample| inlet.offer(sample));
-        // What the log has refused comes first, and until then the reader is left alone.
-        inlet.write(here)?;
-        let count = self.reader.take_into(&mut samples, TURN);
+        // Samples of a failed append come first, and until then the reader is not drained.
+        inlet.write(shared)?;
+        let count = self.reader.take_into(&mut samples, SAMPLES_PER_TURN);
         samples.into_iter().filter(is_local).for_each(|sample| inlet.offer(sample));
-        if let Some(thin) = &mut inlet.thin {
-            thin.pass(now_ns(), &mut inlet.ready);
+        if let Some(throttle) = &mut inlet.throttle {
+            throttle.pass(now_ns(), &mut inlet.ready);
         }
         let lost = self.reader.lost();
-        inlet.feed.lose(lost.saturating_sub(std::mem::replace(&mut self.lost, lost)), LOST);
-        inlet.write(here)?;
-        Ok(count == TURN)
+        inlet
+            .feed
+            .count_dropped(lost.saturating_sub(std::mem::replace(&mut self.lost, lost)), LOST);
+        inlet.write(shared)?;
+        Ok(count == SAMPLES_PER_TURN)
     }
 
-    fn end(self, here: &Here) {
+    fn end(self, shared: &Shared) {
         if let Some(mut inlet) = self.inlet
-            && inlet.end(here).is_err()
+            && inlet.end(shared).is_err()
         {
-            inlet.feed.lose(inlet.ready.len() as u64, UNKEPT);
+            inlet.feed.count_dropped(inlet.ready.len() as u64, NOT_APPENDED);
         }
     }
 }
 
 impl Inlet {
-    /// Goes on with the topic's feed, unless the topic is no longer as that says. Of QoS only the bus is sure.
-    fn open(here: &Here, topic: &Topic, is_of_bus: bool) -> Result<Self, Error> {
-        let depot = &here.depot;
+    /// Continues the topic's feed, unless its type or QoS has changed. Only the bus knows QoS reliably, not a recording.
+    fn open(shared: &Shared, topic: &Topic, is_of_bus: bool) -> Result<Self, Error> {
+        let store = &shared.store;
         let (last, in_order) =
-            (depot.newest(&depot.site, &topic.name), depot.options.rule(&topic.name).in_order);
+            (store.newest(&store.site, &topic.name), store.options.rule(&topic.name).in_order);
         // RustDDS leaves out the default representation, and Cyclone DDS names it.
         let spelled_out =
             |qos: &Qos| Qos { data_representation: qos.representations().to_vec(), ..qos.clone() };
-        let is_same = |last: &About| {
+        let is_same = |last: &FeedMeta| {
             let known = &last.topic;
             (&known.type_name, known.keyed, last.in_order)
                 == (&topic.type_name, topic.keyed, in_order)
@@ -302,13 +315,13 @@ impl Inlet {
         };
         let before = last.as_ref().map(|last| last.writers()).unwrap_or_default();
         let feed = match last {
-            Some(last) if is_same(&last.about) => last,
+            Some(last) if is_same(&last.meta) => last,
             last => {
-                let born = last.as_ref().map_or(0, |last| last.about.born + 1).max(now_ns());
-                let feed = depot.feed(About {
+                let created = last.as_ref().map_or(0, |last| last.meta.created + 1).max(now_ns());
+                let feed = store.feed(FeedMeta {
                     id: random(),
-                    born,
-                    way: vec![depot.site.clone()],
+                    created,
+                    route: vec![store.site.clone()],
                     in_order,
                     topic: topic.clone(),
                 })?;
@@ -318,7 +331,7 @@ impl Inlet {
         };
         Ok(Self {
             before,
-            thin: feed.rule.rate.map(Thin::new),
+            throttle: feed.rule.rate.map(Throttle::new),
             feed,
             ready: Vec::new(),
             is_warned: false,
@@ -326,13 +339,13 @@ impl Inlet {
     }
 
     fn offer(&mut self, sample: Sample) {
-        let topic = &self.feed.about.topic;
-        let is_blind = topic.is_blind_to(&sample.info);
-        if is_blind
-            && (self.thin.is_some() || topic.depth().is_some())
+        let topic = &self.feed.meta.topic;
+        let has_no_key = topic.has_unknown_key(&sample.info);
+        if has_no_key
+            && (self.throttle.is_some() || topic.depth().is_some())
             && !std::mem::replace(&mut self.is_warned, true)
         {
-            let what = if self.thin.is_some() {
+            let what = if self.throttle.is_some() {
                 "it is not thinned"
             } else {
                 "late readers at other sites get its last 1,024 samples"
@@ -342,27 +355,27 @@ impl Inlet {
                 topic.name
             );
         }
-        match &mut self.thin {
+        match &mut self.throttle {
             _ if self.before.has(&sample.info) => {}
-            Some(thin) if !is_blind => thin.offer(sample, &mut self.ready),
+            Some(throttle) if !has_no_key => throttle.offer(sample, &mut self.ready),
             _ => self.ready.push(sample),
         }
     }
 
-    fn write(&mut self, here: &Here) -> Result<(), Error> {
-        if let Some(thin) = &mut self.thin {
-            self.feed.thinned.fetch_add(std::mem::take(&mut thin.left_out), Ordering::Relaxed);
+    fn write(&mut self, shared: &Shared) -> Result<(), Error> {
+        if let Some(throttle) = &mut self.throttle {
+            self.feed.thinned.fetch_add(std::mem::take(&mut throttle.left_out), Ordering::Relaxed);
         }
         if !self.ready.is_empty() {
             self.feed.write(&mut self.ready)?;
-            here.depot.news.raise();
+            shared.store.events.raise();
         }
         Ok(())
     }
 
-    fn end(&mut self, here: &Here) -> Result<(), Error> {
-        self.thin.iter_mut().for_each(|thin| thin.end(&mut self.ready));
-        self.write(here)
+    fn end(&mut self, shared: &Shared) -> Result<(), Error> {
+        self.throttle.iter_mut().for_each(|throttle| throttle.end(&mut self.ready));
+        self.write(shared)
     }
 }
 
@@ -382,8 +395,4 @@ fn request(offered: &Qos) -> Qos {
         data_representation: vec![DataRepresentation::Xcdr1, DataRepresentation::Xcdr2],
         ..whole
     }
-}
-
-fn is_bridge(participant: &str) -> bool {
-    participant.starts_with(BRIDGE_NAME)
 }

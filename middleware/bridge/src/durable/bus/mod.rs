@@ -1,7 +1,7 @@
-//! Between the logs and this site: `intake` reads the bus, with `thin` where a rate is set and with `past` for what it has missed.
-//! An `outlet` writes a feed of another site onto the bus.
+//! Between the logs and this site's bus: `intake` reads it, with a `throttle` where a rate is set and a `backfill` of what it
+//! missed. An `outlet` writes a feed of another site onto it.
 
+pub mod backfill;
 pub mod intake;
 pub mod outlet;
-pub mod past;
-mod thin;
+mod throttle;

@@ -1,4 +1,4 @@
-//! A feed of another site → bus. Each has a thread, which waits where a reader does not take. The log goes on growing meanwhile.
+//! A feed of another site → bus. Each has a thread, which blocks while a reader is full. The log keeps growing meanwhile.
 
 use std::collections::HashSet;
 use std::fs::{File, OpenOptions};
@@ -13,69 +13,78 @@ use tidewire_qos::{DataRepresentation, Durability, History, Qos, Reliability, Re
 
 use crate::durable::disk::cursor::Cursor;
 use crate::durable::disk::feed::Feed;
-use crate::durable::here::{Here, OutletState};
+use crate::durable::shared::{OutletState, Shared};
 use crate::durable::{DAMAGED, Error, Failure, Topic};
 use crate::run::Bus;
 
-/// Longer than any writer waits for those who follow its topic.
-const FOLLOWERS: Duration = Duration::from_secs(10);
+/// Longer than any writer waits for the followers of its topic.
+const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long readers on other hosts get to say that they have everything.
-const ACKNOWLEDGED: Duration = Duration::from_secs(1);
+/// How long readers on other hosts get to acknowledge everything.
+const ACK_TIMEOUT: Duration = Duration::from_secs(1);
 
 const REFUSED: &str = "the bus of this site refuses them";
 
 pub struct Outlet {
-    here: Arc<Here>,
+    shared: Arc<Shared>,
     bus: Arc<Bus>,
     feed: Arc<Feed>,
     state: Arc<OutletState>,
-    /// Has the place of the next sample.
+    /// Stores the index of the next sample.
     mark: File,
     cursor: Cursor,
-    /// Whether its writers have what late readers get.
+    /// Whether its writers have the history for late joiners.
     is_restored: bool,
-    /// By representation: readers are told which one they get.
+    /// By data representation, which a writer has to announce.
     writers: [Option<RawWriter>; 2],
 }
 
 impl Outlet {
-    pub fn open(here: &Arc<Here>, bus: &Arc<Bus>, feed: Arc<Feed>) -> Result<Self, Error> {
+    pub fn open(shared: &Arc<Shared>, bus: &Arc<Bus>, feed: Arc<Feed>) -> Result<Self, Error> {
         let path = feed.dir.join("written");
         let mark =
             OpenOptions::new().create(true).truncate(false).read(true).write(true).open(&path);
         let (mark, mut bytes) = (mark.map_err(Error::io("write", &path))?, [0; 8]);
         // After a power cut it may be missing, or ahead of the log.
-        let place = mark
+        let index = mark
             .read_exact_at(&mut bytes, 0)
             .map_or(0, |()| u64::from_le_bytes(bytes))
             .min(feed.log.next());
-        mark.write_all_at(&place.to_le_bytes(), 0).map_err(Error::io("write", &path))?;
-        let state = Arc::new(OutletState { place: place.into(), ..OutletState::default() });
-        here.outlets.lock().insert(feed.key.clone(), state.clone());
-        let (here, bus, cursor) = (here.clone(), bus.clone(), Cursor::new(place));
-        Ok(Self { here, bus, feed, state, mark, cursor, is_restored: false, writers: [None, None] })
+        mark.write_all_at(&index.to_le_bytes(), 0).map_err(Error::io("write", &path))?;
+        let state = Arc::new(OutletState { index: index.into(), ..OutletState::default() });
+        shared.outlets.lock().insert(feed.key.clone(), state.clone());
+        let (shared, bus, cursor) = (shared.clone(), bus.clone(), Cursor::new(index));
+        Ok(Self {
+            shared,
+            bus,
+            feed,
+            state,
+            mark,
+            cursor,
+            is_restored: false,
+            writers: [None, None],
+        })
     }
 
-    /// Works until the bridge ends.
+    /// Runs until the bridge ends.
     pub fn run(mut self) {
-        while !self.here.has_ended.load(Ordering::Acquire) {
-            let seen = self.feed.news.count();
+        while !self.shared.has_ended.load(Ordering::Acquire) {
+            let seen = self.feed.events.count();
             let trouble = self.work().err().map(|error| error.to_string());
             let before = std::mem::replace(&mut *self.state.trouble.lock(), trouble.clone());
             if let Some(trouble) = trouble {
                 if before.is_none() {
-                    let topic = &self.feed.about.topic.name;
+                    let topic = &self.feed.meta.topic.name;
                     tracing::warn!(
                         "topic {topic:?} of another site cannot be written here, and waits in the log: {trouble}"
                     );
                 }
-                self.cursor = Cursor::new(self.state.place.load(Ordering::Relaxed));
+                self.cursor = Cursor::new(self.state.index.load(Ordering::Relaxed));
                 std::thread::sleep(Duration::from_secs(1));
-            } else if self.cursor.place() >= self.feed.log.next() {
-                self.feed.news.wait(seen, Duration::from_millis(250));
-                // Its writers make room for those of another type.
-                if seen == self.feed.news.count() && !self.here.depot.is_newest(&self.feed) {
+            } else if self.cursor.index() >= self.feed.log.next() {
+                self.feed.events.wait(seen, Duration::from_millis(250));
+                // Its writers give way to those of the newer feed.
+                if seen == self.feed.events.count() && !self.shared.store.is_newest(&self.feed) {
                     self.close();
                 }
             }
@@ -90,13 +99,13 @@ impl Outlet {
 
     fn settle(&self) {
         for writer in self.writers.iter().flatten() {
-            writer.wait_for_acknowledgments(ACKNOWLEDGED);
+            writer.wait_for_acknowledgments(ACK_TIMEOUT);
         }
     }
 
     fn work(&mut self) -> Result<(), Failure> {
-        if !self.is_restored && self.here.depot.is_newest(&self.feed) {
-            for stored in self.feed.state(self.cursor.place())? {
+        if !self.is_restored && self.shared.store.is_newest(&self.feed) {
+            for stored in self.feed.state(self.cursor.index())? {
                 self.write(&stored.entry.sample)?;
             }
         }
@@ -104,15 +113,15 @@ impl Outlet {
         while self.has_to_wait() {
             std::thread::sleep(Duration::from_millis(10));
         }
-        if self.here.has_ended.load(Ordering::Acquire) {
+        if self.shared.has_ended.load(Ordering::Acquire) {
             return Ok(());
         }
-        let (keeps_last, mut instances) = (self.feed.about.topic.depth().is_some(), HashSet::new());
+        let (keeps_last, mut instances) = (self.feed.meta.topic.depth().is_some(), HashSet::new());
         for stored in self.cursor.read(&self.feed.log, u64::MAX, 256 << 10)? {
-            // A writer that keeps the last samples would put this one in the place of one that a reader elsewhere still lacks.
+            // A KEEP_LAST writer would replace a sample that a remote reader still lacks.
             let key = stored.entry.sample.info.key.0;
             if keeps_last
-                && !self.feed.about.topic.is_blind_to(&stored.entry.sample.info)
+                && !self.feed.meta.topic.has_unknown_key(&stored.entry.sample.info)
                 && !instances.insert(key)
             {
                 self.settle();
@@ -121,41 +130,41 @@ impl Outlet {
             self.write(&stored.entry.sample)?;
             self.state.written.fetch_add(1, Ordering::Relaxed);
             // After each one: a bridge that is killed writes one sample twice at most.
-            self.reach(stored.place + 1)?;
+            self.reach(stored.index + 1)?;
         }
-        self.feed.lose(std::mem::take(&mut self.cursor.damaged), DAMAGED);
-        if self.state.place.load(Ordering::Relaxed) < self.cursor.place() {
-            self.reach(self.cursor.place())?;
+        self.feed.count_dropped(std::mem::take(&mut self.cursor.damaged), DAMAGED);
+        if self.state.index.load(Ordering::Relaxed) < self.cursor.index() {
+            self.reach(self.cursor.index())?;
         }
         Ok(())
     }
 
-    /// What a topic had before its type or QoS changed goes first, if it is to be in order.
+    /// In an ordered topic, the feed from before a change of type or QoS goes first.
     fn has_to_wait(&self) -> bool {
         let is_busy = |former: &Arc<Feed>| {
-            let outlet = self.here.outlets.lock().get(&former.key).cloned();
+            let outlet = self.shared.outlets.lock().get(&former.key).cloned();
             outlet.is_some_and(|it| {
-                it.place.load(Ordering::Relaxed) < former.log.next() && it.trouble.lock().is_none()
+                it.index.load(Ordering::Relaxed) < former.log.next() && it.trouble.lock().is_none()
             })
         };
         self.feed.is_in_order()
-            && !self.here.has_ended.load(Ordering::Acquire)
-            && self.here.depot.former(&self.feed).iter().any(is_busy)
+            && !self.shared.has_ended.load(Ordering::Acquire)
+            && self.shared.store.former(&self.feed).iter().any(is_busy)
     }
 
-    fn reach(&self, place: u64) -> std::io::Result<()> {
-        self.state.place.store(place, Ordering::Relaxed);
-        self.mark.write_all_at(&place.to_le_bytes(), 0)
+    fn reach(&self, index: u64) -> std::io::Result<()> {
+        self.state.index.store(index, Ordering::Relaxed);
+        self.mark.write_all_at(&index.to_le_bytes(), 0)
     }
 
-    /// Fails where there can be no writer. A sample that a writer refuses costs only itself.
+    /// Fails if no writer can be created. A sample that a writer refuses is dropped and counted.
     fn write(&mut self, Sample { info, payload }: &Sample) -> Result<(), BusError> {
         if info.state != InstanceState::Alive && payload.is_empty() {
             // An instance has ended there whose key is not known.
             return Ok(());
         }
         let representation = representation_of(payload).unwrap_or(DataRepresentation::Xcdr1);
-        let topic = &self.feed.about.topic;
+        let topic = &self.feed.meta.topic;
         let writer = match &mut self.writers
             [usize::from(representation == DataRepresentation::Xcdr2)]
         {
@@ -175,13 +184,13 @@ impl Outlet {
         }
         if let Err(error) = written {
             tracing::debug!(topic = topic.name, %error, "sample from another site not written");
-            self.feed.lose(1, REFUSED);
+            self.feed.count_dropped(1, REFUSED);
         }
         Ok(())
     }
 }
 
-/// One with the type and the QoS that the topic has at its own site, as far as this bus can.
+/// A writer with the type and QoS that the topic has at its origin, as far as this bus supports them.
 fn writer(
     bus: &Bus,
     topic: &Topic,
@@ -203,10 +212,10 @@ fn writer(
         }
     };
     let mut offered = topic.qos.clone();
-    // The ends of instances come as they were. None ends because the bridge does.
+    // Disposals are forwarded as they were. Stopping the bridge must not dispose any instance.
     offered.writer_data_lifecycle.autodispose_unregistered_instances = false;
     if offered.reliability != Reliability::BestEffort {
-        // What an outage has left comes in a burst, which no small depth may cut.
+        // The backlog of an outage comes in a burst, which a small depth would cut.
         (offered.history, offered.resource_limits) =
             (History::KeepAll, Qos::reliable().resource_limits);
     }
@@ -230,6 +239,6 @@ fn writer(
         })?,
     };
     // A recorder here reads the topic once it has seen the writer.
-    writer.wait_for_followers(FOLLOWERS);
+    writer.wait_for_followers(FOLLOWER_TIMEOUT);
     Ok(writer)
 }

@@ -1,4 +1,4 @@
-//! Reads a log from a place on, while it grows at one end and goes at the other.
+//! Reads a log from an index on, while it is appended to and trimmed.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -12,24 +12,23 @@ use super::log::{LAYOUT, Log, Segment};
 use crate::durable::Error;
 use crate::durable::entry::{self, Entry};
 
-/// Bytes that are read at once, if there are so many.
-const READ: u64 = 128 << 10;
+const READ_BYTES: u64 = 128 << 10;
 
-/// An entry as a log has it.
+/// An entry with its position in a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stored {
-    pub place: u64,
-    /// When it came here, in ns since 1970.
+    pub index: u64,
+    /// When it was appended, in ns since 1970.
     pub at: i64,
     pub entry: Entry,
 }
 
 pub struct Cursor {
-    /// Everything before this place is behind it.
-    place: u64,
+    /// The index of the next entry to return.
+    index: u64,
     reader: Option<Reader>,
     ahead: VecDeque<Stored>,
-    /// It has stepped over bytes that are damaged, and nothing whole has come since.
+    /// It has skipped damaged bytes, and returned no entry since.
     is_past_damage: bool,
     /// Entries that it could not read.
     pub damaged: u64,
@@ -38,98 +37,98 @@ pub struct Cursor {
 struct Reader {
     segment: Arc<Segment>,
     file: File,
-    /// Where the next batch begins, and the bytes from there on that were read.
+    /// Where the next frame begins, and the bytes from there on that were read.
     offset: u64,
     buffer: Bytes,
 }
 
-enum Batch {
-    Whole(Vec<Stored>),
+enum Frame {
+    Valid(Vec<Stored>),
     Damaged,
 }
 
 impl Cursor {
-    pub fn new(place: u64) -> Self {
-        Self { place, reader: None, ahead: VecDeque::new(), is_past_damage: false, damaged: 0 }
+    pub fn new(index: u64) -> Self {
+        Self { index, reader: None, ahead: VecDeque::new(), is_past_damage: false, damaged: 0 }
     }
 
-    /// One that gets what comes from now on.
+    /// A cursor for the entries that are appended from now on.
     pub fn at_end(log: &Log) -> Self {
-        let (place, last) = log.end();
+        let (index, last) = log.end();
         let reader = last.and_then(|(segment, offset)| {
             let (same, file) = log.segment_of(segment.first, None).ok()??;
             Arc::ptr_eq(&same, &segment).then(|| Reader::new(segment, file, offset))
         });
-        Self { reader, ..Self::new(place) }
+        Self { reader, ..Self::new(index) }
     }
 
-    pub fn place(&self) -> u64 {
-        self.place
+    pub fn index(&self) -> u64 {
+        self.index
     }
 
-    pub fn seek(&mut self, log: &Log, place: u64) {
-        if place == self.place {
+    pub fn seek(&mut self, log: &Log, index: u64) {
+        if index == self.index {
             return;
         }
-        let own = log.segment_of(place, None).ok().flatten();
+        let own = log.segment_of(index, None).ok().flatten();
         let is_near = own
             .zip(self.reader.as_ref())
             .is_some_and(|((own, _), it)| Arc::ptr_eq(&own, &it.segment));
-        if place < self.place || !is_near {
+        if index < self.index || !is_near {
             (self.reader, self.is_past_damage) = (None, false);
             self.ahead.clear();
         }
-        self.place = place;
+        self.index = index;
     }
 
-    /// The next entries before the place `until`: of about `bytes`, and one at least if there is one.
+    /// The next entries before the index `until`: about `bytes` of them, and at least one if there is one.
     pub fn read(&mut self, log: &Log, until: u64, bytes: usize) -> Result<Vec<Stored>, Error> {
         let (until, mut all, mut size) = (until.min(log.next()), Vec::new(), 0);
-        while self.place < until && size < bytes {
+        while self.index < until && size < bytes {
             match self.peek(log) {
-                // What was read is not lost to an error that comes again.
+                // Returns what was read: the error will recur on the next call.
                 Err(_) if !all.is_empty() => break,
                 Err(error) => return Err(error),
-                Ok(Some(next)) if next.place < until => {}
+                Ok(Some(next)) if next.index < until => {}
                 Ok(_) => {
                     self.pass(until);
                     break;
                 }
             }
             let Some(next) = self.ahead.pop_front() else { break };
-            self.pass(next.place);
-            (self.place, size) = (next.place + 1, size + next.entry.size());
+            self.pass(next.index);
+            (self.index, size) = (next.index + 1, size + next.entry.size());
             all.push(next);
         }
         Ok(all)
     }
 
-    /// There is nothing up to this place.
-    fn pass(&mut self, place: u64) {
+    /// Advances to an index over entries that do not exist.
+    fn pass(&mut self, index: u64) {
         if std::mem::take(&mut self.is_past_damage) {
-            self.damaged += place - self.place;
+            self.damaged += index - self.index;
         }
-        self.place = place;
+        self.index = index;
     }
 
-    /// The next entry, which stays the next.
+    /// The next entry, without consuming it.
     pub fn peek(&mut self, log: &Log) -> Result<Option<&Stored>, Error> {
         loop {
-            while self.ahead.front().is_some_and(|next| next.place < self.place) {
+            while self.ahead.front().is_some_and(|next| next.index < self.index) {
                 self.ahead.pop_front();
             }
             if !self.ahead.is_empty() {
                 return Ok(self.ahead.front());
             }
             match self.reader.as_mut().map(Reader::next).transpose()?.flatten() {
-                Some(Batch::Whole(entries)) => self.ahead = entries.into(),
-                Some(Batch::Damaged) => self.is_past_damage = true,
+                Some(Frame::Valid(entries)) => self.ahead = entries.into(),
+                Some(Frame::Damaged) => self.is_past_damage = true,
                 None => {
                     let done = self.reader.as_ref().map(|reader| &*reader.segment);
-                    let Some((segment, file)) = log.segment_of(self.place, done)? else {
+                    let Some((segment, file)) = log.segment_of(self.index, done)? else {
                         return Ok(None);
                     };
-                    // IMPORTANT: it may have grown between the last look and the beginning of the next one.
+                    // IMPORTANT: the segment may have grown between the last read and the roll.
                     if self.reader.as_ref().is_none_or(|it| it.offset >= it.segment.size()) {
                         self.reader = Some(Reader::new(segment, file, 0));
                     }
@@ -138,13 +137,13 @@ impl Cursor {
         }
     }
 
-    /// Hands out all entries of a segment, and says where the last whole one ends.
+    /// Passes on all entries of a segment, and returns the offset after the last valid frame.
     pub fn walk(segment: &Arc<Segment>, take: &mut dyn FnMut(Stored)) -> Result<u64, Error> {
         let file = File::open(&segment.path).map_err(Error::io("read", &segment.path))?;
         let mut reader = Reader::new(segment.clone(), file, 0);
         let mut whole = 0;
-        while let Some(batch) = reader.next()? {
-            if let Batch::Whole(entries) = batch {
+        while let Some(frame) = reader.next()? {
+            if let Frame::Valid(entries) = frame {
                 entries.into_iter().for_each(&mut *take);
                 whole = reader.offset;
             }
@@ -159,29 +158,29 @@ impl Reader {
     }
 
     /// `None` at the end of the segment.
-    fn next(&mut self) -> Result<Option<Batch>, Error> {
+    fn next(&mut self) -> Result<Option<Frame>, Error> {
         let left = self.segment.size().saturating_sub(self.offset);
         if left == 0 {
             return Ok(None);
         }
         self.fill(PREFIX_BYTES as u64, left)?;
         self.fill(LAYOUT.frame_len(&self.buffer).unwrap_or(0) as u64, left)?;
-        let (batch, len) = match self.read(0) {
-            Some((entries, len)) => (Batch::Whole(entries), len),
+        let (frame, len) = match self.read(0) {
+            Some((entries, len)) => (Frame::Valid(entries), len),
             None => {
                 self.fill(left, left)?;
-                (Batch::Damaged, self.resync(0).unwrap_or(self.buffer.len()))
+                (Frame::Damaged, self.resync(0).unwrap_or(self.buffer.len()))
             }
         };
         self.buffer.advance(len);
         self.offset += len as u64;
-        Ok(Some(batch))
+        Ok(Some(frame))
     }
 
     /// Buffers at least `len` bytes, or all that are `left` of the segment.
     fn fill(&mut self, len: u64, left: u64) -> Result<(), Error> {
         if (self.buffer.len() as u64) < len.min(left) {
-            let mut bytes = vec![0; len.max(READ).min(left) as usize];
+            let mut bytes = vec![0; len.max(READ_BYTES).min(left) as usize];
             let read = self.file.read_exact_at(&mut bytes, self.offset);
             read.map_err(Error::io("read", &self.segment.path))?;
             self.buffer = bytes.into();
@@ -205,7 +204,7 @@ impl Framing for Reader {
         (first.wrapping_sub(self.segment.first) < 1 << 40 && at > 0).then_some(())?;
         let body = LAYOUT.body(&self.buffer[offset..])?;
         let entries = entry::take(self.buffer.slice_ref(&body[LAYOUT.uncounted..]))?;
-        let stored = (first..).zip(entries).map(|(place, entry)| Stored { place, at, entry });
+        let stored = (first..).zip(entries).map(|(index, entry)| Stored { index, at, entry });
         Some((stored.collect(), offset + PREFIX_BYTES + body.len()))
     }
 }

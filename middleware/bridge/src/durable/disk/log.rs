@@ -1,4 +1,4 @@
-//! Entries in the order of their arrival, in files that only grow. Each has a place, counted from 0.
+//! A feed's segmented log: entries in the order of their arrival, each with an index from 0.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -19,27 +19,27 @@ use crate::durable::entry::{self, Entry};
 /// A frame is a batch: the index of its first entry and the time, which its length leaves out, and then the entries.
 pub const LAYOUT: Layout = Layout { lengths: 1..=u32::MAX as usize, uncounted: 16 };
 
-/// Bytes of entries in a batch, about.
-const BATCH: usize = 64 << 10;
+/// Approximate bytes of entries in one frame.
+const FRAME_BYTES: usize = 64 << 10;
 
-/// One file. It has the places from its first to that of the next.
+/// One file. It has the indexes from its first to the first of the next segment.
 #[derive(Debug)]
 pub struct Segment {
     pub first: u64,
     pub path: PathBuf,
     /// Bytes that can be read.
     pub len: AtomicU64,
-    /// When it was begun, in ns since 1970.
+    /// When it was created, in ns since 1970.
     pub begun: i64,
-    /// It has only what [`Log::fold`] has left.
-    is_folded: bool,
+    /// It has only what [`Log::compact`] has kept.
+    is_compacted: bool,
 }
 
 pub struct Log {
     files: Segments,
-    /// Bytes after which another segment begins.
-    segment: u64,
-    /// The place of the next entry, and of the first that may not be on disk.
+    /// A segment is rolled at this size.
+    segment_bytes: u64,
+    /// The index of the next entry, and of the first that may not be on disk.
     next: AtomicU64,
     synced: AtomicU64,
     state: Mutex<State>,
@@ -50,7 +50,7 @@ pub struct Log {
 #[derive(Default)]
 struct State {
     segments: VecDeque<Arc<Segment>>,
-    /// The last one, as long as it grows.
+    /// The last segment, while it is appended to.
     open: Option<Arc<File>>,
     unsynced: Vec<Arc<File>>,
     has_new_files: bool,
@@ -58,32 +58,33 @@ struct State {
 }
 
 impl Log {
-    /// Opens one of which all before the place `sure` was on disk. `found` gets what is behind that. A torn end is cut off.
+    /// Opens a log whose entries before the index `checkpoint` were on disk. `found` gets the later ones. A torn tail is cut off.
     /// Damage stays in its file, where cursors count the entries that it costs.
     pub fn open(
         dir: &Path,
-        segment: u64,
-        sure: u64,
+        segment_bytes: u64,
+        checkpoint: u64,
         found: &mut dyn FnMut(&Entry),
     ) -> Result<Self, Error> {
         let (files, mut segments) = (Segments::new(dir, "log"), Vec::new());
         for (first, path) in files.list().map_err(Error::io("list", dir))? {
-            let about = path.metadata().map_err(Error::io("read", &path))?;
-            let begun = std::os::unix::fs::MetadataExt::mtime(&about).saturating_mul(1_000_000_000);
-            segments.push(Segment::new(first, path, about.len(), begun));
+            let meta = path.metadata().map_err(Error::io("read", &path))?;
+            let begun = std::os::unix::fs::MetadataExt::mtime(&meta).saturating_mul(1_000_000_000);
+            segments.push(Segment::new(first, path, meta.len(), begun));
         }
-        let unsure = segments.partition_point(|segment| segment.first <= sure).saturating_sub(1);
-        let mut next = sure;
-        for (at, segment) in segments.iter().enumerate().skip(unsure) {
+        let first_unsynced =
+            segments.partition_point(|segment| segment.first <= checkpoint).saturating_sub(1);
+        let mut next = checkpoint;
+        for (at, segment) in segments.iter().enumerate().skip(first_unsynced) {
             let mut read = segment.first;
-            let whole = Cursor::walk(segment, &mut |Stored { place, entry, .. }| {
-                read = read.max(place + 1);
+            let whole = Cursor::walk(segment, &mut |Stored { index, entry, .. }| {
+                read = read.max(index + 1);
                 next = next.max(read);
                 found(&entry);
             })?;
             let (path, rest) = (segment.path.display(), segment.size() - whole);
             // Only a write that was not synced can be torn.
-            if rest > 0 && (at + 1 < segments.len() || read < sure) {
+            if rest > 0 && (at + 1 < segments.len() || read < checkpoint) {
                 tracing::warn!(%path, "its last {rest} bytes are damaged: their entries are skipped");
                 continue;
             }
@@ -94,7 +95,7 @@ impl Log {
                 .map_err(Error::io("write", &segment.path))?;
             segment.len.store(whole, Ordering::Release);
         }
-        // An empty one would stand in the way of the next of its name.
+        // An empty segment would collide with the next one of its name.
         segments.retain(|segment| segment.size() > 0 || fs::remove_file(&segment.path).is_err());
         let state = Mutex::new(State {
             segments: segments.into(),
@@ -103,7 +104,7 @@ impl Log {
         });
         Ok(Self {
             files,
-            segment,
+            segment_bytes,
             next: next.into(),
             synced: next.into(),
             failure: Mutex::default(),
@@ -119,8 +120,8 @@ impl Log {
         self.synced.load(Ordering::Acquire)
     }
 
-    /// The places that it still has.
-    pub fn places(&self) -> Range<u64> {
+    /// The indexes that it still has.
+    pub fn indexes(&self) -> Range<u64> {
         let state = self.state.lock();
         state.segments.front().map_or(self.next(), |segment| segment.first)..self.next()
     }
@@ -129,12 +130,12 @@ impl Log {
         self.state.lock().segments.iter().map(|segment| segment.size()).sum()
     }
 
-    /// Adds the first of them, as many as fill a segment, or none. They outlive this process at once, and the machine after
-    /// [`Self::sync`].
+    /// Appends as many leading entries as fill a segment, or none on an error. They survive this process at once, and a power
+    /// failure after [`Self::sync`].
     pub fn append(&self, entries: &[Entry]) -> Result<usize, Error> {
         let mut state = self.state.lock();
         let (next, now) = (self.next(), now_ns());
-        let last = state.segments.back().filter(|last| last.size() < self.segment).cloned();
+        let last = state.segments.back().filter(|last| last.size() < self.segment_bytes).cloned();
         let (segment, file) = match last.zip(state.open.clone()) {
             Some(open) => open,
             None => {
@@ -147,15 +148,15 @@ impl Log {
                 (segment, file)
             }
         };
-        // Room is given back by whole segments: a burst must not make a large one.
-        let room =
-            usize::try_from(self.segment.saturating_sub(segment.size())).unwrap_or(usize::MAX);
-        let entries = &entries[..filling(entries, room.max(1))];
+        // Space is freed by whole segments, so a burst must not make a large one.
+        let space = usize::try_from(self.segment_bytes.saturating_sub(segment.size()))
+            .unwrap_or(usize::MAX);
+        let entries = &entries[..count_to_fill(entries, space.max(1))];
         state.buffer.clear();
         let mut done = 0;
         while done < entries.len() {
-            let count = filling(&entries[done..], BATCH);
-            batch(&mut state.buffer, next + done as u64, now, &entries[done..done + count]);
+            let count = count_to_fill(&entries[done..], FRAME_BYTES);
+            put_frame(&mut state.buffer, next + done as u64, now, &entries[done..done + count]);
             done += count;
         }
         tidewire_log::append(&file, segment.size(), &state.buffer)
@@ -166,13 +167,13 @@ impl Log {
             state.unsynced.push(file);
         }
         state.buffer.clear();
-        state.buffer.shrink_to(4 * BATCH);
+        state.buffer.shrink_to(4 * FRAME_BYTES);
         Ok(entries.len())
     }
 
-    /// Waits until the disk has all that was added before. Nobody who adds waits for that.
+    /// Makes all earlier appends durable, without blocking further ones.
     pub fn sync(&self) -> Result<(), Error> {
-        // IMPORTANT: one after the other. Who finds nothing left to do must not be done before the one who does it.
+        // IMPORTANT: syncs are serialised. A caller that finds nothing to sync must not return before a running sync has.
         let mut failure = self.failure.lock();
         let mut state = self.state.lock();
         let (next, files) = (self.next(), std::mem::take(&mut state.unsynced));
@@ -189,45 +190,45 @@ impl Log {
         Ok(())
     }
 
-    /// The segment that has a place, else the first behind it; but none up to `after`.
+    /// The segment that has an index, else the first later one; but none up to `after`.
     pub fn segment_of(
         &self,
-        place: u64,
+        index: u64,
         after: Option<&Segment>,
     ) -> Result<Option<(Arc<Segment>, File)>, Error> {
         let state = self.state.lock();
-        let own = state.segments.partition_point(|it| it.first <= place).saturating_sub(1);
-        // One that has gone may have been folded into another of the same name.
+        let own = state.segments.partition_point(|it| it.first <= index).saturating_sub(1);
+        // A removed segment may have been compacted into another of the same name.
         let is_it = |at: &usize| {
             after.zip(state.segments.get(*at)).is_some_and(|(after, it)| std::ptr::eq(after, &**it))
         };
         let at = after.map(|after| state.segments.partition_point(|it| it.first < after.first));
         let least = at.filter(is_it).map_or(0, |at| at + 1);
-        // Under the lock: nobody removes it meanwhile.
+        // Opened under the lock, so that it is not removed meanwhile.
         let open = |it: &Arc<Segment>| {
             Ok((it.clone(), File::open(&it.path).map_err(Error::io("read", &it.path))?))
         };
         state.segments.get(own.max(least)).map(open).transpose()
     }
 
-    /// The place of the next entry, and the segment and the byte where it will be unless another segment begins.
+    /// The index of the next entry, and its segment and offset unless the log rolls first.
     pub fn end(&self) -> (u64, Option<(Arc<Segment>, u64)>) {
         let state = self.state.lock();
         (self.next(), state.segments.back().map(|last| (last.clone(), last.size())))
     }
 
-    /// When the oldest segment that can go was begun, and its places.
+    /// The creation time and the indexes of the oldest segment that can be removed.
     pub fn oldest(&self) -> Option<(i64, Range<u64>)> {
         let state = self.state.lock();
-        let at = state.segments.iter().position(|it| !it.is_folded && it.size() > 0)?;
+        let at = state.segments.iter().position(|it| !it.is_compacted && it.size() > 0)?;
         Some((
             state.segments[at].begun,
             state.segments[at].first..state.segments.get(at + 1).map_or(self.next(), |it| it.first),
         ))
     }
 
-    /// The segments that have nothing from `until` on. The one that grows is among them if it was begun before `begun`, and ends then.
-    pub fn done_with(&self, until: u64, begun: i64) -> Vec<Arc<Segment>> {
+    /// The segments that have nothing from `until` on. The active one is included, and closed, if it was created before `begun`.
+    pub fn removable(&self, until: u64, begun: i64) -> Vec<Arc<Segment>> {
         let mut state = self.state.lock();
         let mut count = state.segments.partition_point(|it| it.first <= until).saturating_sub(1);
         if until >= self.next()
@@ -250,31 +251,31 @@ impl Log {
             .try_for_each(|it| fs::remove_file(&it.path).map_err(Error::io("remove", &it.path)))
     }
 
-    /// Whether enough has come since the last [`Self::fold`] to be worth another one.
-    pub fn is_worth_folding(old: &[Arc<Segment>], is_urgent: bool) -> bool {
-        let size = |is_folded| {
-            old.iter().filter(|it| it.is_folded == is_folded).map(|it| it.size()).sum::<u64>()
+    /// Whether enough was appended since the last [`Self::compact`] to be worth another one.
+    pub fn is_worth_compacting(old: &[Arc<Segment>], is_urgent: bool) -> bool {
+        let size = |is_compacted| {
+            old.iter().filter(|it| it.is_compacted == is_compacted).map(|it| it.size()).sum::<u64>()
         };
         size(false) > 0 && (is_urgent || size(false) >= size(true) / 2)
     }
 
-    /// Puts some of their entries in the place of its first segments.
-    pub fn fold(&self, old: &[Arc<Segment>], left: &[Stored]) -> Result<(), Error> {
+    /// Replaces its first segments by one with the entries that are `left` of them.
+    pub fn compact(&self, old: &[Arc<Segment>], left: &[Stored]) -> Result<(), Error> {
         let (Some(oldest), false) = (old.first(), left.is_empty()) else { return self.remove(old) };
         let mut bytes = Vec::new();
         left.iter()
-            .for_each(|it| batch(&mut bytes, it.place, it.at, std::slice::from_ref(&it.entry)));
-        let draft = oldest.path.with_extension("new");
-        super::replace(&draft, &bytes)?;
+            .for_each(|it| put_frame(&mut bytes, it.index, it.at, std::slice::from_ref(&it.entry)));
+        let temp = oldest.path.with_extension("new");
+        super::replace(&temp, &bytes)?;
         let (path, len) = (oldest.path.clone(), (bytes.len() as u64).into());
-        let folded =
-            Segment { first: oldest.first, path, len, begun: oldest.begun, is_folded: true };
+        let compacted =
+            Segment { first: oldest.first, path, len, begun: oldest.begun, is_compacted: true };
         let mut state = self.state.lock();
-        fs::rename(&draft, &oldest.path).map_err(Error::io("write", &oldest.path))?;
+        fs::rename(&temp, &oldest.path).map_err(Error::io("write", &oldest.path))?;
         state.segments.drain(..old.len());
-        state.segments.push_front(Arc::new(folded));
+        state.segments.push_front(Arc::new(compacted));
         drop(state);
-        // IMPORTANT: the name first. Else a power cut could leave neither the old segments nor what was kept of them.
+        // IMPORTANT: the rename is synced first. Otherwise a power failure could leave neither the old segments nor the new one.
         self.files.sync().map_err(Error::io("write", self.files.dir()))?;
         Self::unlink(&old[1..])
     }
@@ -282,7 +283,7 @@ impl Log {
 
 impl Segment {
     fn new(first: u64, path: PathBuf, len: u64, begun: i64) -> Arc<Self> {
-        Arc::new(Self { first, path, len: len.into(), begun, is_folded: false })
+        Arc::new(Self { first, path, len: len.into(), begun, is_compacted: false })
     }
 
     pub fn size(&self) -> u64 {
@@ -291,7 +292,7 @@ impl Segment {
 }
 
 /// How many entries it takes to fill so many bytes.
-fn filling(entries: &[Entry], bytes: usize) -> usize {
+fn count_to_fill(entries: &[Entry], bytes: usize) -> usize {
     let mut size = 0;
     let fits = |entry: &&Entry| {
         size += entry.size();
@@ -300,7 +301,7 @@ fn filling(entries: &[Entry], bytes: usize) -> usize {
     entries.iter().take_while(fits).count()
 }
 
-fn batch(out: &mut Vec<u8>, first: u64, at: i64, entries: &[Entry]) {
+fn put_frame(out: &mut Vec<u8>, first: u64, at: i64, entries: &[Entry]) {
     LAYOUT.put(out, |out| {
         out.extend(first.to_le_bytes());
         out.extend(at.to_le_bytes());

@@ -1,11 +1,11 @@
-//! What a bridge keeps: a `depot` has a `feed` for each topic of each site, and a `book` for each neighbour. A feed's samples are in a
-//! `log`, which `cursor`s read.
+//! The bridge's state on disk: a `log_store` has a `feed` for each topic of each site, and a `peer_state` for each neighbour. A
+//! feed's samples are in a `log`, which `cursor`s read.
 
-pub mod book;
 pub mod cursor;
-pub mod depot;
 pub mod feed;
 pub mod log;
+pub mod log_store;
+pub mod peer_state;
 #[cfg(test)]
 mod tests;
 
@@ -19,16 +19,16 @@ use tidewire_log::files::{self, OsFiles, if_exists};
 
 use super::Error;
 
-/// A file in a bridge's folder that only takes room, until that is needed.
+/// A file that reserves disk space. It is removed when a small file cannot be written otherwise.
 pub const RESERVE: &str = "reserve";
 
-/// Puts a file in the place of another one, whole or not at all, and waits for the disk.
+/// Replaces a file atomically and durably.
 pub fn replace(path: &Path, bytes: &[u8]) -> Result<(), Error> {
     let write = || files::replace(&OsFiles, path, bytes);
     let written = write().or_else(|error| {
-        // On a full disk no segment can go before a file is written.
+        // No segment can be removed before a file is written, so a full disk would stay full.
         let is_freed = |dir: &Path| {
-            dir.join(depot::MANIFEST).exists() && fs::remove_file(dir.join(RESERVE)).is_ok()
+            dir.join(log_store::MANIFEST).exists() && fs::remove_file(dir.join(RESERVE)).is_ok()
         };
         match error.kind() == ErrorKind::StorageFull
             && path.ancestors().skip(1).take(3).any(is_freed)
@@ -50,12 +50,12 @@ pub fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, Error> {
         return Ok(None);
     };
     serde_json::from_slice(&bytes).map_err(|error| {
-        let what = format!("it is damaged ({error}): remove it to go on without it, and some samples may come twice");
+        let what = format!("it is damaged ({error}): remove it to continue without it, and some samples may come twice");
         Error::folder(path, what)
     })
 }
 
-/// A number that nobody else has.
+/// A random id.
 pub fn random() -> u64 {
     use std::hash::{BuildHasher, RandomState};
     RandomState::new().hash_one(tidewire_bus::now_ns())

@@ -5,21 +5,21 @@ use tidewire_idl::InstanceState;
 use tidewire_qos::Qos;
 
 use super::cursor::Cursor;
-use super::depot::Depot;
-use super::feed::{About, Feed, Topic};
+use super::feed::{Feed, FeedMeta, Topic};
+use super::log_store::LogStore;
 use crate::durable::Options;
 use crate::durable::entry::Entry;
 use crate::testing::sample;
 
-fn about(qos: Qos) -> About {
+fn meta(qos: Qos) -> FeedMeta {
     let topic =
         Topic { name: "t".into(), type_name: "T".into(), keyed: true, descriptor: None, qos };
-    About { id: 1, born: 1, way: vec!["mine".into()], in_order: false, topic }
+    FeedMeta { id: 1, created: 1, route: vec!["mine".into()], in_order: false, topic }
 }
 
 /// Segments of ten entries.
 fn open(dir: &Path, qos: Qos) -> Feed {
-    Feed::open(dir, about(qos), false, Default::default(), 1500).unwrap()
+    Feed::open(dir, meta(qos), false, Default::default(), 1500).unwrap()
 }
 
 /// Each in a batch of its own.
@@ -47,8 +47,8 @@ fn a_number_is_taken_once_also_after_its_entry_has_gone_and_after_a_restart() {
     add(&feed, (50..60).chain(0..30).chain(25..52));
     let all: Vec<u64> = (50..60).chain(0..50).collect();
     assert_eq!(numbers(&feed, &mut Cursor::new(0)), all);
-    feed.let_go(35, false, true).unwrap();
-    assert_eq!(feed.log.places(), 30..60);
+    feed.trim_before(35, false, true).unwrap();
+    assert_eq!(feed.log.indexes(), 30..60);
     add(&feed, [60]);
     drop(feed);
     let feed = open(dir.path(), Qos::reliable());
@@ -74,15 +74,15 @@ fn cursors_go_anywhere_and_follow_a_log_that_grows() {
     std::thread::scope(|scope| {
         scope.spawn(|| add(&feed, 0..3000));
         let (mut cursor, mut all) = (Cursor::new(0), Vec::new());
-        while cursor.place() < 3000 {
+        while cursor.index() < 3000 {
             all.extend(numbers(&feed, &mut cursor));
         }
         assert!(all.into_iter().eq(0..3000));
     });
     let (mut live, mut cursor) = (Cursor::at_end(&feed.log), Cursor::new(0));
-    for place in [2999, 7, 8, 3, 1234, 1239, 1240] {
-        cursor.seek(&feed.log, place);
-        assert_eq!(cursor.read(&feed.log, u64::MAX, 1).unwrap()[0].entry.number, place);
+    for index in [2999, 7, 8, 3, 1234, 1239, 1240] {
+        cursor.seek(&feed.log, index);
+        assert_eq!(cursor.read(&feed.log, u64::MAX, 1).unwrap()[0].entry.number, index);
     }
     add(&feed, 3000..3002);
     assert_eq!(numbers(&feed, &mut live), [3000, 3001]);
@@ -131,7 +131,7 @@ fn the_last_samples_of_each_instance_outlive_their_segments() {
     let mut end = sample(3, 4);
     end.info.state = InstanceState::Unregistered;
     feed.take(vec![Entry { number: 40, sample: end }]).unwrap();
-    feed.let_go(41, true, true).unwrap();
+    feed.trim_before(41, true, true).unwrap();
     assert_eq!(segments(dir.path()).len(), 1);
     drop(feed);
     let feed = open(dir.path(), qos);
@@ -142,37 +142,37 @@ fn the_last_samples_of_each_instance_outlive_their_segments() {
 }
 
 #[test]
-fn what_a_power_cut_has_taken_leaves_neither_its_places_nor_its_numbers_to_others() {
+fn entries_lost_to_a_power_cut_leave_neither_acks_nor_numbers_to_new_ones() {
     let dir = tempfile::tempdir().unwrap();
     let options = Options::new(dir.path());
-    let depot = Depot::open("mine", &options).unwrap();
-    let feed = depot.feed(about(Qos::reliable())).unwrap();
+    let store = LogStore::open("mine", &options).unwrap();
+    let feed = store.feed(meta(Qos::reliable())).unwrap();
     (0..2).for_each(|_| feed.write(&mut vec![sample(1, 100)]).unwrap());
     let sent = numbers(&feed, &mut Cursor::new(0));
-    depot.books.lock().entry("office".into()).or_default().of(&feed.key).add(0..2);
-    depot.save_books().unwrap();
+    store.peers.lock().entry("office".into()).or_default().of(&feed.key).add(0..2);
+    store.save_peers().unwrap();
     let file = fs::File::options().write(true).open(&segments(&feed.dir)[0]).unwrap();
     file.set_len(feed.log.size() - 1).unwrap();
-    assert!(Depot::open("mine", &options).err().unwrap().to_string().contains("another bridge"));
-    drop((feed, depot));
+    assert!(LogStore::open("mine", &options).err().unwrap().to_string().contains("another bridge"));
+    drop((feed, store));
 
-    assert!(Depot::open("ship", &options).err().unwrap().to_string().contains("site `mine`"));
-    let depot = Depot::open("mine", &options).unwrap();
-    let feed = &depot.feeds()[0];
+    assert!(LogStore::open("ship", &options).err().unwrap().to_string().contains("site `mine`"));
+    let store = LogStore::open("mine", &options).unwrap();
+    let feed = &store.feeds()[0];
     feed.write(&mut vec![sample(1, 100)]).unwrap();
-    assert!(!depot.books.lock().get_mut("office").unwrap().of(&feed.key).has(1));
+    assert!(!store.peers.lock().get_mut("office").unwrap().of(&feed.key).has(1));
     assert!(numbers(feed, &mut Cursor::new(1))[0] > sent[1]);
 }
 
 #[test]
-fn a_cursor_within_what_is_folded_gets_what_was_kept() {
+fn a_cursor_within_compacted_segments_gets_what_was_kept() {
     let dir = tempfile::tempdir().unwrap();
     let feed =
         open(dir.path(), Qos { history: tidewire_qos::History::KeepLast(1), ..Qos::event() });
     add(&feed, 0..25);
     let mut cursor = Cursor::new(0);
     cursor.read(&feed.log, 5, usize::MAX).unwrap();
-    feed.let_go(20, true, true).unwrap();
+    feed.trim_before(20, true, true).unwrap();
     assert!(numbers(&feed, &mut cursor).into_iter().eq((5..10).chain(17..25)));
 }
 
@@ -183,26 +183,26 @@ fn a_feed_that_takes_the_place_of_another_has_its_state_and_knows_its_writers() 
         Options::new(dir.path()),
         Qos { history: tidewire_qos::History::KeepLast(1), ..Qos::event() },
     );
-    let depot = Depot::open("mine", &options).unwrap();
-    let (first, mut gone) = (depot.feed(about(qos.clone())).unwrap(), sample(2, 4));
+    let store = LogStore::open("mine", &options).unwrap();
+    let (first, mut gone) = (store.feed(meta(qos.clone())).unwrap(), sample(2, 4));
     (gone.info.writer.0, gone.info.state) = ([5; 16], InstanceState::Unregistered);
     first.write(&mut vec![sample(1, 4), sample(1, 8), gone.clone()]).unwrap();
-    depot.feed(About { id: 2, born: 2, ..about(qos) }).unwrap().inherit(&first).unwrap();
-    drop((first, depot));
-    let second = Depot::open("mine", &options).unwrap().newest("mine", "t").unwrap();
+    store.feed(FeedMeta { id: 2, created: 2, ..meta(qos) }).unwrap().inherit(&first).unwrap();
+    drop((first, store));
+    let second = LogStore::open("mine", &options).unwrap().newest("mine", "t").unwrap();
     let state = second.state(u64::MAX).unwrap();
     assert_eq!(state.iter().map(|it| it.entry.sample.payload.len()).collect::<Vec<_>>(), [8]);
     assert!(second.writers().has(&gone.info));
 }
 
 #[test]
-fn of_instances_that_cannot_be_told_apart_none_takes_the_place_of_another() {
+fn samples_with_unknown_keys_do_not_replace_each_other() {
     let dir = tempfile::tempdir().unwrap();
     let feed =
         open(dir.path(), Qos { history: tidewire_qos::History::KeepLast(1), ..Qos::event() });
     let mut entries: Vec<_> = (0..5).map(|number| Entry { number, sample: sample(0, 4) }).collect();
     entries[3].sample.info.state = InstanceState::Unregistered;
     feed.take(entries).unwrap();
-    feed.let_go(5, true, true).unwrap();
+    feed.trim_before(5, true, true).unwrap();
     assert_eq!(feed.state(5).unwrap().len(), 5);
 }

@@ -1,52 +1,53 @@
-//! What two bridges tell each other (`docs/sites.md`).
+//! The messages between two bridges (`docs/sites.md`).
 //!
-//! Messages arrive in their order, but those on a link that breaks are lost. So each belongs to a session of the sender, in which data are
-//! numbered. Whoever misses a number refuses the session, and the sender begins another one with what the other's disk has.
+//! Messages arrive in order, but those on a link that breaks are lost. So each belongs to a session of the sender, in which data
+//! messages are numbered. A receiver that misses a number refuses the session, and the sender begins another one from what the
+//! receiver has on disk.
 
 use bytes::{Buf, Bytes};
 
-use crate::durable::disk::book::Wishes;
-use crate::durable::entry::{put_bytes, put_number, take_bytes, take_number};
+use crate::durable::disk::peer_state::Subscription;
+use crate::durable::entry::{put_bytes, put_varint, take_bytes, take_varint};
 
-/// Of all that this module and `parcel` describe.
+/// The protocol version of this module and `batch`.
 pub const VERSION: u64 = 1;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {
     /// From the sender of samples.
-    Ask(u32, Ask),
+    Request(u32, Request),
     /// From their receiver.
-    Answer(u32, Answer),
+    Response(u32, Response),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ask {
+pub enum Request {
     Hello {
         version: u64,
     },
-    /// `behind` is how many samples have yet to come. Without pieces it shows that the link lives.
+    /// `behind` is the sender's backlog in samples. Without fragments it is a keep-alive.
     Data {
         number: u64,
         behind: u64,
-        pieces: Vec<Piece>,
+        fragments: Vec<Fragment>,
     },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
-    Welcome(Wishes),
-    /// The last data that have come and when, in µs of a steady clock; and the last that are on disk.
-    Got {
+pub enum Response {
+    Welcome(Subscription),
+    /// The last data message received and when, in µs of a monotonic clock; and the last one that is on disk.
+    Ack {
         number: u64,
         micros: u64,
-        kept: u64,
+        synced: u64,
     },
     Refusal(String),
 }
 
-/// A part of a parcel. Those of one lane follow each other; others may come between them.
+/// A part of a batch. Those of one lane are in order; other lanes may interleave.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Piece {
+pub struct Fragment {
     pub lane: u64,
     pub is_last: bool,
     pub bytes: Bytes,
@@ -55,63 +56,65 @@ pub struct Piece {
 impl Message {
     pub fn to_bytes(&self) -> Vec<u8> {
         let (kind, session) = match self {
-            Self::Ask(session, Ask::Hello { .. }) => (1, session),
-            Self::Ask(session, Ask::Data { .. }) => (2, session),
-            Self::Answer(session, Answer::Welcome(_)) => (3, session),
-            Self::Answer(session, Answer::Got { .. }) => (4, session),
-            Self::Answer(session, Answer::Refusal(_)) => (5, session),
+            Self::Request(session, Request::Hello { .. }) => (1, session),
+            Self::Request(session, Request::Data { .. }) => (2, session),
+            Self::Response(session, Response::Welcome(_)) => (3, session),
+            Self::Response(session, Response::Ack { .. }) => (4, session),
+            Self::Response(session, Response::Refusal(_)) => (5, session),
         };
         let mut out = vec![kind];
         out.extend(session.to_le_bytes());
         match self {
-            Self::Ask(_, Ask::Hello { version }) => put_number(&mut out, *version),
-            Self::Ask(_, Ask::Data { number, behind, pieces }) => {
-                out.reserve(pieces.iter().map(|piece| piece.bytes.len() + 8).sum::<usize>() + 20);
-                [number, behind].into_iter().for_each(|it| put_number(&mut out, *it));
-                for piece in pieces {
-                    put_number(&mut out, piece.lane << 1 | u64::from(piece.is_last));
-                    put_bytes(&mut out, &piece.bytes);
+            Self::Request(_, Request::Hello { version }) => put_varint(&mut out, *version),
+            Self::Request(_, Request::Data { number, behind, fragments }) => {
+                out.reserve(
+                    fragments.iter().map(|fragment| fragment.bytes.len() + 8).sum::<usize>() + 20,
+                );
+                [number, behind].into_iter().for_each(|it| put_varint(&mut out, *it));
+                for fragment in fragments {
+                    put_varint(&mut out, fragment.lane << 1 | u64::from(fragment.is_last));
+                    put_bytes(&mut out, &fragment.bytes);
                 }
             }
-            Self::Answer(_, Answer::Welcome(wishes)) => {
+            Self::Response(_, Response::Welcome(subscription)) => {
                 out.extend(
-                    serde_json::to_vec(wishes).expect("numbers and strings always serialise"),
+                    serde_json::to_vec(subscription).expect("numbers and strings always serialise"),
                 );
             }
-            Self::Answer(_, Answer::Got { number, micros, kept }) => {
-                [number, micros, kept].into_iter().for_each(|it| put_number(&mut out, *it));
+            Self::Response(_, Response::Ack { number, micros, synced }) => {
+                [number, micros, synced].into_iter().for_each(|it| put_varint(&mut out, *it));
             }
-            Self::Answer(_, Answer::Refusal(why)) => out.extend(why.as_bytes()),
+            Self::Response(_, Response::Refusal(why)) => out.extend(why.as_bytes()),
         }
         out
     }
 
-    /// `None` if these are other bytes.
+    /// `None` if the bytes are malformed.
     pub fn parse(mut bytes: Bytes) -> Option<Self> {
         let (kind, session) = (bytes.try_get_u8().ok()?, bytes.try_get_u32_le().ok()?);
-        let mut next = || take_number(&mut bytes);
+        let mut next = || take_varint(&mut bytes);
         Some(match kind {
-            1 => Self::Ask(session, Ask::Hello { version: next()? }),
+            1 => Self::Request(session, Request::Hello { version: next()? }),
             2 => {
-                let (number, behind, mut pieces) = (next()?, next()?, Vec::new());
+                let (number, behind, mut fragments) = (next()?, next()?, Vec::new());
                 while !bytes.is_empty() {
-                    let lane = take_number(&mut bytes)?;
-                    pieces.push(Piece {
+                    let lane = take_varint(&mut bytes)?;
+                    fragments.push(Fragment {
                         lane: lane >> 1,
                         is_last: lane & 1 == 1,
                         bytes: take_bytes(&mut bytes)?,
                     });
                 }
-                Self::Ask(session, Ask::Data { number, behind, pieces })
+                Self::Request(session, Request::Data { number, behind, fragments })
             }
-            3 => Self::Answer(session, Answer::Welcome(serde_json::from_slice(&bytes).ok()?)),
-            4 => Self::Answer(
+            3 => Self::Response(session, Response::Welcome(serde_json::from_slice(&bytes).ok()?)),
+            4 => Self::Response(
                 session,
-                Answer::Got { number: next()?, micros: next()?, kept: next()? },
+                Response::Ack { number: next()?, micros: next()?, synced: next()? },
             ),
             5 => {
                 let why = String::from_utf8_lossy(&bytes[..bytes.len().min(500)]);
-                Self::Answer(session, Answer::Refusal(why.replace(char::is_control, " ")))
+                Self::Response(session, Response::Refusal(why.replace(char::is_control, " ")))
             }
             _ => return None,
         })

@@ -1,10 +1,10 @@
-//! Between two sites. For each direction a `courier` takes `parcel`s out of the logs and sends them in `message`s, at the `pace` that the
-//! link allows. A `porter` at the other end puts them into the logs there and answers. `post` carries both over zenoh.
+//! The protocol between two sites. In each direction a `sender` reads `batch`es from the logs and sends them in `message`s, at the
+//! rate that its `pacer` allows. The `receiver` appends them to its logs and acknowledges. `transport` carries both over zenoh.
 
-pub mod courier;
+pub mod batch;
 pub mod message;
-mod pace;
-pub mod parcel;
-pub mod porter;
-pub mod post;
+mod pacer;
+pub mod receiver;
+pub mod sender;
 mod track;
+pub mod transport;

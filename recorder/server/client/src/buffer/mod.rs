@@ -1,4 +1,4 @@
-//! Lines in a folder, until the server has them.
+//! A store-and-forward buffer: lines stay in a folder until the server has acknowledged them.
 
 mod cursor;
 mod queue;
@@ -21,20 +21,20 @@ use cursor::CursorFile;
 use queue::Queue;
 use send::Sender;
 
-/// How long lines are in the system's hands alone.
-const SYNC: Duration = Duration::from_secs(1);
+/// How long lines may stay in the page cache only.
+const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long the threads get to end. One that is looking for the server ends by itself later.
-const FAREWELL: Duration = Duration::from_secs(1);
+/// How long the threads get to stop. One that is connecting stops by itself later.
+const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How a buffer keeps and sends lines.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BufferOptions {
-    /// Most bytes in the folder.
+    /// The folder's size limit.
     pub max_bytes: u64,
-    /// What happens when so much waits.
+    /// What happens at that limit.
     pub when_full: WhenFull,
-    /// Bytes that are sent together. A server that finds them too many gets fewer.
+    /// Bytes that are sent together. Batches shrink if the server rejects them as too large.
     pub batch_bytes: usize,
     /// How long lines wait for others, so that they are sent together.
     pub gather: Duration,
@@ -57,11 +57,11 @@ pub enum WhenFull {
     /// New lines are refused with [`BufferError::Full`].
     #[default]
     Refuse,
-    /// The oldest lines go, a sixteenth of the folder at most at a time.
+    /// The oldest lines are dropped, at most a sixteenth of the folder at a time.
     DropOldest,
 }
 
-/// What waits, and what became of the rest since the buffer was opened.
+/// The buffer's backlog, and its counters since it was opened.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Status {
     /// Lines that the server does not have yet.
@@ -72,28 +72,28 @@ pub struct Status {
     pub sent_lines: u64,
     /// Lines that the server refused. `refused.txt` in the folder has them.
     pub refused_lines: u64,
-    /// Lines that went because the folder was full.
+    /// Lines that were dropped because the folder was full.
     pub dropped_lines: u64,
-    /// Why the server refused a line last.
+    /// Why the server last refused a line.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_refusal: Option<String>,
-    /// Set while the server does not take lines.
+    /// Set during an outage.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub away: Option<Away>,
+    pub away: Option<Outage>,
 }
 
-/// A server that does not take lines.
+/// A time in which the server does not accept lines.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Away {
+pub struct Outage {
     /// Since when, in ns since the Unix epoch.
     pub since: i64,
-    /// What it answers, or why it does not.
+    /// Its response, or why there is none.
     pub why: String,
 }
 
 /// Keeps lines in a folder and sends them to a server, the oldest first.
 ///
-/// All threads may use it. Dropping it is like [`close`](Self::close) without patience.
+/// All threads may use it. Dropping it is like [`close`](Self::close) without waiting.
 pub struct Buffer {
     shared: Arc<Shared>,
     threads: Vec<JoinHandle<()>>,
@@ -104,32 +104,32 @@ struct Shared {
     dir: PathBuf,
     client: Client,
     options: BufferOptions,
-    place: Arc<str>,
+    destination: Arc<str>,
     state: Mutex<State>,
-    /// There is something to send, or nothing more to wait for.
-    came: Condvar,
+    /// Wakes the sender: there are lines, or the buffer is closing.
+    wakeup: Condvar,
     /// All is sent.
     empty: Condvar,
-    /// Held by whoever syncs; the others find it done.
+    /// Serialises syncs, so that concurrent callers share one.
     syncing: Mutex<()>,
     _lock: FolderLock,
 }
 
 struct State {
     queue: Queue,
-    /// Whoever closes the buffer waits: do not.
+    /// The buffer is closing: send without delay.
     hurry: bool,
     stop: bool,
     sent: u64,
     refused: u64,
     last_refusal: Option<String>,
-    away: Option<Away>,
-    /// Whether the disk did not take the last lines.
+    away: Option<Outage>,
+    /// Whether the last append failed.
     failed: bool,
 }
 
 impl Buffer {
-    /// Opens a folder, or makes it, and begins to send what waits there.
+    /// Opens or creates a folder, and begins to send the lines in it.
     ///
     /// # Errors
     /// Another process has the folder, or it cannot be read and written.
@@ -159,12 +159,12 @@ impl Buffer {
             failed: false,
         };
         let shared = Arc::new(Shared {
-            place: client.place().into(),
+            destination: client.destination().into(),
             dir,
             client,
             options,
             state: Mutex::new(state),
-            came: Condvar::new(),
+            wakeup: Condvar::new(),
             empty: Condvar::new(),
             syncing: Mutex::new(()),
             _lock: lock,
@@ -173,7 +173,7 @@ impl Buffer {
         let sender = Sender::new(buffer.shared.clone(), file, cursor);
         buffer.spawn("send lines", move || sender.run())?;
         let shared = buffer.shared.clone();
-        buffer.spawn("sync lines", move || shared.sync_now_and_then())?;
+        buffer.spawn("sync lines", move || shared.sync_periodically())?;
         Ok(buffer)
     }
 
@@ -187,10 +187,10 @@ impl Buffer {
         Ok(())
     }
 
-    /// Takes one or more lines. When it returns they survive the end of this program, `kill -9` included, and
-    /// about a second later also a loss of power ([`sync`](Self::sync) waits for that).
+    /// Appends one or more lines. When it returns they survive the end of this program, `kill -9` included, and about a second
+    /// later also a power failure ([`sync`](Self::sync) waits for that).
     ///
-    /// Empty lines and comments are left out. The server says later which lines are no line protocol.
+    /// Empty lines and comments are left out. Malformed lines are reported later, by the server.
     ///
     /// # Errors
     /// The folder or its disk is full ([`BufferError::is_full`]), or the line is too long. None of the lines is
@@ -200,8 +200,11 @@ impl Buffer {
         let text = shared.client.stamped(text.as_ref());
         let (mut records, mut count) = (Vec::with_capacity(text.len() + 16), 0);
         for line in lines(&text) {
-            if line.len() > record::MAX_LINE {
-                return Err(BufferError::TooLong { length: line.len(), most: record::MAX_LINE });
+            if line.len() > record::MAX_LINE_BYTES {
+                return Err(BufferError::TooLong {
+                    length: line.len(),
+                    most: record::MAX_LINE_BYTES,
+                });
             }
             record::put(&mut records, line);
             count += 1;
@@ -211,13 +214,13 @@ impl Buffer {
         }
         let mut state = shared.state.lock();
         let before = state.queue.waiting_bytes();
-        state.queue.add(&shared.place, &records, count).map_err(|error| match error {
+        state.queue.add(&shared.destination, &records, count).map_err(|error| match error {
             BufferError::Full { dir, waiting, limit, .. } => {
                 let why = state.away.as_ref().map(|away| away.why.clone());
                 BufferError::Full { dir, waiting, limit, why }
             }
             other => {
-                // Whoever pushes may wait without a word.
+                // The caller may retry silently, so the first error is logged.
                 if !std::mem::replace(&mut state.failed, true) {
                     tracing::warn!("{other}");
                 }
@@ -225,16 +228,15 @@ impl Buffer {
             }
         })?;
         state.failed = false;
-        // The sender sleeps until there is something, and then until there is much.
-        let much = shared.options.batch_bytes as u64;
-        if before == 0 || (before < much && before + records.len() as u64 >= much) {
-            shared.came.notify_all();
+        // The sender sleeps until there is a line, and then until there is a full batch.
+        let batch_bytes = shared.options.batch_bytes as u64;
+        if before == 0 || (before < batch_bytes && before + records.len() as u64 >= batch_bytes) {
+            shared.wakeup.notify_all();
         }
         Ok(())
     }
 
-    /// Returns when all lines taken so far are on disk: they survive a loss of power. Threads that wait at once
-    /// cost one write.
+    /// Returns when all lines pushed so far are on disk. Concurrent callers share one sync.
     ///
     /// # Errors
     /// The disk has failed. Lines that the server does not have yet may be lost when the power fails.
@@ -242,21 +244,21 @@ impl Buffer {
         self.shared.sync()
     }
 
-    /// What waits, and what became of the rest.
+    /// The backlog and the counters.
     pub fn status(&self) -> Status {
         self.shared.status()
     }
 
-    /// Takes no more lines, and sends those that wait for at most `patience`. The others stay in the folder, for
-    /// the next opening. Says what became of them.
+    /// Sends the remaining lines for at most `max_wait`, and returns the final status. Unsent lines stay in the folder, for the
+    /// next opening.
     ///
     /// # Errors
     /// As [`sync`](Self::sync).
-    pub fn close(mut self, patience: Duration) -> Result<Status, BufferError> {
-        let until = Instant::now() + patience;
+    pub fn close(mut self, max_wait: Duration) -> Result<Status, BufferError> {
+        let until = Instant::now() + max_wait;
         let mut state = self.shared.state.lock();
         state.hurry = true;
-        self.shared.came.notify_all();
+        self.shared.wakeup.notify_all();
         while state.queue.waiting_lines() > 0
             && !self.shared.empty.wait_until(&mut state, until).timed_out()
         {}
@@ -268,9 +270,9 @@ impl Buffer {
 
     fn stop(&mut self) {
         self.shared.state.lock().stop = true;
-        self.shared.came.notify_all();
-        self.shared.client.hang_up();
-        let until = Instant::now() + FAREWELL;
+        self.shared.wakeup.notify_all();
+        self.shared.client.disconnect();
+        let until = Instant::now() + STOP_TIMEOUT;
         for thread in self.threads.drain(..) {
             thread.thread().unpark();
             while !thread.is_finished() && Instant::now() < until {
@@ -297,9 +299,9 @@ impl Shared {
         self.state.lock().queue.now_synced(written, synced)
     }
 
-    fn sync_now_and_then(&self) {
+    fn sync_periodically(&self) {
         while !self.state.lock().stop {
-            std::thread::park_timeout(SYNC);
+            std::thread::park_timeout(SYNC_INTERVAL);
             if let Err(error) = self.sync() {
                 tracing::debug!("{error}");
             }

@@ -1,4 +1,4 @@
-//! The lines that wait, in segments: files that grow at their end and go when the server has all of them.
+//! The queue of unsent lines: a segmented log whose segments are removed once the server has acknowledged them.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -15,39 +15,39 @@ use crate::{BufferError, BufferOptions, WhenFull};
 
 const MAGIC: [u8; 8] = *b"TWLINE1\n";
 const EXTENSION: &str = "lines";
-/// The largest segment; a folder that may hold little has smaller ones.
-const SEGMENT: u64 = 8 << 20;
-/// So many segments a full folder has at least.
-const SEGMENTS: u64 = 16;
+/// A folder with a small limit has smaller segments.
+const MAX_SEGMENT_BYTES: u64 = 8 << 20;
+/// A full folder has at least this many segments.
+const MIN_SEGMENTS: u64 = 16;
 
-/// A file of lines for one place on the server.
+/// A file of lines for one destination: database, retention policy and precision.
 #[derive(Debug)]
 struct Segment {
     number: u64,
-    place: Arc<str>,
+    destination: Arc<str>,
     /// Its length.
     end: u64,
-    /// Lines that the server has not answered for.
+    /// Lines that the server has not acknowledged.
     lines: u64,
 }
 
-/// What waits, the oldest first.
+/// The unsent lines, the oldest first.
 #[derive(Debug)]
 pub struct Queue {
     files: Segments,
     limit: u64,
     when_full: WhenFull,
     segments: VecDeque<Segment>,
-    /// Takes new lines at the end of the last segment.
+    /// The last segment, while it is appended to.
     open: Option<Arc<File>>,
     next: u64,
-    /// The beginning of what waits in the first segment.
+    /// The offset of the first unsent line in the first segment.
     from: u64,
     /// Bytes that were ever written, and those that are on disk for certain.
     written: u64,
     synced: u64,
-    /// A failed sync: it is not known what the disk has of the bytes before this one.
-    doubt: Option<(u64, i32)>,
+    /// A sync failed with this errno: the bytes up to this count may not be on disk.
+    failed_sync: Option<(u64, i32)>,
     pub dropped: u64,
 }
 
@@ -56,7 +56,7 @@ pub struct Queue {
 pub struct Front {
     pub segment: u64,
     pub path: PathBuf,
-    pub place: Arc<str>,
+    pub destination: Arc<str>,
     pub from: u64,
     pub end: u64,
 }
@@ -67,12 +67,12 @@ pub struct Batch {
     /// Each with a line feed.
     pub text: Vec<u8>,
     pub lines: u64,
-    /// The byte of the segment behind them.
+    /// Their end offset in the segment.
     pub to: u64,
 }
 
 impl Queue {
-    /// Finds what an earlier process has left. What the server has answered for is removed.
+    /// Recovers what an earlier process has left, and removes acknowledged segments.
     pub fn open(dir: &Path, options: &BufferOptions, cursor: &Cursor) -> Result<Self, BufferError> {
         let mut queue = Self {
             files: Segments::new(dir, EXTENSION),
@@ -84,7 +84,7 @@ impl Queue {
             from: 0,
             written: 0,
             synced: 0,
-            doubt: None,
+            failed_sync: None,
             dropped: 0,
         };
         for (number, _) in queue.files.list().map_err(BufferError::io(dir, "read it"))? {
@@ -94,7 +94,7 @@ impl Queue {
             match found {
                 Some(segment) => {
                     if queue.segments.is_empty() {
-                        queue.from = from.max(begin(&segment.place));
+                        queue.from = from.max(begin(&segment.destination));
                     }
                     queue.segments.push_back(segment);
                 }
@@ -106,16 +106,16 @@ impl Queue {
         Ok(queue)
     }
 
-    /// Reads a segment of an earlier process and cuts off what is no line; `None` if nothing of it waits.
+    /// Scans a segment and cuts off its invalid tail; `None` if it has no unsent line.
     fn recover(&self, number: u64, from: u64) -> Result<Option<Segment>, BufferError> {
         let path = self.files.path(number);
         let bytes = fs::read(&path).map_err(BufferError::io(&path, "read it"))?;
         let mut scanner = Scanner::new(Lines(&bytes), MAGIC.len());
         // Only the first record is the destination: what follows a damaged one is a line.
-        let place = scanner.next_adjacent().filter(|_| bytes.starts_with(&MAGIC));
-        let place = place.and_then(|place| std::str::from_utf8(place).ok());
-        let Some(place) = place.map(Arc::<str>::from) else {
-            // The power failed before the first line was on disk, or it is not ours to judge.
+        let destination = scanner.next_adjacent().filter(|_| bytes.starts_with(&MAGIC));
+        let destination = destination.and_then(|destination| std::str::from_utf8(destination).ok());
+        let Some(destination) = destination.map(Arc::<str>::from) else {
+            // The power failed before the header was on disk, or the file is of another format.
             if bytes.iter().any(|byte| *byte != 0) && !MAGIC.starts_with(&bytes) {
                 let aside = path.with_extension("unknown");
                 tracing::warn!(path = %aside.display(), "set aside: this version cannot read it");
@@ -142,19 +142,24 @@ impl Queue {
         if damaged > 0 {
             tracing::warn!(path = %path.display(), "{damaged} bytes of lines are damaged and left out");
         }
-        Ok((lines > 0).then_some(Segment { number, place, end: end as u64, lines }))
+        Ok((lines > 0).then_some(Segment { number, destination, end: end as u64, lines }))
     }
 
-    /// Adds records of lines for a place. After an error there is none of them.
-    pub fn add(&mut self, place: &Arc<str>, records: &[u8], lines: u64) -> Result<(), BufferError> {
-        self.make_room(records.len() as u64)?;
-        let most = SEGMENT.min(self.limit / SEGMENTS);
-        if self.segments.back().is_none_or(|last| last.end >= most) {
+    /// Appends framed lines for a destination: all of them, or none on an error.
+    pub fn add(
+        &mut self,
+        destination: &Arc<str>,
+        records: &[u8],
+        lines: u64,
+    ) -> Result<(), BufferError> {
+        self.make_space(records.len() as u64)?;
+        let segment_bytes = MAX_SEGMENT_BYTES.min(self.limit / MIN_SEGMENTS);
+        if self.segments.back().is_none_or(|last| last.end >= segment_bytes) {
             self.end_segment()?;
         }
         let file = match &self.open {
             Some(file) => file.clone(),
-            None => self.begin_segment(place)?,
+            None => self.begin_segment(destination)?,
         };
         let Some(last) = self.segments.back_mut() else { unreachable!("one was begun") };
         tidewire_log::append(&file, last.end, records).map_err(|error| {
@@ -166,7 +171,7 @@ impl Queue {
         Ok(())
     }
 
-    fn make_room(&mut self, bytes: u64) -> Result<(), BufferError> {
+    fn make_space(&mut self, bytes: u64) -> Result<(), BufferError> {
         let used = |queue: &Self| queue.segments.iter().map(|segment| segment.end).sum::<u64>();
         // The first segment is being sent, the last one written.
         while used(self) + bytes > self.limit
@@ -188,9 +193,9 @@ impl Queue {
         Err(BufferError::Full { dir, waiting, limit: self.limit, why: None })
     }
 
-    fn begin_segment(&mut self, place: &Arc<str>) -> Result<Arc<File>, BufferError> {
+    fn begin_segment(&mut self, destination: &Arc<str>) -> Result<Arc<File>, BufferError> {
         let (number, mut head) = (self.next, MAGIC.to_vec());
-        record::put(&mut head, place.as_bytes());
+        record::put(&mut head, destination.as_bytes());
         let file = self.files.create(number, &head);
         let file =
             file.and_then(|file| self.files.sync().map(|()| Arc::new(file))).map_err(|error| {
@@ -201,8 +206,8 @@ impl Queue {
         if self.segments.is_empty() {
             self.from = head.len() as u64;
         }
-        let (place, end) = (place.clone(), head.len() as u64);
-        self.segments.push_back(Segment { number, place, end, lines: 0 });
+        let (destination, end) = (destination.clone(), head.len() as u64);
+        self.segments.push_back(Segment { number, destination, end, lines: 0 });
         self.open = Some(file.clone());
         Ok(file)
     }
@@ -218,28 +223,28 @@ impl Queue {
         self.written
     }
 
-    /// What has to be synced so that the first `wanted` bytes are on disk, if anything; and how many are then.
+    /// The file to sync so that the first `wanted` bytes are on disk, if any; and how many are then.
     pub fn unsynced(&self, wanted: u64) -> Result<Option<(Arc<File>, u64)>, BufferError> {
-        if let Some((_, code)) = self.doubt {
-            return Err(self.unsure(io::Error::from_raw_os_error(code)));
+        if let Some((_, code)) = self.failed_sync {
+            return Err(self.sync_error(io::Error::from_raw_os_error(code)));
         }
         let file = self.open.as_ref().filter(|_| self.synced < wanted);
         Ok(file.map(|file| (file.clone(), self.written)))
     }
 
-    /// Takes down how a sync of the bytes before `written` has ended.
+    /// Records the outcome of a sync of the bytes before `written`.
     pub fn now_synced(&mut self, written: u64, synced: io::Result<()>) -> Result<(), BufferError> {
         let Err(error) = synced else {
             self.synced = self.synced.max(written);
             return Ok(());
         };
-        // A second sync of the same file may say that all is well when it is not.
+        // A second sync of the same file may succeed without having written.
         self.open = None;
-        self.doubt = Some((self.written, error.raw_os_error().unwrap_or_default()));
-        Err(self.unsure(error))
+        self.failed_sync = Some((self.written, error.raw_os_error().unwrap_or_default()));
+        Err(self.sync_error(error))
     }
 
-    fn unsure(&self, error: io::Error) -> BufferError {
+    fn sync_error(&self, error: io::Error) -> BufferError {
         BufferError::io(self.files.dir(), "make sure that the last lines are on its disk")(error)
     }
 
@@ -249,26 +254,29 @@ impl Queue {
         Some(Front {
             segment: first.number,
             path: self.files.path(first.number),
-            place: first.place.clone(),
+            destination: first.destination.clone(),
             from: self.from,
             end: first.end,
         })
     }
 
-    /// The server has answered for `lines` lines before the byte `to` of the first segment. Says where what waits
-    /// begins now, and which segment is no longer needed once that is written down.
-    pub fn answered(&mut self, to: u64, lines: u64) -> (Cursor, Option<u64>) {
+    /// The server has acknowledged `lines` lines before the offset `to` of the first segment. Returns the new cursor, and a segment
+    /// that can be removed once that is saved.
+    pub fn acknowledge(&mut self, to: u64, lines: u64) -> (Cursor, Option<u64>) {
         self.from = to;
         let alone = self.segments.len() == 1;
         let Some(first) = self.segments.front_mut() else { return (Cursor::default(), None) };
         first.lines = first.lines.saturating_sub(lines);
         let (number, end) = (first.number, first.end);
         let mut done = None;
-        // The last one goes on, if there is room in it.
-        if to >= end && (!alone || self.open.is_none() || end >= SEGMENT.min(self.limit / SEGMENTS))
+        // The last segment stays open unless it is full.
+        if to >= end
+            && (!alone
+                || self.open.is_none()
+                || end >= MAX_SEGMENT_BYTES.min(self.limit / MIN_SEGMENTS))
         {
             self.segments.pop_front();
-            self.from = self.segments.front().map_or(0, |next| begin(&next.place));
+            self.from = self.segments.front().map_or(0, |next| begin(&next.destination));
             done = Some(number);
             if alone {
                 self.open = None;
@@ -276,7 +284,7 @@ impl Queue {
             }
         }
         if self.waiting_bytes() == 0 {
-            self.doubt = None;
+            self.failed_sync = None;
         }
         let segment = self.segments.front().map_or(number + 1, |first| first.number);
         (Cursor { segment, from: self.from, batch: None }, done)
@@ -294,17 +302,17 @@ impl Queue {
     }
 
     pub fn waiting_bytes(&self) -> u64 {
-        let of = |segment: &Segment| segment.end - begin(&segment.place);
-        let first = self.segments.front().map_or(0, |first| self.from - begin(&first.place));
+        let of = |segment: &Segment| segment.end - begin(&segment.destination);
+        let first = self.segments.front().map_or(0, |first| self.from - begin(&first.destination));
         self.segments.iter().map(of).sum::<u64>() - first
     }
 }
 
 impl Front {
-    /// Reads lines of at most `room` bytes, but at least one.
-    pub fn read(&self, room: u64) -> io::Result<Batch> {
+    /// Reads lines of at most `max_bytes`, but at least one.
+    pub fn read(&self, max_bytes: u64) -> io::Result<Batch> {
         let (file, all) = (File::open(&self.path)?, self.end - self.from);
-        let (mut some, mut most) = (room.clamp(1, all), usize::MAX);
+        let (mut some, mut max_lines) = (max_bytes.clamp(1, all), usize::MAX);
         loop {
             let mut bytes = vec![0; some as usize];
             file.read_exact_at(&mut bytes, self.from)?;
@@ -315,7 +323,7 @@ impl Front {
                 true => scanner.next().map(|frame| frame.record),
                 false => scanner.next_adjacent(),
             };
-            for line in std::iter::from_fn(next).take(most) {
+            for line in std::iter::from_fn(next).take(max_lines) {
                 batch.text.extend_from_slice(line);
                 batch.text.push(b'\n');
                 batch.lines += 1;
@@ -329,12 +337,12 @@ impl Front {
                 return Ok(Batch { to: self.end, ..batch });
             }
             // The first line is damaged, or alone longer than it should be.
-            (some, most) = (all, 1);
+            (some, max_lines) = (all, 1);
         }
     }
 }
 
-/// The first byte of a segment's lines.
-fn begin(place: &str) -> u64 {
-    (MAGIC.len() + record::length(place.as_bytes())) as u64
+/// The offset of a segment's first line.
+fn begin(destination: &str) -> u64 {
+    (MAGIC.len() + record::length(destination.as_bytes())) as u64
 }

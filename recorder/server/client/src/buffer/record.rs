@@ -2,10 +2,10 @@
 
 use tidewire_log::{Framing, Layout, PREFIX_BYTES};
 
-pub const MAX_LINE: usize = 16 << 20;
+pub const MAX_LINE_BYTES: usize = 16 << 20;
 
 /// Empty lines are never written: a length of 0 is a hole in a file that was being written.
-pub const LAYOUT: Layout = Layout { lengths: 1..=MAX_LINE, uncounted: 0 };
+pub const LAYOUT: Layout = Layout { lengths: 1..=MAX_LINE_BYTES, uncounted: 0 };
 
 /// Appends a record.
 pub fn put(out: &mut Vec<u8>, line: &[u8]) {
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_last_line_is_told_from_a_torn_one() {
+    fn a_damaged_last_line_differs_from_a_torn_one() {
         let ends_damaged = |bytes: &[u8]| {
             let mut records = Scanner::new(Lines(bytes), 0);
             assert_eq!(records.by_ref().count(), 2);

@@ -1,6 +1,6 @@
-//! `refused.txt`: lines that the server will never take, with the reasons.
+//! `refused.txt`: lines that the server rejected for good, with the reasons.
 //!
-//! Reasons are comments of line protocol: the file can be mended and sent again.
+//! Reasons are comments of line protocol, so the file can be corrected and sent again.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -8,27 +8,27 @@ use std::path::{Path, PathBuf};
 
 use tidewire_line::{parse, shown};
 
-use crate::answer::{Mistake, Refusal};
+use crate::response::{LineError, Refusal};
 
 const NAME: &str = "refused.txt";
 const OLD: &str = "refused.old.txt";
-/// The file may grow to this; then it takes the place of the old one.
-const MOST: u64 = 8 << 20;
+/// At this size the file is rotated.
+const MAX_FILE_BYTES: u64 = 8 << 20;
 
-/// Adds lines of a batch for a place that were refused. Says what is wrong with the last of them.
-pub fn note(dir: &Path, place: &str, batch: &[u8], refusal: &Refusal) -> io::Result<String> {
-    let path = room(dir)?;
-    let (mut out, mut last, mut told) = (Vec::new(), String::new(), 0);
+/// Appends the rejected lines of a batch. Returns the error of the last one.
+pub fn note(dir: &Path, destination: &str, batch: &[u8], refusal: &Refusal) -> io::Result<String> {
+    let path = rotate(dir)?;
+    let (mut out, mut last, mut listed) = (Vec::new(), String::new(), 0);
     let now = jiff::Timestamp::now();
     let lines: Vec<&[u8]> = tidewire_line::lines(batch).collect();
     let mut add = |line: &[u8], out: &mut Vec<u8>| {
         out.extend_from_slice(line);
         out.push(b'\n');
-        told += 1;
+        listed += 1;
     };
-    for Mistake { line, reason } in &refusal.mistakes {
+    for LineError { line, reason } in &refusal.mistakes {
         last = shown(reason.as_str());
-        writeln!(out, "# {now:.0} {place}: {last}")?;
+        writeln!(out, "# {now:.0} {destination}: {last}")?;
         if let Some(line) = line.and_then(|number| self::line(&lines, number)) {
             last += &format!(": {}", String::from_utf8_lossy(line));
             add(line, &mut out);
@@ -45,20 +45,21 @@ pub fn note(dir: &Path, place: &str, batch: &[u8], refusal: &Refusal) -> io::Res
         }
         Some(_) => {}
     }
-    if let Some(more) = refusal.lines.and_then(|lines| lines.checked_sub(told)).filter(|it| *it > 0)
+    if let Some(more) =
+        refusal.lines.and_then(|lines| lines.checked_sub(listed)).filter(|it| *it > 0)
     {
         writeln!(
             out,
-            "# {now:.0} {place}: the server does not say which {more} others it refused"
+            "# {now:.0} {destination}: the server does not say which {more} others it refused"
         )?;
     }
     OpenOptions::new().create(true).append(true).open(path)?.write_all(&out)?;
     Ok(shown(last))
 }
 
-fn room(dir: &Path) -> io::Result<PathBuf> {
+fn rotate(dir: &Path) -> io::Result<PathBuf> {
     let path = dir.join(NAME);
-    if fs::metadata(&path).is_ok_and(|file| file.len() > MOST) {
+    if fs::metadata(&path).is_ok_and(|file| file.len() > MAX_FILE_BYTES) {
         fs::rename(&path, dir.join(OLD))?;
     }
     Ok(path)
@@ -82,9 +83,9 @@ mod tests {
     fn the_lines_that_were_refused_stand_below_their_reasons() {
         let dir = tempfile::tempdir().unwrap();
         let batch = b"a f=1\nb f=\"two\nlines\"\nc f=\nd f=true\ne f=1\n";
-        let mistake = |line, reason: &str| Mistake { line: Some(line), reason: reason.into() };
+        let line_error = |line, reason: &str| LineError { line: Some(line), reason: reason.into() };
         let mistakes =
-            vec![mistake(4, "column 5: expected a value"), mistake(5, "`f`: wrong\ntype")];
+            vec![line_error(4, "column 5: expected a value"), line_error(5, "`f`: wrong\ntype")];
         let some = Refusal { lines: Some(4), mistakes, ..Refusal::default() };
         assert_eq!(note(dir.path(), "db=x", batch, &some).unwrap(), "`f`: wrong\\ntype: d f=true");
         let text = fs::read_to_string(dir.path().join(NAME)).unwrap();
@@ -111,11 +112,11 @@ mod tests {
     fn there_is_an_end_to_what_is_kept() {
         let dir = tempfile::tempdir().unwrap();
         let all = Refusal::all("no".into());
-        let batch = vec![b'x'; MOST as usize / 2];
+        let batch = vec![b'x'; MAX_FILE_BYTES as usize / 2];
         for _ in 0..9 {
             note(dir.path(), "db=x", &batch, &all).unwrap();
         }
         let files = fs::read_dir(dir.path()).unwrap().map(|file| file.unwrap().metadata().unwrap());
-        assert!(files.map(|file| file.len()).sum::<u64>() <= 4 * MOST);
+        assert!(files.map(|file| file.len()).sum::<u64>() <= 4 * MAX_FILE_BYTES);
     }
 }

@@ -1,28 +1,27 @@
-//! The thread that sends: one batch at a time, the oldest first, until the server has answered for it.
+//! The sending thread: one batch at a time, the oldest first, until the server has acknowledged it.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use super::cursor::{Cursor, CursorFile, Sending};
+use super::cursor::{Cursor, CursorFile, InFlight};
 use super::queue::{Batch, Front};
-use super::{Away, Shared, refused};
-use crate::answer::{Answer, Refusal, Trouble};
-use crate::key::Key;
-use crate::pause::Pause;
+use super::{Outage, Shared, refused};
+use crate::key::IdempotencyKey;
+use crate::response::{Outcome, Refusal, Retryable};
+use crate::retry::RetryDelay;
 
 pub struct Sender {
     shared: Arc<Shared>,
     file: CursorFile,
     cursor: Cursor,
-    /// Whether the file says what the cursor does.
+    /// Whether the file has the current cursor.
     saved: bool,
-    /// Whether somebody was told that the file cannot be written.
-    told: bool,
-    /// Most bytes of a batch, as far as the server has taught us.
-    room: u64,
+    /// Whether a failure to write the file was logged.
+    warned: bool,
+    /// The batch size, which is halved when the server rejects a batch as too large.
+    batch_bytes: u64,
 }
 
-/// Whether to go on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Next {
     Go,
@@ -31,8 +30,8 @@ enum Next {
 
 impl Sender {
     pub fn new(shared: Arc<Shared>, file: CursorFile, cursor: Cursor) -> Self {
-        let room = shared.options.batch_bytes as u64;
-        Self { shared, file, cursor, saved: true, told: false, room }
+        let batch_bytes = shared.options.batch_bytes as u64;
+        Self { shared, file, cursor, saved: true, warned: false, batch_bytes }
     }
 
     pub fn run(mut self) {
@@ -41,7 +40,7 @@ impl Sender {
                 break;
             }
         }
-        self.save_answered();
+        self.save_acknowledged();
     }
 
     /// Waits for lines, and a little for more of them; `None` when nothing more is to be sent.
@@ -53,109 +52,113 @@ impl Sender {
             let Some(front) = state.queue.front() else {
                 shared.empty.notify_all();
                 if self.saved {
-                    shared.came.wait(&mut state);
+                    shared.wakeup.wait(&mut state);
                 } else {
                     drop(state);
-                    self.save_answered();
+                    self.save_acknowledged();
                     state = shared.state.lock();
                 }
                 continue;
             };
             let until = *gathered.get_or_insert_with(|| Instant::now() + shared.options.gather);
-            let much = state.queue.waiting_bytes() >= self.room;
-            if much || state.hurry || shared.came.wait_until(&mut state, until).timed_out() {
+            let is_full_batch = state.queue.waiting_bytes() >= self.batch_bytes;
+            if is_full_batch
+                || state.hurry
+                || shared.wakeup.wait_until(&mut state, until).timed_out()
+            {
                 return Some(front);
             }
         }
         None
     }
 
-    /// Sends the lines at the front until the server has answered for them.
+    /// Sends the lines at the front until the server has acknowledged them.
     fn deliver(&mut self, front: &Front) -> Next {
-        let mut pause = Pause::default();
+        let mut pause = RetryDelay::default();
         loop {
             let trouble = match self.prepare(front) {
                 Ok((batch, _)) if batch.lines == 0 => {
                     // All of it was damaged.
-                    self.settle(&front.place, &batch, None);
+                    self.settle(&front.destination, &batch, None);
                     return Next::Go;
                 }
-                Ok((batch, key)) => match self.shared.client.send(&front.place, key, &batch.text) {
-                    Answer::Taken(refusal) => {
-                        self.settle(&front.place, &batch, refusal);
-                        return Next::Go;
+                Ok((batch, key)) => {
+                    match self.shared.client.send(&front.destination, key, &batch.text) {
+                        Outcome::Accepted(refusal) => {
+                            self.settle(&front.destination, &batch, refusal);
+                            return Next::Go;
+                        }
+                        Outcome::TooLarge(_) if batch.lines > 1 => {
+                            self.batch_bytes = (batch.to - front.from) / 2;
+                            self.cursor.batch = None;
+                            continue;
+                        }
+                        Outcome::TooLarge(reason) => {
+                            self.settle(&front.destination, &batch, Some(Refusal::all(reason)));
+                            return Next::Go;
+                        }
+                        Outcome::Retry(trouble) => trouble,
                     }
-                    Answer::TooLarge(_) if batch.lines > 1 => {
-                        self.room = (batch.to - front.from) / 2;
-                        self.cursor.batch = None;
-                        continue;
-                    }
-                    Answer::TooLarge(reason) => {
-                        self.settle(&front.place, &batch, Some(Refusal::all(reason)));
-                        return Next::Go;
-                    }
-                    Answer::Later(trouble) => trouble,
-                },
+                }
                 Err(error) => {
-                    Trouble::new(format!("{}: cannot read it: {error}", front.path.display()))
+                    Retryable::new(format!("{}: cannot read it: {error}", front.path.display()))
                 }
             };
-            let Trouble { why, after } = trouble;
+            let Retryable { why, after } = trouble;
             if !self.shared.state.lock().stop {
-                self.shared.is_away(why);
+                self.shared.record_outage(why);
             }
             let (next, hurried) = self.pause(pause.next(after), after.is_some());
             if next == Next::Stop {
                 return next;
             }
             if hurried {
-                pause = Pause::default();
+                pause = RetryDelay::default();
             }
         }
     }
 
-    /// Reads the next batch, and writes down what the server will know it by. After a crash it is sent with the
-    /// same bytes and the same key.
-    fn prepare(&mut self, front: &Front) -> std::io::Result<(Batch, Key)> {
+    /// Reads the next batch, and saves its Idempotency-Key. After a crash it is sent with the same bytes and the same key.
+    fn prepare(&mut self, front: &Front) -> std::io::Result<(Batch, IdempotencyKey)> {
         let Cursor { segment, from, batch } = self.cursor;
-        let begun = batch.filter(|sending| {
-            (segment, from) == (front.segment, front.from) && sending.to <= front.end
+        let begun = batch.filter(|in_flight| {
+            (segment, from) == (front.segment, front.from) && in_flight.to <= front.end
         });
-        if let Some(Sending { to, key }) = begun {
+        if let Some(InFlight { to, key }) = begun {
             let rest = Front { end: to, ..front.clone() };
             return Ok((rest.read(u64::MAX)?, key));
         }
-        let (batch, key) = (front.read(self.room)?, Key::new());
-        let sending = Some(Sending { to: batch.to, key });
-        self.cursor = Cursor { segment: front.segment, from: front.from, batch: sending };
-        // Lines that are not on disk could be others after a loss of power.
+        let (batch, key) = (front.read(self.batch_bytes)?, IdempotencyKey::new());
+        let in_flight = Some(InFlight { to: batch.to, key });
+        self.cursor = Cursor { segment: front.segment, from: front.from, batch: in_flight };
+        // Unsynced lines could be replaced by others after a power failure, under the same key.
         let synced = self.shared.sync().map_err(|error| error.to_string());
         let saved = synced.and_then(|()| self.save(true));
-        // A disk that fails is no reason to keep lines on it.
+        // A failing disk is no reason not to send the lines.
         if let Err(error) = saved
-            && !std::mem::replace(&mut self.told, true)
+            && !std::mem::replace(&mut self.warned, true)
         {
             tracing::warn!("{error}; lines may be sent twice after a crash");
         }
         Ok((batch, key))
     }
 
-    /// The server has answered for a batch.
-    fn settle(&mut self, place: &str, batch: &Batch, refusal: Option<Refusal>) {
+    /// The server has acknowledged a batch.
+    fn settle(&mut self, destination: &str, batch: &Batch, refusal: Option<Refusal>) {
         let shared = self.shared.clone();
         let (mut refused, mut last) = (0, None);
         if let Some(refusal) = &refusal {
             refused = refusal.lines.unwrap_or(batch.lines).min(batch.lines);
-            match refused::note(&shared.dir, place, &batch.text, refusal) {
-                Ok(told) => last = Some(told),
+            match refused::note(&shared.dir, destination, &batch.text, refusal) {
+                Ok(error) => last = Some(error),
                 Err(error) => {
                     let dir = shared.dir.display();
-                    tracing::warn!(%dir, "cannot write down which lines were refused: {error}");
+                    tracing::warn!(%dir, "cannot record which lines were refused: {error}");
                 }
             }
         }
         let mut state = shared.state.lock();
-        let (cursor, done) = state.queue.answered(batch.to, batch.lines);
+        let (cursor, done) = state.queue.acknowledge(batch.to, batch.lines);
         if let Some(last) = last {
             if state.refused == 0 {
                 tracing::warn!(server = shared.client.server(), "it refuses lines: {last}");
@@ -176,9 +179,8 @@ impl Sender {
         }
     }
 
-    /// Writes down that the last batch is answered for. If that is lost, the batch is sent again, and the server
-    /// knows it.
-    fn save_answered(&mut self) {
+    /// Saves that the last batch is acknowledged. If this write is lost, the batch is resent, and the server deduplicates it.
+    fn save_acknowledged(&mut self) {
         if !self.saved
             && let Err(error) = self.save(false)
         {
@@ -187,16 +189,16 @@ impl Sender {
         }
     }
 
-    fn save(&mut self, lasting: bool) -> Result<(), String> {
+    fn save(&mut self, durable: bool) -> Result<(), String> {
         let dir = self.shared.dir.display();
-        let saved = self.file.save(&self.cursor, lasting);
+        let saved = self.file.save(&self.cursor, durable);
         saved.map_err(|error| format!("{dir}/sent: cannot write it: {error}"))?;
         self.saved = true;
         Ok(())
     }
 
-    /// Waits, unless somebody closes the buffer. Whoever does it wants another attempt now, but a server that has
-    /// `asked` for the pause gets it.
+    /// Waits, unless the buffer is being closed. Closing triggers another attempt at once, unless the server has `asked` for the
+    /// delay.
     fn pause(&self, pause: Duration, asked: bool) -> (Next, bool) {
         let until = Instant::now() + pause;
         let mut state = self.shared.state.lock();
@@ -208,7 +210,7 @@ impl Sender {
             if state.hurry && !before && !asked {
                 return (Next::Go, true);
             }
-            if self.shared.came.wait_until(&mut state, until).timed_out() {
+            if self.shared.wakeup.wait_until(&mut state, until).timed_out() {
                 return (if state.stop { Next::Stop } else { Next::Go }, false);
             }
         }
@@ -216,8 +218,8 @@ impl Sender {
 }
 
 impl Shared {
-    /// Takes down that the server does not take lines, and tells it once.
-    fn is_away(&self, why: String) {
+    /// Records an outage, and logs it once.
+    fn record_outage(&self, why: String) {
         let mut state = self.state.lock();
         let since = state.away.as_ref().map(|away| away.since);
         if since.is_none() {
@@ -228,6 +230,6 @@ impl Shared {
             let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
             i64::try_from(now.as_nanos()).unwrap_or(i64::MAX)
         };
-        state.away = Some(Away { since: since.unwrap_or_else(now), why });
+        state.away = Some(Outage { since: since.unwrap_or_else(now), why });
     }
 }

@@ -12,14 +12,14 @@ use std::time::{Duration, Instant};
 use tidewire_client::{Buffer, BufferOptions, Client, ClientOptions, Packing, Status};
 
 /// Whatever takes longer does not come.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Debug, Default)]
 pub struct Request {
     /// With its parameters.
     pub path: String,
     pub headers: HashMap<String, String>,
-    /// Unpacked, unless it is packed with zstd.
+    /// Decompressed, unless it is compressed with zstd.
     pub body: Vec<u8>,
 }
 
@@ -45,7 +45,7 @@ pub enum Reply {
 
 pub const STORED: Reply = Reply::Status(204, "");
 
-type Answers = dyn Fn(&Request) -> Reply + Send + Sync;
+type Handler = dyn Fn(&Request) -> Reply + Send + Sync;
 
 /// The server. It listens until the process ends, since clients may come at any time.
 pub struct Mock {
@@ -54,15 +54,15 @@ pub struct Mock {
 }
 
 impl Mock {
-    pub fn new(answers: impl Fn(&Request) -> Reply + Send + Sync + 'static) -> Self {
+    pub fn new(handler: impl Fn(&Request) -> Reply + Send + Sync + 'static) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let (address, seen) =
             (listener.local_addr().unwrap(), Arc::<Mutex<Vec<Request>>>::default());
-        let (answers, requests): (Arc<Answers>, _) = (Arc::new(answers), seen.clone());
+        let (handler, requests): (Arc<Handler>, _) = (Arc::new(handler), seen.clone());
         std::thread::spawn(move || {
             for stream in listener.incoming() {
-                let (answers, requests) = (answers.clone(), requests.clone());
-                std::thread::spawn(move || serve(stream.unwrap(), &*answers, &requests));
+                let (handler, requests) = (handler.clone(), requests.clone());
+                std::thread::spawn(move || serve(stream.unwrap(), &*handler, &requests));
             }
         });
         Self { address, seen }
@@ -86,11 +86,11 @@ impl Mock {
     }
 }
 
-fn serve(stream: TcpStream, answers: &Answers, seen: &Mutex<Vec<Request>>) {
+fn serve(stream: TcpStream, handler: &Handler, seen: &Mutex<Vec<Request>>) {
     let (mut from, mut to) = (BufReader::new(stream.try_clone().unwrap()), stream);
     while let Some(request) = read(&mut from, &mut to) {
         seen.lock().unwrap().push(request.clone());
-        let (status, header, body) = match answers(&request) {
+        let (status, header, body) = match handler(&request) {
             Reply::Status(status, body) => (status, "X-Is: a mock", body),
             Reply::With(status, header, body) => (status, header, body),
             Reply::Nothing => return,
@@ -139,7 +139,7 @@ pub fn until(buffer: &Buffer, is_so: impl Fn(&Status) -> bool) -> Status {
         if is_so(&status) {
             return status;
         }
-        assert!(start.elapsed() < PATIENCE, "{status:?}");
+        assert!(start.elapsed() < TEST_TIMEOUT, "{status:?}");
         std::thread::sleep(Duration::from_millis(2));
     }
 }

@@ -1,0 +1,279 @@
+//! Carries messages over zenoh. Each discovered site gets a sender and a receiver, each on a thread of its own.
+//!
+//! | key | what it is |
+//! |---|---|
+//! | `tidewire/SITE/@log/RUN` | the token of a durable bridge; RUN is new with each start |
+//! | `tidewire/SITE/@link/FROM` | messages for a site |
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread::JoinHandle;
+use std::time::Instant;
+
+use bytes::Bytes;
+use crossbeam_channel::Sender;
+use parking_lot::Mutex;
+use zenoh::Wait;
+use zenoh::pubsub::Publisher;
+use zenoh::qos::CongestionControl;
+use zenoh::sample::{Locality, SampleKind};
+
+use super::message::{Message, Request};
+use super::receiver::LinkReceiver;
+use super::sender::{LinkSender, SenderEvent};
+use crate::durable::Error;
+use crate::durable::shared::{LinkState, Shared};
+use crate::options::is_site;
+use crate::wire::here_of;
+
+/// Bounded, since any program on zenoh can announce more.
+const MAX_SITES: usize = 1024;
+
+/// A site only sends a window of messages. Beyond this they are dropped, and resent.
+const MAX_QUEUED_MESSAGES: usize = 16_384;
+
+/// Bytes of the TCP, IP and Ethernet headers.
+pub const PACKET_HEADER_BYTES: usize = 66;
+
+/// A message's approximate size on the wire, with zenoh's framing and the packet headers.
+pub fn on_wire(message: usize) -> usize {
+    let framed = message + 16;
+    framed + framed.div_ceil(1448) * PACKET_HEADER_BYTES
+}
+
+/// The link to one site.
+pub struct Link {
+    pub site: String,
+    pub state: Arc<Mutex<LinkState>>,
+    /// Bytes of responses that are not yet charged to the bandwidth limit.
+    pub response_bytes: AtomicU64,
+    publisher: Publisher<'static>,
+}
+
+impl Link {
+    /// Returns the message's size. If it cannot be sent, the other side notices the gap.
+    pub fn send(&self, message: &Message) -> usize {
+        let bytes = message.to_bytes();
+        let size = bytes.len();
+        if let Err(error) = self.publisher.put(bytes).wait() {
+            tracing::debug!(site = self.site, %error, "a message could not be sent");
+        }
+        if let Message::Response(..) = message {
+            self.response_bytes.fetch_add(on_wire(size) as u64, Ordering::Relaxed);
+        }
+        self.state.lock().sent += on_wire(size) as u64;
+        size
+    }
+}
+
+/// What zenoh's threads hand over. They must not block.
+enum Event {
+    Token { site: String, run: String, is_reachable: bool },
+    Message(String, Message, Instant),
+    End,
+}
+
+#[derive(Clone)]
+struct Mailbox {
+    events: Sender<SenderEvent>,
+    requests: Sender<(u32, Request, Instant)>,
+}
+
+type Mailboxes = Arc<Mutex<HashMap<String, Mailbox>>>;
+
+/// All links, until it is closed.
+pub struct Transport {
+    session: zenoh::Session,
+    events: Sender<Event>,
+    thread: JoinHandle<()>,
+}
+
+impl Transport {
+    pub fn open(shared: &Arc<Shared>, session: zenoh::Session) -> Result<Self, Error> {
+        let (site, run) = (shared.store.site.clone(), session.zid().to_string());
+        let (mailboxes, (events, event_queue)) =
+            (Mailboxes::default(), crossbeam_channel::bounded(MAX_QUEUED_MESSAGES));
+        let take = {
+            let (shared, mailboxes, events) = (shared.clone(), mailboxes.clone(), events.clone());
+            move |sample: zenoh::sample::Sample| {
+                let from = sample.key_expr().as_str().rsplit('/').next().unwrap_or_default();
+                let bytes = Bytes::from(sample.payload().to_bytes().into_owned());
+                let Some(message) = Message::parse(bytes) else { return };
+                match mailboxes.lock().get(from) {
+                    Some(mailbox) => mailbox.take(&shared, message, Instant::now()),
+                    None => drop(events.try_send(Event::Message(
+                        from.to_owned(),
+                        message,
+                        Instant::now(),
+                    ))),
+                }
+            }
+        };
+        let messages = session.declare_subscriber(format!("tidewire/{site}/@link/*"));
+        messages.allowed_origin(Locality::Remote).callback(take).background().wait()?;
+        let see = {
+            let (events, own, own_run) = (events.clone(), site.clone(), run.clone());
+            move |token: zenoh::sample::Sample| {
+                let key = token.key_expr().as_str().strip_prefix("tidewire/");
+                let Some((site, run)) = key.and_then(|key| key.split_once("/@log/")) else {
+                    return;
+                };
+                let is_reachable = token.kind() == SampleKind::Put;
+                if site != own {
+                    let _ = events.try_send(Event::Token {
+                        site: site.to_owned(),
+                        run: run.to_owned(),
+                        is_reachable,
+                    });
+                } else if run != own_run && is_reachable {
+                    tracing::warn!(
+                        "another bridge calls its site {own:?}, too: give each site a name of its own"
+                    );
+                }
+            }
+        };
+        let tokens = session.liveliness();
+        tokens
+            .declare_subscriber("tidewire/*/@log/*")
+            .history(true)
+            .callback(see)
+            .background()
+            .wait()?;
+        let own = shared.clone();
+        let warn = move |token: zenoh::sample::Sample| {
+            let Some((site, _)) = here_of(token.key_expr().as_str()) else { return };
+            let what =
+                format!("the bridge of site {site:?} is not durable: say --durable at both sites");
+            own.note(
+                "nothing crosses",
+                if token.kind() == SampleKind::Put { Err(what) } else { Ok(()) },
+            );
+        };
+        tokens
+            .declare_subscriber("tidewire/*/@here/*")
+            .history(true)
+            .callback(warn)
+            .background()
+            .wait()?;
+        let token = tokens.declare_token(format!("tidewire/{site}/@log/{run}")).wait()?;
+        let mut dispatcher = Dispatcher {
+            shared: shared.clone(),
+            session: session.clone(),
+            mailboxes,
+            runs: HashMap::new(),
+            threads: Vec::new(),
+        };
+        let work = move || {
+            event_queue
+                .iter()
+                .take_while(|event| !matches!(event, Event::End))
+                .for_each(|event| dispatcher.handle(event));
+            // Lets the receivers send their last acknowledgements.
+            let deadline = Instant::now() + std::time::Duration::from_millis(500);
+            while !dispatcher.threads.iter().all(JoinHandle::is_finished)
+                && Instant::now() < deadline
+            {
+                std::thread::sleep(std::time::Duration::from_millis(5));
+            }
+            drop(token);
+        };
+        Ok(Self { session, events, thread: crate::durable::spawn("bridge-sites", work)? })
+    }
+
+    /// After the bridge has ended.
+    pub fn close(self) -> Result<(), Error> {
+        let _ = self.events.send(Event::End);
+        let _ = self.thread.join();
+        Ok(self.session.close().wait()?)
+    }
+}
+
+impl Mailbox {
+    fn take(&self, shared: &Shared, message: Message, received: Instant) {
+        match message {
+            Message::Request(session, request) => {
+                drop(self.requests.try_send((session, request, received)))
+            }
+            Message::Response(session, response) if self.events.len() < MAX_QUEUED_MESSAGES => {
+                self.notify(shared, SenderEvent::Response(session, response))
+            }
+            Message::Response(..) => {}
+        }
+    }
+
+    fn notify(&self, shared: &Shared, event: SenderEvent) {
+        // Its sender ends with the bridge.
+        let _ = self.events.send(event);
+        shared.store.events.raise();
+    }
+}
+
+/// Starts the sender and receiver of each site, and notifies them of its liveliness.
+struct Dispatcher {
+    shared: Arc<Shared>,
+    session: zenoh::Session,
+    mailboxes: Mailboxes,
+    /// The runs of each site's bridge that seem alive: a killed one is detected only later.
+    runs: HashMap<String, BTreeSet<String>>,
+    threads: Vec<JoinHandle<()>>,
+}
+
+impl Dispatcher {
+    fn handle(&mut self, event: Event) {
+        let (Event::Token { site, .. } | Event::Message(site, ..)) = &event else { return };
+        let mailbox = match self.mailbox(site) {
+            Ok(Some(mailbox)) => mailbox,
+            Ok(None) => return,
+            Err(error) => return tracing::error!("site {site:?} gets nothing: {error}"),
+        };
+        match event {
+            Event::Token { site, run, is_reachable } => {
+                let runs = self.runs.entry(site).or_default();
+                let has_changed = if is_reachable {
+                    runs.insert(run)
+                } else {
+                    runs.remove(&run) && runs.is_empty()
+                };
+                if has_changed {
+                    mailbox.notify(&self.shared, SenderEvent::Reachable(is_reachable));
+                }
+            }
+            Event::Message(_, message, received) => mailbox.take(&self.shared, message, received),
+            Event::End => {}
+        }
+    }
+
+    fn mailbox(&mut self, site: &str) -> Result<Option<Mailbox>, Error> {
+        let known = self.mailboxes.lock().get(site).cloned();
+        if known.is_some() || !is_site(site) || self.threads.len() >= 2 * MAX_SITES {
+            return Ok(known);
+        }
+        let publisher = self
+            .session
+            .declare_publisher(format!("tidewire/{site}/@link/{}", self.shared.store.site));
+        let publisher = publisher.congestion_control(CongestionControl::Block).express(true);
+        let link = Arc::new(Link {
+            site: site.to_owned(),
+            state: self.shared.links.lock().entry(site.to_owned()).or_default().clone(),
+            response_bytes: AtomicU64::new(0),
+            publisher: publisher.allowed_destination(Locality::Remote).wait()?,
+        });
+        let ((events, event_queue), (requests, request_queue)) =
+            (crossbeam_channel::unbounded(), crossbeam_channel::bounded(MAX_QUEUED_MESSAGES));
+        let (sender, receiver) = (
+            LinkSender::new(self.shared.clone(), link.clone()),
+            LinkReceiver::new(self.shared.clone(), link),
+        );
+        self.threads.push(crate::durable::spawn("bridge-send", move || sender.run(&event_queue))?);
+        self.threads
+            .push(crate::durable::spawn("bridge-receive", move || receiver.run(&request_queue))?);
+        Ok(Some(
+            self.mailboxes
+                .lock()
+                .entry(site.to_owned())
+                .or_insert(Mailbox { events, requests })
+                .clone(),
+        ))
+    }
+}

@@ -1,0 +1,93 @@
+//! The failure detector: notices at once when a peer dies, so that DDS writers stop waiting for its readers.
+
+use std::collections::HashSet;
+use std::io;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::time::{sleep, timeout};
+
+use crate::proposer::{PROBE_TIMEOUT, Proposer};
+use crate::rpc::{Request, Response};
+
+/// How often the membership is checked, and a silent peer is retried.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// A killed peer is noticed sooner, since its connections close.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Dead peers that are remembered.
+const MAX_DEAD_PEERS: usize = 64;
+
+/// Monitors all peers for as long as the cluster runs.
+pub async fn run(proposer: Arc<Proposer>) {
+    let watched: Arc<Mutex<HashSet<String>>> = Arc::default();
+    let weak = Arc::downgrade(&proposer);
+    while let Some(proposer) = weak.upgrade() {
+        for address in proposer.others().into_iter().map(|(address, _)| address) {
+            if watched.lock().insert(address.clone()) {
+                let (weak, watched) = (weak.clone(), watched.clone());
+                tokio::spawn(async move {
+                    watch(weak, &address).await;
+                    watched.lock().remove(&address);
+                });
+            }
+        }
+        drop(proposer);
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Monitors one peer until it leaves the membership.
+async fn watch(weak: Weak<Proposer>, address: &str) {
+    let mut last_id = String::new();
+    let belongs =
+        |proposer: &Arc<Proposer>| proposer.others().iter().any(|(other, _)| other == address);
+    while let Some(proposer) = weak.upgrade().filter(belongs) {
+        let peer = proposer.peer(address);
+        let mut response =
+            timeout(PROBE_TIMEOUT, peer.call(Request::Heartbeat, Bytes::new())).await;
+        // Its host reports that the port is closed.
+        let refused = |error: &io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
+        if !matches!(&response, Ok(Ok(_))) && !matches!(&response, Ok(Err(error)) if refused(error))
+        {
+            // Only the connection may have broken.
+            peer.disconnect().await;
+            response = timeout(PROBE_TIMEOUT, peer.call(Request::Heartbeat, Bytes::new())).await;
+        }
+        let is_sure = matches!(&response, Ok(Err(error)) if refused(error));
+        let bus_id = match response {
+            Ok(Ok(Response::Alive { bus_id, dead_peers })) => {
+                let own = proposer.bus_id.lock().as_ref().map(|(own, _)| own.clone());
+                if own.is_some_and(|own| dead_peers.contains(&own)) {
+                    proposer.is_declared_dead.store(true, Ordering::Release);
+                }
+                Some(bus_id)
+            }
+            _ => None,
+        };
+        let is_dead = !last_id.is_empty() && bus_id.as_ref() != Some(&last_id);
+        // A recorder that is partitioned from the quorum cannot judge its peers.
+        if is_dead && (is_sure || bus_id.is_some() || proposer.trouble().is_none()) {
+            if let Some((_, on_peer_down)) = &*proposer.bus_id.lock() {
+                on_peer_down(&last_id);
+            }
+            let mut dead_peers = proposer.dead_peers.lock();
+            dead_peers.push_back(std::mem::take(&mut last_id));
+            if dead_peers.len() > MAX_DEAD_PEERS {
+                dead_peers.pop_front();
+            }
+        }
+        drop(proposer);
+        match bus_id {
+            Some(bus_id) => {
+                last_id = bus_id;
+                let _ = timeout(HEARTBEAT_INTERVAL, peer.ended()).await;
+            }
+            None => sleep(POLL_INTERVAL).await,
+        }
+    }
+}

@@ -1,0 +1,241 @@
+//! Background tasks: snapshots, log purging, leadership handover on a full disk, and joining the cluster.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tidewire_store::Store;
+use tidewire_store::agree::Member;
+use tokio::task::block_in_place;
+use tokio::time::{Instant, sleep};
+
+use crate::cluster::Identity;
+use crate::proposer::Proposer;
+use crate::raft::files;
+use crate::raft::log::{Log, MAX_CAUGHT_UP_LAG};
+use crate::raft::repair::Repair;
+use crate::rpc::{OTHER_CLUSTER, Request, Response};
+
+const TICK: Duration = Duration::from_millis(500);
+
+/// At most this much is applied again after a crash.
+const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How often the peers' status is polled.
+const STATUS_INTERVAL: Duration = Duration::from_secs(3);
+
+const JOIN_RETRY_INTERVAL: Duration = Duration::from_millis(300);
+
+/// Failed attempts to join are not logged for this long.
+const JOIN_WARN_DELAY: Duration = Duration::from_secs(5);
+
+/// Exists while the recording has rows from before the cluster began, which no Raft log has.
+const UNLOGGED_ROWS: &str = "apart.json";
+
+pub fn mark_unlogged_rows(dir: &Path) -> std::io::Result<()> {
+    files::write(&dir.join(UNLOGGED_ROWS), &true)
+}
+
+/// No recorder may join while this holds.
+pub fn has_unlogged_rows(dir: &Path) -> bool {
+    dir.join(UNLOGGED_ROWS).exists()
+}
+
+/// Builds snapshots and purges the log before them. A follower that needs purged entries gets a snapshot, which includes the rows
+/// from before the cluster.
+pub async fn run(
+    proposer: Arc<Proposer>,
+    store: Arc<Store>,
+    log: Log,
+    keep_bytes: u64,
+    dir: PathBuf,
+) {
+    let raft = &proposer.raft;
+    let mut has_unlogged = has_unlogged_rows(&dir);
+    let (mut saved, mut watched) = (Instant::now(), Instant::now());
+    let mut silent = BTreeMap::new();
+    loop {
+        sleep(TICK).await;
+        if watched.elapsed() >= STATUS_INTERVAL {
+            log_silent_peers(&proposer, &mut silent).await;
+            watched = Instant::now();
+        }
+        let now = raft.metrics().borrow().clone();
+        if now.running_state.is_err() {
+            return;
+        }
+        store.expect_packed(now.current_leader.is_some_and(|leader| leader != proposer.node_id));
+        finish_repair(&proposer, &log, &dir);
+        yield_leadership(&proposer, &store).await;
+        {
+            let members = now.membership_config.membership();
+            let is_news = |node: &u64, (from, _): &mut (String, String)| {
+                members.get_node(node).is_some_and(|it| it.addr == *from)
+            };
+            proposer.handshaker.moved.lock().retain(is_news);
+        }
+        let index = |id: Option<openraft::LogId<u64>>| id.map(|id| id.index);
+        let (applied, snapshot) = (index(now.last_applied), index(now.snapshot));
+        if has_unlogged && now.purged.is_some() {
+            has_unlogged = std::fs::remove_file(dir.join(UNLOGGED_ROWS)).is_err();
+        }
+        if applied > snapshot
+            && (has_unlogged && snapshot.is_none() || saved.elapsed() >= SNAPSHOT_INTERVAL)
+        {
+            saved = Instant::now();
+            let _ = raft.trigger().snapshot().await;
+            continue;
+        }
+        let old = if has_unlogged { snapshot } else { log.last_expendable(keep_bytes) };
+        let reached = now.replication.unwrap_or_default();
+        let free = log.purge_limit(|node| index(reached.get(&node).copied().flatten()));
+        let old = old.min(Some(free));
+        if let Some(old) = old.min(snapshot)
+            && Some(old) > index(now.purged)
+        {
+            let _ = raft.trigger().purge_log(old).await;
+        }
+    }
+}
+
+fn finish_repair(proposer: &Proposer, log: &Log, dir: &Path) {
+    let mut repair = proposer.repair.lock();
+    if repair.as_ref().is_some_and(|it| it.is_done(log.last())) && Repair::finish(dir).is_ok() {
+        *repair = None;
+        tracing::warn!("the log of this recorder is repaired");
+    }
+}
+
+/// A recorder with a full disk yields leadership if another voter has free space.
+async fn yield_leadership(proposer: &Proposer, store: &Store) {
+    let is_full = block_in_place(|| store.refusal().is_some());
+    let others = if is_full { proposer.members().await } else { Vec::new() };
+    let able = |behind| {
+        let able = |it: &&Member| it.votes && it.answers && !it.here && !it.full;
+        others.iter().filter(able).any(|it| it.behind <= behind)
+    };
+    let aside = able(MAX_CAUGHT_UP_LAG);
+    proposer.batcher.close(aside);
+    proposer.raft.runtime_config().heartbeat(!aside);
+    // A recorder whose log is ahead of all others must stay electable.
+    proposer.raft.runtime_config().elect(!able(0) && proposer.repair.lock().is_none());
+}
+
+/// Sends a join request to another recorder.
+async fn request_join(
+    proposer: &Proposer,
+    dir: &Path,
+    identity: &mut Identity,
+    other: &str,
+    address: &str,
+) -> Result<(), String> {
+    let peer = proposer.peer(other);
+    peer.call(Request::Status, Bytes::new()).await.map_err(|error| match error.kind() {
+        io::ErrorKind::ConnectionRefused => {
+            "nobody listens there: start that recorder, or join another one".to_owned()
+        }
+        _ => error.to_string(),
+    })?;
+    // IMPORTANT: the cluster's name is on disk first. A recorder that forgot it could join another cluster with the log of this
+    // one.
+    let cluster =
+        proposer.handshaker.cluster.lock().clone().ok_or("it is joining a cluster itself")?;
+    if identity.cluster.as_ref() != Some(&cluster) {
+        identity.cluster = Some(cluster);
+        identity.write(dir).map_err(|error| error.to_string())?;
+    }
+    let call = Request::Join { node: proposer.node_id, address: address.to_owned() };
+    match peer.call(call, Bytes::new()).await {
+        Ok(Response::Joined) => Ok(()),
+        Ok(Response::Failed { what }) => Err(what),
+        Ok(other) => Err(format!("{other:?}")),
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+/// Detects a single-node cluster whose join addresses belong to another cluster: the operator meant it to join that one.
+async fn find_other_cluster(proposer: &Proposer, join: &[String]) -> Option<String> {
+    for other in join {
+        let error = proposer.peer(other).call(Request::Status, Bytes::new()).await.err();
+        if error.is_some_and(|error| error.to_string() == OTHER_CLUSTER) {
+            return Some(format!(
+                "{other} belongs to another cluster, and this folder to one of its own: to join, start with an empty folder"
+            ));
+        }
+    }
+    None
+}
+
+/// Logs peers that stop responding, and those that are back.
+async fn log_silent_peers(proposer: &Proposer, silent: &mut BTreeMap<String, u32>) {
+    for Member { address, answers, here, .. } in proposer.members().await {
+        if answers {
+            if silent.remove(&address).is_some_and(|times| times > 1) {
+                tracing::warn!("{address} answers again");
+            }
+        } else if !here {
+            let times = silent.entry(address.clone()).or_default();
+            *times += 1;
+            if *times == 2 {
+                tracing::warn!(
+                    "{address} does not answer; if it is gone for good: tidewire cluster remove {address}"
+                );
+            }
+        }
+    }
+}
+
+/// Sends join requests until this recorder is a voter under its current address.
+pub async fn join_cluster(
+    proposer: Arc<Proposer>,
+    dir: PathBuf,
+    mut identity: Identity,
+    address: String,
+    join: Vec<String>,
+) {
+    let (begun, mut warned, mut joined) = (Instant::now(), String::new(), false);
+    loop {
+        let members = proposer.membership();
+        let members = members.membership();
+        let mut here = members.nodes().filter(|(_, node)| node.addr == address);
+        let own =
+            here.next().is_some_and(|(id, _)| *id == proposer.node_id) && here.next().is_none();
+        let is_voter = members.voter_ids().any(|voter| voter == proposer.node_id);
+        let others = members.nodes().filter(|(id, _)| **id != proposer.node_id);
+        let others: Vec<String> = others.map(|(_, node)| node.addr.clone()).collect();
+        // The cluster may have removed this recorder without its knowledge.
+        joined |= own && others.is_empty();
+        if own && is_voter && joined && members.get_joint_config().len() == 1 {
+            *proposer.refused.lock() = None;
+            if others.is_empty() {
+                *proposer.fatal.lock() = find_other_cluster(&proposer, &join).await;
+            }
+            if let Err(error) = identity.write(&dir) {
+                tracing::error!(%error, "this recorder's address could not be saved");
+            }
+            tracing::info!(
+                node = proposer.node_id,
+                recorders = members.nodes().count(),
+                "in the cluster"
+            );
+            return;
+        }
+        for other in join.iter().chain(&others) {
+            let Err(what) = request_join(&proposer, &dir, &mut identity, other, &address).await
+            else {
+                joined = true;
+                break;
+            };
+            // The peers may still be starting.
+            if warned != what && begun.elapsed() > JOIN_WARN_DELAY {
+                tracing::warn!("{other} does not let this recorder join, retrying: {what}");
+                warned.clone_from(&what);
+            }
+            *proposer.refused.lock() = Some(format!("{other}: {what}"));
+        }
+        sleep(JOIN_RETRY_INTERVAL).await;
+    }
+}

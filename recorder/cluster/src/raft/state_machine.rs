@@ -1,0 +1,339 @@
+//! The Raft state machine: applies committed entries to the store.
+//!
+//! The Raft log makes entries durable, so applying does not wait for the store's journal. [`Checkpointer`] periodically does, and
+//! saves the applied index. After a crash everything from there on is applied again, which is idempotent
+//! (`docs/decisions/0013-cluster.md`).
+
+use std::collections::HashSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::thread::sleep;
+use std::time::Duration;
+
+use openraft::storage::RaftStateMachine;
+use openraft::{
+    BasicNode, EntryPayload, OptionalSend, RaftSnapshotBuilder, Snapshot, SnapshotMeta,
+    StorageIOError, StoredMembership,
+};
+use parking_lot::{Mutex, RwLock};
+use tidewire_store::agree::{Change, Told};
+use tidewire_store::{Store, StoreError};
+use tokio::sync::watch;
+use tokio::task::block_in_place;
+
+use super::applied::AppliedState;
+use super::idempotency::{IdempotencyKeys, Verdict};
+use super::replay::ReplayFilter;
+use super::writers::SeenWriters;
+use super::{Entry, LogId, StorageError, Types, files};
+use crate::ClusterError;
+use crate::command::{Applied, Command};
+use crate::file_shipping::SeqIndex;
+use crate::volumes::{Effect, SharedPlacement};
+
+/// Pause between attempts while the store refuses writes.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+const FILE: &str = "applied.json";
+
+pub struct StateMachine {
+    store: Arc<Store>,
+    state: AppliedState,
+    keys: IdempotencyKeys,
+    /// Shared with the proposer. It is copied into `state` for each snapshot.
+    writers: Arc<RwLock<SeenWriters>>,
+    /// Shared in the same way.
+    volumes: Arc<SharedPlacement>,
+    seq_index: Arc<Mutex<SeqIndex>>,
+    replay: Option<ReplayFilter>,
+    checkpointer: Checkpointer,
+    applied_index: watch::Sender<u64>,
+}
+
+/// Builds a snapshot: syncs the store and writes `applied.json`.
+#[derive(Clone)]
+pub struct Checkpointer {
+    store: Arc<Store>,
+    file: PathBuf,
+    state: AppliedState,
+    last: Arc<Mutex<Option<AppliedState>>>,
+}
+
+impl StateMachine {
+    /// `last` is the last entry of the log.
+    pub fn open(
+        store: Arc<Store>,
+        dir: PathBuf,
+        last: u64,
+        applied_index: watch::Sender<u64>,
+    ) -> Result<Self, ClusterError> {
+        let file = dir.join(FILE);
+        let saved: Option<AppliedState> = files::read(&file)?;
+        let mut state = saved.clone().unwrap_or_default();
+        let writers = Arc::new(RwLock::new(std::mem::take(&mut state.writers)));
+        let placement = RwLock::new(std::mem::take(&mut state.placement));
+        let volumes = Arc::new(SharedPlacement { placement, ..SharedPlacement::default() });
+        let applied = state.applied.map_or(0, |id| id.index);
+        applied_index.send_replace(applied);
+        state.ahead = state.ahead.max(last);
+        let replay = ReplayFilter::open(&store, applied, state.ahead)?;
+        let last = Arc::new(Mutex::new(saved));
+        let checkpointer =
+            Checkpointer { store: store.clone(), file, state: AppliedState::default(), last };
+        let (keys, seq_index) = (IdempotencyKeys::read(&store)?, Arc::default());
+        Ok(Self {
+            keys,
+            store,
+            state,
+            writers,
+            volumes,
+            seq_index,
+            replay,
+            checkpointer,
+            applied_index,
+        })
+    }
+
+    /// Which samples of the bus have come through the log.
+    pub fn writers(&self) -> Arc<RwLock<SeenWriters>> {
+        self.writers.clone()
+    }
+
+    /// Which recorders store old data.
+    pub fn volumes(&self) -> Arc<SharedPlacement> {
+        self.volumes.clone()
+    }
+
+    /// Where the entries are in the store's journal.
+    pub fn seq_index(&self) -> Arc<Mutex<SeqIndex>> {
+        self.seq_index.clone()
+    }
+
+    fn apply_entry(&mut self, entry: Entry) -> Result<Vec<Applied>, String> {
+        let (id, mut done) = (entry.log_id, Vec::new());
+        match entry.payload {
+            EntryPayload::Blank => {}
+            EntryPayload::Membership(members) => {
+                self.state.members = StoredMembership::new(Some(id), members);
+            }
+            EntryPayload::Normal(batch) => {
+                // The same request may have come to two recorders at once.
+                let mut seen = HashSet::new();
+                for command in batch.commands()? {
+                    let taken = match command.head.samples {
+                        true => self.apply_samples(command, id.index),
+                        false => self.apply_command(command, id.index, &mut seen),
+                    };
+                    let (outcome, known) = taken.map_err(|error| error.to_string())?;
+                    done.push(Applied { index: id.index, outcome, known });
+                }
+            }
+        }
+        self.seq_index.lock().note(id.index, self.store.last_seq());
+        self.state.applied = Some(id);
+        if self.replay.as_ref().is_some_and(|replay| replay.is_over(id.index)) {
+            self.replay = None;
+        }
+        Ok(done)
+    }
+
+    /// Applies the samples that no recorder has proposed before. Also returns the number of duplicates.
+    fn apply_samples(&mut self, command: Command, entry: u64) -> Result<(Told, u64), StoreError> {
+        let Command { head, rows: packed } = command;
+        if !self.state.is_new(&head, entry) {
+            return Ok((Told::Written, 0));
+        }
+        let samples = retry_until_stored(|| self.store.unpack(packed.clone()))?;
+        let mut known = 0;
+        for some in samples.chunk_by(|(one, _), (other, _)| one == other) {
+            let topic = some[0].0;
+            if let Some(replay) = &mut self.replay {
+                replay.expect(&self.store, topic, some.iter().map(|(_, sample)| sample))?;
+            }
+            let is_new: Vec<bool> = {
+                let mut writers = self.writers.write();
+                some.iter().map(|(_, sample)| writers.take(&sample.info, entry)).collect()
+            };
+            for ((_, sample), is_new) in some.iter().zip(is_new) {
+                let is_there = self.replay.as_ref().is_some_and(|it| it.has(topic, &sample.info));
+                if is_new && !is_there {
+                    retry_until_stored(|| self.store.take_sample(topic, sample))?;
+                }
+                known += u64::from(!is_new);
+            }
+        }
+        Ok((Told::Written, known))
+    }
+
+    /// `seen` has the keys of earlier commands in the same entry. Also returns the number of duplicate spans of samples.
+    fn apply_command(
+        &mut self,
+        command: Command,
+        entry: u64,
+        seen: &mut HashSet<String>,
+    ) -> Result<(Told, u64), StoreError> {
+        let Command { head, rows } = command;
+        let mut known = 0;
+        let is_new = self.state.is_new(&head, entry);
+        if let Some(basis) = head.basis {
+            // The proposer of a duplicate cannot know the first outcome, and computes the rollups again.
+            if !is_new || basis < self.state.rollups_changed {
+                return Ok((Told::Before(None), 0));
+            }
+            self.state.rollups_changed = entry;
+        }
+        if let Some(key) = &head.key {
+            let verdict = match self.keys.check(key, entry, head.time) {
+                Verdict::Replayed(body) if !seen.insert(key.text.clone()) => {
+                    Verdict::Duplicate(body)
+                }
+                verdict => verdict,
+            };
+            if let Verdict::Duplicate(body) = verdict {
+                return Ok((Told::Before(body), 0));
+            }
+            seen.insert(key.text.clone());
+            retry_until_stored(|| self.store.take_rows(&rows))?;
+            if verdict == Verdict::New {
+                retry_until_stored(|| self.keys.write(&self.store, key, entry, head.time))?;
+            }
+        } else if is_new {
+            if !rows.is_empty() {
+                retry_until_stored(|| self.store.take_rows(&rows))?;
+            }
+            for span in &head.from {
+                known += u64::from(!self.writers.write().take_span(span, entry));
+            }
+            if let Some(placement_command) = head.placement_command {
+                let effect = self.volumes.placement.write().apply(placement_command, entry);
+                match effect {
+                    Effect::Begin(until) => {
+                        retry_until_stored(|| self.store.begin_volume(entry, until))?
+                    }
+                    Effect::GiveUp(volume) => retry_until_stored(|| self.store.give_up(volume))?,
+                    Effect::Nothing => {}
+                }
+            }
+            if let Some(deletion) = head.deletion {
+                self.volumes.changed.store(entry, Ordering::Release);
+                self.state.rollups_changed = entry;
+                retry_until_stored(|| self.store.take_deletion(&deletion))?;
+                if let Some(replay) = &mut self.replay {
+                    replay.refresh(&self.store)?;
+                }
+            }
+            if let Some(change) = head.change.filter(|_| !head.repeats) {
+                // IMPORTANT: first. It invalidates the cached lists of remote files.
+                if changes_rows(&change) {
+                    self.volumes.changed.store(entry, Ordering::Release);
+                    self.state.rollups_changed = entry;
+                }
+                retry_until_stored(|| self.store.take_change(change.clone()))?;
+            }
+        }
+        Ok((Told::Written, known))
+    }
+}
+
+/// Whether a change can alter existing rows.
+fn changes_rows(change: &Change) -> bool {
+    !matches!(change, Change::CreateDatabase { .. } | Change::Topic { .. })
+}
+
+/// Retries until the store accepts it: a committed entry cannot be refused.
+fn retry_until_stored<T>(mut work: impl FnMut() -> Result<T, StoreError>) -> Result<T, StoreError> {
+    let mut warned = false;
+    loop {
+        match work() {
+            Err(
+                error @ (StoreError::Busy { .. }
+                | StoreError::DiskFull { .. }
+                | StoreError::Refusing { .. }),
+            ) => {
+                if !std::mem::replace(&mut warned, true) {
+                    tracing::warn!(%error, "this recorder falls behind the others");
+                }
+                sleep(RETRY_INTERVAL);
+            }
+            other => return other,
+        }
+    }
+}
+
+impl RaftStateMachine<Types> for StateMachine {
+    type SnapshotBuilder = Checkpointer;
+
+    async fn applied_state(
+        &mut self,
+    ) -> Result<(Option<LogId>, StoredMembership<u64, BasicNode>), StorageError> {
+        Ok((self.state.applied, self.state.members.clone()))
+    }
+
+    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Vec<Applied>>, StorageError>
+    where
+        I: IntoIterator<Item = Entry> + OptionalSend,
+        I::IntoIter: OptionalSend,
+    {
+        let done: Result<Vec<Vec<Applied>>, (LogId, String)> = block_in_place(|| {
+            let apply_entry = |entry: Entry| {
+                let id = entry.log_id;
+                let done = self.apply_entry(entry).map_err(|what| (id, what))?;
+                self.applied_index.send_replace(id.index);
+                Ok(done)
+            };
+            entries.into_iter().map(apply_entry).collect()
+        });
+        done.map_err(|(id, what)| {
+            tracing::error!("this recorder can no longer follow the others: {what}");
+            StorageIOError::apply(id, &std::io::Error::other(what)).into()
+        })
+    }
+
+    async fn get_snapshot_builder(&mut self) -> Checkpointer {
+        let writers = self.writers.read().clone();
+        let mut state = self.state.clone();
+        state.writers = writers;
+        state.placement = self.volumes.placement.read().clone();
+        Checkpointer { state, ..self.checkpointer.clone() }
+    }
+
+    async fn begin_receiving_snapshot(&mut self) -> Result<Box<AppliedState>, StorageError> {
+        Err(elsewhere())
+    }
+
+    async fn install_snapshot(
+        &mut self,
+        _: &SnapshotMeta<u64, BasicNode>,
+        _: Box<AppliedState>,
+    ) -> Result<(), StorageError> {
+        Err(elsewhere())
+    }
+
+    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<Types>>, StorageError> {
+        Ok(self.checkpointer.last.lock().clone().map(snapshot))
+    }
+}
+
+/// `crate::snapshot` installs snapshots before openraft starts.
+fn elsewhere() -> StorageError {
+    StorageIOError::write_snapshot(None, &std::io::Error::other("not while the recorder runs"))
+        .into()
+}
+
+fn snapshot(saved: AppliedState) -> Snapshot<Types> {
+    Snapshot { meta: saved.meta(), snapshot: Box::new(saved) }
+}
+
+impl RaftSnapshotBuilder<Types> for Checkpointer {
+    async fn build_snapshot(&mut self) -> Result<Snapshot<Types>, StorageError> {
+        let saved = block_in_place(|| {
+            // IMPORTANT: the log up to here may be purged afterwards.
+            retry_until_stored(|| self.store.sync()).map_err(std::io::Error::other)?;
+            files::retry_while_full(|| files::write(&self.file, &self.state))
+        });
+        saved.map_err(|error| StorageIOError::write_snapshot(None, &error))?;
+        *self.last.lock() = Some(self.state.clone());
+        Ok(snapshot(self.state.clone()))
+    }
+}

@@ -1,0 +1,212 @@
+//! RPCs between the recorders of a cluster, over TCP.
+//!
+//! After the [`handshake`] both sides send frames: `length u32`, `length of the header u32`, the header in JSON, and a payload.
+//! Unknown members of a header are ignored, and an unknown request gets an error response. Serialised names are the wire format.
+
+mod handshake;
+mod peer;
+mod server;
+mod stream;
+
+use std::io;
+
+use bytes::{Bytes, BytesMut};
+use openraft::raft::{AppendEntriesResponse, VoteRequest, VoteResponse};
+use serde::{Deserialize, Serialize};
+use tidewire_store::volumes::Item;
+use tokio::io::{AsyncRead, AsyncReadExt};
+
+use crate::chunks::Chunks;
+use crate::command::{Applied, take};
+use crate::file_shipping::Shipment;
+use crate::raft::applied::AppliedState;
+use crate::raft::{LogId, Vote};
+use crate::snapshot::Purpose;
+
+pub use handshake::{Handshaker, OTHER_CLUSTER};
+pub use peer::{Peer, upgrade};
+pub use server::{Handler, listen};
+pub use stream::Tls;
+
+/// Bytes that are allocated before they have arrived.
+const PREALLOCATED_BYTES: usize = 4 << 20;
+
+/// The largest batch of rows, with its headers.
+const MAX_FRAME_BYTES: usize = 300 << 20;
+
+/// An RPC request.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Request {
+    /// AppendEntries. The payload has the entries.
+    Append { vote: Vote, before: Option<LogId>, commit: Option<LogId> },
+    /// RequestVote.
+    Vote(VoteRequest<u64>),
+    /// The payload is a command for the leader.
+    #[serde(rename = "Order")]
+    Propose,
+    /// Adds a recorder to the membership.
+    Join { node: u64, address: String },
+    /// Removes a recorder that has stopped for good.
+    Leave { address: String },
+    /// Its progress and disk usage.
+    #[serde(rename = "Tell")]
+    Status,
+    /// The failure detector's probe.
+    #[serde(rename = "Live")]
+    Heartbeat,
+    /// Only as the first request: hands the connection over to another protocol. There is no response.
+    #[serde(rename = "Visit")]
+    Upgrade,
+    /// Begins a snapshot of about `bytes`. `number` identifies the transfer.
+    #[serde(rename = "Begin")]
+    BeginSnapshot { vote: Vote, number: u64, bytes: u64 },
+    /// Bytes of one of its files, in order.
+    #[serde(rename = "Piece")]
+    SnapshotChunk { vote: Vote, number: u64, file: String },
+    /// Ends the snapshot, which contains the log up to some entry.
+    #[serde(rename = "End")]
+    EndSnapshot {
+        vote: Vote,
+        number: u64,
+        saved: Box<AppliedState>,
+        #[serde(default)]
+        purpose: Purpose,
+    },
+    /// The caller's files are damaged: it repeats this until it has received a snapshot.
+    Heal { node: u64, address: String },
+    /// A gossiped state, unless it has this digest. It comes as the payload.
+    Gossip { name: String, known: String },
+    /// Returns when the recording's files have everything that the cluster has acknowledged.
+    Flush,
+    /// Lists the files of a volume, once the log is applied up to an index.
+    #[serde(rename = "Lend")]
+    ListVolume {
+        volume: u64,
+        #[serde(rename = "reached")]
+        applied_index: u64,
+    },
+    /// Reads from one of those files.
+    Read { volume: u64, file: u64, offset: u64, length: u64 },
+    /// Which of these volumes it stores and is a replica of.
+    Has { volumes: Vec<u64> },
+    /// The payload has files of rows that the follower has in memory.
+    #[serde(rename = "Packed")]
+    ShipFiles(Box<Shipment>),
+}
+
+/// An RPC response.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Response {
+    Append(AppendEntriesResponse<u64>),
+    Vote(VoteResponse<u64>),
+    #[serde(rename = "Done")]
+    Applied(Applied),
+    Joined,
+    Left,
+    /// `applied` is the index of its last applied entry.
+    #[serde(rename = "Told")]
+    Status {
+        applied: u64,
+        /// The last one in its log.
+        last: u64,
+        full: bool,
+        http: String,
+        bytes_on_disk: u64,
+        #[serde(default)]
+        free: Option<u64>,
+        /// Volumes of which it is a replica. `None` if its release has no volumes.
+        #[serde(default)]
+        volumes: Option<u64>,
+        /// Volumes that it has yet to fetch or to offload.
+        #[serde(default)]
+        moving: u64,
+        /// Files in which its scrub has found damage.
+        #[serde(default)]
+        damaged: u64,
+    },
+    /// Its id on the bus, and the ids of the peers that it has lately declared dead.
+    #[serde(rename = "Lives")]
+    Alive {
+        #[serde(rename = "called")]
+        bus_id: String,
+        #[serde(rename = "mourned")]
+        dead_peers: Vec<String>,
+    },
+    /// The snapshot is accepted, unless the vote is higher than the sender's.
+    #[serde(rename = "Taken")]
+    Accepted {
+        vote: Vote,
+    },
+    /// `None`: it does not have the volume.
+    #[serde(rename = "Lent")]
+    VolumeFiles {
+        items: Option<Vec<Item>>,
+        #[serde(rename = "reached")]
+        applied_index: u64,
+    },
+    /// The result is the payload.
+    Bytes,
+    Has {
+        volumes: Vec<u64>,
+    },
+    /// Whether the follower accepted the files.
+    #[serde(rename = "Packed")]
+    Shipped {
+        taken: bool,
+    },
+    Failed {
+        what: String,
+    },
+}
+
+impl Response {
+    /// The error for a response that the request does not expect.
+    pub fn into_error(self) -> io::Error {
+        io::Error::other(match self {
+            Self::Failed { what } => what,
+            other => format!("an unexpected response: {other:?}"),
+        })
+    }
+}
+
+/// A frame's header. `group` is the Raft group, once there are several.
+#[derive(Debug, Serialize, Deserialize)]
+struct FrameHeader<T> {
+    id: u64,
+    #[serde(default)]
+    group: u32,
+    say: T,
+}
+
+fn frame<T: Serialize>(id: u64, say: T, body: impl Into<Chunks>) -> Chunks {
+    let head = FrameHeader { id, group: 0, say };
+    let head = serde_json::to_vec(&head).expect("plain data with string keys");
+    let (body, mut out) = (body.into(), Chunks::default());
+    out.copy(&((4 + head.len() + body.len()) as u32).to_le_bytes());
+    out.copy(&(head.len() as u32).to_le_bytes());
+    out.copy(&head);
+    out.append(body);
+    out
+}
+
+/// Reads the header and the payload of the next frame.
+async fn read(from: &mut (impl AsyncRead + Unpin), most: usize) -> io::Result<(Bytes, Bytes)> {
+    let len = from.read_u32_le().await? as usize;
+    let wrong = || {
+        let what = "no recorder of a cluster answers there: join at the address behind --cluster, not at the one for programs";
+        io::Error::new(io::ErrorKind::InvalidData, what)
+    };
+    if len > most {
+        return Err(wrong());
+    }
+    let mut bytes = BytesMut::with_capacity(len.min(PREALLOCATED_BYTES));
+    while bytes.len() < len {
+        let mut rest = (&mut *from).take((len - bytes.len()) as u64);
+        if rest.read_buf(&mut bytes).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+    }
+    let mut bytes = bytes.freeze();
+    let head = take(&mut bytes).ok_or_else(wrong)?;
+    Ok((head, bytes))
+}

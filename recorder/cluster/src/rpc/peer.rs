@@ -1,0 +1,158 @@
+//! The RPC client.
+
+use std::collections::HashMap;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::sync::{Mutex as AsyncMutex, mpsc, oneshot, watch};
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+use super::stream::Stream;
+use super::{FrameHeader, Handshaker, MAX_FRAME_BYTES, Request, Response, frame, read};
+use crate::chunks::Chunks;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// After this the connection counts as dead.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Another recorder, with one connection that is opened on demand. Requests are multiplexed on it.
+pub struct Peer {
+    pub address: String,
+    /// The node id that it must have, if that matters.
+    node: Option<u64>,
+    handshaker: Arc<Handshaker>,
+    connection: AsyncMutex<Option<Arc<Connection>>>,
+}
+
+#[derive(Debug)]
+struct Connection {
+    frames: mpsc::Sender<Chunks>,
+    /// `None` once the connection has ended.
+    pending: Arc<Mutex<Option<Pending>>>,
+    next: AtomicU64,
+    /// Ends with the connection.
+    end: watch::Receiver<()>,
+    tasks: [JoinHandle<()>; 2],
+}
+
+type Pending = HashMap<u64, oneshot::Sender<(Response, Bytes)>>;
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.tasks.iter().for_each(JoinHandle::abort);
+    }
+}
+
+impl Peer {
+    pub fn new(address: String, node: Option<u64>, handshaker: Arc<Handshaker>) -> Self {
+        Self { address, node, handshaker, connection: AsyncMutex::default() }
+    }
+
+    /// Sends a request and waits for the response.
+    pub async fn call(&self, call: Request, body: impl Into<Chunks>) -> io::Result<Response> {
+        self.call_with_payload(call, body).await.map(|(response, _)| response)
+    }
+
+    /// [`Self::call`] that also returns the response's payload.
+    pub async fn call_with_payload(
+        &self,
+        call: Request,
+        body: impl Into<Chunks>,
+    ) -> io::Result<(Response, Bytes)> {
+        let connection = self.connection().await?;
+        let (reply, response) = oneshot::channel();
+        let id = connection.next.fetch_add(1, Ordering::Relaxed);
+        match &mut *connection.pending.lock() {
+            Some(pending) => drop(pending.insert(id, reply)),
+            None => return Err(io::ErrorKind::ConnectionReset.into()),
+        }
+        let exchange = async {
+            let frame = frame(id, call, body);
+            connection.frames.send(frame).await.ok()?;
+            response.await.ok()
+        };
+        match timeout(RESPONSE_TIMEOUT, exchange).await {
+            Ok(response) => response.ok_or_else(|| io::ErrorKind::ConnectionReset.into()),
+            Err(_) => {
+                // Frames queued on a dead connection would only delay the next request.
+                self.connection.lock().await.take_if(|now| Arc::ptr_eq(now, &connection));
+                Err(io::ErrorKind::TimedOut.into())
+            }
+        }
+    }
+
+    /// The next call makes a new connection.
+    pub async fn disconnect(&self) {
+        *self.connection.lock().await = None;
+    }
+
+    /// Returns when the connection has ended, at once if there is none.
+    pub async fn ended(&self) {
+        let end = self.connection.lock().await.as_ref().map(|connection| connection.end.clone());
+        if let Some(mut end) = end {
+            while end.changed().await.is_ok() {}
+        }
+    }
+
+    async fn connection(&self) -> io::Result<Arc<Connection>> {
+        let mut connection = self.connection.lock().await;
+        if let Some(connection) = &*connection
+            && connection.pending.lock().is_some()
+        {
+            return Ok(connection.clone());
+        }
+        let new =
+            timeout(CONNECT_TIMEOUT, Connection::new(&self.address, self.node, &self.handshaker));
+        let new = Arc::new(new.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??);
+        Ok(connection.insert(new).clone())
+    }
+}
+
+/// Opens a connection to a peer for another protocol.
+pub async fn upgrade(address: &str, handshaker: &Handshaker) -> io::Result<std::net::TcpStream> {
+    let connect = async {
+        let mut stream = Stream::connect(address, None, handshaker).await?;
+        frame(0, Request::Upgrade, Bytes::new()).send(&mut stream.writer()).await?;
+        stream.into_std().await
+    };
+    timeout(CONNECT_TIMEOUT, connect).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
+}
+
+impl Connection {
+    async fn new(address: &str, node: Option<u64>, handshaker: &Handshaker) -> io::Result<Self> {
+        let (mut from, mut to) = Stream::connect(address, node, handshaker).await?.split();
+        let (frames, mut next) = mpsc::channel::<Chunks>(4);
+        let pending = Arc::new(Mutex::new(Some(Pending::new())));
+        let writing = tokio::spawn(async move {
+            while let Some(frame) = next.recv().await {
+                if frame.send(&mut to).await.is_err() {
+                    break;
+                }
+            }
+        });
+        let in_flight = pending.clone();
+        let (alive, end) = watch::channel(());
+        let reading = tokio::spawn(async move {
+            let _is_there = alive;
+            while let Ok((head, body)) = read(&mut from, MAX_FRAME_BYTES).await {
+                let Ok(head) = serde_json::from_slice::<FrameHeader<Response>>(&head) else {
+                    break;
+                };
+                let reply =
+                    in_flight.lock().as_mut().and_then(|in_flight| in_flight.remove(&head.id));
+                if let Some(reply) = reply {
+                    let _ = reply.send((head.say, body));
+                }
+            }
+            // Fails all pending requests.
+            *in_flight.lock() = None;
+        });
+        Ok(Self { frames, pending, next: AtomicU64::new(0), end, tasks: [writing, reading] })
+    }
+}

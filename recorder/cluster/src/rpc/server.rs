@@ -1,0 +1,86 @@
+//! The RPC server.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout};
+
+use super::stream::Stream;
+use super::{FrameHeader, Handshaker, MAX_FRAME_BYTES, Request, Response, frame, read};
+use crate::chunks::Chunks;
+
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Handles requests.
+pub trait Handler: Send + Sync + 'static {
+    fn handle(&self, call: Request, body: Bytes) -> impl Future<Output = (Response, Bytes)> + Send;
+
+    /// Takes over a connection that was upgraded to another protocol.
+    fn upgrade(&self, stream: std::net::TcpStream);
+}
+
+/// Accepts connections for ever.
+pub async fn listen(
+    listener: TcpListener,
+    handshaker: Arc<Handshaker>,
+    handler: Arc<impl Handler>,
+) {
+    loop {
+        match listener.accept().await {
+            Ok((stream, peer)) => {
+                let (handshaker, handler) = (handshaker.clone(), handler.clone());
+                tokio::spawn(async move {
+                    if let Err(error) = serve_connection(stream, &handshaker, handler).await {
+                        tracing::debug!(%peer, %error, "a connection of the cluster ended");
+                    }
+                });
+            }
+            Err(error) => {
+                tracing::warn!(%error, "cannot accept a connection of the cluster");
+                sleep(Duration::from_millis(100)).await;
+            }
+        }
+    }
+}
+
+async fn serve_connection(
+    stream: TcpStream,
+    handshaker: &Handshaker,
+    handler: Arc<impl Handler>,
+) -> io::Result<()> {
+    let mut stream = timeout(HANDSHAKE_TIMEOUT, Stream::accept(stream, handshaker)).await??;
+    let mut next = read(&mut stream.reader(), MAX_FRAME_BYTES).await?;
+    if let Ok(FrameHeader { say: Request::Upgrade, .. }) = serde_json::from_slice(&next.0) {
+        handler.upgrade(stream.into_std().await?);
+        return Ok(());
+    }
+    let (mut from, mut to) = stream.split();
+    let (answers, mut frames) = mpsc::channel::<Chunks>(64);
+    tokio::spawn(async move {
+        while let Some(frame) = frames.recv().await {
+            if frame.send(&mut to).await.is_err() {
+                break;
+            }
+        }
+    });
+    loop {
+        let (head, body) = next;
+        let head: FrameHeader<serde_json::Value> = serde_json::from_slice(&head)?;
+        let (handler, answers) = (handler.clone(), answers.clone());
+        tokio::spawn(async move {
+            let (response, body) = match serde_json::from_value::<Request>(head.say) {
+                Ok(call) => handler.handle(call, body).await,
+                Err(error) => {
+                    let what = format!("not known to this release: {error}");
+                    (Response::Failed { what }, Bytes::new())
+                }
+            };
+            let _ = answers.send(frame(head.id, response, body)).await;
+        });
+        next = read(&mut from, MAX_FRAME_BYTES).await?;
+    }
+}

@@ -1,0 +1,121 @@
+//! Shows and changes the placement, for `tidewire cluster`.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use tidewire_store::agree::{Arrange, Share, Shares, StaysError};
+use tidewire_store::volumes::{Content, VolumeState};
+
+use super::{PlacedVolume, PlacementCommand};
+use crate::proposer::Proposer;
+
+impl Proposer {
+    pub fn shares(&self) -> Shares {
+        let placement = self.volumes.placement.read().clone();
+        let addresses: HashMap<u64, String> = self.addresses();
+        let own = self.store.upgrade().map(|store| store.volumes()).unwrap_or_default();
+        let own: HashMap<u64, Content> =
+            own.into_iter().map(|own| (own.volume.id, own.content)).collect();
+        let share = |(id, placed): (&u64, &PlacedVolume)| {
+            let own = own.get(id).copied().unwrap_or_default();
+            let replicas = placed.replicas.iter().filter_map(|node| addresses.get(node));
+            Share {
+                volume: *id,
+                first: own.first,
+                last: own.last,
+                rows: own.rows,
+                samples: own.samples,
+                bytes: own.bytes,
+                keepers: replicas.cloned().collect(),
+            }
+        };
+        Shares {
+            copies: placement.copies,
+            after_s: placement.after_s,
+            volumes: placement
+                .volumes
+                .iter()
+                .filter(|(_, placed)| !placed.lost)
+                .map(share)
+                .collect(),
+        }
+    }
+
+    fn addresses(&self) -> HashMap<u64, String> {
+        let known = self.membership();
+        known.nodes().map(|(id, node)| (*id, node.addr.clone())).collect()
+    }
+
+    /// Validates a change and proposes it.
+    pub fn arrange(self: &Arc<Self>, change: Arrange) -> Result<(), StaysError> {
+        let proposer = self.clone();
+        let members = self.wait(async move { proposer.members().await }).unwrap_or_default();
+        if let Some(old) = members.iter().find(|it| it.answers && it.volumes.is_none()) {
+            let what = format!("{} runs an older release, which knows nothing of it", old.address);
+            return Err(StaysError::Impossible(what));
+        }
+        let addresses = self.addresses();
+        let node = |address: String| {
+            let known = addresses.iter().find(|(_, known)| **known == address);
+            known.map(|(node, _)| *node).ok_or_else(|| {
+                let mut known: Vec<&str> = addresses.values().map(String::as_str).collect();
+                known.sort_unstable();
+                StaysError::Unknown { address, known: known.join(", ") }
+            })
+        };
+        let step = match change {
+            Arrange::All { copies: Some(0), .. } => {
+                return Err(StaysError::Impossible(
+                    "a volume needs a replica: copies begin at 1".into(),
+                ));
+            }
+            Arrange::All { copies, after_s } => PlacementCommand::Configure { copies, after_s },
+            Arrange::Drain { address, stays } => {
+                PlacementCommand::Drain { node: node(address)?, stays }
+            }
+            Arrange::GiveUp { volume } => {
+                if !self.volumes.placement.read().volumes.contains_key(&volume) {
+                    return Err(unknown(volume));
+                }
+                if let Some(silent) = members.iter().find(|it| !it.answers) {
+                    let what = format!(
+                        "{} may have it: start it, or say that it is gone (tidewire cluster remove)",
+                        silent.address
+                    );
+                    return Err(StaysError::Impossible(what));
+                }
+                let own = self.store.upgrade().map(|store| store.volumes()).unwrap_or_default();
+                let is_here = |it: &VolumeState| it.volume.id == volume && it.volume.away.is_none();
+                if own.iter().any(is_here) || self.remote_files(volume).is_ok() {
+                    let what = format!("volume {volume} is there: nothing has to be given up");
+                    return Err(StaysError::Impossible(what));
+                }
+                PlacementCommand::GiveUp { volume }
+            }
+            Arrange::Move { volume, from, to } => {
+                let (old, new) = (node(from.clone())?, node(to.clone())?);
+                let placed = self.volumes.placement.read().volumes.get(&volume).cloned();
+                let impossible = |what| Err(StaysError::Impossible(what));
+                let Some(PlacedVolume { mut replicas, .. }) = placed else {
+                    return Err(unknown(volume));
+                };
+                if old == new {
+                    return impossible(format!("{from} is named twice"));
+                }
+                if !replicas.remove(&old) {
+                    return impossible(format!("{from} does not keep volume {volume}"));
+                }
+                if !replicas.insert(new) {
+                    return impossible(format!("{to} keeps volume {volume} already"));
+                }
+                PlacementCommand::Assign { volume, replicas }
+            }
+        };
+        let alone = || StaysError::Alone(self.trouble().unwrap_or_else(|| "no answer".into()));
+        self.propose_placement(step).then_some(()).ok_or_else(alone)
+    }
+}
+
+fn unknown(volume: u64) -> StaysError {
+    StaysError::Impossible(format!("there is no volume {volume}: see tidewire cluster volumes"))
+}

@@ -1,0 +1,122 @@
+//! Three recorders in one process. `tests/tests/cluster.rs` has three processes that die.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use tidewire_cluster::{Cluster, ClusterError, ClusterOptions};
+use tidewire_store::agree::{Key, Told};
+use tidewire_store::{Batch, Kind, Store, StoreOptions, TableName, Value};
+
+struct Node {
+    store: Arc<Store>,
+    cluster: Cluster,
+}
+
+fn node(dir: &Path, join: &[&Node]) -> Node {
+    node_at("127.0.0.1:0", dir, join)
+}
+
+fn node_at(address: &str, dir: &Path, join: &[&Node]) -> Node {
+    Cluster::prepare(dir).unwrap();
+    let store = Arc::new(Store::open(dir, StoreOptions::default()).unwrap());
+    let mut options = ClusterOptions::new(address.parse().unwrap());
+    options.join = join.iter().map(|node| node.cluster.address().to_string()).collect();
+    let cluster = Cluster::start(&store, options).unwrap();
+    Node { store, cluster }
+}
+
+fn until(what: &str, mut done: impl FnMut() -> bool) {
+    let begun = Instant::now();
+    while !done() {
+        assert!(begun.elapsed() < Duration::from_secs(60), "gave up waiting until {what}");
+        sleep(Duration::from_millis(20));
+    }
+}
+
+fn row(store: &Store, table: &str, value: i64) -> Batch {
+    let mut batch = store.batch();
+    let rows = batch.rows(&TableName::new(table));
+    let (series, column) = (rows.series([("host", "a")]), rows.column("value", Kind::Integer));
+    rows.set(column, Value::Integer(value));
+    rows.end(series, value);
+    batch
+}
+
+fn has(node: &Node, table: &str) -> bool {
+    node.store.catalog().tables.contains(&TableName::new(table))
+}
+
+#[test]
+fn a_write_to_one_recorder_is_replicated_to_all() {
+    let dir = tempfile::tempdir().unwrap();
+    // Rows from before the cluster belong to it, too.
+    let old = Store::open(dir.path().join("0"), StoreOptions::default()).unwrap();
+    old.wait(old.write(row(&old, "old", 1)).unwrap()).unwrap();
+    old.close().unwrap();
+    let first = node(&dir.path().join("0"), &[]);
+    let second = node(&dir.path().join("1"), &[&first]);
+    // It gets all files, and starts again.
+    until("the second recorder has been sent the files", || second.cluster.is_replaced());
+    second.cluster.stop();
+    Arc::into_inner(second.store).unwrap().close().unwrap();
+    let second = node(&dir.path().join("1"), &[&first]);
+    until("the second recorder belongs to the cluster", || {
+        second.cluster.status().nodes.len() == 2 && has(&second, "old")
+    });
+
+    for value in 0..50 {
+        let store = [&first.store, &second.store][value as usize % 2];
+        store.write(row(store, "new", value)).unwrap();
+        assert!(store.catalog().tables.contains(&TableName::new("new")), "its own rows are there");
+    }
+    let key = Key { text: "once".into(), body: Some(1) };
+    let once = |store: &Store| store.write_once(&mut row(store, "once", 1), key.clone()).unwrap();
+    assert_eq!(once(&first.store), Some(Told::Written));
+    assert_eq!(once(&second.store), Some(Told::Before(Some(1))));
+    second.store.drop_table(&TableName::new("old")).unwrap();
+    first.store.create_database("plant").unwrap();
+    for node in [&first, &second] {
+        until("both have the same", || {
+            !has(node, "old")
+                && has(node, "once")
+                && node.store.catalog().databases.contains_key("plant")
+                && node.store.stats().rows == 52
+        });
+    }
+}
+
+#[test]
+fn one_that_has_lost_its_disk_is_replaced() {
+    let dir = tempfile::tempdir().unwrap();
+    let first = node(&dir.path().join("0"), &[]);
+    let others = ["1", "2"].map(|name| node(&dir.path().join(name), &[&first]));
+    let members = |node: &Node| node.cluster.status().nodes;
+    let votes = |node: &Node| {
+        node.store.others().unwrap().members().iter().filter(|member| member.votes).count()
+    };
+    until("all count", || votes(&first) == 3);
+    first.store.write(row(&first.store, "cpu", 1)).unwrap();
+    let [lost, other] = others;
+    let (address, number) = (lost.cluster.address().to_string(), lost.cluster.status().node);
+    drop(lost);
+    let new = node_at(&address, &dir.path().join("new"), &[&other]);
+    until("the new one has taken its place", || {
+        let now = members(&first);
+        now.len() == 3 && now.iter().all(|(node, _)| *node != number) && has(&new, "cpu")
+    });
+}
+
+#[test]
+fn invalid_options_are_refused_with_the_reason() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
+    let refused = |options: ClusterOptions| Cluster::start(&store, options).unwrap_err();
+    let at = |address: &str| ClusterOptions::new(address.parse().unwrap());
+    assert!(matches!(refused(at("0.0.0.0:0")), ClusterError::Nowhere(_)));
+    assert!(matches!(refused(at("192.0.2.1:9001")), ClusterError::NoSecret(_)));
+    store.write(row(&store, "cpu", 1)).unwrap();
+    let join = ClusterOptions { join: vec!["127.0.0.1:1".into()], ..at("127.0.0.1:0") };
+    assert!(matches!(refused(join), ClusterError::HasRows(_)));
+}

@@ -1,0 +1,291 @@
+//! What a server's response means for the lines that were sent.
+
+use std::time::Duration;
+
+use serde::Deserialize;
+use tidewire_line::shown;
+
+/// The outcome of sending some lines.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    /// They are stored, but for those that were refused.
+    Accepted(Option<Refusal>),
+    /// They are too many for one request.
+    TooLarge(String),
+    /// They have to be sent again.
+    Retry(Retryable),
+}
+
+/// What has to be done before the lines are sent again, with the server's message.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Prerequisite {
+    /// Their database is not there.
+    Database(String),
+    /// The server does not support their compression.
+    Plain(String),
+}
+
+/// Lines that the server rejects for good.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Refusal {
+    /// How many, if the response says so; otherwise all.
+    pub lines: Option<u64>,
+    /// The errors that the response lists.
+    pub mistakes: Vec<LineError>,
+    /// All lines of these measurements are among them.
+    pub measurements: Vec<String>,
+}
+
+/// The server's error for one line.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LineError {
+    /// The line, from 1, if the server names it. Line feeds in strings count.
+    pub line: Option<u64>,
+    /// What is wrong, or what to do.
+    pub reason: String,
+}
+
+impl Refusal {
+    /// All lines are refused for one reason.
+    pub fn all(reason: String) -> Self {
+        Self { mistakes: vec![LineError { line: None, reason }], ..Self::default() }
+    }
+}
+
+/// Why the server does not accept lines now.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Retryable {
+    pub why: String,
+    /// Its `Retry-After`.
+    pub after: Option<Duration>,
+}
+
+impl Retryable {
+    pub fn new(why: impl Into<String>) -> Self {
+        Self { why: why.into(), after: None }
+    }
+}
+
+/// An HTTP response.
+#[derive(Debug, Default)]
+pub(crate) struct Reply {
+    pub status: u16,
+    pub retry_after: Option<String>,
+    pub location: Option<String>,
+    pub body: String,
+}
+
+/// The body of an error response. InfluxDB has only the first member.
+#[derive(Default, Deserialize)]
+struct ErrorBody {
+    error: String,
+    /// Lines that were refused. The others are stored.
+    refused: Option<u64>,
+    #[serde(default)]
+    mistakes: Vec<Place>,
+    #[serde(default)]
+    measurements: Vec<String>,
+}
+
+/// Where in the request an error is, and what it is.
+#[derive(Deserialize)]
+struct Place {
+    line: Option<u64>,
+    column: Option<u64>,
+    member: Option<String>,
+    reason: String,
+}
+
+impl Reply {
+    /// What it means for the lines that were sent.
+    pub fn outcome(self) -> Result<Outcome, Prerequisite> {
+        let error_body = self.error_body().unwrap_or_default();
+        Ok(match self.status {
+            204 => Outcome::Accepted(None),
+            400 | 403 => match refusal(error_body) {
+                Some(refusal) => Outcome::Accepted(Some(refusal)),
+                None => Outcome::Retry(self.trouble()),
+            },
+            404 if error_body.error.contains("database not found") => {
+                return Err(Prerequisite::Database(self.summary()));
+            }
+            413 => Outcome::TooLarge(self.summary()),
+            415 => return Err(Prerequisite::Plain(self.summary())),
+            _ => Outcome::Retry(self.trouble()),
+        })
+    }
+
+    /// The error, with a remedy.
+    pub fn trouble(&self) -> Retryable {
+        let message = self.summary();
+        let why = match self.status {
+            200..=299 => format!("{message}, but Tidewire says 204: is another program there?"),
+            300..=399 => {
+                let location = self.location.as_deref().map_or("another place".into(), shown);
+                format!("{message}: it sends us to {location}; give that address")
+            }
+            401 | 403 => format!("{message}; give a token that may write"),
+            404 | 405 => format!("{message}; is Tidewire at this address?"),
+            _ => message,
+        };
+        Retryable { why, after: self.retry_after.as_deref().and_then(wait) }
+    }
+
+    fn error_body(&self) -> Option<ErrorBody> {
+        serde_json::from_str(&self.body).ok()
+    }
+
+    /// The whole error message, escaped for display.
+    pub fn reason(&self) -> String {
+        match self.error_body() {
+            Some(error_body) => error_body.error.lines().map(shown).collect::<Vec<_>>().join("\n"),
+            None => self.summary(),
+        }
+    }
+
+    /// Status and first line of the error, escaped for display.
+    pub fn summary(&self) -> String {
+        let text =
+            self.error_body().map_or_else(|| self.body.clone(), |error_body| error_body.error);
+        let first = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
+        let status = self.status;
+        match shown(first) {
+            first if first.is_empty() => format!("it answers {status}"),
+            first => format!("it answers {status}: {first}"),
+        }
+    }
+}
+
+/// The lines that a response rejects. Any other error concerns the request as a whole.
+fn refusal(error_body: ErrorBody) -> Option<Refusal> {
+    let ErrorBody { error, refused, mistakes, measurements } = error_body;
+    if refused.is_none() {
+        return refusal_of_influxdb(&error);
+    }
+    let mut mistakes: Vec<_> = mistakes.into_iter().map(LineError::from).collect();
+    if mistakes.is_empty() || !measurements.is_empty() {
+        mistakes.push(LineError { line: None, reason: error });
+    }
+    Some(Refusal { lines: refused, mistakes, measurements })
+}
+
+impl From<Place> for LineError {
+    fn from(Place { line, column, member, reason }: Place) -> Self {
+        let reason = match (column, member) {
+            (Some(column), _) => format!("column {column}: {reason}"),
+            (None, Some(member)) => format!("`{member}`: {reason}"),
+            (None, None) => reason,
+        };
+        Self { line, reason }
+    }
+}
+
+/// The same for the messages of InfluxDB 1, which have a line for each error.
+fn refusal_of_influxdb(error: &str) -> Option<Refusal> {
+    let (partial, unparsable) = ("partial write", "unable to parse");
+    if !error.contains(partial) && !error.contains(unparsable) {
+        return None;
+    }
+    let (reasons, dropped) = match error.rsplit_once(" dropped=") {
+        Some((reasons, dropped)) => (reasons, dropped.trim().parse::<u64>().ok()),
+        None => (error, None),
+    };
+    let reasons = reasons.strip_prefix("partial write: ").unwrap_or(reasons);
+    // It counts only the lines that it could read.
+    let listed = reasons.matches(unparsable).count() as u64;
+    let lines = error.contains(partial).then(|| dropped.unwrap_or(0).max(listed));
+    let mistakes = reasons.lines().map(|reason| LineError { line: None, reason: reason.into() });
+    Some(Refusal { lines, mistakes: mistakes.collect(), measurements: Vec::new() })
+}
+
+/// The value of `Retry-After`: seconds, or a date.
+fn wait(text: &str) -> Option<Duration> {
+    if let Ok(seconds) = text.trim().parse() {
+        return Some(Duration::from_secs(seconds));
+    }
+    let date = jiff::fmt::rfc2822::DateTimeParser::new().parse_timestamp(text.trim()).ok()?;
+    Duration::try_from(date.duration_since(jiff::Timestamp::now())).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn outcome(status: u16, body: &str) -> Result<Outcome, Prerequisite> {
+        Reply { status, body: body.into(), ..Reply::default() }.outcome()
+    }
+
+    fn why(status: u16, body: &str) -> String {
+        match outcome(status, body) {
+            Ok(Outcome::Retry(trouble)) => trouble.why,
+            other => panic!("{status} {body}: {other:?}"),
+        }
+    }
+
+    #[test]
+    fn only_lines_that_were_refused_are_given_up() {
+        assert_eq!(outcome(204, ""), Ok(Outcome::Accepted(None)));
+        let refused = |status, body: &str| match outcome(status, body) {
+            Ok(Outcome::Accepted(Some(refusal))) => refusal,
+            other => panic!("{body}: {other:?}"),
+        };
+        let line_error = |line, reason: &str| LineError { line, reason: reason.into() };
+        let answer = r#"{"error": "partial write: …", "stored": 1, "refused": 3, "mistakes": [
+            {"line": 2, "column": 7, "reason": "expected a value"},
+            {"line": 3, "member": "on", "reason": "the field is of type float"}]}"#;
+        let listed = vec![
+            line_error(Some(2), "column 7: expected a value"),
+            line_error(Some(3), "`on`: the field is of type float"),
+        ];
+        let some = Refusal { lines: Some(3), mistakes: listed, measurements: Vec::new() };
+        assert_eq!(refused(400, answer), some);
+        let answer =
+            r#"{"error":"this token may not write \"a\"","refused":2,"measurements":["a"]}"#;
+        let forbidden = refused(403, answer);
+        assert_eq!((forbidden.lines, &*forbidden.measurements), (Some(2), &["a".to_owned()][..]));
+        assert!(why(403, r#"{"error":"this token may only read"}"#).contains("only read"));
+
+        let influxdb = |error: &str| refused(400, &format!("{{\"error\":\"{error}\"}}"));
+        let conflict = influxdb("partial write: field type conflict: x dropped=3");
+        let listed = vec![line_error(None, "field type conflict: x")];
+        assert_eq!((conflict.lines, conflict.mistakes), (Some(3), listed));
+        let one = influxdb("partial write: unable to parse 'a b': missing fields dropped=0");
+        assert_eq!(one.lines, Some(1));
+        let all = influxdb("unable to parse 'a': x\\nunable to parse 'b': y");
+        assert_eq!((all.lines, all.mistakes.len()), (None, 2));
+        for line_error in [r#"{"error":"there is no precision \"x\""}"#, "<html>Bad Request", ""] {
+            assert!(why(400, line_error).contains("400"), "{line_error}");
+        }
+    }
+
+    #[test]
+    fn everything_else_is_sent_again_and_says_what_to_do() {
+        for (status, body, summary) in [
+            (200, "<html>Welcome", "another program"),
+            (401, r#"{"error":"no token"}"#, "no token; give a token"),
+            (404, r#"{"error":"retention policy not found: \"a\""}"#, "policy not found"),
+            (404, "404 page not found", "is Tidewire at this address"),
+            (500, "\n\u{1b}[2Jboom\nmore", r"500: \u{1b}[2Jboom"),
+            (503, "", "answers 503"),
+        ] {
+            assert!(why(status, body).contains(summary), "{status}: {}", why(status, body));
+        }
+        let no_database = r#"{"error":"database not found: \"plant\""}"#;
+        assert!(matches!(outcome(404, no_database), Err(Prerequisite::Database(_))));
+        assert!(matches!(outcome(413, ""), Ok(Outcome::TooLarge(_))));
+        assert!(matches!(outcome(415, ""), Err(Prerequisite::Plain(_))));
+        let moved = Reply { status: 301, location: Some("https://a".into()), ..Reply::default() };
+        assert!(moved.trouble().why.contains("https://a"));
+    }
+
+    #[test]
+    fn a_server_says_when_to_come_back() {
+        assert_eq!(wait("7"), Some(Duration::from_secs(7)));
+        let soon = jiff::Timestamp::now() + jiff::SignedDuration::from_secs(100);
+        let date = jiff::fmt::rfc2822::DateTimePrinter::new().timestamp_to_rfc9110_string(&soon);
+        let left = wait(&date.unwrap()).unwrap();
+        assert!((90..=100).contains(&left.as_secs()), "{left:?}");
+        assert_eq!(wait("Wed, 21 Oct 2015 07:28:00 GMT"), None);
+        assert_eq!(wait("soon"), None);
+    }
+}
