@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::fmt::Display;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use zenoh::sample::{Sample, SampleKind};
@@ -12,6 +12,7 @@ use zenoh::sample::{Sample, SampleKind};
 use crate::filter::Filter;
 use crate::lane::Lane;
 use crate::run::{BridgeStats, Bus};
+use crate::signal::poll_until;
 use crate::wire::{Header, feed_of, topic_of};
 
 /// How long a reader may block a topic before a warning. Longer than a first sample waits for the topic's followers.
@@ -141,12 +142,9 @@ impl Lanes {
 
     /// Writes what was received, for at most `limit`, and warns of the rest.
     pub fn close(&self, limit: Duration) {
-        let deadline = Instant::now() + limit;
         let lanes: Vec<_> = self.lanes.lock().values().cloned().collect();
         lanes.iter().for_each(|lane| lane.close());
-        while lanes.iter().any(|lane| lane.left().is_some()) && Instant::now() < deadline {
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        poll_until(limit, || lanes.iter().all(|lane| lane.left().is_none()));
         let left: usize = lanes.iter().filter_map(|lane| lane.left()).sum();
         if left > 0 {
             tracing::warn!(
@@ -160,6 +158,7 @@ impl Lanes {
 #[cfg(test)]
 mod tests {
     use std::thread;
+    use std::time::Instant;
 
     use tidewire_bus::RawTopic;
     use tidewire_qos::{History, Qos, ResourceLimits};

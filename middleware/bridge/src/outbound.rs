@@ -19,9 +19,6 @@ use crate::serve::FeedServer;
 use crate::wire::{feed_key, key_of};
 use crate::{BridgeError, BridgeOptions};
 
-/// Topics are examined on each discovery event, and at this interval.
-const DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);
-
 /// How long a site may block writers before a warning.
 const BLOCKED_WARN_DELAY: Duration = Duration::from_secs(5);
 
@@ -40,10 +37,9 @@ pub struct Outbound {
     topics: HashMap<String, Feed>,
     /// How many bridges have come that know nothing of feeds.
     older: Arc<AtomicUsize>,
-    /// When topics were last examined, and the count of [changes](tidewire_bus::Participant::changes) then.
+    /// For [`Bus::is_discovery_due`].
     looked: Option<(Instant, u64)>,
     batch: Vec<Sample>,
-    /// Lets writers wait until their topic is read here.
     _follower: TopicFollower,
 }
 
@@ -82,24 +78,15 @@ impl Outbound {
             older: older.clone(),
             looked: None,
             batch: Vec::new(),
-            _follower: bus
-                .participant
-                .relay_topics(&options.allow, &options.deny)
-                .map_err(|source| BridgeError::Join { domain: options.domain, source })?,
+            _follower: bus.follow(options)?,
         })
     }
 
     /// Opens a reader for each topic that crosses and has a writer that is no bridge.
     pub fn discover(&mut self) -> Result<(), BridgeError> {
-        // Read first, so that a concurrent change is found next time.
-        let changes = self.bus.participant.changes();
-        if self
-            .looked
-            .is_some_and(|(then, seen)| seen == changes && then.elapsed() < DISCOVERY_INTERVAL)
-        {
+        if !self.bus.is_discovery_due(&mut self.looked) {
             return Ok(());
         }
-        self.looked = Some((Instant::now(), changes));
         for topic in self.bus.participant.topics() {
             if self.topics.contains_key(&topic.name) || !self.filter.passes(&topic.name) {
                 continue;
@@ -113,7 +100,7 @@ impl Outbound {
     }
 
     fn open(&self, topic: &TopicInfo) -> Result<Option<Feed>, BridgeError> {
-        let Bus { participant, types, profile } = &*self.bus;
+        let Bus { types, profile, .. } = &*self.bus;
         let Some(writer) = topic.writers.iter().find(|w| !is_bridge(&w.participant_name)) else {
             return Ok(None);
         };
@@ -128,27 +115,14 @@ impl Outbound {
         };
         let qos = profile.as_ref().map_or_else(as_offered, |p| p.reader_qos(&topic.name));
         let raw = RawTopic::new(&topic.name, &topic.type_name, topic.keyed);
-        let reader = match types.get(&topic.type_name) {
-            Some(ty) => participant.raw_reader_of(&raw, &ty, &qos),
-            None => participant.raw_reader(&raw, &qos),
-        };
-        let reader = match reader {
-            Ok(reader) => reader,
-            Err(error) => {
-                tracing::warn!(topic = %topic.name, %error, "topic not bridged");
-                return Ok(None);
-            }
-        };
+        let ty = types.get(&topic.type_name);
+        let Some(reader) = self.bus.reader(&raw, ty.as_ref(), &qos) else { return Ok(None) };
         let depth = match writer.qos.history {
             History::KeepLast(depth) => depth.max(1),
             History::KeepAll => 64,
         };
-        let kind = Kind {
-            type_name: topic.type_name.clone(),
-            keyed: topic.keyed,
-            reliable,
-            late: if durable { depth } else { 0 },
-        };
+        let late = if durable { depth } else { 0 };
+        let kind = Kind { type_name: topic.type_name.clone(), keyed: topic.keyed, reliable, late };
         let log = self.server.open(&topic.name, kind, &self.budget);
         let key = feed_key(&self.site, &self.run, &topic.name);
         let token = self.session.liveliness().declare_token(key).wait()?;
@@ -157,7 +131,6 @@ impl Outbound {
 
     /// Appends received samples while their logs have space. True if a topic has used up its turn: there may be more.
     pub fn drain(&mut self) -> Result<bool, BridgeError> {
-        let own = self.bus.participant.guid_prefix();
         let (mut taken, mut is_more) = (0, false);
         for (topic, feed) in &mut self.topics {
             let mut is_new = false;
@@ -168,12 +141,9 @@ impl Outbound {
                     break;
                 }
                 is_more |= left == 0;
-                for sample in &self.batch {
-                    if sample.info.writer.prefix() != own && !is_bridge(&sample.info.point) {
-                        log.append(sample);
-                        is_new = true;
-                        taken += 1;
-                    }
+                for sample in self.batch.iter().filter(|sample| self.bus.is_local(sample)) {
+                    log.append(sample);
+                    (is_new, taken) = (true, taken + 1);
                 }
             }
             let older = self.older.load(Ordering::Relaxed);
@@ -196,7 +166,6 @@ impl Outbound {
 
     /// Counts what the readers still have as unsent.
     pub fn leave(&mut self) {
-        let own = self.bus.participant.guid_prefix();
         for feed in self.topics.values_mut() {
             // Bounded, since writers may never cease.
             for _ in 0..SAMPLES_PER_TURN {
@@ -204,9 +173,7 @@ impl Outbound {
                 if feed.reader.take_into(&mut self.batch, SAMPLES_PER_TURN) == 0 {
                     break;
                 }
-                let left = self.batch.iter().filter(|sample| {
-                    sample.info.writer.prefix() != own && !is_bridge(&sample.info.point)
-                });
+                let left = self.batch.iter().filter(|sample| self.bus.is_local(sample));
                 self.server.count_unsent(left.count() as u64);
             }
         }

@@ -17,9 +17,6 @@ const MAX_WARNINGS: usize = 64;
 /// After this long without a sample of its type, a topic accepts another type: its writers may have been restarted with that.
 const TYPE_CHANGE_DELAY: std::time::Duration = std::time::Duration::from_secs(10);
 
-/// Longer than any writer waits for the followers of its topic.
-const FOLLOWER_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
-
 /// One topic. The first sample decides its type: a topic has one in a domain.
 pub struct Outlet {
     raw: RawTopic,
@@ -72,7 +69,6 @@ impl Outlet {
 
     /// The writer for a payload like this one, made when first needed.
     pub fn writer(&self, bus: &Bus, header: &Header, payload: &[u8]) -> Option<&RawWriter> {
-        // Readers elsewhere must know what they get.
         let representation = representation_of(payload).unwrap_or(DataRepresentation::Xcdr1);
         let at = usize::from(representation == DataRepresentation::Xcdr2);
         self.writers[at].get_or_init(|| self.open(bus, header, representation)).as_ref()
@@ -100,17 +96,9 @@ impl Outlet {
             qos = profile.writer_qos(topic);
         }
         qos.data_representation = vec![representation];
-        let writer = match bus.types.get(&self.raw.type_name) {
-            Some(ty) => bus.participant.raw_writer_of(&self.raw, &ty, &qos),
-            None => bus.participant.raw_writer(&self.raw, &qos),
-        };
-        let warn = |error| {
-            tracing::warn!(%topic, %error, "topic of another site cannot be written here");
-        };
-        let writer = writer.map_err(warn).ok()?;
-        // A recorder here reads the topic once it has seen the writer.
-        writer.wait_for_followers(FOLLOWER_TIMEOUT);
-        Some(writer)
+        let writer = bus.writer(&self.raw, bus.types.get(&self.raw.type_name).as_ref(), &qos);
+        let what = "topic of another site cannot be written here";
+        writer.inspect_err(|error| tracing::warn!(%topic, %error, "{what}")).ok()
     }
 }
 

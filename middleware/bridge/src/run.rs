@@ -4,11 +4,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tidewire_bus::Participant;
-use tidewire_idl::TypeRegistry;
-use tidewire_qos::Profile;
+use tidewire_bus::{BusError, Participant, RawReader, RawTopic, RawWriter, TopicFollower};
+use tidewire_idl::{Sample, TypeHandle, TypeRegistry};
+use tidewire_qos::{Profile, Qos};
 use zenoh::Wait;
-use zenoh::sample::{Locality, SampleKind};
+use zenoh::sample::{Locality, Sample as Token, SampleKind};
 
 use crate::connect::Connecting;
 use crate::lanes::{Lanes, Shared};
@@ -25,7 +25,13 @@ pub fn is_bridge(participant: &str) -> bool {
 }
 
 /// How long shutdown waits for samples in flight, in both directions.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Topics are examined on each discovery event, and at this interval.
+const DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Longer than any writer waits for the followers of its topic.
+const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// After this a client is ready although no router answers: nodes that need it start during an outage, too.
 const READY_WITHOUT_ROUTER: Duration = Duration::from_secs(2);
@@ -56,7 +62,7 @@ pub struct BridgeStats {
     pub written: Arc<Mutex<HashMap<String, u64>>>,
 }
 
-/// The side of the domain.
+/// The bridge's side of the DDS domain.
 pub struct Bus {
     pub participant: Participant,
     pub types: TypeRegistry,
@@ -82,10 +88,58 @@ impl Bus {
             .map_err(|source| BridgeError::Join { domain: options.domain, source })?;
         Ok(Self { participant, types: types.clone(), profile })
     }
+
+    /// Makes writers wait until the bridge reads their topic.
+    pub fn follow(&self, options: &BridgeOptions) -> Result<TopicFollower, BridgeError> {
+        let follower = self.participant.relay_topics(&options.allow, &options.deny);
+        follower.map_err(|source| BridgeError::Join { domain: options.domain, source })
+    }
+
+    /// Whether topics are due to be examined. `last` is when they were, and the count of [changes](Participant::changes) then.
+    pub fn is_discovery_due(&self, last: &mut Option<(Instant, u64)>) -> bool {
+        // Read first, so that a concurrent change is found next time.
+        let changes = self.participant.changes();
+        let is_due =
+            last.is_none_or(|(then, seen)| seen != changes || then.elapsed() >= DISCOVERY_INTERVAL);
+        if is_due {
+            *last = Some((Instant::now(), changes));
+        }
+        is_due
+    }
+
+    /// Whether a sample was written at this site, and not by a bridge.
+    pub fn is_local(&self, Sample { info, .. }: &Sample) -> bool {
+        info.writer.prefix() != self.participant.guid_prefix() && !is_bridge(&info.point)
+    }
+
+    /// Logs why, if there can be none.
+    pub fn reader(&self, raw: &RawTopic, ty: Option<&TypeHandle>, qos: &Qos) -> Option<RawReader> {
+        let reader = match ty {
+            Some(ty) => self.participant.raw_reader_of(raw, ty, qos),
+            None => self.participant.raw_reader(raw, qos),
+        };
+        reader
+            .inspect_err(|error| tracing::warn!(topic = %raw.name, %error, "topic not bridged"))
+            .ok()
+    }
+
+    /// Returns once the topic's followers, such as a recorder, have seen the writer and read the topic.
+    pub fn writer(
+        &self,
+        raw: &RawTopic,
+        ty: Option<&TypeHandle>,
+        qos: &Qos,
+    ) -> Result<RawWriter, BusError> {
+        let writer = match ty {
+            Some(ty) => self.participant.raw_writer_of(raw, ty, qos)?,
+            None => self.participant.raw_writer(raw, qos)?,
+        };
+        writer.wait_for_followers(FOLLOWER_TIMEOUT);
+        Ok(writer)
+    }
 }
 
-/// Bridges until `stop` is set. Instances of `types` are told apart, also those whose samples come over
-/// DDS. `ready` is called once when both sides are open.
+/// Bridges until `stop` is set. `types` give the instance keys of samples from DDS. `ready` is called once both sides are open.
 ///
 /// # Errors
 /// Invalid options, a domain that cannot be joined, or zenoh cannot start. An unreachable site is no error: it is retried for ever.
@@ -121,68 +175,39 @@ pub fn run(
     let older = Arc::new(AtomicUsize::new(0));
     let mut outbound = Outbound::new(options, &bus, &session, &server, &older)?;
     // These callbacks run on zenoh's thread of a link. Blocking in one stalls the link, which then closes.
-    let _feeds = session
-        .declare_queryable(format!("tidewire/{}/@feed/{run}/**", options.site))
-        .callback({
-            let query_queue = server.query_queue()?;
-            // Its thread lives as long as this function.
-            move |query| drop(query_queue.send(query))
-        })
-        .wait()?;
-    let _topics = session
-        .liveliness()
-        .declare_subscriber("tidewire/*/@feed/*/**")
-        .history(true)
-        .callback({
-            let lanes = lanes.clone();
-            move |token| lanes.offer(&token)
-        })
-        .wait()?;
-    let _programs = session
-        .declare_subscriber("tidewire/*/**")
-        .allowed_origin(Locality::Remote)
-        .callback({
-            let lanes = lanes.clone();
-            move |sample| lanes.put(&sample)
-        })
-        .wait()?;
-    let _bridges = session
-        .liveliness()
-        .declare_subscriber("tidewire/*/@here/*")
-        .history(true)
-        .callback({
-            let (site, server) = (options.site.clone(), server.clone());
-            move |token| match here_of(token.key_expr().as_str()) {
-                Some((other, run)) if other != site => match token.kind() {
-                    SampleKind::Put => server.come(other, run),
-                    SampleKind::Delete => server.leave(other, run),
-                },
-                _ => {}
-            }
-        })
-        .wait()?;
-    let _older = session
-        .liveliness()
-        .declare_subscriber("tidewire/*/@bridge")
-        .history(true)
-        .callback(move |token| {
-            if token.kind() == SampleKind::Put {
-                warn_of_older(token.key_expr().as_str());
-                older.fetch_add(1, Ordering::Relaxed);
-            }
-        })
-        .wait()?;
-    let _durable = session
-        .liveliness()
-        .declare_subscriber("tidewire/*/@log/*")
-        .history(true)
-        .callback(|token| {
-            if token.kind() == SampleKind::Put {
-                let site = token.key_expr().as_str().split('/').nth(1).unwrap_or_default();
-                tracing::warn!("the bridge of site {site:?} is durable, so nothing crosses: say --durable at both sites");
-            }
-        })
-        .wait()?;
+    let (queries, tokens) = (server.query_queue()?, session.liveliness());
+    let feeds = session.declare_queryable(format!("tidewire/{}/@feed/{run}/**", options.site));
+    let _feeds = feeds.callback(move |query| drop(queries.send(query))).wait()?;
+    let watch = |key: &'static str| tokens.declare_subscriber(key).history(true);
+    let (for_tokens, for_samples) = (lanes.clone(), lanes.clone());
+    let _topics =
+        watch("tidewire/*/@feed/*/**").callback(move |it| for_tokens.offer(&it)).wait()?;
+    let programs = session.declare_subscriber("tidewire/*/**").allowed_origin(Locality::Remote);
+    let _programs = programs.callback(move |sample| for_samples.put(&sample)).wait()?;
+    let (site, for_bridges) = (options.site.clone(), server.clone());
+    let on_bridge = move |token: Token| match (here_of(token.key_expr().as_str()), token.kind()) {
+        (Some((other, run)), SampleKind::Put) if other != site => for_bridges.come(other, run),
+        (Some((other, run)), SampleKind::Delete) if other != site => for_bridges.leave(other, run),
+        _ => {}
+    };
+    let _bridges = watch("tidewire/*/@here/*").callback(on_bridge).wait()?;
+    // Bridges that know nothing of feeds have this token.
+    let on_older = move |token: Token| {
+        let Some(site) = new_site(&token) else { return };
+        tracing::warn!(
+            "the bridge of site {site:?} is of an older release: it gets nothing from here, and what it sends \
+             faster than readers here take it is lost; run the same release at all sites"
+        );
+        older.fetch_add(1, Ordering::Relaxed);
+    };
+    let _older = watch("tidewire/*/@bridge").callback(on_older).wait()?;
+    let on_durable = |token: Token| {
+        let Some(site) = new_site(&token) else { return };
+        tracing::warn!(
+            "the bridge of site {site:?} is durable, so nothing crosses: say --durable at both sites"
+        );
+    };
+    let _durable = watch("tidewire/*/@log/*").callback(on_durable).wait()?;
     let _token = session.liveliness().declare_token(here_key(&options.site, &run)).wait()?;
 
     if let Some(ready) = ready {
@@ -213,11 +238,7 @@ pub fn run(
     Ok(())
 }
 
-/// Bridges that know nothing of feeds have a token of this key.
-fn warn_of_older(key: &str) {
-    let site = key.split('/').nth(1).unwrap_or_default();
-    tracing::warn!(
-        "the bridge of site {site:?} is of an older release: it gets nothing from here, and what it sends \
-         faster than readers here take it is lost; run the same release at all sites"
-    );
+/// The site of a token that has appeared.
+fn new_site(token: &Token) -> Option<&str> {
+    token.key_expr().as_str().split('/').nth(1).filter(|_| token.kind() == SampleKind::Put)
 }

@@ -12,7 +12,7 @@ use zenoh::query::Query;
 
 use crate::BridgeStats;
 use crate::log::{Budget, Kind, Log, Loss, weight};
-use crate::signal::Signal;
+use crate::signal::{Signal, poll_until};
 use crate::wire::{Request, feed_of};
 
 /// How long a request stays open while nothing is written.
@@ -50,7 +50,7 @@ pub struct FeedServer {
     stats: BridgeStats,
 }
 
-/// A query that is being answered.
+/// A request that is being served.
 struct OpenRequest {
     query: Query,
     log: Arc<Mutex<Log>>,
@@ -78,9 +78,6 @@ impl FeedServer {
     }
 
     /// The queue for queries from zenoh's threads, which must not block. Even dropping a query sends a message.
-    ///
-    /// # Errors
-    /// No thread can be started.
     pub fn query_queue(self: &Arc<Self>) -> std::io::Result<Sender<Query>> {
         let (queries, queue) = crossbeam_channel::unbounded();
         let server = self.clone();
@@ -110,15 +107,11 @@ impl FeedServer {
         let payload = query.payload().map(|bytes| bytes.to_bytes()).unwrap_or_default();
         let request: Request = match serde_json::from_slice(&payload) {
             Ok(request) => request,
-            Err(error) => {
-                tracing::warn!(%topic, %error, "a request of another site is malformed");
-                return;
-            }
+            Err(error) => return tracing::warn!(%topic, %error, "a site's request is malformed"),
         };
-        let (site, credit) =
-            (request.site.clone(), usize::try_from(request.room).unwrap_or(usize::MAX));
-        let open_request =
-            OpenRequest { query, log, request, topic, credit, since: Instant::now(), sent: None };
+        let (site, since) = (request.site.clone(), Instant::now());
+        let credit = usize::try_from(request.room).unwrap_or(usize::MAX);
+        let open_request = OpenRequest { query, log, request, topic, credit, since, sent: None };
         let mut workers = self.workers.lock();
         let worker = workers.entry(site.clone()).or_insert_with(|| self.worker(site));
         // Its thread ends with the bridge.
@@ -147,16 +140,13 @@ impl FeedServer {
                 open.insert(open_request.topic.clone(), open_request);
             }
             let mut is_idle = true;
-            open.retain(|_, open_request| {
-                let sent = self.send_next(site, open_request);
-                is_idle &= !matches!(sent, Sent::More);
-                match sent {
-                    Sent::More => true,
-                    Sent::Nothing => {
-                        !self.closing.load(Ordering::Acquire) && !open_request.is_over()
-                    }
-                    Sent::Last => false,
+            open.retain(|_, it| match self.send_next(site, it) {
+                Sent::More => {
+                    is_idle = false;
+                    true
                 }
+                Sent::Nothing => !self.closing.load(Ordering::Acquire) && !it.is_over(),
+                Sent::Last => false,
             });
             if is_idle {
                 let is_unacked = open.values().any(|open_request| open_request.sent.is_some());
@@ -221,13 +211,11 @@ impl FeedServer {
         }
     }
 
-    /// A bridge has come.
+    /// A bridge has become reachable.
     pub fn come(&self, site: &str, run: &str) {
         let mut others = self.stats.sites.lock();
         others.insert(site.to_owned(), run.to_owned());
-        for log in self.logs.lock().values() {
-            log.lock().come(site, run);
-        }
+        self.logs.lock().values().for_each(|log| log.lock().come(site, run));
     }
 
     /// A bridge has gone, or its link has broken.
@@ -236,9 +224,7 @@ impl FeedServer {
         if others.get(site).is_some_and(|known| known == run) {
             others.remove(site);
         }
-        for log in self.logs.lock().values() {
-            log.lock().leave(site, run);
-        }
+        self.logs.lock().values().for_each(|log| log.lock().leave(site, run));
     }
 
     /// Gives up sites that have been away for long.
@@ -252,15 +238,11 @@ impl FeedServer {
 
     /// Waits at most `limit` until all connected sites have everything, and then stops the threads.
     pub fn close(&self, limit: Duration) {
-        let deadline = Instant::now() + limit;
         self.closing.store(true, Ordering::Release);
         self.events.raise();
         let logs: Vec<_> =
             self.logs.lock().iter().map(|(topic, log)| (topic.clone(), log.clone())).collect();
-        let is_done = || logs.iter().all(|(_, log)| log.lock().is_done());
-        while !is_done() && Instant::now() < deadline {
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        poll_until(limit, || logs.iter().all(|(_, log)| log.lock().is_done()));
         for (topic, log) in &logs {
             let losses = log.lock().give_up();
             self.count(topic, losses);

@@ -1,10 +1,18 @@
-//! An event count that threads wait on.
+//! Waiting for events and conditions.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
-/// A thread that reads the count before it checks its condition misses no event.
+/// Polls until `is_done`, for at most `limit`.
+pub fn poll_until(limit: Duration, is_done: impl Fn() -> bool) {
+    let deadline = Instant::now() + limit;
+    while !is_done() && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+/// An event count. A thread that reads it before it checks its condition misses no event.
 #[derive(Default)]
 pub struct Signal {
     count: Mutex<u64>,

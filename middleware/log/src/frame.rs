@@ -82,16 +82,11 @@ pub trait Framing {
     /// What a frame holds.
     type Record;
 
-    /// Length of the bytes.
-    fn size(&self) -> usize;
-
     /// The record at an offset and the offset after it, if a valid frame begins there.
     fn read(&self, at: usize) -> Option<(Self::Record, usize)>;
 
-    /// Offset of the first valid frame after the invalid one at `at`. Its length may be what is damaged, so every offset is tried.
-    fn resync(&self, at: usize) -> Option<usize> {
-        (at + 1..self.size()).find(|at| self.read(*at).is_some())
-    }
+    /// Offset of the first valid frame after the invalid one at `at`. Its length may be what is damaged.
+    fn resync(&self, at: usize) -> Option<usize>;
 }
 
 /// A valid frame.

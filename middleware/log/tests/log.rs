@@ -15,12 +15,12 @@ struct Bodies<'a>(&'a [u8]);
 impl<'a> Framing for Bodies<'a> {
     type Record = &'a [u8];
 
-    fn size(&self) -> usize {
-        self.0.len()
-    }
-
     fn read(&self, at: usize) -> Option<(&'a [u8], usize)> {
         LAYOUT.body(&self.0[at..]).map(|body| (body, at + PREFIX_BYTES + body.len()))
+    }
+
+    fn resync(&self, at: usize) -> Option<usize> {
+        (at + 1..self.0.len()).find(|at| self.read(*at).is_some())
     }
 }
 

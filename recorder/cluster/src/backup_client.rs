@@ -4,7 +4,6 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use parking_lot::Mutex;
 use tidewire_store::volumes::{Item, Lend, Loan, Loans, ReadAt};
 use tokio::runtime::{Builder, Runtime};
@@ -42,16 +41,14 @@ impl BackupClient {
         let Some(identity) = files::read::<Identity>(&dir.join(Identity::FILE))? else {
             return Ok(None);
         };
-        let saved: AppliedState = files::read(&dir.join("applied.json"))?.unwrap_or_default();
+        let saved: AppliedState = files::read(&dir.join(AppliedState::FILE))?.unwrap_or_default();
         let handshaker = Arc::new(Handshaker {
             node: 0,
             name: "backup".into(),
-            http: String::new(),
             cluster: Mutex::new(identity.cluster),
             secret: secret.to_owned(),
             tls: Tls::new(secret, false),
-            moved: Mutex::default(),
-            foreign_peers: Mutex::default(),
+            ..Handshaker::default()
         });
         let peer = |address: String, node| Peer::new(address, Some(node), handshaker.clone());
         let others = saved.members.nodes().filter(|(node, _)| **node != identity.node);
@@ -60,7 +57,7 @@ impl BackupClient {
             runtime: runtime.map_err(ClusterError::io(&dir))?.into(),
             own: identity.address.map(|address| peer(address.to_string(), identity.node)),
             others: others.map(|(node, it)| peer(it.addr.clone(), *node).into()).collect(),
-            applied_index: saved.applied.map_or(0, |id| id.index),
+            applied_index: saved.applied_index(),
         }))
     }
 
@@ -71,7 +68,7 @@ impl BackupClient {
     /// now, and others if it rejects this client.
     pub fn flush(&self) -> io::Result<()> {
         let own = self.own.as_ref().ok_or(io::ErrorKind::ConnectionRefused)?;
-        match self.runtime.block_on(own.call(Request::Flush, Bytes::new()))? {
+        match self.runtime.block_on(own.request(Request::Flush))? {
             Response::Failed { what } => Err(io::Error::new(io::ErrorKind::ResourceBusy, what)),
             _ => Ok(()),
         }
@@ -83,19 +80,13 @@ impl Lend for BackupClient {
         let mut reasons = Vec::new();
         for peer in &self.others {
             let call = Request::ListVolume { volume, applied_index: self.applied_index };
-            let reason = match self.runtime.block_on(peer.call(call, Bytes::new())) {
+            let reason = match self.runtime.block_on(peer.request(call)) {
                 Ok(Response::VolumeFiles { items: Some(items), .. }) => {
                     let loan = |item: Item| {
-                        let path =
-                            format!("{}/volume {volume}/{}", peer.address, item.number).into();
+                        let Item { number, bytes, .. } = item;
+                        let path = format!("{}/volume {volume}/{number}", peer.address).into();
                         let (runtime, peer) = (self.runtime.clone(), peer.clone());
-                        let file = RemoteFile {
-                            runtime,
-                            peer,
-                            volume,
-                            number: item.number,
-                            bytes: item.bytes,
-                        };
+                        let file = RemoteFile { runtime, peer, volume, number, bytes };
                         Loan { item, path, file: Arc::new(file) }
                     };
                     return Ok(Arc::new(items.into_iter().map(loan).collect()));
@@ -121,7 +112,7 @@ struct RemoteFile {
 
 impl std::fmt::Debug for RemoteFile {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Remote {{ {}, file {} }}", self.peer.address, self.number)
+        write!(f, "RemoteFile {{ {}, file {} }}", self.peer.address, self.number)
     }
 }
 
@@ -134,7 +125,7 @@ impl ReadAt for RemoteFile {
         for piece in into.chunks_mut(MAX_READ_BYTES as usize) {
             let length = piece.len() as u64;
             let call = Request::Read { volume: self.volume, file: self.number, offset, length };
-            match self.runtime.block_on(self.peer.call_with_payload(call, Bytes::new()))? {
+            match self.runtime.block_on(self.peer.exchange(call, Default::default()))? {
                 (Response::Failed { what }, _) => return Err(io::Error::other(what)),
                 (_, bytes) if bytes.len() == piece.len() => piece.copy_from_slice(&bytes),
                 _ => return Err(io::ErrorKind::UnexpectedEof.into()),

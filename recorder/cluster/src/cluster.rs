@@ -5,11 +5,10 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use openraft::error::Fatal;
 use openraft::{BasicNode, Config};
 use parking_lot::Mutex;
@@ -19,12 +18,9 @@ use tidewire_store::agree::Agree;
 use tidewire_store::tables::Catalog;
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
-use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::batcher::Batcher;
-use crate::file_shipping::FileShipping;
-use crate::proposer::{PROBE_TIMEOUT, Proposer, RaftReplicator, Stopped};
+use crate::proposer::{Proposer, RaftReplicator, Stopped};
 use crate::raft::idempotency::IdempotencyKeys;
 use crate::raft::log::Log;
 use crate::raft::network::Network;
@@ -48,7 +44,6 @@ pub struct Cluster {
     store: Arc<Store>,
     proposer: Arc<Proposer>,
     address: SocketAddr,
-    replaced: Arc<AtomicBool>,
     runtime: Option<Runtime>,
 }
 
@@ -124,14 +119,15 @@ impl Cluster {
         options: ClusterOptions,
         extensions: Extensions,
     ) -> Result<Self, ClusterError> {
-        if extensions.encrypt && options.secret.as_deref().unwrap_or("").is_empty() {
+        let has_secret = options.secret.as_ref().is_some_and(|secret| !secret.is_empty());
+        if extensions.encrypt && !has_secret {
             return Err(ClusterError::NoKey);
         }
         let address = options.address;
         if address.ip().is_unspecified() {
             return Err(ClusterError::Nowhere(address));
         }
-        if !address.ip().is_loopback() && options.secret.as_deref().unwrap_or("").is_empty() {
+        if !address.ip().is_loopback() && !has_secret {
             return Err(ClusterError::NoSecret(address));
         }
         let runtime = Builder::new_multi_thread()
@@ -140,8 +136,7 @@ impl Cluster {
             .enable_all()
             .build()
             .map_err(|source| ClusterError::Listen { address, source })?;
-        let replaced = Arc::new(AtomicBool::new(false));
-        let begun = runtime.block_on(begin(store, options, extensions, replaced.clone()));
+        let begun = runtime.block_on(begin(store, options, extensions));
         let (proposer, address) = match begun {
             Ok(begun) => begun,
             Err(error) => {
@@ -150,7 +145,7 @@ impl Cluster {
             }
         };
         store.agree(Some(Arc::new(RaftReplicator(proposer.clone()))));
-        Ok(Self { store: store.clone(), proposer, address, replaced, runtime: Some(runtime) })
+        Ok(Self { store: store.clone(), proposer, address, runtime: Some(runtime) })
     }
 
     /// The address it listens on, with the chosen port if port 0 was given.
@@ -160,7 +155,7 @@ impl Cluster {
 
     /// Whether this recorder has received a snapshot. The store then has to be closed, and reopened after [`Self::prepare`].
     pub fn is_replaced(&self) -> bool {
-        self.replaced.load(Ordering::Acquire)
+        self.proposer.is_replaced.load(Ordering::Acquire)
     }
 
     /// Whether another recorder declared this one dead while it was suspended. Its participant on the bus is then no longer known.
@@ -236,7 +231,6 @@ async fn begin(
     store: &Arc<Store>,
     options: ClusterOptions,
     extensions: Extensions,
-    replaced: Arc<AtomicBool>,
 ) -> Result<(Arc<Proposer>, SocketAddr), ClusterError> {
     let dir: PathBuf = store.dir().join(snapshot::DIR);
     let file = dir.join(Identity::FILE);
@@ -283,32 +277,29 @@ async fn begin(
         }
     };
     let node_id = identity.node;
-    let cluster = Mutex::new(identity.cluster.clone());
     let secret = options.secret.clone().unwrap_or_default();
     let handshaker = Arc::new(Handshaker {
         node: node_id,
         name: name.clone(),
         http: options.http.clone(),
-        cluster,
+        cluster: Mutex::new(identity.cluster.clone()),
         tls: Tls::new(&secret, extensions.encrypt),
         secret,
-        moved: Mutex::default(),
-        foreign_peers: Mutex::default(),
+        ..Handshaker::default()
     });
     if let Some(before) = before.filter(|before| *before != address) {
         // Two recorders with one node id would vote twice.
         let other = Peer::new(before.to_string(), Some(node_id), handshaker.clone());
-        if let Ok(Ok(_)) = timeout(PROBE_TIMEOUT, other.call(Request::Status, Bytes::new())).await {
+        if other.probe(Request::Status).await.is_ok() {
             return Err(ClusterError::Copy { dir: store.dir().to_owned(), address: before });
         }
     }
-    let (applied_sender, applied_index) = watch::channel(0);
     let repair = repair::prepare(&dir, node_id)?;
     let log = Log::open(&dir, options.keep_log_bytes)?;
-    let last =
-        log.last().map_or(0, |last| last.index).max(repair.as_ref().map_or(0, |it| it.ahead));
-    let machine = StateMachine::open(store.clone(), dir.clone(), last, applied_sender)?;
-    let shared = (machine.writers(), machine.volumes(), FileShipping::new(machine.seq_index()));
+    let ahead = repair.as_ref().map_or(0, |it| it.ahead);
+    let last = log.last().map_or(0, |last| last.index).max(ahead);
+    let machine = StateMachine::open(store.clone(), &dir, last)?;
+    let shared = machine.shared();
     let network = Network {
         handshaker: handshaker.clone(),
         store: store.clone(),
@@ -319,22 +310,12 @@ async fn begin(
     let config = Config { enable_elect: repair.is_none(), ..config() };
     let raft = Raft::new(node_id, Arc::new(config), network, log.clone(), machine).await;
     let raft = raft.map_err(|error| start(&error))?;
-    let batcher = Batcher::open(raft.clone());
-    let proposer =
-        Proposer::new(raft.clone(), batcher, handshaker.clone(), applied_index, shared, store);
+    let proposer = Proposer::new(raft.clone(), handshaker.clone(), shared, store);
     *proposer.repair.lock() = repair;
     proposer.unsynced.store(extensions.gossip.len(), Ordering::Release);
     let states = extensions.gossip.clone();
-    let handler = RpcHandler::new(
-        proposer.clone(),
-        store.clone(),
-        log.clone(),
-        dir.clone(),
-        replaced,
-        states,
-    );
-    let handler = Arc::new(handler);
-    tokio::spawn(listen(listener, handshaker, handler));
+    let handler = RpcHandler::new(proposer.clone(), store.clone(), log.clone(), states);
+    tokio::spawn(listen(listener, handshaker, Arc::new(handler)));
     let begun = raft.is_initialized().await.map_err(|error| start(&error))?;
     if !begun && options.join.is_empty() {
         if identity.cluster.is_none() {
@@ -350,17 +331,11 @@ async fn begin(
         tokio::spawn(gossip::pull(proposer.clone(), name, state));
     }
     tokio::spawn(heal::watch(proposer.clone(), store.clone(), log.clone()));
-    tokio::spawn(maintenance::run(
-        proposer.clone(),
-        store.clone(),
-        log,
-        options.keep_log_bytes,
-        dir.clone(),
-    ));
+    tokio::spawn(maintenance::run(proposer.clone(), store.clone(), log, options.keep_log_bytes));
     tokio::spawn(failure_detector::run(proposer.clone()));
     tokio::spawn(file_shipping::ship(proposer.clone(), store.clone()));
     tokio::spawn(volumes::reconcile::run(proposer.clone(), store.clone()));
     tokio::spawn(volumes::leader::run(proposer.clone(), store.clone()));
-    tokio::spawn(maintenance::join_cluster(proposer.clone(), dir, identity, name, options.join));
+    tokio::spawn(maintenance::join_cluster(proposer.clone(), identity, name, options.join));
     Ok((proposer, address))
 }

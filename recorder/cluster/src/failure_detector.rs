@@ -1,16 +1,15 @@
 //! The failure detector: notices at once when a peer dies, so that DDS writers stop waiting for its readers.
 
 use std::collections::HashSet;
-use std::io;
+use std::io::ErrorKind::ConnectionRefused;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
-use crate::proposer::{PROBE_TIMEOUT, Proposer};
+use crate::proposer::Proposer;
 use crate::rpc::{Request, Response};
 
 /// How often the membership is checked, and a silent peer is retried.
@@ -27,7 +26,7 @@ pub async fn run(proposer: Arc<Proposer>) {
     let watched: Arc<Mutex<HashSet<String>>> = Arc::default();
     let weak = Arc::downgrade(&proposer);
     while let Some(proposer) = weak.upgrade() {
-        for address in proposer.others().into_iter().map(|(address, _)| address) {
+        for (address, _) in proposer.others() {
             if watched.lock().insert(address.clone()) {
                 let (weak, watched) = (weak.clone(), watched.clone());
                 tokio::spawn(async move {
@@ -44,23 +43,19 @@ pub async fn run(proposer: Arc<Proposer>) {
 /// Monitors one peer until it leaves the membership.
 async fn watch(weak: Weak<Proposer>, address: &str) {
     let mut last_id = String::new();
-    let belongs =
-        |proposer: &Arc<Proposer>| proposer.others().iter().any(|(other, _)| other == address);
-    while let Some(proposer) = weak.upgrade().filter(belongs) {
+    let is_member = |own: &Arc<Proposer>| own.others().iter().any(|(other, _)| other == address);
+    while let Some(proposer) = weak.upgrade().filter(is_member) {
         let peer = proposer.peer(address);
-        let mut response =
-            timeout(PROBE_TIMEOUT, peer.call(Request::Heartbeat, Bytes::new())).await;
-        // Its host reports that the port is closed.
-        let refused = |error: &io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
-        if !matches!(&response, Ok(Ok(_))) && !matches!(&response, Ok(Err(error)) if refused(error))
-        {
+        let mut response = peer.probe(Request::Heartbeat).await;
+        if response.as_ref().is_err_and(|error| error.kind() != ConnectionRefused) {
             // Only the connection may have broken.
             peer.disconnect().await;
-            response = timeout(PROBE_TIMEOUT, peer.call(Request::Heartbeat, Bytes::new())).await;
+            response = peer.probe(Request::Heartbeat).await;
         }
-        let is_sure = matches!(&response, Ok(Err(error)) if refused(error));
+        // Its host reports that the port is closed.
+        let is_sure = response.as_ref().is_err_and(|error| error.kind() == ConnectionRefused);
         let bus_id = match response {
-            Ok(Ok(Response::Alive { bus_id, dead_peers })) => {
+            Ok(Response::Alive { bus_id, dead_peers }) => {
                 let own = proposer.bus_id.lock().as_ref().map(|(own, _)| own.clone());
                 if own.is_some_and(|own| dead_peers.contains(&own)) {
                     proposer.is_declared_dead.store(true, Ordering::Release);

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tidewire_store::Store;
-use tidewire_store::tables::{Packed, Parcel};
+use tidewire_store::tables::{Packed, PackedFile, Parcel};
 use tokio::sync::mpsc;
 use tokio::task::{JoinSet, block_in_place};
 
@@ -97,34 +97,23 @@ impl SeqIndex {
         let Packed { number, after, last, files } = packed;
         let through = self.entry_within(*last)?;
         let newest = self.0.back().map(|(entry, _)| entry + 1);
-        let label = |file: &tidewire_store::tables::PackedFile| ShippedFile {
-            min: file.min,
-            max: file.max,
-            rows: file.rows,
-            bytes: file.bytes,
-        };
-        Some(Shipment {
-            maker,
-            number: *number,
-            after: self.entry_behind(*after)?,
-            through,
-            last: self.entry_behind(*last).or(newest)?,
-            files: files.iter().map(label).collect(),
-        })
+        let label =
+            |&PackedFile { min, max, rows, bytes, .. }: &_| ShippedFile { min, max, rows, bytes };
+        let (after, last) = (self.entry_behind(*after)?, self.entry_behind(*last).or(newest)?);
+        let files = files.iter().map(label).collect();
+        Some(Shipment { maker, number: *number, after, through, last, files })
     }
 }
 
 /// Ships every file that this recorder writes while it is the leader.
 pub async fn ship(proposer: Arc<Proposer>, store: Arc<Store>) {
-    let (reply, mut flushed) = mpsc::channel::<Packed>(2);
+    let (queue, mut flushed) = mpsc::channel::<Packed>(2);
     // If the channel is full, the followers write these files themselves.
-    store.on_packed(Some(Arc::new(move |packed| drop(reply.try_send(packed)))));
+    store.on_packed(Some(Arc::new(move |packed| drop(queue.try_send(packed)))));
     drop(store);
     while let Some(packed) = flushed.recv().await {
         let bytes: u64 = packed.files.iter().map(|file| file.bytes).sum();
-        if proposer.leader().is_none_or(|(leader, _)| leader != proposer.node_id)
-            || bytes > MAX_SHIPMENT_BYTES
-        {
+        if !proposer.is_leader() || bytes > MAX_SHIPMENT_BYTES {
             continue;
         }
         let Some(shipment) = proposer.shipping.shipment(&packed) else { continue };
@@ -180,10 +169,8 @@ impl FileShipping {
             let seq_index = self.seq_index.lock();
             // All that is missing was in the previous shipment.
             let follows = number > 0 && *self.taken.lock() == Some((maker, number - 1));
-            (
-                if follows { Some(0) } else { seq_index.seq_behind(after) },
-                seq_index.seq_within(through),
-            )
+            let after = if follows { Some(0) } else { seq_index.seq_behind(after) };
+            (after, seq_index.seq_within(through))
         };
         let (Some(_), Some(after), Some(through)) = (there, after, through) else {
             return Ok(Response::Shipped { taken: false });
@@ -209,9 +196,8 @@ mod tests {
     fn files_end_where_entries_do_or_say_what_is_cut() {
         let mut seq_index = SeqIndex::default();
         assert_eq!(seq_index.entry_within(9), None);
-        [(1, 0), (2, 3), (3, 3), (5, 8)]
-            .iter()
-            .for_each(|(entry, seq)| seq_index.note(*entry, *seq));
+        seq_index.0.extend([(1, 0), (2, 3), (3, 3)]);
+        seq_index.note(5, 8);
         let packed = |after, last| Packed { number: 4, after, last, files: Vec::new() };
         let flushed = |after, last| {
             let shipment = seq_index.shipment(7, &packed(after, last)).unwrap();

@@ -9,10 +9,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
 use tokio::task::{JoinSet, block_in_place};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
-use crate::proposer::{PROBE_TIMEOUT, Proposer};
-use crate::rpc::{Request, Response};
+use crate::proposer::Proposer;
+use crate::rpc::{PROBE_TIMEOUT, Request, Response};
 
 /// Pause between rounds.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -63,13 +63,11 @@ pub async fn pull(proposer: Arc<Proposer>, name: String, state: Arc<dyn Gossip>)
         for (address, peer) in proposer.others() {
             let known = merged.get(&address).unwrap_or(&own).clone();
             let call = Request::Gossip { name: name.clone(), known };
-            calls.spawn(async move {
-                (address, timeout(PROBE_TIMEOUT, peer.call_with_payload(call, Bytes::new())).await)
-            });
+            calls.spawn(async move { (address, peer.fetch(call, PROBE_TIMEOUT).await) });
         }
         let mut has_answer = calls.is_empty() && proposer.leader().is_some();
         while let Some(Ok((address, response))) = calls.join_next().await {
-            let Ok(Ok((response, theirs))) = response else { continue };
+            let Ok((response, theirs)) = response else { continue };
             // An older release has nothing to share.
             has_answer = true;
             if matches!(response, Response::Bytes) && !theirs.is_empty() {

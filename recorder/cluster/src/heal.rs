@@ -4,7 +4,6 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use parking_lot::Mutex;
 use tidewire_store::Store;
 use tidewire_store::repair::ASIDE;
@@ -13,6 +12,7 @@ use tokio::time::sleep;
 
 use crate::error::text;
 use crate::proposer::Proposer;
+use crate::raft::Raft;
 use crate::raft::log::Log;
 use crate::rpc::{Peer, Request, Response};
 use crate::snapshot::{self, Purpose};
@@ -37,12 +37,9 @@ pub async fn watch(proposer: Arc<Proposer>, store: Arc<Store>, log: Log) {
         let pinned = log.pin(proposer.node_id, 0);
         let mut reasons = Vec::new();
         for (address, peer) in proposer.others() {
-            let call = || Request::Heal {
-                node: proposer.node_id,
-                address: proposer.handshaker.name.clone(),
-            };
+            let (node, own) = (proposer.node_id, &proposer.handshaker.name);
             let reason = loop {
-                match peer.call(call(), Bytes::new()).await {
+                match peer.request(Request::Heal { node, address: own.clone() }).await {
                     Ok(Response::Failed { what }) => break what,
                     Ok(_) => sleep(POLL_INTERVAL).await,
                     Err(error) => break error.to_string(),
@@ -81,33 +78,22 @@ impl Transfers {
             let mut all = self.0.lock();
             let start = || {
                 let peer = Peer::new(address, Some(node), proposer.handshaker.clone());
-                tokio::spawn(send(proposer.clone(), store.clone(), log.clone(), peer))
+                tokio::spawn(send(proposer.raft.clone(), store.clone(), log.clone(), peer))
             };
             let is_finished = all.entry(node).or_insert_with(start).is_finished();
             if is_finished { all.remove(&node) } else { None }
         };
-        match ended {
-            None => Ok(()),
-            Some(ended) => Err(match ended.await {
-                Ok(Err(error)) => error,
-                _ => "its files were sent before".to_owned(),
-            }),
-        }
+        let Some(ended) = ended else { return Ok(()) };
+        Err(ended.await.ok().and_then(Result::err).unwrap_or("its files were sent before".into()))
     }
 }
 
-async fn send(
-    proposer: Arc<Proposer>,
-    store: Arc<Store>,
-    log: Log,
-    peer: Peer,
-) -> Result<(), String> {
+async fn send(raft: Raft, store: Arc<Store>, log: Log, peer: Peer) -> Result<(), String> {
     if store.dir().join(ASIDE).exists() {
         return Err(format!(
             "it was repaired and may lack rows; remove its folder `{ASIDE}` to accept that"
         ));
     }
-    let raft = &proposer.raft;
     let applied = raft.metrics().borrow().last_applied;
     raft.trigger().snapshot().await.map_err(text)?;
     let wait = raft.wait(Some(SAVE_TIMEOUT));

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use tidewire_store::Store;
 use tidewire_store::agree::Member;
 use tokio::task::block_in_place;
@@ -46,15 +45,9 @@ pub fn has_unlogged_rows(dir: &Path) -> bool {
 
 /// Builds snapshots and purges the log before them. A follower that needs purged entries gets a snapshot, which includes the rows
 /// from before the cluster.
-pub async fn run(
-    proposer: Arc<Proposer>,
-    store: Arc<Store>,
-    log: Log,
-    keep_bytes: u64,
-    dir: PathBuf,
-) {
-    let raft = &proposer.raft;
-    let mut has_unlogged = has_unlogged_rows(&dir);
+pub async fn run(proposer: Arc<Proposer>, store: Arc<Store>, log: Log, keep_bytes: u64) {
+    let Proposer { raft, dir, .. } = &*proposer;
+    let mut has_unlogged = has_unlogged_rows(dir);
     let (mut saved, mut watched) = (Instant::now(), Instant::now());
     let mut silent = BTreeMap::new();
     loop {
@@ -68,23 +61,18 @@ pub async fn run(
             return;
         }
         store.expect_packed(now.current_leader.is_some_and(|leader| leader != proposer.node_id));
-        finish_repair(&proposer, &log, &dir);
+        finish_repair(&proposer, &log, dir);
         yield_leadership(&proposer, &store).await;
-        {
-            let members = now.membership_config.membership();
-            let is_news = |node: &u64, (from, _): &mut (String, String)| {
-                members.get_node(node).is_some_and(|it| it.addr == *from)
-            };
-            proposer.handshaker.moved.lock().retain(is_news);
-        }
+        proposer.handshaker.moved.lock().retain(|node, (from, _)| {
+            now.membership_config.membership().get_node(node).is_some_and(|it| it.addr == *from)
+        });
         let index = |id: Option<openraft::LogId<u64>>| id.map(|id| id.index);
         let (applied, snapshot) = (index(now.last_applied), index(now.snapshot));
         if has_unlogged && now.purged.is_some() {
             has_unlogged = std::fs::remove_file(dir.join(UNLOGGED_ROWS)).is_err();
         }
-        if applied > snapshot
-            && (has_unlogged && snapshot.is_none() || saved.elapsed() >= SNAPSHOT_INTERVAL)
-        {
+        let is_due = has_unlogged && snapshot.is_none() || saved.elapsed() >= SNAPSHOT_INTERVAL;
+        if applied > snapshot && is_due {
             saved = Instant::now();
             let _ = raft.trigger().snapshot().await;
             continue;
@@ -92,9 +80,8 @@ pub async fn run(
         let old = if has_unlogged { snapshot } else { log.last_expendable(keep_bytes) };
         let reached = now.replication.unwrap_or_default();
         let free = log.purge_limit(|node| index(reached.get(&node).copied().flatten()));
-        let old = old.min(Some(free));
-        if let Some(old) = old.min(snapshot)
-            && Some(old) > index(now.purged)
+        if let Some(old) =
+            old.min(Some(free)).min(snapshot).filter(|old| Some(*old) > index(now.purged))
         {
             let _ = raft.trigger().purge_log(old).await;
         }
@@ -127,39 +114,35 @@ async fn yield_leadership(proposer: &Proposer, store: &Store) {
 /// Sends a join request to another recorder.
 async fn request_join(
     proposer: &Proposer,
-    dir: &Path,
     identity: &mut Identity,
     other: &str,
     address: &str,
 ) -> Result<(), String> {
     let peer = proposer.peer(other);
-    peer.call(Request::Status, Bytes::new()).await.map_err(|error| match error.kind() {
+    peer.request(Request::Status).await.map_err(|error| match error.kind() {
         io::ErrorKind::ConnectionRefused => {
             "nobody listens there: start that recorder, or join another one".to_owned()
         }
         _ => error.to_string(),
     })?;
-    // IMPORTANT: the cluster's name is on disk first. A recorder that forgot it could join another cluster with the log of this
-    // one.
-    let cluster =
-        proposer.handshaker.cluster.lock().clone().ok_or("it is joining a cluster itself")?;
+    // IMPORTANT: the cluster's name is on disk first. A recorder that forgot it could join another cluster with this log.
+    let cluster = proposer.handshaker.cluster.lock().clone();
+    let cluster = cluster.ok_or("it is joining a cluster itself")?;
     if identity.cluster.as_ref() != Some(&cluster) {
         identity.cluster = Some(cluster);
-        identity.write(dir).map_err(|error| error.to_string())?;
+        identity.write(&proposer.dir).map_err(|error| error.to_string())?;
     }
-    let call = Request::Join { node: proposer.node_id, address: address.to_owned() };
-    match peer.call(call, Bytes::new()).await {
+    match peer.request(Request::Join { node: proposer.node_id, address: address.to_owned() }).await
+    {
         Ok(Response::Joined) => Ok(()),
-        Ok(Response::Failed { what }) => Err(what),
-        Ok(other) => Err(format!("{other:?}")),
-        Err(error) => Err(error.to_string()),
+        other => Err(Response::error_text(other)),
     }
 }
 
 /// Detects a single-node cluster whose join addresses belong to another cluster: the operator meant it to join that one.
 async fn find_other_cluster(proposer: &Proposer, join: &[String]) -> Option<String> {
     for other in join {
-        let error = proposer.peer(other).call(Request::Status, Bytes::new()).await.err();
+        let error = proposer.peer(other).request(Request::Status).await.err();
         if error.is_some_and(|error| error.to_string() == OTHER_CLUSTER) {
             return Some(format!(
                 "{other} belongs to another cluster, and this folder to one of its own: to join, start with an empty folder"
@@ -191,21 +174,19 @@ async fn log_silent_peers(proposer: &Proposer, silent: &mut BTreeMap<String, u32
 /// Sends join requests until this recorder is a voter under its current address.
 pub async fn join_cluster(
     proposer: Arc<Proposer>,
-    dir: PathBuf,
     mut identity: Identity,
     address: String,
     join: Vec<String>,
 ) {
     let (begun, mut warned, mut joined) = (Instant::now(), String::new(), false);
     loop {
-        let members = proposer.membership();
+        let (members, node) = (proposer.membership(), proposer.node_id);
         let members = members.membership();
-        let mut here = members.nodes().filter(|(_, node)| node.addr == address);
-        let own =
-            here.next().is_some_and(|(id, _)| *id == proposer.node_id) && here.next().is_none();
-        let is_voter = members.voter_ids().any(|voter| voter == proposer.node_id);
-        let others = members.nodes().filter(|(id, _)| **id != proposer.node_id);
-        let others: Vec<String> = others.map(|(_, node)| node.addr.clone()).collect();
+        let mut here = members.nodes().filter(|(_, it)| it.addr == address);
+        let own = here.next().is_some_and(|(id, _)| *id == node) && here.next().is_none();
+        let is_voter = members.voter_ids().any(|voter| voter == node);
+        let others = members.nodes().filter(|(id, _)| **id != node);
+        let others: Vec<String> = others.map(|(_, it)| it.addr.clone()).collect();
         // The cluster may have removed this recorder without its knowledge.
         joined |= own && others.is_empty();
         if own && is_voter && joined && members.get_joint_config().len() == 1 {
@@ -213,19 +194,14 @@ pub async fn join_cluster(
             if others.is_empty() {
                 *proposer.fatal.lock() = find_other_cluster(&proposer, &join).await;
             }
-            if let Err(error) = identity.write(&dir) {
+            if let Err(error) = identity.write(&proposer.dir) {
                 tracing::error!(%error, "this recorder's address could not be saved");
             }
-            tracing::info!(
-                node = proposer.node_id,
-                recorders = members.nodes().count(),
-                "in the cluster"
-            );
+            tracing::info!(node, recorders = members.nodes().count(), "in the cluster");
             return;
         }
         for other in join.iter().chain(&others) {
-            let Err(what) = request_join(&proposer, &dir, &mut identity, other, &address).await
-            else {
+            let Err(what) = request_join(&proposer, &mut identity, other, &address).await else {
                 joined = true;
                 break;
             };

@@ -1,15 +1,13 @@
 //! The proposer forwards this recorder's writes to the leader. It also holds the state that the cluster's tasks share.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
-use std::fmt;
-use std::fs;
-use std::io;
 use std::net::TcpStream;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use std::{fmt, fs, io};
 
 use bytes::Bytes;
 use openraft::{BasicNode, StoredMembership};
@@ -31,9 +29,10 @@ use crate::batcher::Batcher;
 use crate::command::{Applied, Command, CommandHeader};
 use crate::file_shipping::FileShipping;
 use crate::raft::repair::Repair;
+use crate::raft::state_machine::Shared;
 use crate::raft::writers::SeenWriters;
 use crate::raft::{ELECTION_TIMEOUT_MS, Raft};
-use crate::rpc::{Handshaker, Peer, Request, Response, upgrade};
+use crate::rpc::{Handshaker, NodeStatus, Peer, Request, Response, upgrade};
 use crate::snapshot::DIR;
 use crate::volumes::fetch::RemoteCache;
 use crate::volumes::{PlacementCommand, SharedPlacement};
@@ -43,9 +42,6 @@ pub const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a committed write waits until it is applied here too.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Timeout of the short RPCs, such as status and heartbeat.
-pub const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A leader without a quorum's acknowledgement for this long counts as partitioned.
 const QUORUM_TIMEOUT_MS: u64 = 2 * ELECTION_TIMEOUT_MS.1;
@@ -72,7 +68,7 @@ pub struct Proposer {
     pub shipping: FileShipping,
     /// IMPORTANT: weak, so that running queries do not keep it open.
     pub store: Weak<Store>,
-    dir: PathBuf,
+    pub dir: PathBuf,
     pub handle: Handle,
     /// Takes connections that were upgraded to another protocol.
     pub on_upgrade: Mutex<Option<Host>>,
@@ -82,6 +78,8 @@ pub struct Proposer {
     pub dead_peers: Mutex<VecDeque<String>>,
     /// A peer has declared this recorder dead.
     pub is_declared_dead: AtomicBool,
+    /// A snapshot is staged: this recorder has to restart.
+    pub is_replaced: AtomicBool,
     /// Why it cannot join or catch up, if so.
     pub refused: Mutex<Option<String>>,
     /// The error for which it should stop, if any.
@@ -104,7 +102,7 @@ struct Numbers {
 
 impl fmt::Debug for Proposer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Voice {{ me: {} }}", self.node_id)
+        write!(f, "Proposer {{ node_id: {} }}", self.node_id)
     }
 }
 
@@ -120,26 +118,21 @@ impl Drop for InFlight<'_> {
 impl Proposer {
     pub fn new(
         raft: Raft,
-        batcher: Batcher,
         handshaker: Arc<Handshaker>,
-        applied_index: watch::Receiver<u64>,
-        (writers, volumes, shipping): (
-            Arc<RwLock<SeenWriters>>,
-            Arc<SharedPlacement>,
-            FileShipping,
-        ),
+        shared: Shared,
         store: &Arc<Store>,
     ) -> Arc<Self> {
+        let (applied_index, writers, volumes, seq_index) = shared;
         Arc::new(Self {
             node_id: handshaker.node,
+            batcher: Batcher::open(raft.clone()),
             raft,
-            batcher,
             handshaker,
             applied_index,
             writers,
             volumes,
             remote: RemoteCache::default(),
-            shipping,
+            shipping: FileShipping::new(seq_index),
             store: Arc::downgrade(store),
             dir: store.dir().join(DIR),
             handle: Handle::current(),
@@ -147,6 +140,7 @@ impl Proposer {
             bus_id: Mutex::default(),
             dead_peers: Mutex::default(),
             is_declared_dead: AtomicBool::default(),
+            is_replaced: AtomicBool::default(),
             refused: Mutex::default(),
             fatal: Mutex::default(),
             repair: Mutex::default(),
@@ -175,6 +169,14 @@ impl Proposer {
         self.raft.server_metrics().borrow().membership_config.clone()
     }
 
+    pub fn is_leader(&self) -> bool {
+        self.leader().is_some_and(|(leader, _)| leader == self.node_id)
+    }
+
+    pub fn is_replica(&self, volume: u64) -> bool {
+        self.volumes.placement.read().keeps(volume, self.node_id)
+    }
+
     /// Waits until the log is applied up to `index`, and returns the applied index. `None` after `max_wait`.
     pub async fn wait_applied(&self, index: u64, max_wait: Duration) -> Option<u64> {
         let mut now = self.applied_index.clone();
@@ -193,10 +195,7 @@ impl Proposer {
     pub fn trouble(&self) -> Option<String> {
         let known = self.raft.metrics().borrow().clone();
         let members = known.membership_config.membership();
-        let why = || {
-            let refused = self.refused.lock();
-            refused.as_ref().map(|why| format!(" ({why})")).unwrap_or_default()
-        };
+        let why = || self.refused.lock().as_ref().map_or(String::new(), |why| format!(" ({why})"));
         if let Err(error) = &known.running_state {
             return Some(format!("this recorder takes no part in its cluster any more: {error}"));
         }
@@ -205,9 +204,7 @@ impl Proposer {
         }
         // A partitioned leader does not learn that it was deposed.
         let silent = known.millis_since_quorum_ack.is_some_and(|silent| silent > QUORUM_TIMEOUT_MS);
-        let lacks =
-            known.current_leader.is_none() || silent && members.voter_ids().nth(1).is_some();
-        if lacks {
+        if known.current_leader.is_none() || silent && members.voter_ids().nth(1).is_some() {
             return Some(format!("{NO_QUORUM}{}", why()));
         }
         let is_synced = self.unsynced.load(Ordering::Acquire) == 0;
@@ -220,11 +217,7 @@ impl Proposer {
         if leader == self.node_id {
             return self.raft.metrics().borrow().last_log_index;
         }
-        match timeout(PROBE_TIMEOUT, self.peer(&address).call(Request::Status, Bytes::new())).await
-        {
-            Ok(Ok(Response::Status { last, .. })) => Some(last),
-            _ => None,
-        }
+        self.peer(&address).status().await.map(|status| status.last)
     }
 
     async fn attempt(&self, command: &Bytes) -> Option<Applied> {
@@ -278,21 +271,18 @@ impl Proposer {
             InFlight(self, number)
         };
         let command = Command { head, rows: rows.into() }.encode();
-        let proposer = self.clone();
-        let done = self.wait(async move { proposer.commit(command).await }).flatten();
+        let done = self.wait(|own| async move { own.commit(command).await }).flatten();
         drop(open);
         done
     }
 
     /// Blocks on a future, from outside the runtime; `None` if the cluster stops meanwhile.
-    pub fn wait<T: Send + 'static>(
-        &self,
-        work: impl Future<Output = T> + Send + 'static,
-    ) -> Option<T> {
-        let (reply, done) = sync_channel(1);
-        self.handle.spawn(async move {
-            let _ = reply.send(work.await);
-        });
+    pub fn wait<F>(self: &Arc<Self>, work: impl FnOnce(Arc<Self>) -> F) -> Option<F::Output>
+    where
+        F: Future<Output: Send> + Send + 'static,
+    {
+        let (work, (reply, done)) = (work(self.clone()), sync_channel(1));
+        self.handle.spawn(async move { drop(reply.send(work.await)) });
         done.recv().ok()
     }
 
@@ -305,66 +295,41 @@ impl Proposer {
     pub async fn members_with_damage(&self) -> Vec<(Member, u64)> {
         let known = self.raft.metrics().borrow().clone();
         let members = known.membership_config.membership();
-        let voters: BTreeSet<u64> = members.voter_ids().collect();
-        let leaving = self.volumes.placement.read().leaving.clone();
-        let requests: Vec<_> = members
-            .nodes()
-            .map(|(id, node)| {
-                let (address, peer) = (node.addr.clone(), self.peer(&node.addr));
-                let response = tokio::spawn(async move {
-                    timeout(PROBE_TIMEOUT, peer.call(Request::Status, Bytes::new())).await
-                });
-                let (here, leads) = (*id == self.node_id, Some(*id) == known.current_leader);
-                let (votes, leaves) = (voters.contains(id), leaving.contains(id));
-                (Member { address, here, leads, votes, leaves, ..Member::default() }, response)
-            })
-            .collect();
-        if requests.is_empty() {
+        if members.nodes().next().is_none() {
             let (address, http) = (self.handshaker.name.clone(), self.handshaker.http.clone());
-            return vec![(
-                Member { address, http, here: true, answers: true, ..Member::default() },
-                0,
-            )];
+            let own = Member { address, http, here: true, answers: true, ..Member::default() };
+            return vec![(own, 0)];
         }
-        let (mut all, mut last) = (Vec::new(), known.last_log_index.unwrap_or(0));
-        for (mut member, response) in requests {
-            let (mut applied_index, mut damaged_files) = (0, 0);
-            if let Ok(Ok(Ok(Response::Status {
-                applied,
-                full,
-                http,
-                bytes_on_disk,
-                free: free_bytes,
-                volumes,
-                moving,
-                damaged,
-                ..
-            }))) = response.await
-            {
-                let result = Member { answers: true, full, http, bytes_on_disk, ..member };
-                member = Member { free_bytes, volumes, moving, ..result };
-                (applied_index, damaged_files) = (applied, damaged);
-            }
-            last = last.max(applied_index);
-            all.push((member, applied_index, damaged_files));
+        let leaving = self.volumes.placement.read().leaving.clone();
+        let poll = |peer: Arc<Peer>| tokio::spawn(async move { peer.status().await });
+        let polls: Vec<_> = members.nodes().map(|(_, node)| poll(self.peer(&node.addr))).collect();
+        let mut statuses = Vec::new();
+        for poll in polls {
+            statuses.push(poll.await.ok().flatten());
         }
-        let behind = |(member, applied_index, damaged): (Member, u64, u64)| match member.answers {
-            true => (Member { behind: last - applied_index, ..member }, damaged),
-            false => (member, damaged),
+        let applied = statuses.iter().flatten().map(|status| status.applied).max();
+        let last = applied.max(known.last_log_index).unwrap_or(0);
+        let member = |((id, node), status): ((&u64, &BasicNode), Option<NodeStatus>)| {
+            let (here, leads) = (*id == self.node_id, Some(*id) == known.current_leader);
+            let (votes, leaves) = (members.voter_ids().any(|it| it == *id), leaving.contains(id));
+            let address = node.addr.clone();
+            let member = Member { address, here, leads, votes, leaves, ..Member::default() };
+            let Some(status) = status else { return (member, 0) };
+            let NodeStatus { full, http, bytes_on_disk, volumes, moving, .. } = status;
+            let member =
+                Member { answers: true, full, http, bytes_on_disk, volumes, moving, ..member };
+            (
+                Member { free_bytes: status.free, behind: last - status.applied, ..member },
+                status.damaged,
+            )
         };
-        all.into_iter().map(behind).collect()
+        members.nodes().zip(statuses).map(member).collect()
     }
 
     /// Proposes a change of placement; `false` without a quorum.
-    pub fn propose_placement(self: &Arc<Self>, placement_command: PlacementCommand) -> bool {
-        self.propose(
-            Vec::new(),
-            CommandHeader {
-                placement_command: Some(placement_command),
-                ..CommandHeader::default()
-            },
-        )
-        .is_some()
+    pub fn propose_placement(self: &Arc<Self>, command: PlacementCommand) -> bool {
+        let head = CommandHeader { placement_command: Some(command), ..Default::default() };
+        self.propose(Vec::new(), head).is_some()
     }
 
     async fn remove(&self, address: String) -> Result<(), StaysError> {
@@ -385,11 +350,9 @@ impl Proposer {
         let own = members.iter().find(|member| member.here);
         let own = own.ok_or_else(|| StaysError::Alone("this one has not joined yet".into()))?;
         // This recorder's RPC handler forwards it to the leader.
-        match self.peer(&own.address).call(Request::Leave { address }, Bytes::new()).await {
+        match self.peer(&own.address).request(Request::Leave { address }).await {
             Ok(Response::Left) => Ok(()),
-            Ok(Response::Failed { what }) => Err(StaysError::Alone(what)),
-            Ok(other) => Err(StaysError::Alone(format!("{other:?}"))),
-            Err(error) => Err(StaysError::Alone(error.to_string())),
+            other => Err(StaysError::Alone(Response::error_text(other))),
         }
     }
 }
@@ -399,56 +362,40 @@ impl Proposer {
 pub struct RaftReplicator(pub Arc<Proposer>);
 
 impl RaftReplicator {
-    /// The error for a command that was not committed.
-    fn no_quorum(&self) -> StoreError {
-        StoreError::Alone { what: self.trouble().unwrap_or_else(|| NO_QUORUM.into()) }
+    fn propose(&self, rows: Vec<u8>, head: CommandHeader) -> Result<Applied, StoreError> {
+        let what = || self.trouble().unwrap_or_else(|| NO_QUORUM.into());
+        self.0.propose(rows, head).ok_or_else(|| StoreError::Alone { what: what() })
     }
 }
 
 impl Agree for RaftReplicator {
     fn rows(&self, batch: Vec<u8>, key: Option<Key>) -> Result<Told, StoreError> {
-        let result = self.0.propose(batch, CommandHeader { key, ..CommandHeader::default() });
-        result.map(|done| done.outcome).ok_or_else(|| self.no_quorum())
+        Ok(self.propose(batch, CommandHeader { key, ..Default::default() })?.outcome)
     }
 
     fn change(&self, change: Change) -> Result<(), StoreError> {
-        let result = self.0.propose(
-            Vec::new(),
-            CommandHeader { change: Some(change), ..CommandHeader::default() },
-        );
-        result.map(drop).ok_or_else(|| self.no_quorum())
+        let head = CommandHeader { change: Some(change), ..Default::default() };
+        self.propose(Vec::new(), head).map(drop)
     }
 
     fn delete(&self, deletion: Deletion, resolved: Vec<Change>) -> Result<(), StoreError> {
-        let first = CommandHeader { deletion: Some(deletion), ..CommandHeader::default() };
-        let repeat = |change| CommandHeader {
-            change: Some(change),
-            repeats: true,
-            ..CommandHeader::default()
-        };
-        let mut heads = std::iter::once(first).chain(resolved.into_iter().map(repeat));
-        heads.try_for_each(|head| {
-            self.0.propose(Vec::new(), head).map(drop).ok_or_else(|| self.no_quorum())
-        })
+        self.propose(Vec::new(), CommandHeader { deletion: Some(deletion), ..Default::default() })?;
+        let repeat = |it| CommandHeader { change: Some(it), repeats: true, ..Default::default() };
+        resolved.into_iter().try_for_each(|it| self.propose(Vec::new(), repeat(it)).map(drop))
     }
 
     fn rollups(&self, batch: Vec<u8>, basis: u64) -> Result<Option<u64>, StoreError> {
         let done =
-            self.0.propose(batch, CommandHeader { basis: Some(basis), ..CommandHeader::default() });
-        let done = done.ok_or_else(|| self.no_quorum())?;
+            self.propose(batch, CommandHeader { basis: Some(basis), ..Default::default() })?;
         Ok((done.outcome == Told::Written).then_some(done.index))
     }
 
     fn captured(&self, captured: Captured) -> Result<u64, StoreError> {
-        let done = match captured {
-            Captured::Samples(samples) => {
-                self.0.propose(samples, CommandHeader { samples: true, ..CommandHeader::default() })
-            }
-            Captured::Rows { batch, from } => {
-                self.0.propose(batch, CommandHeader { from, ..CommandHeader::default() })
-            }
+        let (payload, samples, from) = match captured {
+            Captured::Samples(samples) => (samples, true, Vec::new()),
+            Captured::Rows { batch, from } => (batch, false, from),
         };
-        done.map(|done| done.known).ok_or_else(|| self.no_quorum())
+        Ok(self.propose(payload, CommandHeader { samples, from, ..Default::default() })?.known)
     }
 
     fn known(&self, samples: &mut dyn Iterator<Item = &SampleInfo>) -> usize {
@@ -499,28 +446,20 @@ impl Agree for RaftReplicator {
         *self.0.applied_index.borrow()
     }
 
-    fn wait_for(&self, applied_index: u64) -> bool {
-        if Agree::reached(self) >= applied_index {
-            return true;
-        }
-        let proposer = self.0.clone();
-        self.0
-            .wait(async move { proposer.wait_applied(applied_index, APPLY_TIMEOUT).await })
-            .flatten()
-            .is_some()
+    fn wait_for(&self, index: u64) -> bool {
+        let wait = |own: Arc<Proposer>| async move { own.wait_applied(index, APPLY_TIMEOUT).await };
+        Agree::reached(self) >= index || self.0.wait(wait).flatten().is_some()
     }
 
     fn catch_up(&self) {
-        let proposer = self.0.clone();
-        let last = self.0.wait(async move { proposer.leader_last_index().await });
-        if let Some(last) = last.flatten() {
+        if let Some(Some(last)) = self.0.wait(|own| async move { own.leader_last_index().await }) {
             self.wait_for(last);
         }
     }
 
     fn visit(&self, address: &str) -> io::Result<TcpStream> {
-        let (handshaker, address) = (self.0.handshaker.clone(), address.to_owned());
-        let connected = self.0.wait(async move { upgrade(&address, &handshaker).await });
+        let address = address.to_owned();
+        let connected = self.0.wait(|own| async move { upgrade(&address, &own.handshaker).await });
         connected.unwrap_or_else(|| Err(io::ErrorKind::NotConnected.into()))
     }
 
@@ -545,18 +484,16 @@ impl Agree for RaftReplicator {
     }
 
     fn members(&self) -> Vec<Member> {
-        let proposer = self.0.clone();
-        self.0.wait(async move { proposer.members().await }).unwrap_or_default()
+        self.0.wait(|own| async move { own.members().await }).unwrap_or_default()
     }
 
     fn members_with_damage(&self) -> Vec<(Member, u64)> {
-        let proposer = self.0.clone();
-        self.0.wait(async move { proposer.members_with_damage().await }).unwrap_or_default()
+        self.0.wait(|own| async move { own.members_with_damage().await }).unwrap_or_default()
     }
 
     fn remove(&self, address: &str) -> Result<(), StaysError> {
-        let (proposer, address) = (self.0.clone(), address.to_owned());
-        let removed = self.0.wait(async move { proposer.remove(address).await });
+        let address = address.to_owned();
+        let removed = self.0.wait(|own| async move { own.remove(address).await });
         removed.unwrap_or_else(|| Err(StaysError::Alone("this recorder is stopping".into())))
     }
 }

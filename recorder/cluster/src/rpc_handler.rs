@@ -2,16 +2,15 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::raft::AppendEntriesRequest;
-use openraft::{BasicNode, ChangeMembers, CommittedLeaderId};
+use openraft::{BasicNode, ChangeMembers, CommittedLeaderId, RaftMetrics};
+use tidewire_store::Store;
 use tidewire_store::volumes::VolumeState;
-use tidewire_store::{Store, StoreStats};
 use tokio::sync::Mutex;
 use tokio::task::block_in_place;
 use tokio::time::timeout;
@@ -20,11 +19,11 @@ use crate::error::text;
 use crate::gossip::{self, States};
 use crate::heal::Transfers;
 use crate::maintenance;
-use crate::proposer::{PROBE_TIMEOUT, PROPOSAL_TIMEOUT, Proposer};
+use crate::proposer::{PROPOSAL_TIMEOUT, Proposer};
 use crate::raft::applied::AppliedState;
 use crate::raft::log::{Log, MAX_CAUGHT_UP_LAG};
 use crate::raft::{Vote, entry};
-use crate::rpc::{Handler, Peer, Request, Response};
+use crate::rpc::{Handler, NodeStatus, PROBE_TIMEOUT, Peer, Request, Response};
 use crate::snapshot::{Incoming, Purpose};
 use crate::volumes::serve::ServedFiles;
 
@@ -35,15 +34,12 @@ pub struct RpcHandler {
     proposer: Arc<Proposer>,
     store: Arc<Store>,
     log: Log,
-    dir: PathBuf,
     /// Held while entries are appended. Further ones would only pile up in memory while the disk is full.
     writing: Mutex<()>,
     /// The snapshot that is being received.
     incoming: Mutex<Option<Incoming>>,
     /// A snapshot is about to be installed: nothing more may be acknowledged.
     closed: AtomicBool,
-    /// This recorder has to restart.
-    replaced: Arc<AtomicBool>,
     /// Files that peers read.
     served: ServedFiles,
     transfers: Transfers,
@@ -51,28 +47,9 @@ pub struct RpcHandler {
 }
 
 impl RpcHandler {
-    pub fn new(
-        proposer: Arc<Proposer>,
-        store: Arc<Store>,
-        log: Log,
-        dir: PathBuf,
-        replaced: Arc<AtomicBool>,
-        gossip: States,
-    ) -> Self {
+    pub fn new(proposer: Arc<Proposer>, store: Arc<Store>, log: Log, gossip: States) -> Self {
         let (writing, incoming, closed, served, transfers) = Default::default();
-        Self {
-            proposer,
-            store,
-            log,
-            dir,
-            writing,
-            incoming,
-            closed,
-            replaced,
-            served,
-            transfers,
-            gossip,
-        }
+        Self { proposer, store, log, writing, incoming, closed, served, transfers, gossip }
     }
 
     /// Returns the response and its payload.
@@ -84,42 +61,30 @@ impl RpcHandler {
             Request::Gossip { name, known } => {
                 block_in_place(|| gossip::serve(&self.gossip, &name, &known))
             }
-            call => {
-                return self.dispatch(call, body).await.map(|response| (response, Bytes::new()));
-            }
+            call => return Ok((self.dispatch(call, body).await?, Bytes::new())),
         };
         Ok((Response::Bytes, bytes?))
     }
 
-    async fn dispatch(&self, call: Request, body: Bytes) -> Result<Response, String> {
-        let raft = &self.proposer.raft;
+    async fn dispatch(&self, call: Request, mut body: Bytes) -> Result<Response, String> {
+        let Self { proposer, store, .. } = self;
+        let raft = &proposer.raft;
         if self.closed.load(Ordering::Acquire) {
             return Err("this recorder is about to restart".into());
         }
         match call {
-            Request::Append { vote, before, commit } => {
+            Request::Append { vote, before: prev_log_id, commit: leader_commit } => {
                 let turn = self.writing.try_lock();
                 let _turn = turn.map_err(|_| "it is still appending earlier entries")?;
-                let (mut body, mut entries) = (body, Vec::new());
+                let mut entries = Vec::new();
                 while !body.is_empty() {
-                    entries
-                        .push(entry::get(&mut body).ok_or("entries were damaged on their way")??);
+                    entries.push(entry::get(&mut body).ok_or("entries were damaged in transit")??);
                 }
-                let request = AppendEntriesRequest {
-                    vote,
-                    prev_log_id: before,
-                    entries,
-                    leader_commit: commit,
-                };
+                let request = AppendEntriesRequest { vote, prev_log_id, entries, leader_commit };
                 raft.append_entries(request).await.map(Response::Append).map_err(text)
             }
             Request::Vote(request) => {
-                if self
-                    .proposer
-                    .repair
-                    .lock()
-                    .as_ref()
-                    .is_some_and(|it| !it.admits(request.last_log_id))
+                if proposer.repair.lock().as_ref().is_some_and(|it| !it.admits(request.last_log_id))
                 {
                     return Err("this recorder does not vote until its log is repaired".into());
                 }
@@ -127,83 +92,43 @@ impl RpcHandler {
             }
             Request::Propose => {
                 // After this the proposer has given up.
-                let done = timeout(PROPOSAL_TIMEOUT, self.proposer.batcher.submit(body)).await;
-                done.ok()
-                    .flatten()
-                    .map(Response::Applied)
-                    .ok_or_else(|| "this recorder is not the leader".into())
+                let done = timeout(PROPOSAL_TIMEOUT, proposer.batcher.submit(body)).await;
+                Ok(Response::Applied(done.ok().flatten().ok_or("this recorder is not the leader")?))
             }
             Request::Join { node, address } => self.join(node, address).await,
             Request::Leave { address } => self.leave(address).await,
-            Request::Status => {
-                self.served.close_idle();
-                let (stats, refusal, own) = block_in_place(|| {
-                    (self.store.stats(), self.store.refusal(), self.store.volumes())
-                });
-                let keeps = |own: &&VolumeState| {
-                    self.proposer
-                        .volumes
-                        .placement
-                        .read()
-                        .keeps(own.volume.id, self.proposer.node_id)
-                };
-                let volumes = own.iter().filter(keeps).count() as u64;
-                let moving = own.iter().filter(|own| own.volume.away.is_none() != keeps(own));
-                let (moving, free) = (moving.count() as u64, self.store.free_bytes());
-                let StoreStats { bytes_on_disk, .. } = stats;
-                let http = self.proposer.handshaker.http.clone();
-                let known = raft.metrics().borrow().clone();
-                let applied = known.last_applied.map_or(0, |id| id.index);
-                let last = known.last_log_index.unwrap_or(0);
-                Ok(Response::Status {
-                    applied,
-                    last,
-                    full: refusal.is_some(),
-                    http,
-                    bytes_on_disk,
-                    free,
-                    volumes: Some(volumes),
-                    moving,
-                    damaged: block_in_place(|| self.store.damage()).len() as u64,
-                })
-            }
+            Request::Status => Ok(Response::Status(block_in_place(|| self.status()))),
             Request::Heartbeat => {
-                let bus_id = self.proposer.bus_id.lock().as_ref().map(|(bus_id, _)| bus_id.clone());
-                let dead_peers = self.proposer.dead_peers.lock().iter().cloned().collect();
+                let bus_id = proposer.bus_id.lock().as_ref().map(|(bus_id, _)| bus_id.clone());
+                let dead_peers = proposer.dead_peers.lock().iter().cloned().collect();
                 Ok(Response::Alive { bus_id: bus_id.unwrap_or_default(), dead_peers })
             }
             Request::ListVolume { volume, applied_index } => {
-                let applied_index = self.proposer.wait_applied(applied_index, PROBE_TIMEOUT).await;
-                let applied_index =
-                    applied_index.ok_or("it has not applied the log that far yet")?;
+                let applied = proposer.wait_applied(applied_index, PROBE_TIMEOUT).await;
+                let applied_index = applied.ok_or("it has not applied the log that far yet")?;
                 let items = block_in_place(|| self.served.list(&self.store, volume))?;
                 Ok(Response::VolumeFiles { items, applied_index })
             }
             Request::Has { volumes } => {
-                let volumes = block_in_place(|| self.proposer.has(&self.store, &volumes));
-                Ok(Response::Has { volumes })
+                Ok(Response::Has { volumes: block_in_place(|| proposer.has(store, &volumes)) })
             }
             Request::ShipFiles(shipment) => {
-                self.proposer.shipping.accept(&self.proposer, &self.store, *shipment, body).await
+                proposer.shipping.accept(proposer, store, *shipment, body).await
             }
             Request::Heal { node, address } => {
-                self.transfers.poll(&self.proposer, &self.store, &self.log, node, address).await?;
+                self.transfers.poll(proposer, store, &self.log, node, address).await?;
                 Ok(Response::Bytes)
             }
             Request::Flush => {
-                let last =
-                    self.proposer.leader_last_index().await.ok_or("the cluster has no leader")?;
+                let last = proposer.leader_last_index().await.ok_or("the cluster has no leader")?;
                 let there = self.proposer.wait_applied(last, CATCH_UP_TIMEOUT).await.is_some();
                 block_in_place(|| self.store.sync()).map_err(text)?;
                 there.then_some(Response::Bytes).ok_or_else(|| "it is behind the others".into())
             }
-            Request::Read { .. } | Request::Gossip { .. } => {
-                Err("its response has a payload".into())
-            }
+            Request::Read { .. } | Request::Gossip { .. } => Err("it has a payload".into()),
             Request::Upgrade => Err("only a new connection can be upgraded".into()),
             Request::BeginSnapshot { vote, number, bytes } => {
-                let own = raft.with_raft_state(|state| *state.vote_ref()).await;
-                let own = own.map_err(text)?;
+                let own = raft.with_raft_state(|state| *state.vote_ref()).await.map_err(text)?;
                 if own > vote {
                     return Ok(Response::Accepted { vote: own });
                 }
@@ -220,7 +145,7 @@ impl RpcHandler {
                     }
                     return Err(what);
                 }
-                let begun = block_in_place(|| Incoming::begin(&self.dir, vote, number));
+                let begun = block_in_place(|| Incoming::begin(&proposer.dir, vote, number));
                 *incoming = Some(begun.map_err(text)?);
                 Ok(Response::Accepted { vote })
             }
@@ -228,19 +153,14 @@ impl RpcHandler {
                 let mut slot = self.incoming.lock().await;
                 let incoming = slot.as_mut().filter(|incoming| incoming.number == number);
                 let incoming = incoming.ok_or("another snapshot is being received")?;
-                let taken = block_in_place(|| incoming.append(file, &body));
-                if taken.is_err() {
-                    // Frees its disk space.
-                    *slot = None;
-                }
-                taken.map_err(text)?;
+                // An error drops the transfer, which frees its disk space.
+                let written = block_in_place(|| incoming.append(file, &body));
+                written.inspect_err(|_| *slot = None).map_err(text)?;
                 Ok(Response::Accepted { vote })
             }
             Request::EndSnapshot { vote, number, saved, purpose } => {
                 if purpose == Purpose::Heal {
-                    self.proposer
-                        .wait_applied(saved.applied.map_or(0, |id| id.index), CATCH_UP_TIMEOUT)
-                        .await;
+                    proposer.wait_applied(saved.applied_index(), CATCH_UP_TIMEOUT).await;
                 }
                 let mut incoming = self.incoming.lock().await;
                 let incoming = incoming.take_if(|incoming| incoming.number == number);
@@ -257,6 +177,26 @@ impl RpcHandler {
         }
     }
 
+    fn status(&self) -> NodeStatus {
+        let Self { proposer, store, .. } = self;
+        self.served.close_idle();
+        let (stats, full, own) = (store.stats(), store.refusal().is_some(), store.volumes());
+        let keeps = |own: &&VolumeState| proposer.is_replica(own.volume.id);
+        let moving = own.iter().filter(|own| own.volume.away.is_none() != keeps(own));
+        let known = proposer.raft.metrics().borrow().clone();
+        NodeStatus {
+            applied: known.last_applied.map_or(0, |id| id.index),
+            last: known.last_log_index.unwrap_or(0),
+            full,
+            http: proposer.handshaker.http.clone(),
+            bytes_on_disk: stats.bytes_on_disk,
+            free: store.free_bytes(),
+            volumes: Some(own.iter().filter(keeps).count() as u64),
+            moving: moving.count() as u64,
+            damaged: store.damage().len() as u64,
+        }
+    }
+
     /// Stages a snapshot for installation, unless it lacks something that this recorder has acknowledged. In that case the
     /// recording stays, and this recorder's vote is returned.
     async fn stage_snapshot(
@@ -268,8 +208,7 @@ impl RpcHandler {
     ) -> Result<Option<Vote>, String> {
         let raft = &self.proposer.raft;
         // Earlier requests are done, so this state is final.
-        let own = raft.with_raft_state(|state| *state.vote_ref()).await;
-        let own = own.map_err(text)?;
+        let own = raft.with_raft_state(|state| *state.vote_ref()).await.map_err(text)?;
         let applied = raft.metrics().borrow().last_applied;
         // Entries from the same leader may go beyond the snapshot.
         let more = self.log.last().filter(|last| last.leader_id == CommittedLeaderId::from(vote));
@@ -278,15 +217,14 @@ impl RpcHandler {
             // The own log brings it up to date.
             Purpose::Heal => {
                 (self.log.purged()..=self.log.last()).contains(&saved.applied)
-                    && saved.applied.map_or(0, |id| id.index)
-                        <= *self.proposer.applied_index.borrow()
+                    && saved.applied_index() <= *self.proposer.applied_index.borrow()
             }
         };
         if !fits {
             return Ok(Some(own));
         }
         block_in_place(|| incoming.end(saved, purpose)).map_err(text)?;
-        self.replaced.store(true, Ordering::Release);
+        self.proposer.is_replaced.store(true, Ordering::Release);
         let raft = raft.clone();
         tokio::spawn(async move { raft.shutdown().await });
         Ok(None)
@@ -297,8 +235,7 @@ impl RpcHandler {
         let (leader, leader_address) = self.proposer.leader().ok_or("the cluster has no leader")?;
         if leader != self.proposer.node_id {
             let leader = self.proposer.peer(&leader_address);
-            let response = leader.call(Request::Leave { address }, Bytes::new()).await;
-            return response.map_err(text);
+            return leader.request(Request::Leave { address }).await.map_err(text);
         }
         self.remove_members(&address, leader).await?;
         Ok(Response::Left)
@@ -333,13 +270,9 @@ impl RpcHandler {
         // A member's new address must be used before it is committed: the quorum may need that member.
         if let Some(there) = there.clone().filter(|there| *there != address) {
             // One host may have both a name and an IP address.
-            let same = resolve(&there)
-                .await
-                .iter()
-                .any(|leader_address| known_as.contains(leader_address));
+            let same = resolve(&there).await.iter().any(|it| known_as.contains(it));
             let peer = Peer::new(there.clone(), Some(node), self.proposer.handshaker.clone());
-            let response = timeout(PROBE_TIMEOUT, peer.call(Request::Status, Bytes::new())).await;
-            if !same && matches!(response, Ok(Ok(_))) {
+            if peer.probe(Request::Status).await.is_ok() && !same {
                 return Err(format!(
                     "its folder is a copy of that of the recorder at {there}: join with a new one"
                 ));
@@ -349,17 +282,14 @@ impl RpcHandler {
         let (leader, leader_address) = self.proposer.leader().ok_or("the cluster has no leader")?;
         if leader != self.proposer.node_id {
             let leader = self.proposer.peer(&leader_address);
-            let response = leader.call(Request::Join { node, address }, Bytes::new()).await;
-            return response.map_err(text);
+            return leader.request(Request::Join { node, address }).await.map_err(text);
         }
-        if maintenance::has_unlogged_rows(&self.dir) {
+        if maintenance::has_unlogged_rows(&self.proposer.dir) {
             return Err("it has rows from before the cluster, and is about to share them".into());
         }
         let new = BasicNode::new(&address);
         match there {
-            None => {
-                raft.add_learner(node, new, false).await.map_err(text)?;
-            }
+            None => drop(raft.add_learner(node, new, false).await.map_err(text)?),
             Some(there) if there != address => {
                 let change = ChangeMembers::SetNodes([(node, new)].into());
                 raft.change_membership(change, true).await.map_err(text)?;
@@ -367,17 +297,13 @@ impl RpcHandler {
             Some(_) => {}
         }
         if !known.membership().voter_ids().any(|voter| voter == node) {
+            let has_caught_up = |now: &RaftMetrics<u64, BasicNode>| {
+                let matched = now.replication.as_ref().and_then(|all| *all.get(&node)?);
+                let last = now.last_log_index.unwrap_or(0);
+                matched.is_some_and(|matched| matched.index + MAX_CAUGHT_UP_LAG >= last)
+            };
             let wait = raft.wait(Some(CATCH_UP_TIMEOUT));
-            let near = wait.metrics(
-                |now| {
-                    let all = now.replication.as_ref();
-                    let has = all.and_then(|all| all.get(&node).copied().flatten());
-                    has.is_some_and(|has| {
-                        has.index + MAX_CAUGHT_UP_LAG >= now.last_log_index.unwrap_or(0)
-                    })
-                },
-                "a recorder that joins catches up",
-            );
+            let near = wait.metrics(has_caught_up, "a learner catches up");
             near.await.map_err(|_| "it is still catching up")?;
             let change = ChangeMembers::AddVoterIds([node].into());
             raft.change_membership(change, true).await.map_err(text)?;

@@ -321,7 +321,7 @@ fn install(recording: &Path, cluster: &Path, incoming: &Path) -> Result<(), Clus
                 files::write(&cluster.join("purged.json"), &applied)?;
             }
         }
-        files::write(&cluster.join("applied.json"), &ready.saved)?;
+        files::write(&cluster.join(AppliedState::FILE), &ready.saved)?;
         let vote = cluster.join("vote.json");
         let known = files::read::<Vote>(&vote).ok().flatten();
         if ready.purpose == Purpose::CatchUp && known.is_none_or(|known| known < ready.vote) {

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -13,10 +13,7 @@ use tidewire_cluster::{Cluster, ClusterOptions};
 use tidewire_store::agree::{Key, Told};
 use tidewire_store::{Kind, Piece, Store, StoreOptions, TableName, Value, Want};
 
-struct Node {
-    store: Arc<Store>,
-    cluster: Cluster,
-}
+use crate::{Node, until};
 
 impl Node {
     fn start(dir: &Path, join: &[String]) -> Self {
@@ -49,14 +46,6 @@ impl Node {
             view.read(&want, &mut take).unwrap();
         }
         rows
-    }
-}
-
-fn until(what: &str, mut done: impl FnMut() -> bool) {
-    let begun = Instant::now();
-    while !done() {
-        assert!(begun.elapsed() < Duration::from_secs(60), "gave up waiting until {what}");
-        sleep(Duration::from_millis(20));
     }
 }
 

@@ -2,17 +2,12 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
 
 use tidewire_cluster::{Cluster, ClusterError, ClusterOptions};
 use tidewire_store::agree::{Key, Told};
 use tidewire_store::{Batch, Kind, Store, StoreOptions, TableName, Value};
 
-struct Node {
-    store: Arc<Store>,
-    cluster: Cluster,
-}
+use crate::{Node, until};
 
 fn node(dir: &Path, join: &[&Node]) -> Node {
     node_at("127.0.0.1:0", dir, join)
@@ -25,14 +20,6 @@ fn node_at(address: &str, dir: &Path, join: &[&Node]) -> Node {
     options.join = join.iter().map(|node| node.cluster.address().to_string()).collect();
     let cluster = Cluster::start(&store, options).unwrap();
     Node { store, cluster }
-}
-
-fn until(what: &str, mut done: impl FnMut() -> bool) {
-    let begun = Instant::now();
-    while !done() {
-        assert!(begun.elapsed() < Duration::from_secs(60), "gave up waiting until {what}");
-        sleep(Duration::from_millis(20));
-    }
 }
 
 fn row(store: &Store, table: &str, value: i64) -> Batch {

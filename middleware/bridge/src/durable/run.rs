@@ -13,9 +13,10 @@ use super::link::transport::Transport;
 use super::shared::Shared;
 use super::status::Watch;
 use super::{Error, Options, Past, Recording, Status, record, spawn, trim};
+use crate::BridgeOptions;
 use crate::connect::Connecting;
-use crate::run::Bus;
-use crate::{BridgeError, BridgeOptions};
+use crate::run::{Bus, DRAIN_TIMEOUT};
+use crate::signal::poll_until;
 
 /// How often the logs are synced, and how often they are trimmed and the status is written.
 const SYNC_INTERVAL: Duration = Duration::from_millis(100);
@@ -23,9 +24,6 @@ const REVIEW_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long live samples are held at the start, until the recording has all that was written before them.
 const BACKFILL_OVERLAP: Duration = Duration::from_secs(2);
-
-/// How long shutdown waits for samples in flight, in both directions.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The optional collaborators of a bridge.
 #[derive(Default)]
@@ -55,10 +53,8 @@ pub fn run(
     bridge.check()?;
     options.check()?;
     if options.sites.contains(&bridge.site) {
-        return Err(Error::Option(format!(
-            "`sites` names the others: leave out `{}`",
-            bridge.site
-        )));
+        let what = format!("`sites` names the others: leave out `{}`", bridge.site);
+        return Err(Error::Option(what));
     }
     let mut config = bridge.zenoh()?;
     // Only configured links exist, so that a chain stays a chain.
@@ -71,9 +67,7 @@ pub fn run(
     }
     let bus = Arc::new(Bus::join(bridge, types)?);
     intake.join(&bus)?;
-    let follower = bus.participant.relay_topics(&bridge.allow, &bridge.deny);
-    let _follower =
-        follower.map_err(|source| BridgeError::Join { domain: bridge.domain, source })?;
+    let _follower = bus.follow(bridge)?;
     let mut outlets = Outlets { shared: &shared, bus: &bus, known: 0, threads: Vec::new() };
     // IMPORTANT: before anything is received. Each outlet reads where its log ends.
     outlets.open()?;
@@ -163,10 +157,8 @@ fn review(
     let store = &shared.store;
     // Trims first: saving the peers' state needs disk space.
     let trimmed = trim::trim(shared, is_recording);
-    shared.note(
-        "the log cannot be maintained",
-        trimmed.and_then(|()| store.forget()).and_then(|()| store.save_peers()),
-    );
+    let maintained = trimmed.and_then(|()| store.forget()).and_then(|()| store.save_peers());
+    shared.note("the log cannot be maintained", maintained);
     let status = watch.look(shared);
     // If the write fails, the previous status stays, with its time.
     let _ = status.write(&store.options.dir);
@@ -202,9 +194,6 @@ impl Outlets<'_> {
     /// A thread that a reader blocks is abandoned. What it has not written stays in the log.
     fn close(self) {
         self.shared.store.feeds().iter().for_each(|feed| feed.events.raise());
-        let deadline = Instant::now() + DRAIN_TIMEOUT;
-        while !self.threads.iter().all(JoinHandle::is_finished) && Instant::now() < deadline {
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        poll_until(DRAIN_TIMEOUT, || self.threads.iter().all(JoinHandle::is_finished));
     }
 }

@@ -125,10 +125,8 @@ impl Status {
     /// It is no folder of a bridge, or cannot be read.
     pub fn read(dir: &Path) -> Result<Self, Error> {
         if !dir.join(MANIFEST).exists() {
-            return Err(Error::folder(
-                dir,
-                "this is no log of a bridge: name the folder that `--durable` was given",
-            ));
+            let what = "this is no log of a bridge: name the folder that `--durable` was given";
+            return Err(Error::folder(dir, what));
         }
         // After a power cut it may be empty.
         let last = load::<Self>(&dir.join(FILE)).or_else(|error| match error {
@@ -175,13 +173,8 @@ pub fn forget(dir: &Path, site: &str) -> Result<(), Error> {
                 .map_err(Error::io("write", &marks))
         }
         None => {
-            let known = status
-                .sites
-                .iter()
-                .map(|it| format!("`{}`", it.site))
-                .collect::<Vec<_>>()
-                .join(", ");
-            let known = if known.is_empty() { "none" } else { &known };
+            let known: Vec<_> = status.sites.iter().map(|it| format!("`{}`", it.site)).collect();
+            let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
             Err(Error::folder(dir, format!("its bridge knows no site `{site}`; it knows {known}")))
         }
     }
@@ -204,12 +197,8 @@ impl Watch {
         for name in names {
             let link =
                 shared.links.lock().get(&name).map(|link| link.lock().clone()).unwrap_or_default();
-            let mut site = Site {
-                site: name.clone(),
-                joined: link.is_joined,
-                to_come: link.to_come,
-                ..Site::default()
-            };
+            let LinkState { is_joined: joined, to_come, .. } = link;
+            let mut site = Site { site: name.clone(), joined, to_come, ..Site::default() };
             for feed in feeds.iter().filter(|feed| shared.passes_on(feed)) {
                 let (indexes, mut peers) = (feed.log.indexes(), shared.store.peers.lock());
                 let Some(peer) = peers.get_mut(&name) else { continue };
@@ -248,17 +237,13 @@ impl Watch {
     }
 
     fn flow(&mut self, shared: &Shared, feed: &Feed, now: i64) -> Flow {
+        let dropped = |(why, n): (&&str, &u64)| Dropped { samples: *n, why: (*why).to_owned() };
         let mut flow = Flow {
             topic: feed.meta.topic.name.clone(),
             from: feed.meta.origin().to_owned(),
             samples: feed.log.next(),
             thinned: feed.thinned.load(Ordering::Relaxed),
-            dropped: feed
-                .losses
-                .lock()
-                .iter()
-                .map(|(why, samples)| Dropped { samples: *samples, why: (*why).to_owned() })
-                .collect(),
+            dropped: feed.losses.lock().iter().map(dropped).collect(),
             ..Flow::default()
         };
         let outlet = shared.outlets.lock().get(&feed.key).cloned();
@@ -266,12 +251,9 @@ impl Watch {
             let (index, indexes) = (outlet.index.load(Ordering::Relaxed), feed.log.indexes());
             flow.written = outlet.written.load(Ordering::Relaxed);
             flow.waiting = self.behind("", feed, index, indexes.end - index.max(indexes.start));
-            let slow = || {
-                "a RELIABLE reader here is slower than the samples come, or takes nothing"
-                    .to_owned()
-            };
-            flow.why =
-                outlet.trouble.lock().clone().or_else(|| flow.waiting.is_late(now).then(slow));
+            let slow = "a RELIABLE reader here is slower than the samples come, or takes nothing";
+            let lag = flow.waiting.is_late(now).then(|| slow.to_owned());
+            flow.why = outlet.trouble.lock().clone().or(lag);
         }
         flow
     }

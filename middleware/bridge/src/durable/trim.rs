@@ -61,10 +61,9 @@ fn lacking(shared: &Shared, feed: &Feed, indexes: Range<u64>, is_recording: bool
         follows(shared.store.recorded.lock().get(&feed.key).copied().unwrap_or(0), None);
     }
     if !feed.is_own && shared.filter.passes(&feed.meta.topic.name) {
-        follows(
-            shared.outlets.lock().get(&feed.key).map_or(0, |it| it.index.load(Ordering::Relaxed)),
-            None,
-        );
+        let written =
+            shared.outlets.lock().get(&feed.key).map(|it| it.index.load(Ordering::Relaxed));
+        follows(written.unwrap_or(0), None);
     }
     if shared.passes_on(feed) {
         let links = shared.links.lock().clone();
@@ -82,10 +81,8 @@ fn lacking(shared: &Shared, feed: &Feed, indexes: Range<u64>, is_recording: bool
                 feed.count_dropped(has.lacks(start..until), super::NOT_LIVE);
                 has.add(0..until);
             }
-            follows(
-                has.gaps(start..until).next().map_or(until, |gap| gap.start),
-                Some(has.lacks(start..until)),
-            );
+            let first_gap = has.gaps(start..until).next().map_or(until, |gap| gap.start);
+            follows(first_gap, Some(has.lacks(start..until)));
         }
     }
     (first, max)

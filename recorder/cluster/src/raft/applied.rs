@@ -45,6 +45,12 @@ struct Session {
 }
 
 impl AppliedState {
+    pub const FILE: &str = "applied.json";
+
+    pub fn applied_index(&self) -> u64 {
+        self.applied.map_or(0, |id| id.index)
+    }
+
     /// Whether a command in an entry appears for the first time. The result is the same on all recorders.
     pub fn is_new(&mut self, head: &CommandHeader, entry: u64) -> bool {
         let sender = self.senders.entry(head.sender).or_default();

@@ -19,18 +19,14 @@ pub struct Entries<'a>(pub &'a Bytes);
 impl Framing for Entries<'_> {
     type Record = Result<Entry, String>;
 
-    fn size(&self) -> usize {
-        self.0.len()
-    }
-
     fn read(&self, at: usize) -> Option<(Self::Record, usize)> {
         let mut rest = self.0.slice(at..);
-        get(&mut rest).map(|entry| (entry, self.size() - rest.len()))
+        get(&mut rest).map(|entry| (entry, self.0.len() - rest.len()))
     }
 
     fn resync(&self, at: usize) -> Option<usize> {
         let header = |at: usize| self.0.get(at + PREFIX_BYTES + 4..).unwrap_or_default();
-        (at + 1..self.size())
+        (at + 1..self.0.len())
             .find(|at| header(*at).starts_with(HEADER_START) && self.read(*at).is_some())
     }
 }

@@ -148,8 +148,10 @@ fn cut(dir: &Path, file: &Path, offset: u64) -> std::io::Result<()> {
 
 fn scan(dir: &Path) -> Result<Scan, ClusterError> {
     // Before the log, which only grows. Their own damage is reported where they are used.
-    let saved =
-        files::read::<AppliedState>(&dir.join("applied.json")).ok().flatten().unwrap_or_default();
+    let saved = files::read::<AppliedState>(&dir.join(AppliedState::FILE))
+        .ok()
+        .flatten()
+        .unwrap_or_default();
     let committed = files::read::<Option<LogId>>(&dir.join("committed")).ok().flatten().flatten();
     let paths = segments(dir).list().map_err(ClusterError::io(dir))?;
     let purged = files::read::<LogId>(&dir.join("purged.json")).ok().flatten();

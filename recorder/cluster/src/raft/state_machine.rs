@@ -5,7 +5,7 @@
 //! (`docs/decisions/0013-cluster.md`).
 
 use std::collections::HashSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread::sleep;
@@ -35,7 +35,9 @@ use crate::volumes::{Effect, SharedPlacement};
 /// Pause between attempts while the store refuses writes.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-const FILE: &str = "applied.json";
+/// What the proposer reads of the state machine: the applied index, the seen samples, the placement and the journal's seqs.
+pub type Shared =
+    (watch::Receiver<u64>, Arc<RwLock<SeenWriters>>, Arc<SharedPlacement>, Arc<Mutex<SeqIndex>>);
 
 pub struct StateMachine {
     store: Arc<Store>,
@@ -48,7 +50,7 @@ pub struct StateMachine {
     seq_index: Arc<Mutex<SeqIndex>>,
     replay: Option<ReplayFilter>,
     checkpointer: Checkpointer,
-    applied_index: watch::Sender<u64>,
+    applied: watch::Sender<u64>,
 }
 
 /// Builds a snapshot: syncs the store and writes `applied.json`.
@@ -62,52 +64,29 @@ pub struct Checkpointer {
 
 impl StateMachine {
     /// `last` is the last entry of the log.
-    pub fn open(
-        store: Arc<Store>,
-        dir: PathBuf,
-        last: u64,
-        applied_index: watch::Sender<u64>,
-    ) -> Result<Self, ClusterError> {
-        let file = dir.join(FILE);
+    pub fn open(store: Arc<Store>, dir: &Path, last: u64) -> Result<Self, ClusterError> {
+        let file = dir.join(AppliedState::FILE);
         let saved: Option<AppliedState> = files::read(&file)?;
         let mut state = saved.clone().unwrap_or_default();
         let writers = Arc::new(RwLock::new(std::mem::take(&mut state.writers)));
         let placement = RwLock::new(std::mem::take(&mut state.placement));
         let volumes = Arc::new(SharedPlacement { placement, ..SharedPlacement::default() });
-        let applied = state.applied.map_or(0, |id| id.index);
-        applied_index.send_replace(applied);
         state.ahead = state.ahead.max(last);
-        let replay = ReplayFilter::open(&store, applied, state.ahead)?;
-        let last = Arc::new(Mutex::new(saved));
-        let checkpointer =
-            Checkpointer { store: store.clone(), file, state: AppliedState::default(), last };
+        let replay = ReplayFilter::open(&store, state.applied_index(), state.ahead)?;
+        let (last, applied) =
+            (Arc::new(Mutex::new(saved)), watch::Sender::new(state.applied_index()));
+        let checkpointer = Checkpointer { store: store.clone(), file, state: state.clone(), last };
         let (keys, seq_index) = (IdempotencyKeys::read(&store)?, Arc::default());
-        Ok(Self {
-            keys,
-            store,
-            state,
-            writers,
-            volumes,
-            seq_index,
-            replay,
-            checkpointer,
-            applied_index,
-        })
+        Ok(Self { keys, store, state, writers, volumes, seq_index, replay, checkpointer, applied })
     }
 
-    /// Which samples of the bus have come through the log.
-    pub fn writers(&self) -> Arc<RwLock<SeenWriters>> {
-        self.writers.clone()
-    }
-
-    /// Which recorders store old data.
-    pub fn volumes(&self) -> Arc<SharedPlacement> {
-        self.volumes.clone()
-    }
-
-    /// Where the entries are in the store's journal.
-    pub fn seq_index(&self) -> Arc<Mutex<SeqIndex>> {
-        self.seq_index.clone()
+    pub fn shared(&self) -> Shared {
+        (
+            self.applied.subscribe(),
+            self.writers.clone(),
+            self.volumes.clone(),
+            self.seq_index.clone(),
+        )
     }
 
     fn apply_entry(&mut self, entry: Entry) -> Result<Vec<Applied>, String> {
@@ -144,7 +123,7 @@ impl StateMachine {
         if !self.state.is_new(&head, entry) {
             return Ok((Told::Written, 0));
         }
-        let samples = retry_until_stored(|| self.store.unpack(packed.clone()))?;
+        let samples = persist(|| self.store.unpack(packed.clone()))?;
         let mut known = 0;
         for some in samples.chunk_by(|(one, _), (other, _)| one == other) {
             let topic = some[0].0;
@@ -158,7 +137,7 @@ impl StateMachine {
             for ((_, sample), is_new) in some.iter().zip(is_new) {
                 let is_there = self.replay.as_ref().is_some_and(|it| it.has(topic, &sample.info));
                 if is_new && !is_there {
-                    retry_until_stored(|| self.store.take_sample(topic, sample))?;
+                    persist(|| self.store.take_sample(topic, sample))?;
                 }
                 known += u64::from(!is_new);
             }
@@ -194,31 +173,29 @@ impl StateMachine {
                 return Ok((Told::Before(body), 0));
             }
             seen.insert(key.text.clone());
-            retry_until_stored(|| self.store.take_rows(&rows))?;
+            persist(|| self.store.take_rows(&rows))?;
             if verdict == Verdict::New {
-                retry_until_stored(|| self.keys.write(&self.store, key, entry, head.time))?;
+                persist(|| self.keys.write(&self.store, key, entry, head.time))?;
             }
         } else if is_new {
             if !rows.is_empty() {
-                retry_until_stored(|| self.store.take_rows(&rows))?;
+                persist(|| self.store.take_rows(&rows))?;
             }
             for span in &head.from {
                 known += u64::from(!self.writers.write().take_span(span, entry));
             }
-            if let Some(placement_command) = head.placement_command {
-                let effect = self.volumes.placement.write().apply(placement_command, entry);
+            if let Some(placement) = head.placement_command {
+                let effect = self.volumes.placement.write().apply(placement, entry);
                 match effect {
-                    Effect::Begin(until) => {
-                        retry_until_stored(|| self.store.begin_volume(entry, until))?
-                    }
-                    Effect::GiveUp(volume) => retry_until_stored(|| self.store.give_up(volume))?,
+                    Effect::Begin(until) => persist(|| self.store.begin_volume(entry, until))?,
+                    Effect::GiveUp(volume) => persist(|| self.store.give_up(volume))?,
                     Effect::Nothing => {}
                 }
             }
             if let Some(deletion) = head.deletion {
                 self.volumes.changed.store(entry, Ordering::Release);
                 self.state.rollups_changed = entry;
-                retry_until_stored(|| self.store.take_deletion(&deletion))?;
+                persist(|| self.store.take_deletion(&deletion))?;
                 if let Some(replay) = &mut self.replay {
                     replay.refresh(&self.store)?;
                 }
@@ -229,7 +206,7 @@ impl StateMachine {
                     self.volumes.changed.store(entry, Ordering::Release);
                     self.state.rollups_changed = entry;
                 }
-                retry_until_stored(|| self.store.take_change(change.clone()))?;
+                persist(|| self.store.take_change(change.clone()))?;
             }
         }
         Ok((Told::Written, known))
@@ -242,7 +219,7 @@ fn changes_rows(change: &Change) -> bool {
 }
 
 /// Retries until the store accepts it: a committed entry cannot be refused.
-fn retry_until_stored<T>(mut work: impl FnMut() -> Result<T, StoreError>) -> Result<T, StoreError> {
+fn persist<T>(mut work: impl FnMut() -> Result<T, StoreError>) -> Result<T, StoreError> {
     let mut warned = false;
     loop {
         match work() {
@@ -279,7 +256,7 @@ impl RaftStateMachine<Types> for StateMachine {
             let apply_entry = |entry: Entry| {
                 let id = entry.log_id;
                 let done = self.apply_entry(entry).map_err(|what| (id, what))?;
-                self.applied_index.send_replace(id.index);
+                self.applied.send_replace(id.index);
                 Ok(done)
             };
             entries.into_iter().map(apply_entry).collect()
@@ -291,9 +268,8 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> Checkpointer {
-        let writers = self.writers.read().clone();
         let mut state = self.state.clone();
-        state.writers = writers;
+        state.writers = self.writers.read().clone();
         state.placement = self.volumes.placement.read().clone();
         Checkpointer { state, ..self.checkpointer.clone() }
     }
@@ -329,7 +305,7 @@ impl RaftSnapshotBuilder<Types> for Checkpointer {
     async fn build_snapshot(&mut self) -> Result<Snapshot<Types>, StorageError> {
         let saved = block_in_place(|| {
             // IMPORTANT: the log up to here may be purged afterwards.
-            retry_until_stored(|| self.store.sync()).map_err(std::io::Error::other)?;
+            persist(|| self.store.sync()).map_err(std::io::Error::other)?;
             files::retry_while_full(|| files::write(&self.file, &self.state))
         });
         saved.map_err(|error| StorageIOError::write_snapshot(None, &error))?;

@@ -18,7 +18,7 @@ const MIN_VERSION: u32 = 1;
 const MAX_HELLO_BYTES: usize = 4096;
 
 /// This recorder's identity and credentials.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Handshaker {
     /// Its node id.
     pub node: u64,
@@ -216,12 +216,9 @@ mod tests {
         Handshaker {
             node: 7,
             name: "127.0.0.1:9000".into(),
-            http: String::new(),
             cluster: Mutex::new(cluster.map(str::to_owned)),
             secret: secret.to_owned(),
-            tls: None,
-            moved: Mutex::default(),
-            foreign_peers: Mutex::default(),
+            ..Handshaker::default()
         }
     }
 

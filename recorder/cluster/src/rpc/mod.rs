@@ -15,6 +15,8 @@ use openraft::raft::{AppendEntriesResponse, VoteRequest, VoteResponse};
 use serde::{Deserialize, Serialize};
 use tidewire_store::volumes::Item;
 use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
 
 use crate::chunks::Chunks;
 use crate::command::{Applied, take};
@@ -24,7 +26,7 @@ use crate::raft::{LogId, Vote};
 use crate::snapshot::Purpose;
 
 pub use handshake::{Handshaker, OTHER_CLUSTER};
-pub use peer::{Peer, upgrade};
+pub use peer::{PROBE_TIMEOUT, Peer, upgrade};
 pub use server::{Handler, listen};
 pub use stream::Tls;
 
@@ -103,27 +105,8 @@ pub enum Response {
     Applied(Applied),
     Joined,
     Left,
-    /// `applied` is the index of its last applied entry.
     #[serde(rename = "Told")]
-    Status {
-        applied: u64,
-        /// The last one in its log.
-        last: u64,
-        full: bool,
-        http: String,
-        bytes_on_disk: u64,
-        #[serde(default)]
-        free: Option<u64>,
-        /// Volumes of which it is a replica. `None` if its release has no volumes.
-        #[serde(default)]
-        volumes: Option<u64>,
-        /// Volumes that it has yet to fetch or to offload.
-        #[serde(default)]
-        moving: u64,
-        /// Files in which its scrub has found damage.
-        #[serde(default)]
-        damaged: u64,
-    },
+    Status(NodeStatus),
     /// Its id on the bus, and the ids of the peers that it has lately declared dead.
     #[serde(rename = "Lives")]
     Alive {
@@ -159,6 +142,26 @@ pub enum Response {
     },
 }
 
+/// A recorder's progress and disk usage.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct NodeStatus {
+    /// The indexes of its last applied and its last appended entry.
+    pub applied: u64,
+    pub last: u64,
+    pub full: bool,
+    pub http: String,
+    pub bytes_on_disk: u64,
+    pub free: Option<u64>,
+    /// Volumes of which it is a replica. `None` if its release has no volumes.
+    pub volumes: Option<u64>,
+    /// Volumes that it has yet to fetch or to offload.
+    #[serde(default)]
+    pub moving: u64,
+    /// Files in which its scrub has found damage.
+    #[serde(default)]
+    pub damaged: u64,
+}
+
 impl Response {
     /// The error for a response that the request does not expect.
     pub fn into_error(self) -> io::Error {
@@ -166,6 +169,11 @@ impl Response {
             Self::Failed { what } => what,
             other => format!("an unexpected response: {other:?}"),
         })
+    }
+
+    /// Why a request did not get the expected response.
+    pub fn error_text(result: io::Result<Self>) -> String {
+        result.map_or_else(|error| error, Self::into_error).to_string()
     }
 }
 
@@ -189,14 +197,25 @@ fn frame<T: Serialize>(id: u64, say: T, body: impl Into<Chunks>) -> Chunks {
     out
 }
 
+/// Starts a task that writes the queued frames, until a write fails.
+fn write_frames(mut to: stream::Writer, capacity: usize) -> (mpsc::Sender<Chunks>, JoinHandle<()>) {
+    let (frames, mut queue) = mpsc::channel::<Chunks>(capacity);
+    let write = async move {
+        while let Some(frame) = queue.recv().await
+            && frame.send(&mut to).await.is_ok()
+        {}
+    };
+    (frames, tokio::spawn(write))
+}
+
 /// Reads the header and the payload of the next frame.
-async fn read(from: &mut (impl AsyncRead + Unpin), most: usize) -> io::Result<(Bytes, Bytes)> {
+async fn read(from: &mut (impl AsyncRead + Unpin), max: usize) -> io::Result<(Bytes, Bytes)> {
     let len = from.read_u32_le().await? as usize;
     let wrong = || {
         let what = "no recorder of a cluster answers there: join at the address behind --cluster, not at the one for programs";
         io::Error::new(io::ErrorKind::InvalidData, what)
     };
-    if len > most {
+    if len > max {
         return Err(wrong());
     }
     let mut bytes = BytesMut::with_capacity(len.min(PREALLOCATED_BYTES));

@@ -13,10 +13,16 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::stream::Stream;
-use super::{FrameHeader, Handshaker, MAX_FRAME_BYTES, Request, Response, frame, read};
+use super::{
+    FrameHeader, Handshaker, MAX_FRAME_BYTES, NodeStatus, Request, Response, frame, read,
+    write_frames,
+};
 use crate::chunks::Chunks;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Timeout of the short RPCs, such as status and heartbeat.
+pub const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// After this the connection counts as dead.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -54,17 +60,30 @@ impl Peer {
         Self { address, node, handshaker, connection: AsyncMutex::default() }
     }
 
-    /// Sends a request and waits for the response.
+    /// Sends a request with a payload, and waits for the response.
     pub async fn call(&self, call: Request, body: impl Into<Chunks>) -> io::Result<Response> {
-        self.call_with_payload(call, body).await.map(|(response, _)| response)
+        Ok(self.exchange(call, body.into()).await?.0)
     }
 
-    /// [`Self::call`] that also returns the response's payload.
-    pub async fn call_with_payload(
-        &self,
-        call: Request,
-        body: impl Into<Chunks>,
-    ) -> io::Result<(Response, Bytes)> {
+    pub async fn request(&self, call: Request) -> io::Result<Response> {
+        self.call(call, Chunks::default()).await
+    }
+
+    /// Also returns the response's payload.
+    pub async fn fetch(&self, call: Request, max_wait: Duration) -> io::Result<(Response, Bytes)> {
+        timeout(max_wait, self.exchange(call, Chunks::default())).await?
+    }
+
+    pub async fn probe(&self, call: Request) -> io::Result<Response> {
+        Ok(self.fetch(call, PROBE_TIMEOUT).await?.0)
+    }
+
+    pub async fn status(&self) -> Option<NodeStatus> {
+        let Ok(Response::Status(status)) = self.probe(Request::Status).await else { return None };
+        Some(status)
+    }
+
+    pub async fn exchange(&self, call: Request, body: Chunks) -> io::Result<(Response, Bytes)> {
         let connection = self.connection().await?;
         let (reply, response) = oneshot::channel();
         let id = connection.next.fetch_add(1, Ordering::Relaxed);
@@ -73,8 +92,7 @@ impl Peer {
             None => return Err(io::ErrorKind::ConnectionReset.into()),
         }
         let exchange = async {
-            let frame = frame(id, call, body);
-            connection.frames.send(frame).await.ok()?;
+            connection.frames.send(frame(id, call, body)).await.ok()?;
             response.await.ok()
         };
         match timeout(RESPONSE_TIMEOUT, exchange).await {
@@ -107,10 +125,8 @@ impl Peer {
         {
             return Ok(connection.clone());
         }
-        let new =
-            timeout(CONNECT_TIMEOUT, Connection::new(&self.address, self.node, &self.handshaker));
-        let new = Arc::new(new.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??);
-        Ok(connection.insert(new).clone())
+        let new = Connection::new(&self.address, self.node, &self.handshaker);
+        Ok(connection.insert(Arc::new(timeout(CONNECT_TIMEOUT, new).await??)).clone())
     }
 }
 
@@ -121,31 +137,22 @@ pub async fn upgrade(address: &str, handshaker: &Handshaker) -> io::Result<std::
         frame(0, Request::Upgrade, Bytes::new()).send(&mut stream.writer()).await?;
         stream.into_std().await
     };
-    timeout(CONNECT_TIMEOUT, connect).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
+    timeout(CONNECT_TIMEOUT, connect).await?
 }
 
 impl Connection {
     async fn new(address: &str, node: Option<u64>, handshaker: &Handshaker) -> io::Result<Self> {
-        let (mut from, mut to) = Stream::connect(address, node, handshaker).await?.split();
-        let (frames, mut next) = mpsc::channel::<Chunks>(4);
+        let (mut from, to) = Stream::connect(address, node, handshaker).await?.split();
+        let (frames, writing) = write_frames(to, 4);
         let pending = Arc::new(Mutex::new(Some(Pending::new())));
-        let writing = tokio::spawn(async move {
-            while let Some(frame) = next.recv().await {
-                if frame.send(&mut to).await.is_err() {
-                    break;
-                }
-            }
-        });
         let in_flight = pending.clone();
         let (alive, end) = watch::channel(());
         let reading = tokio::spawn(async move {
-            let _is_there = alive;
-            while let Ok((head, body)) = read(&mut from, MAX_FRAME_BYTES).await {
-                let Ok(head) = serde_json::from_slice::<FrameHeader<Response>>(&head) else {
-                    break;
-                };
-                let reply =
-                    in_flight.lock().as_mut().and_then(|in_flight| in_flight.remove(&head.id));
+            let _alive = alive;
+            while let Ok((head, body)) = read(&mut from, MAX_FRAME_BYTES).await
+                && let Ok(head) = serde_json::from_slice::<FrameHeader<Response>>(&head)
+            {
+                let reply = in_flight.lock().as_mut().and_then(|all| all.remove(&head.id));
                 if let Some(reply) = reply {
                     let _ = reply.send((head.say, body));
                 }

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use super::stream::Stream;
-use super::{FrameHeader, Handshaker, MAX_FRAME_BYTES, Request, Response, frame, read};
-use crate::chunks::Chunks;
+use super::{
+    FrameHeader, Handshaker, MAX_FRAME_BYTES, Request, Response, frame, read, write_frames,
+};
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -24,13 +24,9 @@ pub trait Handler: Send + Sync + 'static {
 }
 
 /// Accepts connections for ever.
-pub async fn listen(
-    listener: TcpListener,
-    handshaker: Arc<Handshaker>,
-    handler: Arc<impl Handler>,
-) {
+pub async fn listen(socket: TcpListener, handshaker: Arc<Handshaker>, handler: Arc<impl Handler>) {
     loop {
-        match listener.accept().await {
+        match socket.accept().await {
             Ok((stream, peer)) => {
                 let (handshaker, handler) = (handshaker.clone(), handler.clone());
                 tokio::spawn(async move {
@@ -58,19 +54,12 @@ async fn serve_connection(
         handler.upgrade(stream.into_std().await?);
         return Ok(());
     }
-    let (mut from, mut to) = stream.split();
-    let (answers, mut frames) = mpsc::channel::<Chunks>(64);
-    tokio::spawn(async move {
-        while let Some(frame) = frames.recv().await {
-            if frame.send(&mut to).await.is_err() {
-                break;
-            }
-        }
-    });
+    let (mut from, to) = stream.split();
+    let (responses, _) = write_frames(to, 64);
     loop {
         let (head, body) = next;
         let head: FrameHeader<serde_json::Value> = serde_json::from_slice(&head)?;
-        let (handler, answers) = (handler.clone(), answers.clone());
+        let (handler, responses) = (handler.clone(), responses.clone());
         tokio::spawn(async move {
             let (response, body) = match serde_json::from_value::<Request>(head.say) {
                 Ok(call) => handler.handle(call, body).await,
@@ -79,7 +68,7 @@ async fn serve_connection(
                     (Response::Failed { what }, Bytes::new())
                 }
             };
-            let _ = answers.send(frame(head.id, response, body)).await;
+            let _ = responses.send(frame(head.id, response, body)).await;
         });
         next = read(&mut from, MAX_FRAME_BYTES).await?;
     }

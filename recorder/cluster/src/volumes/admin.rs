@@ -17,42 +17,27 @@ impl Proposer {
         let own: HashMap<u64, Content> =
             own.into_iter().map(|own| (own.volume.id, own.content)).collect();
         let share = |(id, placed): (&u64, &PlacedVolume)| {
-            let own = own.get(id).copied().unwrap_or_default();
-            let replicas = placed.replicas.iter().filter_map(|node| addresses.get(node));
-            Share {
-                volume: *id,
-                first: own.first,
-                last: own.last,
-                rows: own.rows,
-                samples: own.samples,
-                bytes: own.bytes,
-                keepers: replicas.cloned().collect(),
-            }
+            let Content { first, last, rows, samples, bytes, .. } =
+                own.get(id).copied().unwrap_or_default();
+            let keepers =
+                placed.replicas.iter().filter_map(|it| addresses.get(it)).cloned().collect();
+            Share { volume: *id, first, last, rows, samples, bytes, keepers }
         };
-        Shares {
-            copies: placement.copies,
-            after_s: placement.after_s,
-            volumes: placement
-                .volumes
-                .iter()
-                .filter(|(_, placed)| !placed.lost)
-                .map(share)
-                .collect(),
-        }
+        let volumes = placement.volumes.iter().filter(|(_, it)| !it.lost).map(share).collect();
+        Shares { copies: placement.copies, after_s: placement.after_s, volumes }
     }
 
     fn addresses(&self) -> HashMap<u64, String> {
-        let known = self.membership();
-        known.nodes().map(|(id, node)| (*id, node.addr.clone())).collect()
+        self.membership().nodes().map(|(id, node)| (*id, node.addr.clone())).collect()
     }
 
     /// Validates a change and proposes it.
     pub fn arrange(self: &Arc<Self>, change: Arrange) -> Result<(), StaysError> {
-        let proposer = self.clone();
-        let members = self.wait(async move { proposer.members().await }).unwrap_or_default();
+        let members = self.wait(|own| async move { own.members().await }).unwrap_or_default();
+        let impossible = |what| Err(StaysError::Impossible(what));
         if let Some(old) = members.iter().find(|it| it.answers && it.volumes.is_none()) {
             let what = format!("{} runs an older release, which knows nothing of it", old.address);
-            return Err(StaysError::Impossible(what));
+            return impossible(what);
         }
         let addresses = self.addresses();
         let node = |address: String| {
@@ -63,11 +48,9 @@ impl Proposer {
                 StaysError::Unknown { address, known: known.join(", ") }
             })
         };
-        let step = match change {
+        let command = match change {
             Arrange::All { copies: Some(0), .. } => {
-                return Err(StaysError::Impossible(
-                    "a volume needs a replica: copies begin at 1".into(),
-                ));
+                return impossible("a volume needs a replica: copies begin at 1".into());
             }
             Arrange::All { copies, after_s } => PlacementCommand::Configure { copies, after_s },
             Arrange::Drain { address, stays } => {
@@ -78,27 +61,24 @@ impl Proposer {
                     return Err(unknown(volume));
                 }
                 if let Some(silent) = members.iter().find(|it| !it.answers) {
-                    let what = format!(
+                    return impossible(format!(
                         "{} may have it: start it, or say that it is gone (tidewire cluster remove)",
                         silent.address
-                    );
-                    return Err(StaysError::Impossible(what));
+                    ));
                 }
                 let own = self.store.upgrade().map(|store| store.volumes()).unwrap_or_default();
                 let is_here = |it: &VolumeState| it.volume.id == volume && it.volume.away.is_none();
                 if own.iter().any(is_here) || self.remote_files(volume).is_ok() {
-                    let what = format!("volume {volume} is there: nothing has to be given up");
-                    return Err(StaysError::Impossible(what));
+                    return impossible(format!(
+                        "volume {volume} is there: nothing has to be given up"
+                    ));
                 }
                 PlacementCommand::GiveUp { volume }
             }
             Arrange::Move { volume, from, to } => {
                 let (old, new) = (node(from.clone())?, node(to.clone())?);
                 let placed = self.volumes.placement.read().volumes.get(&volume).cloned();
-                let impossible = |what| Err(StaysError::Impossible(what));
-                let Some(PlacedVolume { mut replicas, .. }) = placed else {
-                    return Err(unknown(volume));
-                };
+                let mut replicas = placed.ok_or_else(|| unknown(volume))?.replicas;
                 if old == new {
                     return impossible(format!("{from} is named twice"));
                 }
@@ -112,7 +92,7 @@ impl Proposer {
             }
         };
         let alone = || StaysError::Alone(self.trouble().unwrap_or_else(|| "no answer".into()));
-        self.propose_placement(step).then_some(()).ok_or_else(alone)
+        self.propose_placement(command).then_some(()).ok_or_else(alone)
     }
 }
 

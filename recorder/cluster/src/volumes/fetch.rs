@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tidewire_store::volumes::{Item, Loan, Loans, ReadAt};
-use tokio::time::timeout;
 
 use crate::proposer::Proposer;
 use crate::rpc::{Request, Response};
@@ -81,29 +80,27 @@ impl Proposer {
         let applied_index = applied_index.max(remote.seen.load(Ordering::Acquire));
         let mut silent = Vec::new();
         for address in self.candidates(volume) {
-            match self.list_volume(&address, volume, applied_index) {
-                Ok(Some((items, applied_index))) => {
+            let listed =
+                self.call_blocking(&address, Request::ListVolume { volume, applied_index });
+            match listed.map(|(response, _)| response) {
+                Ok(Response::VolumeFiles { items: Some(items), applied_index }) => {
                     remote.seen.fetch_max(applied_index, Ordering::AcqRel);
                     let loan = |item: Item| {
-                        let path = format!("{address}/volume {volume}/{}", item.number).into();
-                        let file = RemoteFile {
-                            proposer: Arc::downgrade(self),
-                            address: address.clone(),
-                            volume,
-                            number: item.number,
-                            bytes: item.bytes,
-                            id: NEXT_FILE_ID.fetch_add(1, Ordering::Relaxed),
-                        };
+                        let Item { number, bytes, .. } = item;
+                        let path = format!("{address}/volume {volume}/{number}").into();
+                        let (proposer, address) = (Arc::downgrade(self), address.clone());
+                        let id = NEXT_FILE_ID.fetch_add(1, Ordering::Relaxed);
+                        let file = RemoteFile { proposer, address, volume, number, bytes, id };
                         Loan { item, path, file: Arc::new(file) }
                     };
                     let loans: Loans = Arc::new(items.into_iter().map(loan).collect());
                     *known = Some(Listing { loans: loans.clone(), changed, lost });
                     return Ok(loans);
                 }
-                Ok(None) => {}
-                Err(error) => {
+                Ok(Response::VolumeFiles { items: None, .. }) => {}
+                other => {
                     remote.suspects.lock().insert(address.clone(), Instant::now());
-                    silent.push(format!("{address}: {error}"));
+                    silent.push(format!("{address}: {}", Response::error_text(other)));
                 }
             }
         }
@@ -124,39 +121,29 @@ impl Proposer {
         let mut suspects = self.remote.suspects.lock();
         suspects.retain(|_, since| since.elapsed() < SUSPECT_PERIOD);
         let others = known.nodes().filter(|(id, _)| **id != self.node_id);
-        let mut others: Vec<(bool, bool, u64, String)> = others
-            .map(|(id, node)| {
-                let rank = id.wrapping_mul(volume | 1).wrapping_add(self.node_id) % 1009;
-                let is_suspect = suspects.contains_key(&node.addr);
-                (is_suspect, !placement.keeps(volume, *id), rank, node.addr.clone())
-            })
-            .collect();
+        let keyed = |(id, node): (&u64, &openraft::BasicNode)| {
+            let rank = id.wrapping_mul(volume | 1).wrapping_add(self.node_id) % 1009;
+            (
+                suspects.contains_key(&node.addr),
+                !placement.keeps(volume, *id),
+                rank,
+                node.addr.clone(),
+            )
+        };
+        let mut others: Vec<_> = others.map(keyed).collect();
         others.sort();
         others.into_iter().map(|(.., address)| address).collect()
     }
 
-    fn list_volume(
-        &self,
-        address: &str,
-        volume: u64,
-        applied_index: u64,
-    ) -> io::Result<Option<(Vec<Item>, u64)>> {
-        match self.call_blocking(address, Request::ListVolume { volume, applied_index })? {
-            (Response::VolumeFiles { items, applied_index }, _) => {
-                Ok(items.map(|items| (items, applied_index)))
-            }
-            (other, _) => Err(other.into_error()),
-        }
-    }
-
     /// A blocking RPC, from outside the runtime.
-    pub fn call_blocking(&self, address: &str, call: Request) -> io::Result<(Response, Bytes)> {
-        let peer = self.peer(address);
-        let response = self.wait(async move {
-            timeout(FETCH_TIMEOUT, peer.call_with_payload(call, Bytes::new())).await
-        });
-        let response = response.ok_or(io::ErrorKind::NotConnected)?;
-        response.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
+    pub fn call_blocking(
+        self: &Arc<Self>,
+        to: &str,
+        call: Request,
+    ) -> io::Result<(Response, Bytes)> {
+        let peer = self.peer(to);
+        let response = self.wait(|_| async move { peer.fetch(call, FETCH_TIMEOUT).await });
+        response.ok_or(io::ErrorKind::NotConnected)?
     }
 }
 
@@ -185,8 +172,8 @@ impl RemoteFile {
                 return Ok(page.1);
             }
         }
-        let bytes =
-            self.fetch(&proposer, at * PAGE_BYTES, PAGE_BYTES.min(self.bytes - at * PAGE_BYTES))?;
+        let offset = at * PAGE_BYTES;
+        let bytes = self.fetch(&proposer, offset, PAGE_BYTES.min(self.bytes - offset))?;
         let mut pages = pages.lock();
         if pages.len() == MAX_CACHED_PAGES {
             pages.pop_front();
@@ -200,8 +187,7 @@ impl RemoteFile {
         let call = Request::Read { volume: *volume, file: *number, offset, length };
         let what = match proposer.call_blocking(address, call) {
             Ok((Response::Bytes, bytes)) if bytes.len() as u64 == length => return Ok(bytes),
-            Ok((other, _)) => other.into_error().to_string(),
-            Err(error) => error.to_string(),
+            other => Response::error_text(other.map(|(response, _)| response)),
         };
         proposer.remote.suspects.lock().insert(address.clone(), Instant::now());
         proposer.remote.lost.fetch_add(1, Ordering::AcqRel);

@@ -33,7 +33,7 @@ pub async fn run(proposer: Arc<Proposer>, store: Arc<Store>) {
         if proposer.raft.metrics().borrow().running_state.is_err() {
             return;
         }
-        if proposer.leader().is_none_or(|(leader, _)| leader != proposer.node_id) {
+        if !proposer.is_leader() {
             continue;
         }
         let placement = proposer.volumes.placement.read().clone();

@@ -86,8 +86,8 @@ impl Default for Placement {
 
 impl Placement {
     /// Applies the command of a log entry.
-    pub fn apply(&mut self, step: PlacementCommand, entry: u64) -> Effect {
-        match step {
+    pub fn apply(&mut self, command: PlacementCommand, entry: u64) -> Effect {
+        match command {
             PlacementCommand::Begin { until, replicas } => {
                 let last = self.volumes.last_key_value();
                 let is_new = last.is_none_or(|(id, last)| *id < entry && last.until < until);
@@ -98,9 +98,8 @@ impl Placement {
             }
             PlacementCommand::Assign { volume, replicas } => {
                 // A volume needs at least one replica.
-                if let Some(known) = self.volumes.get_mut(&volume).filter(|_| !replicas.is_empty())
-                {
-                    known.replicas = replicas;
+                if let Some(it) = self.volumes.get_mut(&volume).filter(|_| !replicas.is_empty()) {
+                    it.replicas = replicas;
                 }
             }
             PlacementCommand::Configure { copies, after_s } => {
@@ -141,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn steps_mean_the_same_whenever_they_come_again() {
+    fn commands_are_idempotent() {
         let mut placement = Placement::default();
         let replicas = BTreeSet::from([1, 2]);
         let begin = |until| PlacementCommand::Begin { until, replicas: replicas.clone() };

@@ -31,11 +31,11 @@ pub async fn run(proposer: Arc<Proposer>, store: Arc<Store>) {
         }
         let (proposer, store) = (proposer.clone(), store.clone());
         let done = spawn_blocking(move || reconcile(&proposer, &store)).await;
-        let errors = done.unwrap_or_else(|error| Err(error.to_string())).err();
-        if let Some(errors) = errors.as_ref().filter(|errors| warned.as_ref() != Some(*errors)) {
-            tracing::warn!("old data does not get to where it belongs yet: {errors}");
+        let error = done.unwrap_or_else(|error| Err(error.to_string())).err();
+        if let Some(error) = error.as_ref().filter(|error| warned.as_ref() != Some(*error)) {
+            tracing::warn!("volumes cannot be moved to their replicas yet: {error}");
         }
-        warned = errors;
+        warned = error;
     }
 }
 
@@ -45,9 +45,7 @@ fn reconcile(proposer: &Arc<Proposer>, store: &Store) -> Result<(), String> {
     if own.is_empty() {
         return Ok(());
     }
-    let keeps = |own: &VolumeState| {
-        proposer.volumes.placement.read().keeps(own.volume.id, proposer.node_id)
-    };
+    let keeps = |own: &VolumeState| proposer.is_replica(own.volume.id);
     let mut errors = Vec::new();
     // Fetches come first: peers may be waiting for them.
     let lacks: Vec<&VolumeState> =
@@ -64,9 +62,9 @@ fn reconcile(proposer: &Arc<Proposer>, store: &Store) -> Result<(), String> {
     let saved = proposer.raft.metrics().borrow().snapshot.map_or(0, |id| id.index);
     let spare = own.iter().filter(|own| own.is_ready && own.volume.id <= saved && !keeps(own));
     let spare: BTreeMap<u64, Content> = spare.map(|own| (own.volume.id, own.content)).collect();
-    let (placed, silent) = stored_elsewhere(proposer, &spare.keys().copied().collect());
+    let (stored, silent) = stored_elsewhere(proposer, &spare.keys().copied().collect());
     errors.extend(silent);
-    for id in placed {
+    for id in stored {
         let Content { first, last, .. } = spare[&id];
         let offload = || {
             IdempotencyKeys::save(store, first..=last)?;
@@ -97,8 +95,8 @@ fn fetch(
     let (changed, text) = (store.changed(), |error: StoreError| error.to_string());
     let unavailable = match proposer.remote_files(id) {
         Ok(loans) => return store.take_back(id, &loans, changed).map(drop).map_err(text),
-        Err(unavailable) if before.exists() => unavailable,
-        Err(unavailable) => return Err(unavailable),
+        Err(why) if before.exists() => why,
+        Err(why) => return Err(why),
     };
     let old = Store::open(before, StoreOptions::default()).map_err(text)?;
     let lent = old.lend(id).map_err(text)?.ok_or(unavailable)?;

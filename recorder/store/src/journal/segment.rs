@@ -107,10 +107,6 @@ struct Records<'a>(&'a [u8]);
 impl<'a> Framing for Records<'a> {
     type Record = Record<'a>;
 
-    fn size(&self) -> usize {
-        self.0.len()
-    }
-
     #[inline]
     fn read(&self, at: usize) -> Option<(Record<'a>, usize)> {
         let Step::Record(record, end) = step(self.0, at) else { return None };

@@ -18,9 +18,6 @@ use crate::durable::shared::Shared;
 use crate::durable::{Error, Topic};
 use crate::run::{Bus, is_bridge};
 
-/// Topics are examined on each discovery event, and at this interval.
-const DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);
-
 /// Samples of a topic that are read before it is another one's turn.
 const SAMPLES_PER_TURN: usize = 1024;
 
@@ -61,7 +58,7 @@ pub struct Intake {
     sources: HashMap<String, Source>,
     /// Whether samples are held back.
     pub holds: bool,
-    /// When topics were last examined, and the count of [changes](tidewire_bus::Participant::changes) then.
+    /// For [`Bus::is_discovery_due`].
     looked: Option<(Instant, u64)>,
     /// When the log last had every received sample.
     reached: i64,
@@ -69,15 +66,8 @@ pub struct Intake {
 
 impl Intake {
     pub fn new(shared: &Arc<Shared>) -> Result<Self, Error> {
-        let runs = Runs::load(&shared.store)?;
-        Ok(Self {
-            shared: shared.clone(),
-            runs,
-            sources: HashMap::new(),
-            holds: false,
-            looked: None,
-            reached: 0,
-        })
+        let (shared, runs) = (shared.clone(), Runs::load(&shared.store)?);
+        Ok(Self { shared, runs, sources: HashMap::new(), holds: false, looked: None, reached: 0 })
     }
 
     /// Before the bridge writes anything onto this bus.
@@ -127,22 +117,15 @@ impl Intake {
 
     /// Opens a reader for each topic that crosses and has a writer that is no bridge.
     pub fn discover(&mut self, bus: &Bus) {
-        // Read first, so that a concurrent change is found next time.
-        let changes = bus.participant.changes();
-        if self
-            .looked
-            .is_some_and(|(then, seen)| seen == changes && then.elapsed() < DISCOVERY_INTERVAL)
-        {
+        if !bus.is_discovery_due(&mut self.looked) {
             return;
         }
-        self.looked = Some((Instant::now(), changes));
         for mut topic in bus.participant.topics() {
             topic.writers.retain(|writer| !is_bridge(&writer.participant_name));
             if topic.writers.is_empty() || !self.shared.filter.passes(&topic.name) {
                 continue;
             }
-            if self.sources.get_mut(&topic.name).is_some_and(|source| source.still_matches(&topic))
-            {
+            if self.sources.get_mut(&topic.name).is_some_and(|it| it.still_matches(&topic)) {
                 continue;
             }
             if let Some(mut before) = self.sources.remove(&topic.name) {
@@ -170,11 +153,8 @@ impl Intake {
 
     /// Periodically saves how far the bus was read.
     pub fn review(&mut self) {
-        if self
-            .runs
-            .until
-            .is_some_and(|until| self.reached.saturating_sub(until) > BACKFILL_MARGIN_NS / 4)
-        {
+        let unsaved = self.runs.until.map_or(0, |until| self.reached.saturating_sub(until));
+        if unsaved > BACKFILL_MARGIN_NS / 4 {
             // If this fails, the next backfill only reads more of the recording.
             let _ = self.runs.reach(self.reached);
         }
@@ -209,55 +189,35 @@ impl Source {
             participant.reads_types().then(|| participant.discovered_type(name, TYPE_TIMEOUT).ok())
         };
         let ty: Option<TypeHandle> = types.get(type_name).or_else(|| announced().flatten());
-        let raw = RawTopic::new(name, type_name, info.keyed);
-        let reader = match &ty {
-            Some(ty) => participant.raw_reader_of(&raw, ty, &requested),
-            None => participant.raw_reader(&raw, &requested),
-        };
-        let reader = reader
-            .inspect_err(|error| tracing::warn!(topic = name, %error, "topic not bridged"))
-            .ok()?;
-        let descriptor = ty.as_deref().cloned();
-        let topic = Topic {
-            name: name.clone(),
-            type_name: type_name.clone(),
-            keyed: info.keyed,
-            descriptor,
-            qos,
-        };
+        let reader =
+            bus.reader(&RawTopic::new(name, type_name, info.keyed), ty.as_ref(), &requested)?;
+        let (name, type_name, descriptor) =
+            (name.clone(), type_name.clone(), ty.as_deref().cloned());
+        let topic = Topic { name, type_name, keyed: info.keyed, descriptor, qos };
         Some(Self { reader, topic, inlet: None, held: Vec::new(), lost: 0, is_warned: false })
     }
 
     /// Whether some writer still matches its reader. Logs a warning about writers that do not.
     fn still_matches(&mut self, topic: &TopicInfo) -> bool {
-        let serves = |writer: &&tidewire_bus::EndpointInfo| {
-            writer.type_name == self.topic.type_name
-                && tidewire_qos::check(&writer.qos, self.reader.qos()).is_empty()
-        };
-        let serving = topic.writers.iter().filter(serves).count();
+        let of_type = || topic.writers.iter().filter(|it| it.type_name == self.topic.type_name);
+        let serving =
+            of_type().filter(|it| tidewire_qos::check(&it.qos, self.reader.qos()).is_empty());
+        let serving = serving.count();
         // With a profile, a new reader would request the same QoS.
-        let still_matches = serving > 0
-            || self.inlet.is_none()
-            || topic
-                .writers
-                .iter()
-                .any(|it| it.type_name == self.topic.type_name && it.qos == self.topic.qos);
-        if still_matches
-            && serving < topic.writers.len()
-            && !std::mem::replace(&mut self.is_warned, true)
-        {
+        let stays =
+            serving > 0 || self.inlet.is_none() || of_type().any(|it| it.qos == self.topic.qos);
+        if stays && serving < topic.writers.len() && !std::mem::replace(&mut self.is_warned, true) {
             let name = &topic.name;
             tracing::warn!(
-                "some writers of topic {name:?} have another type or QoS, and their samples do not cross: `tidewire why {name}` tells more"
+                "some writers of topic {name:?} have another type or QoS, and their samples do not cross: `tidewire why {name}` explains"
             );
         }
-        still_matches
+        stays
     }
 
     /// True if it has used up its turn.
     fn drain(&mut self, shared: &Shared, bus: &Bus, holds: bool) -> Result<bool, Error> {
-        let own = bus.participant.guid_prefix();
-        let is_local = |it: &Sample| it.info.writer.prefix() != own && !is_bridge(&it.info.point);
+        let is_local = |it: &Sample| bus.is_local(it);
         let mut samples = Vec::new();
         if holds {
             let count = self.reader.take_into(&mut samples, SAMPLES_PER_TURN);
@@ -279,10 +239,8 @@ impl Source {
         if let Some(throttle) = &mut inlet.throttle {
             throttle.pass(now_ns(), &mut inlet.ready);
         }
-        let lost = self.reader.lost();
-        inlet
-            .feed
-            .count_dropped(lost.saturating_sub(std::mem::replace(&mut self.lost, lost)), LOST);
+        let before = std::mem::replace(&mut self.lost, self.reader.lost());
+        inlet.feed.count_dropped(self.lost.saturating_sub(before), LOST);
         inlet.write(shared)?;
         Ok(count == SAMPLES_PER_TURN)
     }
@@ -318,24 +276,15 @@ impl Inlet {
             Some(last) if is_same(&last.meta) => last,
             last => {
                 let created = last.as_ref().map_or(0, |last| last.meta.created + 1).max(now_ns());
-                let feed = store.feed(FeedMeta {
-                    id: random(),
-                    created,
-                    route: vec![store.site.clone()],
-                    in_order,
-                    topic: topic.clone(),
-                })?;
+                let (route, topic) = (vec![store.site.clone()], topic.clone());
+                let feed =
+                    store.feed(FeedMeta { id: random(), created, route, in_order, topic })?;
                 last.map_or(Ok(()), |last| feed.inherit(&last))?;
                 feed
             }
         };
-        Ok(Self {
-            before,
-            throttle: feed.rule.rate.map(Throttle::new),
-            feed,
-            ready: Vec::new(),
-            is_warned: false,
-        })
+        let throttle = feed.rule.rate.map(Throttle::new);
+        Ok(Self { feed, before, throttle, ready: Vec::new(), is_warned: false })
     }
 
     fn offer(&mut self, sample: Sample) {
@@ -383,10 +332,9 @@ impl Inlet {
 fn request(offered: &Qos) -> Qos {
     let whole = Qos::reliable();
     Qos {
-        reliability: if offered.reliability == Reliability::BestEffort {
-            Reliability::BestEffort
-        } else {
-            whole.reliability
+        reliability: match offered.reliability {
+            Reliability::BestEffort => Reliability::BestEffort,
+            _ => whole.reliability,
         },
         durability: offered.durability.min(Durability::TransientLocal),
         history: History::KeepAll,

@@ -1,7 +1,7 @@
 //! A feed of another site → bus. Each has a thread, which blocks while a reader is full. The log keeps growing meanwhile.
 
 use std::collections::HashSet;
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -16,9 +16,6 @@ use crate::durable::disk::feed::Feed;
 use crate::durable::shared::{OutletState, Shared};
 use crate::durable::{DAMAGED, Error, Failure, Topic};
 use crate::run::Bus;
-
-/// Longer than any writer waits for the followers of its topic.
-const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long readers on other hosts get to acknowledge everything.
 const ACK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -42,28 +39,17 @@ pub struct Outlet {
 impl Outlet {
     pub fn open(shared: &Arc<Shared>, bus: &Arc<Bus>, feed: Arc<Feed>) -> Result<Self, Error> {
         let path = feed.dir.join("written");
-        let mark =
-            OpenOptions::new().create(true).truncate(false).read(true).write(true).open(&path);
+        let mark = File::options().create(true).truncate(false).read(true).write(true).open(&path);
         let (mark, mut bytes) = (mark.map_err(Error::io("write", &path))?, [0; 8]);
         // After a power cut it may be missing, or ahead of the log.
-        let index = mark
-            .read_exact_at(&mut bytes, 0)
-            .map_or(0, |()| u64::from_le_bytes(bytes))
-            .min(feed.log.next());
+        let saved = mark.read_exact_at(&mut bytes, 0).map_or(0, |()| u64::from_le_bytes(bytes));
+        let index = saved.min(feed.log.next());
         mark.write_all_at(&index.to_le_bytes(), 0).map_err(Error::io("write", &path))?;
         let state = Arc::new(OutletState { index: index.into(), ..OutletState::default() });
         shared.outlets.lock().insert(feed.key.clone(), state.clone());
         let (shared, bus, cursor) = (shared.clone(), bus.clone(), Cursor::new(index));
-        Ok(Self {
-            shared,
-            bus,
-            feed,
-            state,
-            mark,
-            cursor,
-            is_restored: false,
-            writers: [None, None],
-        })
+        let writers = [None, None];
+        Ok(Self { shared, bus, feed, state, mark, cursor, is_restored: false, writers })
     }
 
     /// Runs until the bridge ends.
@@ -165,9 +151,8 @@ impl Outlet {
         }
         let representation = representation_of(payload).unwrap_or(DataRepresentation::Xcdr1);
         let topic = &self.feed.meta.topic;
-        let writer = match &mut self.writers
-            [usize::from(representation == DataRepresentation::Xcdr2)]
-        {
+        let at = usize::from(representation == DataRepresentation::Xcdr2);
+        let writer = match &mut self.writers[at] {
             Some(writer) => writer,
             none => none.insert(writer(&self.bus, topic, topic.depth_at(info), representation)?),
         };
@@ -206,10 +191,7 @@ fn writer(
             // A reader may take as long as it needs: the samples wait in the log.
             *max_blocking_time = tidewire_qos::Duration::INFINITE;
         }
-        match &ty {
-            Some(ty) => bus.participant.raw_writer_of(&raw, ty, &qos),
-            None => bus.participant.raw_writer(&raw, &qos),
-        }
+        bus.writer(&raw, ty.as_ref(), &qos)
     };
     let mut offered = topic.qos.clone();
     // Disposals are forwarded as they were. Stopping the bridge must not dispose any instance.
@@ -231,14 +213,11 @@ fn writer(
         writer_data_lifecycle: offered.writer_data_lifecycle,
         ..Qos::reliable()
     };
-    let writer = match &bus.profile {
-        Some(profile) => open(profile.writer_qos(&topic.name))?,
+    match &bus.profile {
+        Some(profile) => open(profile.writer_qos(&topic.name)),
         None => open(offered).or_else(|error| {
             let name = &topic.name;
             open(plain).inspect(|_| tracing::warn!("topic {name:?} of another site has only its reliability and durability here: {error}"))
-        })?,
-    };
-    // A recorder here reads the topic once it has seen the writer.
-    writer.wait_for_followers(FOLLOWER_TIMEOUT);
-    Ok(writer)
+        }),
+    }
 }

@@ -193,10 +193,6 @@ impl Reader {
 impl Framing for Reader {
     type Record = Vec<Stored>;
 
-    fn size(&self) -> usize {
-        self.buffer.len()
-    }
-
     fn read(&self, offset: usize) -> Option<(Vec<Stored>, usize)> {
         let mut header = self.buffer.get(offset + PREFIX_BYTES..)?;
         let (first, at) = (header.try_get_u64_le().ok()?, header.try_get_i64_le().ok()?);
@@ -206,5 +202,9 @@ impl Framing for Reader {
         let entries = entry::take(self.buffer.slice_ref(&body[LAYOUT.uncounted..]))?;
         let stored = (first..).zip(entries).map(|(index, entry)| Stored { index, at, entry });
         Some((stored.collect(), offset + PREFIX_BYTES + body.len()))
+    }
+
+    fn resync(&self, at: usize) -> Option<usize> {
+        (at + 1..self.buffer.len()).find(|at| self.read(*at).is_some())
     }
 }

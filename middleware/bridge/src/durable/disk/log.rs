@@ -1,7 +1,7 @@
 //! A feed's segmented log: entries in the order of their arrival, each with an index from 0.
 
 use std::collections::VecDeque;
-use std::fs::{self, File};
+use std::fs::{self, File, remove_file};
 use std::io::ErrorKind;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -72,10 +72,9 @@ impl Log {
             let begun = std::os::unix::fs::MetadataExt::mtime(&meta).saturating_mul(1_000_000_000);
             segments.push(Segment::new(first, path, meta.len(), begun));
         }
-        let first_unsynced =
-            segments.partition_point(|segment| segment.first <= checkpoint).saturating_sub(1);
+        let unsynced = segments.partition_point(|it| it.first <= checkpoint).saturating_sub(1);
         let mut next = checkpoint;
-        for (at, segment) in segments.iter().enumerate().skip(first_unsynced) {
+        for (at, segment) in segments.iter().enumerate().skip(unsynced) {
             let mut read = segment.first;
             let whole = Cursor::walk(segment, &mut |Stored { index, entry, .. }| {
                 read = read.max(index + 1);
@@ -96,20 +95,10 @@ impl Log {
             segment.len.store(whole, Ordering::Release);
         }
         // An empty segment would collide with the next one of its name.
-        segments.retain(|segment| segment.size() > 0 || fs::remove_file(&segment.path).is_err());
-        let state = Mutex::new(State {
-            segments: segments.into(),
-            has_new_files: true,
-            ..State::default()
-        });
-        Ok(Self {
-            files,
-            segment_bytes,
-            next: next.into(),
-            synced: next.into(),
-            failure: Mutex::default(),
-            state,
-        })
+        segments.retain(|segment| segment.size() > 0 || remove_file(&segment.path).is_err());
+        let state = State { segments: segments.into(), has_new_files: true, ..State::default() };
+        let (synced, failure) = (next.into(), Mutex::default());
+        Ok(Self { files, segment_bytes, next: next.into(), synced, failure, state: state.into() })
     }
 
     pub fn next(&self) -> u64 {
@@ -140,18 +129,16 @@ impl Log {
             Some(open) => open,
             None => {
                 let path = self.files.path(next);
-                let file =
-                    Arc::new(self.files.create(next, &[]).map_err(Error::io("write", &path))?);
-                let segment = Segment::new(next, path, 0, now);
+                let file = self.files.create(next, &[]).map_err(Error::io("write", &path))?;
+                let (file, segment) = (Arc::new(file), Segment::new(next, path, 0, now));
                 state.segments.push_back(segment.clone());
                 (state.open, state.has_new_files) = (Some(file.clone()), true);
                 (segment, file)
             }
         };
         // Space is freed by whole segments, so a burst must not make a large one.
-        let space = usize::try_from(self.segment_bytes.saturating_sub(segment.size()))
-            .unwrap_or(usize::MAX);
-        let entries = &entries[..count_to_fill(entries, space.max(1))];
+        let space = self.segment_bytes.saturating_sub(segment.size()).max(1);
+        let entries = &entries[..count_to_fill(entries, space.try_into().unwrap_or(usize::MAX))];
         state.buffer.clear();
         let mut done = 0;
         while done < entries.len() {
@@ -221,10 +208,8 @@ impl Log {
     pub fn oldest(&self) -> Option<(i64, Range<u64>)> {
         let state = self.state.lock();
         let at = state.segments.iter().position(|it| !it.is_compacted && it.size() > 0)?;
-        Some((
-            state.segments[at].begun,
-            state.segments[at].first..state.segments.get(at + 1).map_or(self.next(), |it| it.first),
-        ))
+        let end = state.segments.get(at + 1).map_or(self.next(), |it| it.first);
+        Some((state.segments[at].begun, state.segments[at].first..end))
     }
 
     /// The segments that have nothing from `until` on. The active one is included, and closed, if it was created before `begun`.
@@ -245,10 +230,8 @@ impl Log {
         Self::unlink(old)
     }
 
-    fn unlink(segments: &[Arc<Segment>]) -> Result<(), Error> {
-        segments
-            .iter()
-            .try_for_each(|it| fs::remove_file(&it.path).map_err(Error::io("remove", &it.path)))
+    fn unlink(old: &[Arc<Segment>]) -> Result<(), Error> {
+        old.iter().try_for_each(|it| remove_file(&it.path).map_err(Error::io("remove", &it.path)))
     }
 
     /// Whether enough was appended since the last [`Self::compact`] to be worth another one.

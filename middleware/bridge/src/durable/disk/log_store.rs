@@ -64,15 +64,10 @@ impl LogStore {
     pub fn open(site: &str, options: &Options) -> Result<Self, Error> {
         let (dir, path) = (&options.dir, options.dir.join(MANIFEST));
         fs::create_dir_all(dir).map_err(Error::io("make", dir))?;
-        let is_ours = |name: &str| matches!(name, "lock" | "bridge.tmp" | "lost+found");
-        if !path.exists()
-            && !dir.join("feeds").is_dir()
-            && !names(dir)?.iter().all(|name| is_ours(name))
-        {
-            return Err(Error::folder(
-                dir,
-                "it has other files: give the bridge's log a folder of its own",
-            ));
+        let is_ours = |name: &String| matches!(&**name, "lock" | "bridge.tmp" | "lost+found");
+        if !path.exists() && !dir.join("feeds").is_dir() && !names(dir)?.iter().all(is_ours) {
+            let what = "it has other files: give the bridge's log a folder of its own";
+            return Err(Error::folder(dir, what));
         }
         let lock = lock(dir)?;
         let manifest = match load(&path)? {
@@ -86,10 +81,8 @@ impl LogStore {
             return Err(Error::folder(dir, "a newer release of Tidewire has written it"));
         }
         if manifest.site != site {
-            let what = format!(
-                "it is the log of site `{}`: use that name, or another folder",
-                manifest.site
-            );
+            let other = manifest.site;
+            let what = format!("it is the log of site `{other}`: use that name, or another folder");
             return Err(Error::folder(dir, what));
         }
         let store = Self {
@@ -106,18 +99,15 @@ impl LogStore {
         };
         let all = store.path("feeds");
         fs::create_dir_all(&all).map_err(Error::io("make", &all))?;
-        let described = names(&all)?
-            .into_iter()
-            .filter_map(|name| load(&all.join(name).join("feed.json")).transpose());
+        let read = |name: String| load(&all.join(name).join("feed.json")).transpose();
+        let described = names(&all)?.into_iter().filter_map(read);
         let mut described: Vec<FeedMeta> = described.collect::<Result<_, _>>()?;
         described.sort_by_key(|meta| meta.created);
         described.into_iter().try_for_each(|meta| store.feed(meta).map(drop))?;
         for feed in store.feeds() {
             let newest = store.newest(feed.meta.origin(), &feed.meta.topic.name);
-            if feed.log.size() == 0
-                && newest.is_some_and(|it| {
-                    it.key != feed.key && it.meta.created < now_ns() - FORMER_FEED_TTL_NS
-                })
+            let replaced = newest.filter(|it| it.key != feed.key).map(|it| it.meta.created);
+            if feed.log.size() == 0 && replaced.is_some_and(|at| at < now_ns() - FORMER_FEED_TTL_NS)
             {
                 store.feeds.write().retain(|other| other.key != feed.key);
                 fs::remove_dir_all(&feed.dir).map_err(Error::io("remove", &feed.dir))?;
@@ -128,18 +118,15 @@ impl LogStore {
         for site in &options.sites {
             peers.entry(site.clone()).or_default();
         }
-        // IMPORTANT: before any append. A power failure may have lost entries that a site has acknowledged, and their indexes are
-        // reused.
+        // IMPORTANT: before any append. A power failure may have lost acknowledged entries, and their indexes are reused.
         let ends: BTreeMap<_, _> =
             store.feeds().iter().map(|it| (it.key.clone(), it.log.next())).collect();
         for peer in peers.values_mut() {
             peer.has.retain(|key, has| ends.get(key).map(|end| has.cut(*end)).is_some());
         }
         drop(peers);
-        store
-            .recorded
-            .lock()
-            .retain(|key, at| ends.get(key).map(|end| *at = (*at).min(*end)).is_some());
+        let clamp = |key: &String, at: &mut u64| ends.get(key).map(|end| *at = (*at).min(*end));
+        store.recorded.lock().retain(|key, at| clamp(key, at).is_some());
         store.save_peers()?;
         Ok(store)
     }
@@ -173,13 +160,10 @@ impl LogStore {
             return Ok(known.clone());
         }
         if feeds.len() >= MAX_FEEDS {
-            return Err(Error::folder(
-                &self.options.dir,
-                "it has 4,096 topics of all sites: deny some",
-            ));
+            let what = "it has 4,096 topics of all sites: deny some";
+            return Err(Error::folder(&self.options.dir, what));
         }
-        let segment =
-            self.options.max_size.map_or(SEGMENT_BYTES, |max| (max / 16).min(SEGMENT_BYTES));
+        let segment = self.options.max_size.map_or(u64::MAX, |max| max / 16).min(SEGMENT_BYTES);
         let (is_own, rule) = (meta.origin() == self.site, self.options.rule(&meta.topic.name));
         let feed =
             Arc::new(Feed::open(&self.path("feeds").join(key), meta, is_own, rule, segment)?);

@@ -22,26 +22,19 @@ pub enum Message {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
-    Hello {
-        version: u64,
-    },
+    /// Begins a session.
+    Hello { version: u64 },
     /// `behind` is the sender's backlog in samples. Without fragments it is a keep-alive.
-    Data {
-        number: u64,
-        behind: u64,
-        fragments: Vec<Fragment>,
-    },
+    Data { number: u64, behind: u64, fragments: Vec<Fragment> },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Response {
+    /// Accepts a session.
     Welcome(Subscription),
     /// The last data message received and when, in µs of a monotonic clock; and the last one that is on disk.
-    Ack {
-        number: u64,
-        micros: u64,
-        synced: u64,
-    },
+    Ack { number: u64, micros: u64, synced: u64 },
+    /// Ends a session, with the reason.
     Refusal(String),
 }
 
@@ -67,9 +60,7 @@ impl Message {
         match self {
             Self::Request(_, Request::Hello { version }) => put_varint(&mut out, *version),
             Self::Request(_, Request::Data { number, behind, fragments }) => {
-                out.reserve(
-                    fragments.iter().map(|fragment| fragment.bytes.len() + 8).sum::<usize>() + 20,
-                );
+                out.reserve(fragments.iter().map(|it| it.bytes.len() + 8).sum::<usize>() + 20);
                 [number, behind].into_iter().for_each(|it| put_varint(&mut out, *it));
                 for fragment in fragments {
                     put_varint(&mut out, fragment.lane << 1 | u64::from(fragment.is_last));
@@ -77,9 +68,7 @@ impl Message {
                 }
             }
             Self::Response(_, Response::Welcome(subscription)) => {
-                out.extend(
-                    serde_json::to_vec(subscription).expect("numbers and strings always serialise"),
-                );
+                out.extend(serde_json::to_vec(subscription).expect("plain data with string keys"));
             }
             Self::Response(_, Response::Ack { number, micros, synced }) => {
                 [number, micros, synced].into_iter().for_each(|it| put_varint(&mut out, *it));
@@ -99,11 +88,8 @@ impl Message {
                 let (number, behind, mut fragments) = (next()?, next()?, Vec::new());
                 while !bytes.is_empty() {
                     let lane = take_varint(&mut bytes)?;
-                    fragments.push(Fragment {
-                        lane: lane >> 1,
-                        is_last: lane & 1 == 1,
-                        bytes: take_bytes(&mut bytes)?,
-                    });
+                    let bytes = take_bytes(&mut bytes)?;
+                    fragments.push(Fragment { lane: lane >> 1, is_last: lane & 1 == 1, bytes });
                 }
                 Self::Request(session, Request::Data { number, behind, fragments })
             }

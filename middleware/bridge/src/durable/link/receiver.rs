@@ -66,12 +66,10 @@ impl LinkReceiver {
             let waits = self.session.as_ref().is_some_and(|session| !session.unsynced.is_empty());
             let first = requests.recv_timeout(Duration::from_millis(if waits { 50 } else { 250 }));
             // Bounded, since the site waits for an acknowledgement.
-            for (session, request, received) in
-                first.into_iter().chain(requests.try_iter().take(16))
-            {
-                if let Err(why) = self.take(session, request, received) {
-                    self.session.take_if(|own| own.id == session);
-                    self.link.send(&Message::Response(session, Response::Refusal(why)));
+            for (id, request, received) in first.into_iter().chain(requests.try_iter().take(16)) {
+                if let Err(why) = self.take(id, request, received) {
+                    self.session.take_if(|own| own.id == id);
+                    self.link.send(&Message::Response(id, Response::Refusal(why)));
                 }
             }
             self.respond();
@@ -89,16 +87,13 @@ impl LinkReceiver {
                     .send(&Message::Response(id, Response::Welcome(self.shared.subscription())));
             }
             Request::Hello { .. } => {
-                return Err(
-                    "its bridge is of another release: run the same at all sites".to_owned()
-                );
+                return Err("its bridge is of another release: run the same at all sites".into());
             }
             Request::Data { number, behind, fragments } => {
-                let session = self
-                    .session
-                    .as_mut()
-                    .filter(|it| (it.id, it.number + 1, it.forgotten) == (id, number, forgotten));
-                let session = session.ok_or_else(String::new)?;
+                let is_next =
+                    |it: &Session| (it.id, it.number + 1, it.forgotten) == (id, number, forgotten);
+                let session =
+                    self.session.as_mut().filter(|it| is_next(it)).ok_or_else(String::new)?;
                 for fragment in fragments {
                     session.take(fragment, &self.shared, &self.link.site)?;
                 }
@@ -130,12 +125,8 @@ impl LinkReceiver {
 }
 
 impl Session {
-    fn take(
-        &mut self,
-        Fragment { lane, is_last, bytes }: Fragment,
-        shared: &Shared,
-        site: &str,
-    ) -> Result<(), String> {
+    fn take(&mut self, fragment: Fragment, shared: &Shared, site: &str) -> Result<(), String> {
+        let Fragment { lane, is_last, bytes } = fragment;
         self.parts += bytes.len();
         if self.lanes.len() > MAX_LANES || self.parts > MAX_PARTIAL_BYTES {
             return Err("more than 1 GiB of samples is on its way at once".to_owned());
@@ -153,18 +144,14 @@ impl Session {
         let (meta, entries) = batch::decode(whole).ok_or(MALFORMED)?;
         if let Some(meta) = meta {
             let FeedMeta { route, topic, .. } = &meta;
-            if route.len() > MAX_HOPS
-                || route.last().is_none_or(|last| last != site)
-                || !route.iter().all(|it| is_site(it))
-            {
+            let is_from_site = route.last().is_some_and(|last| last == site);
+            if route.len() > MAX_HOPS || !is_from_site || !route.iter().all(|it| is_site(it)) {
                 return Err(MALFORMED.to_owned());
             }
             let is_wanted =
                 shared.filter.passes(&topic.name) && !route.contains(&shared.store.site);
-            lane.feed = is_wanted
-                .then(|| shared.store.feed(meta))
-                .transpose()
-                .map_err(|it| it.to_string())?;
+            let feed = is_wanted.then(|| shared.store.feed(meta)).transpose();
+            lane.feed = feed.map_err(|error| error.to_string())?;
         }
         if let Some(feed) = &lane.feed {
             let taken = feed.take(entries).map_err(|error| error.to_string());

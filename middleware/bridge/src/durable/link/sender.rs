@@ -11,7 +11,7 @@ use crossbeam_channel::Receiver;
 use tidewire_bus::now_ns;
 
 use super::message::{Message, Request, Response, VERSION};
-use super::pacer::Pacer;
+use super::pacer::{Allowance, Pacer};
 use super::track::{Class, Track};
 use super::transport::{Link, PACKET_HEADER_BYTES, on_wire};
 use crate::durable::disk::random;
@@ -24,7 +24,7 @@ const KEEP_ALIVE_S: f64 = 2.0;
 const SILENCE_TIMEOUT_S: f64 = 120.0;
 
 /// An event for the sender.
-pub enum SenderEvent {
+pub enum LinkEvent {
     /// The site became reachable or unreachable. Messages in flight may be lost.
     Reachable(bool),
     Response(u32, Response),
@@ -56,19 +56,12 @@ struct Session {
 
 impl LinkSender {
     pub fn new(shared: Arc<Shared>, link: Arc<Link>) -> Self {
-        Self {
-            shared,
-            link,
-            clock: Instant::now(),
-            is_reachable: false,
-            session: 0,
-            next_hello: 0.0,
-            open: None,
-        }
+        let (clock, next_hello) = (Instant::now(), 0.0);
+        Self { shared, link, clock, is_reachable: false, session: 0, next_hello, open: None }
     }
 
     /// Runs until the bridge ends.
-    pub fn run(mut self, events: &Receiver<SenderEvent>) {
+    pub fn run(mut self, events: &Receiver<LinkEvent>) {
         while !self.shared.has_ended.load(Ordering::Acquire) {
             let seen = self.shared.store.events.count();
             events.try_iter().for_each(|event| self.handle(event));
@@ -78,10 +71,8 @@ impl LinkSender {
                 RETRY_S
             });
             if wait > 0.0 {
-                self.shared
-                    .store
-                    .events
-                    .wait(seen, Duration::from_secs_f64(wait.min(RETRY_S / 4.0)));
+                let wait = Duration::from_secs_f64(wait.min(RETRY_S / 4.0));
+                self.shared.store.events.wait(seen, wait);
             }
         }
     }
@@ -100,43 +91,34 @@ impl LinkSender {
         (state.is_joined, state.trouble) = (false, trouble);
     }
 
-    fn handle(&mut self, event: SenderEvent) {
+    fn handle(&mut self, event: LinkEvent) {
         let (store, now) = (&self.shared.store, self.now());
-        match (event, &mut self.open) {
-            (SenderEvent::Reachable(is_reachable), _) => {
+        let response = match event {
+            LinkEvent::Reachable(is_reachable) => {
                 self.is_reachable = is_reachable;
-                self.begin(0.0, None);
+                return self.begin(0.0, None);
             }
-            (SenderEvent::Response(session, _), _)
-                if session != self.session || !self.is_reachable => {}
-            (SenderEvent::Response(_, Response::Refusal(why)), _) if why.is_empty() => {
-                self.begin(0.0, None)
-            }
-            (SenderEvent::Response(_, Response::Refusal(why)), _) => {
-                self.begin(RETRY_S, Some(format!("it says: {why}")))
-            }
-            (SenderEvent::Response(_, Response::Welcome(subscription)), None) => {
+            LinkEvent::Response(id, _) if id != self.session || !self.is_reachable => return,
+            LinkEvent::Response(_, response) => response,
+        };
+        match (response, &mut self.open) {
+            (Response::Refusal(why), _) if why.is_empty() => self.begin(0.0, None),
+            (Response::Refusal(why), _) => self.begin(RETRY_S, Some(format!("it says: {why}"))),
+            (Response::Welcome(subscription), None) => {
                 let mut peers = store.peers.lock();
                 let peer = peers.entry(self.link.site.clone()).or_default();
                 peer.subscribe(subscription);
                 peer.heard = Some(now_ns());
                 drop(peers);
-                let (before, pacer) =
-                    (store.feeds().len(), Pacer::new(store.options.bandwidth, now));
+                let pacer = Pacer::new(store.options.bandwidth, now);
+                let (before, (tracks, known, number, unsynced)) =
+                    (store.feeds().len(), Default::default());
                 // Sends at once: the first acknowledgement measures the round trip.
-                let (last, unsynced) = (now - KEEP_ALIVE_S, VecDeque::new());
-                self.open = Some(Session {
-                    tracks: Vec::new(),
-                    known: 0,
-                    before,
-                    pacer,
-                    number: 0,
-                    last,
-                    unsynced,
-                });
+                let last = now - KEEP_ALIVE_S;
+                self.open = Some(Session { tracks, known, before, pacer, number, last, unsynced });
                 self.link.state.lock().is_joined = true;
             }
-            (SenderEvent::Response(_, Response::Ack { number, micros, synced }), Some(open)) => {
+            (Response::Ack { number, micros, synced }, Some(open)) => {
                 open.pacer.arrived(now, number, micros as f64 / 1e6);
                 // TCP acknowledges a response in a packet of its own, unless data leave soon.
                 open.pacer.charge(now, (PACKET_HEADER_BYTES / 2) as f64);
@@ -148,10 +130,8 @@ impl LinkSender {
                 };
                 peer.heard = Some(now_ns());
                 let mut is_synced = false;
-                while let Some((_, track, indexes)) =
-                    open.unsynced.pop_front_if(|it| it.0 <= synced)
-                {
-                    peer.of(&open.tracks[track].feed.key).add(indexes);
+                while let Some((_, at, indexes)) = open.unsynced.pop_front_if(|it| it.0 <= synced) {
+                    peer.of(&open.tracks[at].feed.key).add(indexes);
                     is_synced = true;
                 }
                 drop(peers);
@@ -162,7 +142,7 @@ impl LinkSender {
                     state.trouble = None;
                 }
             }
-            (SenderEvent::Response(..), _) => {}
+            _ => {}
         }
     }
 
@@ -238,14 +218,8 @@ impl Session {
         });
         let (number, mut fragments) = (self.number + 1, Vec::new());
         for (at, class) in lanes {
-            let (track, own) = (
-                &mut self.tracks[at],
-                if class == Class::Backlog {
-                    allowance.old.min(allowance.all)
-                } else {
-                    allowance.all
-                },
-            );
+            let (track, Allowance { all, old }) = (&mut self.tracks[at], allowance);
+            let own = if class == Class::Backlog { old.min(all) } else { all };
             if own == 0 || !track.has(class) {
                 continue;
             }
@@ -260,10 +234,7 @@ impl Session {
             return Ok(None);
         }
         (self.number, self.last) = (number, now);
-        Ok(Some(Request::Data {
-            number,
-            behind: self.tracks.iter().map(Track::behind).sum(),
-            fragments,
-        }))
+        let behind = self.tracks.iter().map(Track::behind).sum();
+        Ok(Some(Request::Data { number, behind, fragments }))
     }
 }

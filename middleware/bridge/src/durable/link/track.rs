@@ -56,18 +56,8 @@ impl Track {
     pub fn new(feed: Arc<Feed>, meta: FeedMeta, number: u64, has: &Ranges, is_new: bool) -> Self {
         let live = if is_new { Cursor::new(0) } else { Cursor::at_end(&feed.log) };
         let behind = has.gaps(feed.log.indexes().start..live.index()).collect();
-        Self {
-            feed,
-            meta,
-            number,
-            live,
-            old: Cursor::new(0),
-            behind,
-            lanes: Default::default(),
-            waiting: None,
-            served: 0,
-            former: Vec::new(),
-        }
+        let (old, (lanes, waiting, served, former)) = (Cursor::new(0), Default::default());
+        Self { feed, meta, number, live, old, behind, lanes, waiting, served, former }
     }
 
     /// The size of the backlog, in samples.

@@ -9,7 +9,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use crossbeam_channel::Sender;
@@ -21,10 +21,11 @@ use zenoh::sample::{Locality, SampleKind};
 
 use super::message::{Message, Request};
 use super::receiver::LinkReceiver;
-use super::sender::{LinkSender, SenderEvent};
-use crate::durable::Error;
+use super::sender::{LinkEvent, LinkSender};
 use crate::durable::shared::{LinkState, Shared};
+use crate::durable::{Error, spawn};
 use crate::options::is_site;
+use crate::signal::poll_until;
 use crate::wire::here_of;
 
 /// Bounded, since any program on zenoh can announce more.
@@ -76,7 +77,7 @@ enum Event {
 
 #[derive(Clone)]
 struct Mailbox {
-    events: Sender<SenderEvent>,
+    events: Sender<LinkEvent>,
     requests: Sender<(u32, Request, Instant)>,
 }
 
@@ -100,13 +101,10 @@ impl Transport {
                 let from = sample.key_expr().as_str().rsplit('/').next().unwrap_or_default();
                 let bytes = Bytes::from(sample.payload().to_bytes().into_owned());
                 let Some(message) = Message::parse(bytes) else { return };
+                let now = Instant::now();
                 match mailboxes.lock().get(from) {
-                    Some(mailbox) => mailbox.take(&shared, message, Instant::now()),
-                    None => drop(events.try_send(Event::Message(
-                        from.to_owned(),
-                        message,
-                        Instant::now(),
-                    ))),
+                    Some(mailbox) => mailbox.take(&shared, message, now),
+                    None => drop(events.try_send(Event::Message(from.to_owned(), message, now))),
                 }
             }
         };
@@ -121,11 +119,8 @@ impl Transport {
                 };
                 let is_reachable = token.kind() == SampleKind::Put;
                 if site != own {
-                    let _ = events.try_send(Event::Token {
-                        site: site.to_owned(),
-                        run: run.to_owned(),
-                        is_reachable,
-                    });
+                    let (site, run) = (site.to_owned(), run.to_owned());
+                    let _ = events.try_send(Event::Token { site, run, is_reachable });
                 } else if run != own_run && is_reachable {
                     tracing::warn!(
                         "another bridge calls its site {own:?}, too: give each site a name of its own"
@@ -134,51 +129,30 @@ impl Transport {
             }
         };
         let tokens = session.liveliness();
-        tokens
-            .declare_subscriber("tidewire/*/@log/*")
-            .history(true)
-            .callback(see)
-            .background()
-            .wait()?;
+        let watch = |key: &'static str| tokens.declare_subscriber(key).history(true);
+        watch("tidewire/*/@log/*").callback(see).background().wait()?;
         let own = shared.clone();
         let warn = move |token: zenoh::sample::Sample| {
             let Some((site, _)) = here_of(token.key_expr().as_str()) else { return };
             let what =
                 format!("the bridge of site {site:?} is not durable: say --durable at both sites");
-            own.note(
-                "nothing crosses",
-                if token.kind() == SampleKind::Put { Err(what) } else { Ok(()) },
-            );
+            let outcome = if token.kind() == SampleKind::Put { Err(what) } else { Ok(()) };
+            own.note("nothing crosses", outcome);
         };
-        tokens
-            .declare_subscriber("tidewire/*/@here/*")
-            .history(true)
-            .callback(warn)
-            .background()
-            .wait()?;
+        watch("tidewire/*/@here/*").callback(warn).background().wait()?;
         let token = tokens.declare_token(format!("tidewire/{site}/@log/{run}")).wait()?;
-        let mut dispatcher = Dispatcher {
-            shared: shared.clone(),
-            session: session.clone(),
-            mailboxes,
-            runs: HashMap::new(),
-            threads: Vec::new(),
-        };
+        let (shared, (runs, threads)) = (shared.clone(), Default::default());
+        let mut dispatcher =
+            Dispatcher { shared, session: session.clone(), mailboxes, runs, threads };
         let work = move || {
-            event_queue
-                .iter()
-                .take_while(|event| !matches!(event, Event::End))
-                .for_each(|event| dispatcher.handle(event));
+            let events = event_queue.iter().take_while(|event| !matches!(event, Event::End));
+            events.for_each(|event| dispatcher.handle(event));
             // Lets the receivers send their last acknowledgements.
-            let deadline = Instant::now() + std::time::Duration::from_millis(500);
-            while !dispatcher.threads.iter().all(JoinHandle::is_finished)
-                && Instant::now() < deadline
-            {
-                std::thread::sleep(std::time::Duration::from_millis(5));
-            }
+            let is_done = || dispatcher.threads.iter().all(JoinHandle::is_finished);
+            poll_until(Duration::from_millis(500), is_done);
             drop(token);
         };
-        Ok(Self { session, events, thread: crate::durable::spawn("bridge-sites", work)? })
+        Ok(Self { session, events, thread: spawn("bridge-sites", work)? })
     }
 
     /// After the bridge has ended.
@@ -192,17 +166,15 @@ impl Transport {
 impl Mailbox {
     fn take(&self, shared: &Shared, message: Message, received: Instant) {
         match message {
-            Message::Request(session, request) => {
-                drop(self.requests.try_send((session, request, received)))
-            }
+            Message::Request(id, request) => drop(self.requests.try_send((id, request, received))),
             Message::Response(session, response) if self.events.len() < MAX_QUEUED_MESSAGES => {
-                self.notify(shared, SenderEvent::Response(session, response))
+                self.notify(shared, LinkEvent::Response(session, response))
             }
             Message::Response(..) => {}
         }
     }
 
-    fn notify(&self, shared: &Shared, event: SenderEvent) {
+    fn notify(&self, shared: &Shared, event: LinkEvent) {
         // Its sender ends with the bridge.
         let _ = self.events.send(event);
         shared.store.events.raise();
@@ -230,13 +202,12 @@ impl Dispatcher {
         match event {
             Event::Token { site, run, is_reachable } => {
                 let runs = self.runs.entry(site).or_default();
-                let has_changed = if is_reachable {
-                    runs.insert(run)
-                } else {
-                    runs.remove(&run) && runs.is_empty()
+                let has_changed = match is_reachable {
+                    true => runs.insert(run),
+                    false => runs.remove(&run) && runs.is_empty(),
                 };
                 if has_changed {
-                    mailbox.notify(&self.shared, SenderEvent::Reachable(is_reachable));
+                    mailbox.notify(&self.shared, LinkEvent::Reachable(is_reachable));
                 }
             }
             Event::Message(_, message, received) => mailbox.take(&self.shared, message, received),
@@ -249,9 +220,8 @@ impl Dispatcher {
         if known.is_some() || !is_site(site) || self.threads.len() >= 2 * MAX_SITES {
             return Ok(known);
         }
-        let publisher = self
-            .session
-            .declare_publisher(format!("tidewire/{site}/@link/{}", self.shared.store.site));
+        let key = format!("tidewire/{site}/@link/{}", self.shared.store.site);
+        let publisher = self.session.declare_publisher(key);
         let publisher = publisher.congestion_control(CongestionControl::Block).express(true);
         let link = Arc::new(Link {
             site: site.to_owned(),
@@ -259,21 +229,13 @@ impl Dispatcher {
             response_bytes: AtomicU64::new(0),
             publisher: publisher.allowed_destination(Locality::Remote).wait()?,
         });
-        let ((events, event_queue), (requests, request_queue)) =
-            (crossbeam_channel::unbounded(), crossbeam_channel::bounded(MAX_QUEUED_MESSAGES));
-        let (sender, receiver) = (
-            LinkSender::new(self.shared.clone(), link.clone()),
-            LinkReceiver::new(self.shared.clone(), link),
-        );
-        self.threads.push(crate::durable::spawn("bridge-send", move || sender.run(&event_queue))?);
-        self.threads
-            .push(crate::durable::spawn("bridge-receive", move || receiver.run(&request_queue))?);
-        Ok(Some(
-            self.mailboxes
-                .lock()
-                .entry(site.to_owned())
-                .or_insert(Mailbox { events, requests })
-                .clone(),
-        ))
+        let (events, event_queue) = crossbeam_channel::unbounded();
+        let (requests, request_queue) = crossbeam_channel::bounded(MAX_QUEUED_MESSAGES);
+        let sender = LinkSender::new(self.shared.clone(), link.clone());
+        let receiver = LinkReceiver::new(self.shared.clone(), link);
+        self.threads.push(spawn("bridge-send", move || sender.run(&event_queue))?);
+        self.threads.push(spawn("bridge-receive", move || receiver.run(&request_queue))?);
+        let mailbox = Mailbox { events, requests };
+        Ok(Some(self.mailboxes.lock().entry(site.to_owned()).or_insert(mailbox).clone()))
     }
 }

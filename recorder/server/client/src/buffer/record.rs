@@ -23,10 +23,6 @@ pub struct Lines<'a>(pub &'a [u8]);
 impl<'a> Framing for Lines<'a> {
     type Record = &'a [u8];
 
-    fn size(&self) -> usize {
-        self.0.len()
-    }
-
     fn read(&self, at: usize) -> Option<(&'a [u8], usize)> {
         LAYOUT.body(self.0.get(at..)?).map(|line| (line, at + length(line)))
     }
@@ -34,7 +30,7 @@ impl<'a> Framing for Lines<'a> {
     /// Tries the damaged record's declared end first: usually its length is intact.
     fn resync(&self, at: usize) -> Option<usize> {
         let declared = LAYOUT.frame_len(self.0.get(at..)?).map(|len| at + len);
-        declared.into_iter().chain(at + 1..self.size()).find(|at| self.read(*at).is_some())
+        declared.into_iter().chain(at + 1..self.0.len()).find(|at| self.read(*at).is_some())
     }
 }
 
