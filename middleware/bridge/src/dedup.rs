@@ -6,21 +6,19 @@ use tidewire_idl::InstanceState;
 
 use crate::wire::Header;
 
-/// How many gaps in a writer's count are remembered, and how many of its ends without a number.
+/// How many gaps in a writer's sequence numbers are remembered, and how many of its unnumbered disposals.
 const MAX_GAPS: usize = 16 * 1024;
 
-/// A writer is remembered until so many others were heard since, and twice as many are at most: 65,536,
-/// more than joined sites have at a time. At some 300 bytes each, without gaps, that is 20 MB. One
-/// that is forgotten too early costs no more than history that comes twice.
+/// A writer is forgotten after this many others, so at most 65,536 are remembered: more than joined sites have at a time, and 20 MB
+/// without gaps. Forgetting one too early only writes its history twice.
 const WRITERS_PER_GENERATION: usize = 32 * 1024;
 
-/// Remembers which samples of which writers were already written here, so that what a site gets
-/// live and again as history is written once, in whichever order the two arrive.
+/// Ensures that a sample which arrives both live and as history is written once, in either order.
 #[derive(Default)]
 pub struct Seen {
-    /// Those last heard.
+    /// The writers of the current generation.
     recent: HashMap<[u8; 16], Window>,
-    /// Those heard before `recent` was last full, and not since.
+    /// The writers of the previous generation that have been silent since.
     older: HashMap<[u8; 16], Window>,
 }
 
@@ -47,8 +45,7 @@ impl Seen {
     }
 }
 
-/// What was seen of one writer. A count without gaps is no more than `floor`, or one run where its
-/// first numbers were never seen.
+/// One writer's seen sequence numbers. Without gaps they need only `floor`, or one run if the first were missed.
 #[derive(Default)]
 struct Window {
     /// Everything up to here counts as seen.

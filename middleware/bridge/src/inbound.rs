@@ -42,8 +42,7 @@ impl Inbound {
         Self { topic: topic.to_owned(), bus: bus.clone(), outlet: None, seen: Seen::default() }
     }
 
-    /// Writes one sample, and waits for RELIABLE readers. Bad ones are counted and logged; nothing else is
-    /// lost for them.
+    /// Writes one sample, and waits for RELIABLE readers. An invalid one is counted and logged, and affects no other.
     pub fn write(&mut self, arrival: &Arrival, stats: &BridgeStats) {
         let Arrival { site, header, payload, .. } = arrival;
         let topic = &self.topic;
@@ -129,7 +128,7 @@ mod tests {
 
     #[test]
     fn samples_of_both_representations_are_written() {
-        // With history: it goes onto the wire in any case, which takes what was announced alone.
+        // With history, samples always go through DDS, which accepts only the announced representation.
         let of = |writer| Header { writer: [writer; 16], key: [writer; 16], late: 1, ..header() };
         let (stats, warned) = write(&[arrival("a", &of(1), XCDR1), arrival("a", &of(2), XCDR2)]);
         assert_eq!(counts(&stats), [2, 0, 0], "{warned:?}");

@@ -50,7 +50,6 @@ enum Task {
 }
 
 impl Lane {
-    /// Starts its thread.
     pub fn open(topic: &str, shared: &Arc<Shared>) -> Arc<Self> {
         let lane = Arc::new(Self {
             topic: topic.to_owned(),

@@ -1,4 +1,4 @@
-//! What comes from other sites, sorted by topic.
+//! Routes the samples of other sites to the lanes of their topics.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt::Display;
@@ -18,7 +18,6 @@ use crate::wire::{Header, feed_of, topic_of};
 /// How long a reader may block a topic before a warning. Longer than a first sample waits for the topic's followers.
 const BLOCKED_WARN_DELAY: Duration = Duration::from_secs(8);
 
-/// What all topics share.
 pub struct Shared {
     pub site: String,
     /// Which start of this bridge.
@@ -75,7 +74,6 @@ impl Shared {
     }
 }
 
-/// All topics of other sites.
 pub struct Lanes {
     shared: Arc<Shared>,
     filter: Filter,
@@ -134,7 +132,7 @@ impl Lanes {
         for topic in held.iter().filter(|topic| !known.contains(topic)) {
             tracing::warn!(
                 "topic {topic:?} of other sites waits for a RELIABLE reader here that takes nothing; other \
-                 topics go on"
+                 topics continue"
             );
         }
         *known = held;

@@ -12,9 +12,9 @@
 //!
 //! | where | what waits at most | what then |
 //! |---|---|---|
-//! | log, per topic | 8 MiB, or one sample, that some site has not written yet | RELIABLE: the bridge reads no more, so writers wait as their QoS says. BEST_EFFORT: the oldest give way and are counted |
-//! | log, history | `history_mib` over all topics | the topic's oldest samples give way |
-//! | lane, per topic and site | 3 MiB, or one sample | the site is not asked for more |
+//! | log, per topic | 8 MiB, or one sample, that some site has not written yet | RELIABLE: the bridge reads no more, so writers wait as their QoS says. BEST_EFFORT: the oldest are dropped and are counted |
+//! | log, history | `history_mib` over all topics | the topic's oldest samples are dropped |
+//! | lane, per topic and site | 3 MiB, or one sample | no more is requested |
 //!
 //! Start reading at [`run`]; [`filter`] selects the topics, and `dedup` detects samples that were written here already.
 //!

@@ -145,7 +145,6 @@ impl Log {
         }
     }
 
-    /// Adds a sample.
     pub fn append(&mut self, sample: &Sample) {
         self.head += 1;
         let is_history = self.kind.late > 0;
@@ -173,7 +172,7 @@ impl Log {
         self.trim();
     }
 
-    /// The sample at `at` is history no more.
+    /// Removes the sample at `at` from the history.
     fn pass(&mut self, at: u64) {
         let Some(entry) = self.entries.get_mut(&at) else { return };
         let size = weight(entry.sample.payload.len());
@@ -235,7 +234,7 @@ impl Log {
             for subscriber in self.subscribers.values_mut().filter(|one| one.waits_for(first)) {
                 match subscriber.gone_since {
                     Some(_) => subscriber.dropped += 1,
-                    // What was sent arrives there, though that is not known here yet.
+                    // A sample that was sent is not lost, even if it is not acknowledged yet.
                     None => self.outrun += u64::from(subscriber.sent < first),
                 }
             }
@@ -278,7 +277,7 @@ impl Log {
                 (subscriber.sent, subscriber.done) = (after, subscriber.done.max(done));
                 subscriber
             }
-            // Nothing has come there yet.
+            // The site has received nothing yet.
             (Some(mut subscriber), None) => {
                 subscriber.sent = subscriber.done;
                 subscriber
@@ -286,7 +285,7 @@ impl Log {
             (None, Some(after)) => {
                 Subscriber { done, ..Subscriber::new(&request.run, after, durable) }
             }
-            // It begins: with the history if there is one, else with what comes now.
+            // A new subscriber begins with the history if there is one, else with the next sample.
             (None, None) => {
                 Subscriber::new(&request.run, if durable { 0 } else { self.head }, durable)
             }
@@ -299,7 +298,7 @@ impl Log {
         loss
     }
 
-    /// What was there for a follower that will not come back.
+    /// The backlog of a subscriber that will not return.
     fn loss(&self, site: &str, subscriber: &Subscriber) -> Option<Loss> {
         let left =
             self.passing.range(subscriber.done + 1..).filter(|&&at| subscriber.waits_for(at));
@@ -398,7 +397,7 @@ mod tests {
         log.request(&Request { site: "there".into(), run: run.into(), after, done, room: 1 })
     }
 
-    /// The places of what is sent, and how many were missed before each.
+    /// The positions that are sent, and how many were missed before each.
     fn sent(log: &mut Log) -> Vec<(u64, u64)> {
         let next = || log.next("there").map(|one| (one.position.at, one.position.missed));
         std::iter::from_fn(next).collect()

@@ -36,8 +36,7 @@ pub struct BridgeOptions {
     pub allow: Vec<String>,
     /// Topics that never cross, though allowed.
     pub deny: Vec<String>,
-    /// `FILE[::PROFILE]` or a shipped QoS profile for this side's readers and writers; else what the
-    /// topics' writers offer.
+    /// `FILE[::PROFILE]` or a shipped QoS profile for this side's readers and writers; else what the topics' writers offer.
     pub qos: Option<String>,
     /// Network interfaces to use in the domain, by name or address; empty: all.
     pub interfaces: Vec<String>,
@@ -46,8 +45,7 @@ pub struct BridgeOptions {
     /// The limit on the history for sites that join later, over all topics, in MiB: the last samples of TRANSIENT_LOCAL writers.
     /// Beyond it a topic's oldest are dropped.
     pub history_mib: u64,
-    /// Name of the participant, else the site's; `tidewire-bridge:` comes before it, by which bridges know
-    /// each other's samples.
+    /// The participant's name, else the site's. Bridges recognise each other's samples by its prefix `tidewire-bridge:`.
     pub name: Option<String>,
 }
 
@@ -98,8 +96,7 @@ impl BridgeOptions {
         Ok(())
     }
 
-    /// Zenoh's configuration: what is not set here keeps zenoh's default, but a site that cannot
-    /// be reached yet never keeps the bridge from starting.
+    /// Zenoh's configuration. An unreachable site never keeps the bridge from starting.
     pub(crate) fn zenoh(&self) -> Result<zenoh::Config, BridgeError> {
         let mode = match self.mode {
             Mode::Peer => "\"peer\"",

@@ -106,7 +106,7 @@ impl Outbound {
         };
         let reliable = matches!(writer.qos.reliability, Reliability::Reliable { .. });
         let durable = writer.qos.durability >= Durability::TransientLocal;
-        // What comes in a burst crosses: no depth but that of the limits, of BEST_EFFORT topics either.
+        // Only the resource limits bound the depth, even for BEST_EFFORT topics, so that bursts cross.
         let whole = Qos::reliable();
         let as_offered = || Qos {
             durability: if durable { Durability::TransientLocal } else { Durability::Volatile },

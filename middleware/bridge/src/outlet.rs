@@ -83,7 +83,7 @@ impl Outlet {
         let topic = &self.raw.name;
         let mut qos = if header.reliable { Qos::reliable() } else { Qos::sensor_data() };
         if header.reliable {
-            // Its reader may take as long as it needs: the samples wait, at their site in the end.
+            // A reader may block for ever: flow control keeps the samples at their site.
             qos.reliability = Reliability::Reliable { max_blocking_time: Duration::INFINITE };
         }
         if header.late > 0 {

@@ -51,8 +51,7 @@ pub struct BridgeStats {
     pub refused: Arc<AtomicU64>,
     /// Those of `refused` that are of another type than their topic has here.
     pub other_type: Arc<AtomicU64>,
-    /// Samples of this site that another one will not get: it did not come back, or was slower than the
-    /// writers of a BEST_EFFORT topic.
+    /// Local samples that a site will not get: it did not reconnect, or was slower than a BEST_EFFORT topic's writers.
     pub unsent: Arc<AtomicU64>,
     /// Samples of other sites that did not come, for the same reasons.
     pub missed: Arc<AtomicU64>,

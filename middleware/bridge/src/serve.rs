@@ -28,9 +28,8 @@ const BYTES_PER_TURN: usize = 64 << 10;
 
 /// How a topic's turn went.
 enum Sent {
-    /// There was nothing new.
     Nothing,
-    /// What its turn allowed.
+    /// It has used up its turn.
     More,
     /// The request is complete: the site sends another.
     Last,
@@ -63,7 +62,7 @@ struct OpenRequest {
 }
 
 impl OpenRequest {
-    /// Whether it is to end, as there is nothing to send now.
+    /// Whether to complete it, when there is nothing to send now.
     fn is_over(&self) -> bool {
         let is_ack_due = |(first, last): (Instant, Instant)| {
             last.elapsed() >= ACK_DELAY || first.elapsed() >= MAX_ACK_DELAY
@@ -86,7 +85,6 @@ impl FeedServer {
         Ok(queries)
     }
 
-    /// Opens the log of a topic.
     pub fn open(&self, topic: &str, kind: Kind, budget: &Arc<Budget>) -> Arc<Mutex<Log>> {
         let others = self.stats.sites.lock();
         let present = others.iter().map(|(site, run)| (site.as_str(), run.as_str()));

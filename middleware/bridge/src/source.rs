@@ -18,7 +18,6 @@ pub struct Source {
     /// Distinguishes its samples from those of the previous run.
     pub id: u64,
     pub run: String,
-    /// Whether the site can be reached.
     is_reachable: bool,
     /// The position of the last sample received.
     after: Option<u64>,

@@ -31,12 +31,11 @@ pub fn header() -> Header {
     }
 }
 
-/// A sample of `site`.
 pub fn arrival(site: &str, header: &Header, payload: &'static [u8]) -> Arrival {
     Arrival::new(site, header.clone(), payload)
 }
 
-/// A sample of this site, of an instance and with a payload of so many bytes.
+/// A local sample with a payload of `size` bytes.
 pub fn sample(instance: u8, size: usize) -> Sample {
     let info = SampleInfo {
         source_time: 0,

@@ -39,7 +39,7 @@ pub struct Tls {
 /// In the settings of an endpoint: the other side has to show a certificate.
 const MUTUAL: &str = "enable_mtls=true";
 
-/// How long the other side gets for each step of a handshake.
+/// For each step of a handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Tls {

@@ -59,7 +59,7 @@ pub enum HeaderError {
     Version(u32),
     #[error("instance state {0} is none of 0, 1, 2")]
     State(u8),
-    #[error("an attachment of {0} bytes has no place in its topic's feed")]
+    #[error("an attachment of {0} bytes has no position in its topic's feed")]
     Place(usize),
 }
 

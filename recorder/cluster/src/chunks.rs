@@ -8,7 +8,6 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 /// Smaller buffers are copied anyway.
 const MIN_SHARED_BYTES: usize = 4 << 10;
 
-/// Bytes to send or to write.
 #[derive(Clone, Debug, Default)]
 pub struct Chunks {
     whole: Vec<Bytes>,

@@ -188,7 +188,7 @@ impl Cluster {
             Err(error) => error.to_string(),
         };
         Some(format!(
-            "this recorder can no longer follow the others: {why}; start it again, and if that does not help, keep its \
+            "this recorder can no longer apply the Raft log: {why}; restart it, and if that does not help, keep its \
              folder and join with an empty one"
         ))
     }

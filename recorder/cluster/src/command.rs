@@ -25,7 +25,7 @@ pub struct CommandHeader {
     pub number: u64,
     /// The session no longer waits for any command before this number.
     pub settled: u64,
-    /// The sender's clock.
+    /// The proposer's clock.
     pub time: i64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<Key>,
@@ -36,7 +36,7 @@ pub struct CommandHeader {
     /// The change repeats a deletion, for earlier releases, which ignore both fields.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub repeats: bool,
-    /// The rows are rollups, computed when the sender had applied the log up to this entry.
+    /// The rows are rollups, computed when the proposer had applied the log up to this entry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub basis: Option<u64>,
     /// The payload is samples of topics.

@@ -14,10 +14,9 @@ use tokio::time::sleep;
 use crate::proposer::Proposer;
 use crate::rpc::{PROBE_TIMEOUT, Request, Response};
 
-/// Pause between rounds.
 const INTERVAL: Duration = Duration::from_millis(250);
 
-/// The same until the first round has succeeded.
+/// The interval until the first round has succeeded.
 const FIRST_INTERVAL: Duration = Duration::from_millis(20);
 
 /// State that converges: merging in any order, and more than once, gives the same result.
@@ -31,7 +30,7 @@ pub trait Gossip: Send + Sync {
     /// Merges the state of another recorder into it.
     ///
     /// # Errors
-    /// Why it cannot be changed. It is tried again.
+    /// The merge failed. It is retried.
     fn merge(&self, other: &[u8]) -> Result<(), String>;
 }
 
@@ -65,11 +64,11 @@ pub async fn pull(proposer: Arc<Proposer>, name: String, state: Arc<dyn Gossip>)
             let call = Request::Gossip { name: name.clone(), known };
             calls.spawn(async move { (address, peer.fetch(call, PROBE_TIMEOUT).await) });
         }
-        let mut has_answer = calls.is_empty() && proposer.leader().is_some();
+        let mut has_response = calls.is_empty() && proposer.leader().is_some();
         while let Some(Ok((address, response))) = calls.join_next().await {
             let Ok((response, theirs)) = response else { continue };
             // An older release has nothing to share.
-            has_answer = true;
+            has_response = true;
             if matches!(response, Response::Bytes) && !theirs.is_empty() {
                 match block_in_place(|| state.merge(&theirs)) {
                     Ok(()) => drop(merged.insert(address, digest(&theirs))),
@@ -81,7 +80,7 @@ pub async fn pull(proposer: Arc<Proposer>, name: String, state: Arc<dyn Gossip>)
                 }
             }
         }
-        if has_answer && !std::mem::replace(&mut is_synced, true) {
+        if has_response && !std::mem::replace(&mut is_synced, true) {
             proposer.unsynced.fetch_sub(1, Ordering::AcqRel);
         }
         sleep(if is_synced { INTERVAL } else { FIRST_INTERVAL }).await;

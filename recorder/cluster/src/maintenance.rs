@@ -121,7 +121,7 @@ async fn request_join(
     let peer = proposer.peer(other);
     peer.request(Request::Status).await.map_err(|error| match error.kind() {
         io::ErrorKind::ConnectionRefused => {
-            "nobody listens there: start that recorder, or join another one".to_owned()
+            "connection refused: start that recorder, or join another one".to_owned()
         }
         _ => error.to_string(),
     })?;

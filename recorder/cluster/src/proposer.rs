@@ -197,7 +197,7 @@ impl Proposer {
         let members = known.membership_config.membership();
         let why = || self.refused.lock().as_ref().map_or(String::new(), |why| format!(" ({why})"));
         if let Err(error) = &known.running_state {
-            return Some(format!("this recorder takes no part in its cluster any more: {error}"));
+            return Some(format!("this recorder has stopped replicating: {error}"));
         }
         if !members.voter_ids().any(|voter| voter == self.node_id) {
             return Some(format!("this recorder is joining its cluster{}", why()));
@@ -211,7 +211,6 @@ impl Proposer {
         (!is_synced).then(|| "this recorder waits for the cluster's tokens and settings".to_owned())
     }
 
-    /// The last entry of the leader's log.
     pub async fn leader_last_index(&self) -> Option<u64> {
         let (leader, address) = self.leader()?;
         if leader == self.node_id {
@@ -291,7 +290,7 @@ impl Proposer {
         self.members_with_damage().await.into_iter().map(|(member, _)| member).collect()
     }
 
-    /// The same, each with the number of its damaged files.
+    /// [`Self::members`], each with the number of its damaged files.
     pub async fn members_with_damage(&self) -> Vec<(Member, u64)> {
         let known = self.raft.metrics().borrow().clone();
         let members = known.membership_config.membership();

@@ -123,7 +123,7 @@ impl RpcHandler {
                 let last = proposer.leader_last_index().await.ok_or("the cluster has no leader")?;
                 let there = self.proposer.wait_applied(last, CATCH_UP_TIMEOUT).await.is_some();
                 block_in_place(|| self.store.sync()).map_err(text)?;
-                there.then_some(Response::Bytes).ok_or_else(|| "it is behind the others".into())
+                there.then_some(Response::Bytes).ok_or_else(|| "it lags behind the leader".into())
             }
             Request::Read { .. } | Request::Gossip { .. } => Err("it has a payload".into()),
             Request::Upgrade => Err("only a new connection can be upgraded".into()),
@@ -137,7 +137,7 @@ impl RpcHandler {
                 *incoming = None;
                 if let Some(free) = self.store.free_bytes().filter(|free| *free < bytes) {
                     let what = format!(
-                        "the disk has no room for all files of another recorder: {bytes} bytes are needed, {free} are free"
+                        "the disk has no space for a snapshot: {bytes} bytes are needed, {free} are free"
                     );
                     let known = self.proposer.refused.lock().replace(what.clone());
                     if known.as_ref() != Some(&what) {
@@ -214,7 +214,7 @@ impl RpcHandler {
         let more = self.log.last().filter(|last| last.leader_id == CommittedLeaderId::from(vote));
         let fits = match purpose {
             Purpose::CatchUp => own <= vote && applied.max(more) < saved.applied,
-            // The own log brings it up to date.
+            // This recorder's log covers everything after the snapshot.
             Purpose::Heal => {
                 (self.log.purged()..=self.log.last()).contains(&saved.applied)
                     && saved.applied_index() <= *self.proposer.applied_index.borrow()

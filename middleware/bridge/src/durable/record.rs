@@ -14,7 +14,7 @@ use super::disk::save;
 use super::shared::Shared;
 use super::{DAMAGED, Failure, Topic};
 
-/// Bytes of a feed in one round.
+/// For each feed.
 const ROUND_BYTES: usize = 4 << 20;
 
 const ACTIVITY: &str = "samples cannot be recorded, and wait in the log";

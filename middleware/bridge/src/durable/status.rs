@@ -114,7 +114,7 @@ pub struct Flow {
 pub struct Dropped {
     /// How many.
     pub samples: u64,
-    /// The reason.
+    /// The cause.
     pub why: String,
 }
 

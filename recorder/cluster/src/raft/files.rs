@@ -24,7 +24,6 @@ pub fn write<T: Serialize>(path: &Path, content: &T) -> io::Result<()> {
     replace_via(&OsFiles, path, &path.with_extension("new"), &json::encode(content))
 }
 
-/// Pause between attempts while the disk is full.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Retries a write while the disk is full. The rest of the cluster continues meanwhile.

@@ -11,7 +11,6 @@ use tidewire_store::{Batch, Kind, POLICY, Store, StoreError, TableName, Value, W
 const DATABASE: &str = "_internal";
 const TABLE: &str = "requests";
 
-/// How long a key is remembered, in nanoseconds.
 const TTL_NS: i64 = 24 * 3_600_000_000_000;
 
 const CLOCK_SKEW_NS: i64 = 2 * 3_600_000_000_000;
@@ -39,7 +38,6 @@ struct KeyRecord {
 /// What a key means for the rows that come with it.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// They are new.
     New,
     /// This very entry wrote them before: the checksum of their body.
     Replayed(Option<i64>),
@@ -145,7 +143,6 @@ fn rows(store: &Store, times: RangeInclusive<i64>) -> Result<Vec<(String, KeyRec
     Ok(rows)
 }
 
-/// Adds a row for a key.
 fn put(batch: &mut Batch, key: &str, known: &KeyRecord) {
     let rows = batch.rows(&TableName::of(DATABASE, POLICY, TABLE));
     let (series, text) = (rows.series([]), rows.column("key", Kind::Text));

@@ -32,14 +32,14 @@ const DAMAGED: &str = "an entry of the Raft log is damaged";
 /// More entries than can be lost at the end of a log without a trace.
 const MAX_UNSEEN_ENTRIES: u64 = 1000;
 
-/// A repair in progress.
+/// The content of `repair.json`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Repair {
     /// It ends with the first entry of this term or a later one.
     term: u64,
     /// The last entry before the damage was found, if that is known.
     had: Option<LogId>,
-    /// Whether a quorum takes all nodes. Then the others have every committed entry.
+    /// Whether a quorum needs all members. Then the peers have every committed entry.
     is_unanimous: bool,
     /// The state machine may have partly applied the entries up to this one.
     pub ahead: u64,
@@ -65,7 +65,7 @@ impl Repair {
 /// The result of reading the whole log.
 #[derive(Default)]
 struct Scan {
-    /// The first damage.
+    /// Only the first is reported.
     damage: Option<Problem>,
     /// The last readable entry, even after damage.
     last: Option<LogId>,
@@ -147,7 +147,7 @@ fn cut(dir: &Path, file: &Path, offset: u64) -> std::io::Result<()> {
 }
 
 fn scan(dir: &Path) -> Result<Scan, ClusterError> {
-    // Before the log, which only grows. Their own damage is reported where they are used.
+    // Read before the log, which only grows. Damage in these files is reported where they are used.
     let saved = files::read::<AppliedState>(&dir.join(AppliedState::FILE))
         .ok()
         .flatten()
@@ -203,8 +203,38 @@ fn scan(dir: &Path) -> Result<Scan, ClusterError> {
 
 impl Scan {
     fn note(&mut self, file: &Path, offset: usize, what: &str) {
-        let remedy = "restart this recorder: it repairs its log from the others".to_owned();
+        let remedy = "restart this recorder: it repairs its log from the leader".to_owned();
         let (file, offset, what) = (file.to_owned(), offset as u64, what.to_owned());
         self.damage.get_or_insert(Problem { file, offset, what, remedy });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::chunks::Chunks;
+    use crate::raft::{Entry, entry, log::Log};
+
+    #[test]
+    fn every_cut_is_a_torn_write_and_every_flipped_byte_is_damage() {
+        let (dir, mut out, mut bytes) =
+            (tempfile::tempdir().unwrap(), Chunks::default(), Vec::new());
+        for index in 0..3 {
+            let log_id = LogId { index, ..LogId::default() };
+            entry::put(&mut out, &Entry { log_id, payload: EntryPayload::Blank });
+        }
+        out.write(&mut bytes).unwrap();
+        let (dir, each) = (dir.path(), bytes.len() / 3);
+        let (last, path) = (|| Log::open(dir, 0).unwrap().last(), segments(dir).path(0));
+        assert_eq!(last(), None);
+        for at in 0..bytes.len() {
+            fs::write(&path, &bytes[..at]).unwrap();
+            assert_eq!(scan(dir).unwrap().damage, None, "cut at {at}");
+            assert_eq!(last().map_or(0, |id| id.index + 1), (at / each) as u64);
+            fs::write(&path, [&bytes[..at], &[!bytes[at]], &bytes[at + 1..]].concat()).unwrap();
+            let Scan { damage, is_followed, .. } = scan(dir).unwrap();
+            assert_eq!(damage.map(|it| it.offset), Some((at - at % each) as u64), "byte {at}");
+            assert_eq!(is_followed, at < 2 * each);
+        }
     }
 }

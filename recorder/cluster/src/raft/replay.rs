@@ -75,7 +75,7 @@ impl ReplayFilter {
             return Ok(());
         }
         let (from, mut ids) = (first.saturating_sub(SLACK_NS), HashSet::new());
-        // One that the recording did not have has no samples there.
+        // A topic that was created since has no samples in the reader.
         let is_known = |name: &String| self.reader.topics().iter().any(|it| it.meta.name == *name);
         if let Some(topic) = store.topic_name(topic).filter(is_known) {
             let scan = Scan { start: Some(from), ..Scan::topic(topic) };

@@ -229,7 +229,7 @@ fn persist<T>(mut work: impl FnMut() -> Result<T, StoreError>) -> Result<T, Stor
                 | StoreError::Refusing { .. }),
             ) => {
                 if !std::mem::replace(&mut warned, true) {
-                    tracing::warn!(%error, "this recorder falls behind the others");
+                    tracing::warn!(%error, "this recorder lags: it cannot apply committed entries");
                 }
                 sleep(RETRY_INTERVAL);
             }
@@ -262,7 +262,7 @@ impl RaftStateMachine<Types> for StateMachine {
             entries.into_iter().map(apply_entry).collect()
         });
         done.map_err(|(id, what)| {
-            tracing::error!("this recorder can no longer follow the others: {what}");
+            tracing::error!("this recorder can no longer apply the Raft log: {what}");
             StorageIOError::apply(id, &std::io::Error::other(what)).into()
         })
     }

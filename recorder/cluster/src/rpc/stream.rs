@@ -20,7 +20,6 @@ use super::handshake::{Handshaker, TLS_ONLY, WRONG_SECRET};
 pub struct Tls {
     connector: TlsConnector,
     acceptor: TlsAcceptor,
-    /// Whether plain connections are refused.
     is_required: bool,
 }
 

@@ -106,9 +106,9 @@ impl Proposer {
         }
         let why = match silent.is_empty() {
             true => format!(
-                "none of the others has volume {volume}. Start the recorder that had it; if it is lost: tidewire cluster give-up {volume}"
+                "no other recorder has volume {volume}. Start the recorder that had it; if it is lost: tidewire cluster give-up {volume}"
             ),
-            false => format!("{}; start it, or ask again", silent.join(", ")),
+            false => format!("{}; start it, or retry", silent.join(", ")),
         };
         remote.refused.lock().insert(volume, (Instant::now(), why.clone()));
         Err(why)
@@ -191,7 +191,7 @@ impl RemoteFile {
         };
         proposer.remote.suspects.lock().insert(address.clone(), Instant::now());
         proposer.remote.lost.fetch_add(1, Ordering::AcqRel);
-        let what = format!("{address} has it and does not send it: {what}; ask again");
+        let what = format!("{address} has it and does not send it: {what}; retry");
         Err(io::Error::new(io::ErrorKind::NotConnected, what))
     }
 }

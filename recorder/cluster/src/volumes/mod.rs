@@ -145,7 +145,7 @@ mod tests {
         let replicas = BTreeSet::from([1, 2]);
         let begin = |until| PlacementCommand::Begin { until, replicas: replicas.clone() };
         assert_eq!(placement.apply(begin(100), 5), Effect::Begin(100));
-        // Of the same entry, and one that would have nothing.
+        // A second volume in the same entry, and an empty one.
         assert_eq!(placement.apply(begin(200), 5), Effect::Nothing);
         assert_eq!(placement.apply(begin(100), 6), Effect::Nothing);
         assert!(placement.keeps(5, 1) && !placement.keeps(5, 3) && placement.keeps(7, 3));

@@ -99,13 +99,13 @@ fn fetch(
         Err(why) => return Err(why),
     };
     let old = Store::open(before, StoreOptions::default()).map_err(text)?;
-    let lent = old.lend(id).map_err(text)?.ok_or(unavailable)?;
+    let listed = old.lend(id).map_err(text)?.ok_or(unavailable)?;
     let loan = |(item, file): (Item, fs::File)| Loan {
         path: before.join(item.number.to_string()),
         item,
         file: Arc::new(file),
     };
-    let loans: Loans = Arc::new(lent.into_iter().map(loan).collect());
+    let loans: Loans = Arc::new(listed.into_iter().map(loan).collect());
     store.take_back(id, &loans, changed).map(drop).map_err(text)
 }
 
@@ -116,21 +116,21 @@ fn stored_elsewhere(
 ) -> (BTreeSet<u64>, Option<String>) {
     let known = proposer.membership();
     let placement = proposer.volumes.placement.read().clone();
-    let mut asked: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
+    let mut by_replica: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
     for id in spare {
         for replica in placement.volumes.get(id).into_iter().flat_map(|own| &own.replicas) {
-            asked.entry(*replica).or_default().push(*id);
+            by_replica.entry(*replica).or_default().push(*id);
         }
     }
     let (mut placed, mut silent) = (spare.clone(), None);
-    for (replica, volumes) in asked {
+    for (replica, volumes) in by_replica {
         let lacks: BTreeSet<u64> = volumes.iter().copied().collect();
         let address = known.membership().get_node(&replica).map(|node| node.addr.clone());
         let has =
             match address.map(|at| (proposer.call_blocking(&at, Request::Has { volumes }), at)) {
                 Some((Ok((Response::Has { volumes }, _)), _)) => volumes,
                 Some((_, address)) => {
-                    silent = Some(format!("{address} does not say what it has"));
+                    silent = Some(format!("{address} does not report its volumes"));
                     Vec::new()
                 }
                 None => Vec::new(),

@@ -23,13 +23,13 @@ pub struct ServedFiles(Mutex<HashMap<u64, (Arc<File>, Instant)>>);
 impl ServedFiles {
     /// The files of a volume; `None` if it is not here.
     pub fn list(&self, store: &Store, volume: u64) -> Result<Option<Vec<Item>>, String> {
-        let lent = store.lend(volume).map_err(|error| error.to_string())?;
+        let listed = store.lend(volume).map_err(|error| error.to_string())?;
         // A damaged volume is not served: the other replicas have it intact.
-        let is_lent = |file: &std::path::Path| {
+        let is_listed = |file: &std::path::Path| {
             let stem = file.file_stem().unwrap_or_default().to_string_lossy();
-            lent.iter().flatten().any(|(item, _)| stem.ends_with(&format!("-{}", item.number)))
+            listed.iter().flatten().any(|(item, _)| stem.ends_with(&format!("-{}", item.number)))
         };
-        if let Some(problem) = store.damage().into_iter().find(|problem| is_lent(&problem.file)) {
+        if let Some(problem) = store.damage().into_iter().find(|problem| is_listed(&problem.file)) {
             return Err(problem.to_string());
         }
         let mut files = self.0.lock();
@@ -38,7 +38,7 @@ impl ServedFiles {
                 Instant::now();
             item
         };
-        Ok(lent.map(|lent| lent.into_iter().map(put).collect()))
+        Ok(listed.map(|listed| listed.into_iter().map(put).collect()))
     }
 
     /// Closes idle files, which frees the disk space of removed ones.

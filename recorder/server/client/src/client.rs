@@ -57,6 +57,7 @@ pub struct Written {
     /// Lines that the server rejects for good.
     pub refused: u64,
     /// The errors that the server lists.
+    #[doc(alias = "errors")]
     pub mistakes: Vec<LineError>,
 }
 
@@ -121,8 +122,7 @@ impl Client {
     /// [`patience`](ClientOptions::patience). The server counts them once.
     ///
     /// # Errors
-    /// The server has not taken all of them. Those of a text that was too large for one request may be stored in
-    /// part.
+    /// The server has not accepted all lines. A text that was too large for one request may be stored in part.
     pub fn write(&self, lines: impl AsRef<[u8]>) -> Result<Written, ClientError> {
         let text = self.stamped(lines.as_ref());
         let mut written = Written::default();
@@ -150,7 +150,7 @@ impl Client {
         Ok(written)
     }
 
-    /// Reads what is at a path of the server, such as `/api/v1/cluster`.
+    /// Sends a GET request to a path of the server, such as `/api/v1/cluster`.
     ///
     /// # Errors
     /// The server returns an error, or does not respond.
@@ -158,7 +158,7 @@ impl Client {
         self.body_of(self.authorized(self.agent.get(format!("{}{path}", self.server))).call())
     }
 
-    /// Deletes what the parameters name at a path of the server.
+    /// Sends a DELETE request with parameters to a path of the server.
     ///
     /// # Errors
     /// The server returns an error, or does not respond.
@@ -265,8 +265,7 @@ impl Client {
         out.into()
     }
 
-    /// Now, in ns since the Unix epoch, and later than the time before: of two points with the same tags and time
-    /// one would be lost.
+    /// Strictly increasing ns since the Unix epoch: of two points with the same tags and time one would be lost.
     fn now(&self) -> i64 {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let now = i64::try_from(now.as_nanos()).unwrap_or(i64::MAX);
@@ -423,7 +422,7 @@ impl Client {
         use std::io::ErrorKind::{ConnectionRefused, TimedOut};
         Retryable::new(match error {
             ureq::Error::Io(error) if error.kind() == ConnectionRefused => {
-                "nobody listens there: start the server, or give its address".to_owned()
+                "connection refused: start the server, or give its address".to_owned()
             }
             ureq::Error::Io(error) if error.kind() == TimedOut => "it does not answer".to_owned(),
             ureq::Error::HostNotFound => "no host has this name".to_owned(),

@@ -74,7 +74,7 @@ pub enum BufferError {
     TooLong {
         /// Its length.
         length: usize,
-        /// The longest that is taken.
+        /// The limit.
         most: usize,
     },
     /// An I/O error.

@@ -29,6 +29,7 @@ pub struct ClientOptions {
     /// How long the server may be silent before the connection counts as broken.
     pub timeout: Duration,
     /// How long [`Client::write`](crate::Client::write) retries while the server does not accept lines.
+    #[doc(alias = "retry_timeout")]
     pub patience: Duration,
 }
 

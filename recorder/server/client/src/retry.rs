@@ -21,7 +21,7 @@ impl RetryDelay {
         let own = BACKOFF.delay(self.retries);
         self.retries = self.retries.saturating_add(1);
         match asked {
-            // Never sooner than it says.
+            // The jitter never shortens it.
             Some(asked) => asked.min(MAX_RETRY_AFTER).mul_f64(rand::random_range(1.0..1.1)),
             None => own.mul_f64(rand::random_range(0.5..=1.0)),
         }

@@ -131,5 +131,5 @@ fn an_unreachable_server_is_reported_with_a_remedy() {
     drop(listener);
     let options = ClientOptions { server, patience: Duration::ZERO, ..ClientOptions::default() };
     let error = Client::new(options).unwrap().write("pump flow=1").unwrap_err().to_string();
-    assert!(error.contains("nobody listens there: start the server"), "{error}");
+    assert!(error.contains("connection refused: start the server"), "{error}");
 }

@@ -161,13 +161,13 @@ pub fn walk<'a>(
 }
 
 fn lost(offset: usize, bytes: Option<usize>, before: u64, through: u64) -> Damage {
-    let place = match bytes {
+    let extent = match bytes {
         Some(bytes) => format!("{bytes} bytes are no journal record"),
         None => "the segment ends early".to_owned(),
     };
     let what = match through.saturating_sub(before) {
-        0 => format!("{place}; no sample is missing"),
-        n => format!("{place}; {n} samples are lost (journal seq {} to {through})", before + 1),
+        0 => format!("{extent}; no sample is missing"),
+        n => format!("{extent}; {n} samples are lost (journal seq {} to {through})", before + 1),
     };
     Damage { offset: offset as u64, what, lost: through.saturating_sub(before) }
 }

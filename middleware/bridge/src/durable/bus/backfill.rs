@@ -10,7 +10,6 @@ use crate::durable::disk::log_store::LogStore;
 use crate::durable::disk::{load, save};
 use crate::durable::{Error, Failure, Topic};
 
-/// Starts of the bridge that are remembered.
 const MAX_RUNS: usize = 256;
 
 /// A recording of this site's bus, which another process writes.

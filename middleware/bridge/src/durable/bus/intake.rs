@@ -41,7 +41,6 @@ struct Inlet {
     is_warned: bool,
 }
 
-/// A topic that is read.
 struct Source {
     reader: RawReader,
     topic: Topic,
@@ -56,7 +55,6 @@ pub struct Intake {
     shared: Arc<Shared>,
     runs: Runs,
     sources: HashMap<String, Source>,
-    /// Whether samples are held back.
     pub holds: bool,
     /// For [`Bus::is_discovery_due`].
     looked: Option<(Instant, u64)>,
@@ -173,7 +171,7 @@ impl Source {
         let mut offers =
             info.writers.iter().filter(|it| it.type_name == *type_name).map(|it| &it.qos);
         let mut qos = offers.next()?.clone();
-        // What all of them can serve.
+        // The strongest QoS that all writers match.
         for other in offers {
             qos.durability = qos.durability.min(other.durability);
             if other.reliability == Reliability::BestEffort {

@@ -146,7 +146,7 @@ impl Outlet {
     /// Fails if no writer can be created. A sample that a writer refuses is dropped and counted.
     fn write(&mut self, Sample { info, payload }: &Sample) -> Result<(), BusError> {
         if info.state != InstanceState::Alive && payload.is_empty() {
-            // An instance has ended there whose key is not known.
+            // The disposal of an instance whose key is unknown.
             return Ok(());
         }
         let representation = representation_of(payload).unwrap_or(DataRepresentation::Xcdr1);

@@ -274,7 +274,7 @@ impl Segment {
     }
 }
 
-/// How many entries it takes to fill so many bytes.
+/// How many leading entries it takes to fill `bytes`.
 fn count_to_fill(entries: &[Entry], bytes: usize) -> usize {
     let mut size = 0;
     let fits = |entry: &&Entry| {

@@ -17,7 +17,7 @@ fn meta(qos: Qos) -> FeedMeta {
     FeedMeta { id: 1, created: 1, route: vec!["mine".into()], in_order: false, topic }
 }
 
-/// Segments of ten entries.
+/// Each segment takes ten entries.
 fn open(dir: &Path, qos: Qos) -> Feed {
     Feed::open(dir, meta(qos), false, Default::default(), 1500).unwrap()
 }

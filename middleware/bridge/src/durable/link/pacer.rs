@@ -9,7 +9,6 @@
 
 use std::collections::VecDeque;
 
-/// How long a probe lasts.
 const PROBE_S: f64 = 0.05;
 
 /// A queueing delay above this means congestion.
@@ -145,7 +144,7 @@ impl Pacer {
     /// Charges bytes other than data messages to the limit.
     pub fn charge(&mut self, now: f64, size: f64) {
         if let Some(limit) = self.limit {
-            // A thread that slept too long makes up for it.
+            // Lets a thread that overslept catch up.
             self.limit_due = self.limit_due.max(now - 2.0 * SLICE_S) + size / limit;
         }
     }
@@ -168,7 +167,7 @@ impl Pacer {
             round.last.get_or_insert(number);
         }
         round.was_idle |= !has_backlog;
-        // Neither what went on an empty link nor a burst of live samples has to be made up for.
+        // Neither messages on an idle link nor a burst of live samples delay the backlog further.
         let from = if self.flights.is_empty() {
             now
         } else {

@@ -19,7 +19,6 @@ use crate::options::is_site;
 const MAX_LANES: usize = 8192;
 const MAX_PARTIAL_BYTES: usize = 4 * MAX_BATCH_BYTES;
 
-/// Sites that a feed may have passed.
 const MAX_HOPS: usize = 32;
 
 const MALFORMED: &str = "a message is malformed: run the same release at all sites";

@@ -80,7 +80,7 @@ impl Track {
             }
         }
         if self.behind.is_empty() {
-            // It would keep a segment open, and so on the disk.
+            // An idle cursor would keep a removed segment's file open.
             self.old = Cursor::new(0);
         }
         if self.feed.is_live_only() { self.behind.drain(..).collect() } else { Vec::new() }

@@ -18,7 +18,6 @@ const USED_BYTES: usize = 60;
 /// A position in the queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Cursor {
-    /// Number of the segment.
     pub segment: u64,
     /// The server has acknowledged everything before this offset; 0 if nothing of the segment was sent.
     pub from: u64,

@@ -193,8 +193,7 @@ impl Buffer {
     /// Empty lines and comments are left out. Malformed lines are reported later, by the server.
     ///
     /// # Errors
-    /// The folder or its disk is full ([`BufferError::is_full`]), or the line is too long. None of the lines is
-    /// taken then.
+    /// The folder or its disk is full ([`BufferError::is_full`]), or a line is too long. No line is appended then.
     pub fn push(&self, text: impl AsRef<[u8]>) -> Result<(), BufferError> {
         let shared = &*self.shared;
         let text = shared.client.stamped(text.as_ref());

@@ -218,7 +218,6 @@ impl Queue {
         self.now_synced(self.written, file.sync_data())
     }
 
-    /// Bytes that were written so far.
     pub fn written(&self) -> u64 {
         self.written
     }
@@ -290,7 +289,6 @@ impl Queue {
         (Cursor { segment, from: self.from, batch: None }, done)
     }
 
-    /// Removes a segment's file.
     pub fn remove(&self, number: u64) {
         if let Err(error) = self.files.remove(number) {
             tracing::warn!(path = %self.files.path(number).display(), "cannot remove it: {error}");
@@ -336,7 +334,7 @@ impl Front {
                 // Nothing of it can be read, now or later.
                 return Ok(Batch { to: self.end, ..batch });
             }
-            // The first line is damaged, or alone longer than it should be.
+            // The first line is damaged, or longer than a batch.
             (some, max_lines) = (all, 1);
         }
     }

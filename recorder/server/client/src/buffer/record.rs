@@ -7,12 +7,10 @@ pub const MAX_LINE_BYTES: usize = 16 << 20;
 /// Empty lines are never written: a length of 0 is a hole in a file that was being written.
 pub const LAYOUT: Layout = Layout { lengths: 1..=MAX_LINE_BYTES, uncounted: 0 };
 
-/// Appends a record.
 pub fn put(out: &mut Vec<u8>, line: &[u8]) {
     LAYOUT.put(out, |out| out.extend_from_slice(line));
 }
 
-/// Bytes of a line's record.
 pub fn length(line: &[u8]) -> usize {
     PREFIX_BYTES + line.len()
 }

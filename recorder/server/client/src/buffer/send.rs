@@ -197,8 +197,7 @@ impl Sender {
         Ok(())
     }
 
-    /// Waits, unless the buffer is being closed. Closing triggers another attempt at once, unless the server has `asked` for the
-    /// delay.
+    /// Waits. Closing the buffer triggers another attempt at once, unless the server has `asked` for the delay.
     fn pause(&self, pause: Duration, asked: bool) -> (Next, bool) {
         let until = Instant::now() + pause;
         let mut state = self.shared.state.lock();
