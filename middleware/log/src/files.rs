@@ -125,6 +125,11 @@ pub fn replace_via(files: &dyn Files, path: &Path, temp: &Path, bytes: &[u8]) ->
     files.sync_dir(or_current(path.parent().unwrap_or(Path::new(""))))
 }
 
+/// Opens a file that is updated in place, and creates it if it is missing.
+pub fn open_or_create(path: &Path) -> io::Result<File> {
+    File::options().read(true).write(true).create(true).truncate(false).open(path)
+}
+
 /// Turns "not found" into `None`.
 pub fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {

@@ -4,7 +4,7 @@ use std::fs::{File, TryLockError};
 use std::io::{self, Read, Write};
 use std::path::Path;
 
-use crate::files::if_exists;
+use crate::files::{if_exists, open_or_create};
 
 /// Held until it is dropped. The kernel releases it when the process dies.
 #[derive(Debug)]
@@ -25,8 +25,7 @@ impl FolderLock {
 
     /// Takes the exclusive lock, without waiting.
     pub fn exclusive(dir: &Path) -> Result<Self, LockError> {
-        let path = dir.join(Self::FILE);
-        let file = File::options().read(true).write(true).create(true).truncate(false).open(path);
+        let file = open_or_create(&dir.join(Self::FILE));
         Self::acquire(file.map_err(|e| LockError::Io("open for writing", e))?, File::try_lock)
     }
 

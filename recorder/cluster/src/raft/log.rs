@@ -20,6 +20,7 @@ use bytes::Bytes;
 use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader, StorageIOError};
 use parking_lot::Mutex;
+use tidewire_log::files::open_or_create;
 use tidewire_log::{Scanner, Segments};
 use tokio::task::block_in_place;
 
@@ -102,13 +103,7 @@ impl Log {
         let logs = segments(dir);
         fs::create_dir_all(logs.dir()).map_err(ClusterError::io(logs.dir()))?;
         let committed = dir.join("committed");
-        let committed = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .open(&committed)
-            .map_err(ClusterError::io(&committed))?;
+        let committed = open_or_create(&committed).map_err(ClusterError::io(&committed))?;
         let mut inner = Inner {
             dir: dir.to_owned(),
             files: logs.clone(),

@@ -39,7 +39,7 @@ pub struct Outlet {
 impl Outlet {
     pub fn open(shared: &Arc<Shared>, bus: &Arc<Bus>, feed: Arc<Feed>) -> Result<Self, Error> {
         let path = feed.dir.join("written");
-        let mark = File::options().create(true).truncate(false).read(true).write(true).open(&path);
+        let mark = tidewire_log::files::open_or_create(&path);
         let (mark, mut bytes) = (mark.map_err(Error::io("write", &path))?, [0; 8]);
         // After a power cut it may be missing, or ahead of the log.
         let saved = mark.read_exact_at(&mut bytes, 0).map_or(0, |()| u64::from_le_bytes(bytes));

@@ -2,7 +2,7 @@
 //!
 //! The file has two slots, which are written alternately: if a write is torn, the other slot still has the previous state.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -46,8 +46,7 @@ pub struct CursorFile {
 impl CursorFile {
     /// Opens or creates the file, and reads the cursor.
     pub fn open(path: &Path) -> io::Result<(Self, Cursor)> {
-        let mut options = OpenOptions::new();
-        let file = options.read(true).write(true).create(true).truncate(false).open(path)?;
+        let file = tidewire_log::files::open_or_create(path)?;
         let mut bytes = vec![0; 2 * SLOT_BYTES];
         let length = file.read_at(&mut bytes, 0)?;
         let slots = bytes[..length].chunks(SLOT_BYTES).enumerate();
