@@ -185,7 +185,7 @@ fn an_ingress_keeps_lines_until_the_server_is_there() {
     assert_eq!(write("pump,site=oslo flow=1 1000000000\npump flow=2 2000000000\n"), "");
     assert!(write("pump flow=\n").starts_with("error: line 1: column 11:"));
     until("it says that the server is away", || {
-        std::fs::read_to_string(&log).unwrap().contains("nobody listens there")
+        std::fs::read_to_string(&log).unwrap().contains("connection refused")
     });
     let end = finish(ingress);
     let server = &end["details"]["server"];
@@ -307,7 +307,7 @@ fn a_full_disk_loses_nothing() {
     let long = "x".repeat(5000);
     let error = (1..100).find_map(|n| buffer.push(format!("pump n={n}i,text=\"{long}\" 2")).err());
     let error = error.expect("the disk is full");
-    assert!(error.is_full() && error.to_string().contains("make room on the disk"), "{error}");
+    assert!(error.is_full() && error.to_string().contains("free some disk space"), "{error}");
     let before = buffer.status().waiting_lines;
     // The server takes what is there, although nothing can be written.
     let _web = Web::serve_at(&dir.path().join("plant"), &http);
@@ -325,7 +325,7 @@ fn what_cannot_be_written_now_waits_or_fails() {
     let points = dir.path().join("points.txt");
     std::fs::write(&points, "pump n=1i 1\npump n=2i 2\n").unwrap();
     let write = ["write", text(&points), "--server", &server, "--timeout", "100ms"];
-    say(&write).fails(1).tells(&["nobody listens there", "--buffer DIR"]);
+    say(&write).fails(1).tells(&["connection refused", "--buffer DIR"]);
     let kept = [&write[..], &["--buffer", text(&waiting)]].concat();
     let said = say(&kept).fails(1);
     said.tells(&["2 lines wait in ", "tidewire write /dev/null --buffer"]);

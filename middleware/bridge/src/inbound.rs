@@ -8,9 +8,9 @@ use bytes::Bytes;
 use tidewire_bus::{RawWriter, WriteError};
 use tidewire_idl::InstanceState;
 
+use crate::dedup::Seen;
 use crate::outlet::Outlet;
 use crate::run::{BridgeStats, Bus};
-use crate::seen::Seen;
 use crate::wire::Header;
 
 /// A sample of another site.
@@ -18,14 +18,14 @@ pub struct Arrival {
     pub site: String,
     pub header: Header,
     pub payload: Bytes,
-    /// Its source and its place there, if it was asked for.
-    pub place: Option<(u64, u64)>,
+    /// Its source and its position there, if it was requested.
+    pub position: Option<(u64, u64)>,
 }
 
 impl Arrival {
-    /// One that was not asked for.
+    /// An unsolicited sample.
     pub fn new(site: &str, header: Header, payload: impl Into<Bytes>) -> Self {
-        Self { site: site.to_owned(), header, payload: payload.into(), place: None }
+        Self { site: site.to_owned(), header, payload: payload.into(), position: None }
     }
 }
 
@@ -42,8 +42,7 @@ impl Inbound {
         Self { topic: topic.to_owned(), bus: bus.clone(), outlet: None, seen: Seen::default() }
     }
 
-    /// Writes one sample, and waits for RELIABLE readers. Bad ones are counted and logged; nothing else is
-    /// lost for them.
+    /// Writes one sample, and waits for RELIABLE readers. An invalid one is counted and logged, and affects no other.
     pub fn write(&mut self, arrival: &Arrival, stats: &BridgeStats) {
         let Arrival { site, header, payload, .. } = arrival;
         let topic = &self.topic;
@@ -129,7 +128,7 @@ mod tests {
 
     #[test]
     fn samples_of_both_representations_are_written() {
-        // With history: it goes onto the wire in any case, which takes what was announced alone.
+        // With history, samples always go through DDS, which accepts only the announced representation.
         let of = |writer| Header { writer: [writer; 16], key: [writer; 16], late: 1, ..header() };
         let (stats, warned) = write(&[arrival("a", &of(1), XCDR1), arrival("a", &of(2), XCDR2)]);
         assert_eq!(counts(&stats), [2, 0, 0], "{warned:?}");

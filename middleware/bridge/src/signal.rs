@@ -1,10 +1,18 @@
-//! News that threads wait for.
+//! Waiting for events and conditions.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
-/// Counts news. Who looks at the count first and for the news then misses none.
+/// Polls until `is_done`, for at most `limit`.
+pub fn poll_until(limit: Duration, is_done: impl Fn() -> bool) {
+    let deadline = Instant::now() + limit;
+    while !is_done() && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+/// An event count. A thread that reads it before it checks its condition misses no event.
 #[derive(Default)]
 pub struct Signal {
     count: Mutex<u64>,
@@ -12,18 +20,17 @@ pub struct Signal {
 }
 
 impl Signal {
-    /// How much there has been.
     pub fn count(&self) -> u64 {
         *self.count.lock()
     }
 
-    /// There is something new.
+    /// Wakes all waiting threads.
     pub fn raise(&self) {
         *self.count.lock() += 1;
         self.changed.notify_all();
     }
 
-    /// Waits until there is more than `seen`.
+    /// Waits until the count differs from `seen`.
     pub fn wait(&self, seen: u64, timeout: Duration) {
         let mut count = self.count.lock();
         if *count == seen {

@@ -1,20 +1,22 @@
-//! Damage in the log: telling it from a torn write, and getting the lost entries back.
+//! Damage in the Raft log: distinguishing it from a torn write, and recovering the lost entries.
 //!
 //! Raft relies on a node never forgetting an entry that it has acknowledged. A node that has forgotten some cuts its log at the
 //! damage and enters a new term, so that no leader counts on them any more. It does not campaign, and does not vote for a candidate
 //! that may lack them, until a leader of a later term has filled its log.
 
-use std::fs::{self, OpenOptions};
-use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::fs;
+use std::path::Path;
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use openraft::EntryPayload;
 use serde::{Deserialize, Serialize};
+use tidewire_log::files::{if_exists, sync_dir};
+use tidewire_log::{Frame, Scanner, TornWrite};
 use tidewire_store::Problem;
 
-use super::entry::{self, PREFIX};
-use super::saved::Saved;
+use super::applied::AppliedState;
+use super::entry::{Entries, LAYOUT};
+use super::log::segments;
 use super::{LogId, Vote, files};
 use crate::ClusterError;
 use crate::snapshot::DIR;
@@ -25,25 +27,21 @@ const FILE: &str = "repair.json";
 /// The files of the log as they were when damage was last found.
 const ASIDE: &str = "log.damaged";
 
-/// What the head of every entry begins with.
-const HEAD: &[u8] = b"{\"log_id\"";
-
-/// A power cut leaves whole sectors unwritten.
-const SECTOR: usize = 512;
+const DAMAGED: &str = "an entry of the Raft log is damaged";
 
 /// More entries than can be lost at the end of a log without a trace.
 const MAX_UNSEEN_ENTRIES: u64 = 1000;
 
-/// A repair in progress.
+/// The content of `repair.json`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Repair {
     /// It ends with the first entry of this term or a later one.
     term: u64,
     /// The last entry before the damage was found, if that is known.
     had: Option<LogId>,
-    /// Whether a quorum takes all nodes. Then the others have every committed entry.
+    /// Whether a quorum needs all members. Then the peers have every committed entry.
     is_unanimous: bool,
-    /// The recording may have something of the entries up to this one.
+    /// The state machine may have partly applied the entries up to this one.
     pub ahead: u64,
 }
 
@@ -60,22 +58,22 @@ impl Repair {
 
     pub fn finish(dir: &Path) -> std::io::Result<()> {
         fs::remove_file(dir.join(FILE))?;
-        files::sync_dir(dir)
+        sync_dir(dir)
     }
 }
 
-/// What reading the whole log has found.
+/// The result of reading the whole log.
 #[derive(Default)]
 struct Scan {
-    /// The first damage.
+    /// Only the first is reported.
     damage: Option<Problem>,
-    /// The last entry that can be read, also behind damage.
+    /// The last readable entry, even after damage.
     last: Option<LogId>,
-    /// Whether there may have been entries behind it.
+    /// Whether there may have been entries after it.
     is_end_lost: bool,
     /// Whether entries follow the damage.
     is_followed: bool,
-    /// Members of the cluster, by the last entry that names them.
+    /// Number of members, by the last membership entry.
     nodes: usize,
     /// The highest index that the log is known to have had.
     reached: u64,
@@ -92,13 +90,13 @@ struct Scan {
 /// A file cannot be read.
 pub fn verify(recording: impl AsRef<Path>) -> Result<Option<Problem>, ClusterError> {
     let dir = recording.as_ref().join(DIR);
-    // A recorder that runs may have removed or cut a file in between.
+    // A running recorder may have purged or truncated a segment during the scan.
     let first = scan(&dir)?.damage;
     Ok(if first.is_some() { scan(&dir)?.damage } else { None })
 }
 
 /// To be called before the log is opened: cuts a damaged one, and returns the repair that is in progress.
-pub fn prepare(dir: &Path, me: u64) -> Result<Option<Repair>, ClusterError> {
+pub fn prepare(dir: &Path, node_id: u64) -> Result<Option<Repair>, ClusterError> {
     let before: Option<Repair> = files::read(&dir.join(FILE))?;
     let scan = scan(dir)?;
     let Some(Problem { file, offset, what, .. }) = scan.damage else { return Ok(before) };
@@ -111,7 +109,7 @@ pub fn prepare(dir: &Path, me: u64) -> Result<Option<Repair>, ClusterError> {
         return Ok(None);
     }
     tracing::error!(
-        "{}, offset {offset}: {what}; this recorder gets the entries from the others, and does not lead before",
+        "{}, offset {offset}: {what}; this recorder gets the entries from the leader, and does not stand for election until then",
         file.display()
     );
     let vote: Option<Vote> = files::read(&dir.join("vote.json"))?;
@@ -124,86 +122,69 @@ pub fn prepare(dir: &Path, me: u64) -> Result<Option<Repair>, ClusterError> {
     };
     // IMPORTANT: both are on disk before the evidence goes.
     files::write(&dir.join(FILE), &repair)
-        .and_then(|()| files::write(&dir.join("vote.json"), &Vote::new(repair.term, me)))
+        .and_then(|()| files::write(&dir.join("vote.json"), &Vote::new(repair.term, node_id)))
         .and_then(|()| cut(dir, &file, offset))
         .map_err(ClusterError::io(dir))?;
     Ok(Some(repair))
 }
 
-/// Ends the log at an offset of one of its files, and keeps what it had from that file on.
+/// Truncates the log at an offset of a segment, and sets aside what it had from that segment on.
 fn cut(dir: &Path, file: &Path, offset: u64) -> std::io::Result<()> {
     let aside = dir.join(ASIDE);
     let _ = fs::remove_dir_all(&aside);
     fs::create_dir(&aside)?;
-    for path in segments(dir)?.into_iter().rev().filter(|path| path.as_path() >= file) {
+    for (_, path) in segments(dir).list()?.into_iter().rev().filter(|(_, path)| path >= file) {
         let kept = aside.join(path.file_name().unwrap_or_default());
         if path == file && offset > 0 {
             fs::copy(&path, kept)?;
-            let file = OpenOptions::new().write(true).open(&path)?;
-            file.set_len(offset).and_then(|()| file.sync_data())?;
+            tidewire_log::truncate(&path, offset)?;
         } else {
             fs::rename(&path, kept)?;
         }
     }
     fs::write(dir.join("committed"), "")?;
-    files::sync_dir(&dir.join("log")).or_else(|_| files::sync_dir(dir))
-}
-
-fn segments(dir: &Path) -> std::io::Result<Vec<PathBuf>> {
-    let mut paths: Vec<PathBuf> = match fs::read_dir(dir.join("log")) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
-        list => list?.flatten().map(|file| file.path()).collect(),
-    };
-    paths.sort();
-    Ok(paths)
+    segments(dir).sync().or_else(|_| sync_dir(dir))
 }
 
 fn scan(dir: &Path) -> Result<Scan, ClusterError> {
-    // Before the log, which only grows. Their own damage is reported where they are used.
-    let saved = files::read::<Saved>(&dir.join("applied.json")).ok().flatten().unwrap_or_default();
+    // Read before the log, which only grows. Damage in these files is reported where they are used.
+    let saved = files::read::<AppliedState>(&dir.join(AppliedState::FILE))
+        .ok()
+        .flatten()
+        .unwrap_or_default();
     let committed = files::read::<Option<LogId>>(&dir.join("committed")).ok().flatten().flatten();
-    let paths = segments(dir).map_err(ClusterError::io(dir))?;
+    let paths = segments(dir).list().map_err(ClusterError::io(dir))?;
     let purged = files::read::<LogId>(&dir.join("purged.json")).ok().flatten();
     let mut scan = Scan { nodes: saved.members.nodes().count(), ..Scan::default() };
     let mut end = (dir.join("log").join("~"), 0);
-    for (number, path) in paths.iter().enumerate() {
-        let bytes = match fs::read(path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => continue,
-            bytes => Bytes::from(bytes.map_err(ClusterError::io(path))?),
+    for (number, (_, path)) in paths.iter().enumerate() {
+        let Some(bytes) = if_exists(fs::read(path)).map_err(ClusterError::io(path))? else {
+            continue;
         };
-        let mut at = 0;
-        while at < bytes.len() {
-            let mut rest = bytes.slice(at..);
-            match entry::get(&mut rest) {
-                Some(Ok(entry)) => {
-                    let next = scan.last.map(|id| id.index + 1);
-                    let first = purged.map_or(0, |id| id.index + 1);
-                    if next.map_or(entry.log_id.index > first, |next| entry.log_id.index != next) {
-                        let what =
-                            format!("entries before number {} are missing", entry.log_id.index);
-                        scan.note(path, at, &what);
-                    }
-                    if let EntryPayload::Membership(members) = &entry.payload
-                        && Some(entry.log_id) > saved.applied
-                    {
-                        scan.nodes = members.nodes().count();
-                    }
-                    (scan.last, scan.is_end_lost) = (Some(entry.log_id), false);
-                    scan.is_followed = scan.damage.is_some();
-                    at = bytes.len() - rest.len();
-                }
-                // Opening the log refuses an entry of a newer release.
-                Some(Err(_)) => return Ok(Scan::default()),
-                None => {
-                    let next = next_entry(&bytes, at + 1);
-                    if next.is_some() || number + 1 < paths.len() || !is_torn(&bytes, at) {
-                        scan.note(path, at, "an entry of the Raft log is damaged");
-                        scan.is_end_lost = true;
-                    }
-                    let Some(next) = next else { break };
-                    at = next;
-                }
+        let bytes = Bytes::from(bytes);
+        let mut scanner = Scanner::new(Entries(&bytes), 0);
+        for Frame { offset, skipped, record } in &mut scanner {
+            // Opening the log refuses an entry of a newer release.
+            let Ok(entry) = record else { return Ok(Scan::default()) };
+            if skipped > 0 {
+                scan.note(path, offset - skipped, DAMAGED);
             }
+            let (index, first) = (entry.log_id.index, purged.map_or(0, |id| id.index + 1));
+            if scan.last.map_or(index > first, |last| index != last.index + 1) {
+                scan.note(path, offset, &format!("entries before number {index} are missing"));
+            }
+            if let EntryPayload::Membership(members) = &entry.payload
+                && Some(entry.log_id) > saved.applied
+            {
+                scan.nodes = members.nodes().count();
+            }
+            (scan.last, scan.is_end_lost) = (Some(entry.log_id), false);
+            scan.is_followed = scan.damage.is_some();
+        }
+        let (at, is_last) = (scanner.end(), number + 1 == paths.len());
+        if at < bytes.len() && !(is_last && LAYOUT.is_torn(&bytes, at, TornWrite::Strict)) {
+            scan.note(path, at, DAMAGED);
+            scan.is_end_lost = true;
         }
         end = (path.clone(), at);
     }
@@ -222,29 +203,38 @@ fn scan(dir: &Path) -> Result<Scan, ClusterError> {
 
 impl Scan {
     fn note(&mut self, file: &Path, offset: usize, what: &str) {
-        let remedy = "restart this recorder: it repairs its log from the others".to_owned();
+        let remedy = "restart this recorder: it repairs its log from the leader".to_owned();
         let (file, offset, what) = (file.to_owned(), offset as u64, what.to_owned());
         self.damage.get_or_insert(Problem { file, offset, what, remedy });
     }
 }
 
-/// Where the next whole entry begins.
-fn next_entry(bytes: &Bytes, from: usize) -> Option<usize> {
-    let has_head = |at: &usize| bytes.get(at + PREFIX + 4..).is_some_and(|it| it.starts_with(HEAD));
-    (from..bytes.len()).filter(has_head).find(|at| entry::get(&mut bytes.slice(*at..)).is_some())
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::chunks::Chunks;
+    use crate::raft::{Entry, entry, log::Log};
 
-/// Whether the end of a file looks like a write that did not finish: too short, or with a sector of zeros.
-fn is_torn(bytes: &[u8], at: usize) -> bool {
-    let Some((mut prefix, body)) = bytes[at..].split_at_checked(PREFIX) else { return true };
-    let (len, crc) = (prefix.get_u32_le() as usize, prefix.get_u32_le());
-    if len > body.len() {
-        // Unless only the length is wrong.
-        return body.is_empty() || crc32fast::hash(body) != crc;
+    #[test]
+    fn every_cut_is_a_torn_write_and_every_flipped_byte_is_damage() {
+        let (dir, mut out, mut bytes) =
+            (tempfile::tempdir().unwrap(), Chunks::default(), Vec::new());
+        for index in 0..3 {
+            let log_id = LogId { index, ..LogId::default() };
+            entry::put(&mut out, &Entry { log_id, payload: EntryPayload::Blank });
+        }
+        out.write(&mut bytes).unwrap();
+        let (dir, each) = (dir.path(), bytes.len() / 3);
+        let (last, path) = (|| Log::open(dir, 0).unwrap().last(), segments(dir).path(0));
+        assert_eq!(last(), None);
+        for at in 0..bytes.len() {
+            fs::write(&path, &bytes[..at]).unwrap();
+            assert_eq!(scan(dir).unwrap().damage, None, "cut at {at}");
+            assert_eq!(last().map_or(0, |id| id.index + 1), (at / each) as u64);
+            fs::write(&path, [&bytes[..at], &[!bytes[at]], &bytes[at + 1..]].concat()).unwrap();
+            let Scan { damage, is_followed, .. } = scan(dir).unwrap();
+            assert_eq!(damage.map(|it| it.offset), Some((at - at % each) as u64), "byte {at}");
+            assert_eq!(is_followed, at < 2 * each);
+        }
     }
-    let (first, rest) =
-        bytes[at..].split_at((at.next_multiple_of(SECTOR) - at).min(bytes.len() - at));
-    let is_unwritten =
-        |sector: &[u8]| sector.len() >= PREFIX && sector.iter().all(|byte| *byte == 0);
-    is_unwritten(first) || rest.chunks(SECTOR).any(is_unwritten)
 }

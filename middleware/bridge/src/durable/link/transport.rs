@@ -1,0 +1,241 @@
+//! Carries messages over zenoh. Each discovered site gets a sender and a receiver, each on a thread of its own.
+//!
+//! | key | what it is |
+//! |---|---|
+//! | `tidewire/SITE/@log/RUN` | the token of a durable bridge; RUN is new with each start |
+//! | `tidewire/SITE/@link/FROM` | messages for a site |
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use crossbeam_channel::Sender;
+use parking_lot::Mutex;
+use zenoh::Wait;
+use zenoh::pubsub::Publisher;
+use zenoh::qos::CongestionControl;
+use zenoh::sample::{Locality, SampleKind};
+
+use super::message::{Message, Request};
+use super::receiver::LinkReceiver;
+use super::sender::{LinkEvent, LinkSender};
+use crate::durable::shared::{LinkState, Shared};
+use crate::durable::{Error, spawn};
+use crate::options::is_site;
+use crate::signal::poll_until;
+use crate::wire::here_of;
+
+/// Bounded, since any program on zenoh can announce more.
+const MAX_SITES: usize = 1024;
+
+/// A site only sends a window of messages. Beyond this they are dropped, and resent.
+const MAX_QUEUED_MESSAGES: usize = 16_384;
+
+/// Bytes of the TCP, IP and Ethernet headers.
+pub const PACKET_HEADER_BYTES: usize = 66;
+
+/// A message's approximate size on the wire, with zenoh's framing and the packet headers.
+pub fn on_wire(message: usize) -> usize {
+    let framed = message + 16;
+    framed + framed.div_ceil(1448) * PACKET_HEADER_BYTES
+}
+
+/// The link to one site.
+pub struct Link {
+    pub site: String,
+    pub state: Arc<Mutex<LinkState>>,
+    /// Bytes of responses that are not yet charged to the bandwidth limit.
+    pub response_bytes: AtomicU64,
+    publisher: Publisher<'static>,
+}
+
+impl Link {
+    /// Returns the message's size. If it cannot be sent, the other side notices the gap.
+    pub fn send(&self, message: &Message) -> usize {
+        let bytes = message.to_bytes();
+        let size = bytes.len();
+        if let Err(error) = self.publisher.put(bytes).wait() {
+            tracing::debug!(site = self.site, %error, "a message could not be sent");
+        }
+        if let Message::Response(..) = message {
+            self.response_bytes.fetch_add(on_wire(size) as u64, Ordering::Relaxed);
+        }
+        self.state.lock().sent += on_wire(size) as u64;
+        size
+    }
+}
+
+/// What zenoh's threads hand over. They must not block.
+enum Event {
+    Token { site: String, run: String, is_reachable: bool },
+    Message(String, Message, Instant),
+    End,
+}
+
+#[derive(Clone)]
+struct Mailbox {
+    events: Sender<LinkEvent>,
+    requests: Sender<(u32, Request, Instant)>,
+}
+
+type Mailboxes = Arc<Mutex<HashMap<String, Mailbox>>>;
+
+/// All links, until it is closed.
+pub struct Transport {
+    session: zenoh::Session,
+    events: Sender<Event>,
+    thread: JoinHandle<()>,
+}
+
+impl Transport {
+    pub fn open(shared: &Arc<Shared>, session: zenoh::Session) -> Result<Self, Error> {
+        let (site, run) = (shared.store.site.clone(), session.zid().to_string());
+        let (mailboxes, (events, event_queue)) =
+            (Mailboxes::default(), crossbeam_channel::bounded(MAX_QUEUED_MESSAGES));
+        let take = {
+            let (shared, mailboxes, events) = (shared.clone(), mailboxes.clone(), events.clone());
+            move |sample: zenoh::sample::Sample| {
+                let from = sample.key_expr().as_str().rsplit('/').next().unwrap_or_default();
+                let bytes = Bytes::from(sample.payload().to_bytes().into_owned());
+                let Some(message) = Message::parse(bytes) else { return };
+                let now = Instant::now();
+                match mailboxes.lock().get(from) {
+                    Some(mailbox) => mailbox.take(&shared, message, now),
+                    None => drop(events.try_send(Event::Message(from.to_owned(), message, now))),
+                }
+            }
+        };
+        let messages = session.declare_subscriber(format!("tidewire/{site}/@link/*"));
+        messages.allowed_origin(Locality::Remote).callback(take).background().wait()?;
+        let see = {
+            let (events, own, own_run) = (events.clone(), site.clone(), run.clone());
+            move |token: zenoh::sample::Sample| {
+                let key = token.key_expr().as_str().strip_prefix("tidewire/");
+                let Some((site, run)) = key.and_then(|key| key.split_once("/@log/")) else {
+                    return;
+                };
+                let is_reachable = token.kind() == SampleKind::Put;
+                if site != own {
+                    let (site, run) = (site.to_owned(), run.to_owned());
+                    let _ = events.try_send(Event::Token { site, run, is_reachable });
+                } else if run != own_run && is_reachable {
+                    tracing::warn!(
+                        "another bridge calls its site {own:?}, too: give each site a name of its own"
+                    );
+                }
+            }
+        };
+        let tokens = session.liveliness();
+        let watch = |key: &'static str| tokens.declare_subscriber(key).history(true);
+        watch("tidewire/*/@log/*").callback(see).background().wait()?;
+        let own = shared.clone();
+        let warn = move |token: zenoh::sample::Sample| {
+            let Some((site, _)) = here_of(token.key_expr().as_str()) else { return };
+            let what =
+                format!("the bridge of site {site:?} is not durable: say --durable at both sites");
+            let outcome = if token.kind() == SampleKind::Put { Err(what) } else { Ok(()) };
+            own.note("nothing crosses", outcome);
+        };
+        watch("tidewire/*/@here/*").callback(warn).background().wait()?;
+        let token = tokens.declare_token(format!("tidewire/{site}/@log/{run}")).wait()?;
+        let (shared, (runs, threads)) = (shared.clone(), Default::default());
+        let mut dispatcher =
+            Dispatcher { shared, session: session.clone(), mailboxes, runs, threads };
+        let work = move || {
+            let events = event_queue.iter().take_while(|event| !matches!(event, Event::End));
+            events.for_each(|event| dispatcher.handle(event));
+            // Lets the receivers send their last acknowledgements.
+            let is_done = || dispatcher.threads.iter().all(JoinHandle::is_finished);
+            poll_until(Duration::from_millis(500), is_done);
+            drop(token);
+        };
+        Ok(Self { session, events, thread: spawn("bridge-sites", work)? })
+    }
+
+    /// After the bridge has ended.
+    pub fn close(self) -> Result<(), Error> {
+        let _ = self.events.send(Event::End);
+        let _ = self.thread.join();
+        Ok(self.session.close().wait()?)
+    }
+}
+
+impl Mailbox {
+    fn take(&self, shared: &Shared, message: Message, received: Instant) {
+        match message {
+            Message::Request(id, request) => drop(self.requests.try_send((id, request, received))),
+            Message::Response(session, response) if self.events.len() < MAX_QUEUED_MESSAGES => {
+                self.notify(shared, LinkEvent::Response(session, response))
+            }
+            Message::Response(..) => {}
+        }
+    }
+
+    fn notify(&self, shared: &Shared, event: LinkEvent) {
+        // Its sender ends with the bridge.
+        let _ = self.events.send(event);
+        shared.store.events.raise();
+    }
+}
+
+/// Starts the sender and receiver of each site, and notifies them of its liveliness.
+struct Dispatcher {
+    shared: Arc<Shared>,
+    session: zenoh::Session,
+    mailboxes: Mailboxes,
+    /// The runs of each site's bridge that seem alive: a killed one is detected only later.
+    runs: HashMap<String, BTreeSet<String>>,
+    threads: Vec<JoinHandle<()>>,
+}
+
+impl Dispatcher {
+    fn handle(&mut self, event: Event) {
+        let (Event::Token { site, .. } | Event::Message(site, ..)) = &event else { return };
+        let mailbox = match self.mailbox(site) {
+            Ok(Some(mailbox)) => mailbox,
+            Ok(None) => return,
+            Err(error) => return tracing::error!("site {site:?} gets nothing: {error}"),
+        };
+        match event {
+            Event::Token { site, run, is_reachable } => {
+                let runs = self.runs.entry(site).or_default();
+                let has_changed = match is_reachable {
+                    true => runs.insert(run),
+                    false => runs.remove(&run) && runs.is_empty(),
+                };
+                if has_changed {
+                    mailbox.notify(&self.shared, LinkEvent::Reachable(is_reachable));
+                }
+            }
+            Event::Message(_, message, received) => mailbox.take(&self.shared, message, received),
+            Event::End => {}
+        }
+    }
+
+    fn mailbox(&mut self, site: &str) -> Result<Option<Mailbox>, Error> {
+        let known = self.mailboxes.lock().get(site).cloned();
+        if known.is_some() || !is_site(site) || self.threads.len() >= 2 * MAX_SITES {
+            return Ok(known);
+        }
+        let key = format!("tidewire/{site}/@link/{}", self.shared.store.site);
+        let publisher = self.session.declare_publisher(key);
+        let publisher = publisher.congestion_control(CongestionControl::Block).express(true);
+        let link = Arc::new(Link {
+            site: site.to_owned(),
+            state: self.shared.links.lock().entry(site.to_owned()).or_default().clone(),
+            response_bytes: AtomicU64::new(0),
+            publisher: publisher.allowed_destination(Locality::Remote).wait()?,
+        });
+        let (events, event_queue) = crossbeam_channel::unbounded();
+        let (requests, request_queue) = crossbeam_channel::bounded(MAX_QUEUED_MESSAGES);
+        let sender = LinkSender::new(self.shared.clone(), link.clone());
+        let receiver = LinkReceiver::new(self.shared.clone(), link);
+        self.threads.push(spawn("bridge-send", move || sender.run(&event_queue))?);
+        self.threads.push(spawn("bridge-receive", move || receiver.run(&request_queue))?);
+        let mailbox = Mailbox { events, requests };
+        Ok(Some(self.mailboxes.lock().entry(site.to_owned()).or_insert(mailbox).clone()))
+    }
+}
