@@ -10,6 +10,7 @@ mod killed;
 mod leaves;
 mod memory;
 mod mistakes;
+mod parity;
 mod questions;
 mod recordings;
 mod rollups;

@@ -13,12 +13,25 @@ use tidewire_store::{Store, TableName, Value};
 
 /// Engines over one recording, as if each had a copy.
 #[derive(Debug, Default)]
-struct Company {
+pub struct Company {
     guests: Mutex<Vec<Guests>>,
     visits: AtomicUsize,
     failures: AtomicUsize,
     /// Who has what is old.
     homes: Mutex<Vec<Home>>,
+}
+
+impl Company {
+    /// Opens one more engine.
+    pub fn join(self: &Arc<Self>, dir: &std::path::Path) -> Engine {
+        let (engine, guests) = Engine::open(dir).unwrap().among(self.clone()).unwrap();
+        self.guests.lock().unwrap().push(guests);
+        engine
+    }
+
+    pub fn failures(&self) -> usize {
+        self.failures.load(Ordering::Relaxed)
+    }
 }
 
 impl Others for Company {
@@ -143,11 +156,7 @@ fn what_is_damaged_elsewhere_is_read_here() {
     }
     let company = Arc::new(Company::default());
     let broken = copy.path().join("r");
-    let engines = [dir.path(), &broken, &broken].map(|dir| {
-        let (engine, guests) = Engine::open(dir).unwrap().among(company.clone()).unwrap();
-        company.guests.lock().unwrap().push(guests);
-        engine
-    });
+    let engines = [dir.path(), &broken, &broken].map(|dir| company.join(dir));
     let sql = "SELECT count(idle) AS n FROM cpu WHERE idle > -1";
     assert_eq!(ask(&engines[0], sql).to_csv(), "n\n9000\n");
     assert!(engines[1].sql_blocking(sql).is_err(), "its own files are damaged");
@@ -167,18 +176,11 @@ fn compare() {
     let (dir, _store) = plant();
     let alone = Engine::open(dir.path()).unwrap();
     let company = Arc::new(Company::default());
-    let engines: Vec<Engine> = (0..3)
-        .map(|_| {
-            let engine = Engine::open(dir.path()).unwrap();
-            let (engine, guests) = engine.among(company.clone()).unwrap();
-            company.guests.lock().unwrap().push(guests);
-            engine
-        })
-        .collect();
+    let engines: Vec<Engine> = (0..3).map(|_| company.join(dir.path())).collect();
     for sql in QUESTIONS {
         let (one, all) = (ask(&alone, sql), ask(&engines[0], sql));
         assert_eq!(sorted(&all), sorted(&one), "{sql}");
-        assert_eq!(company.failures.load(Ordering::Relaxed), 0, "{sql}");
+        assert_eq!(company.failures(), 0, "{sql}");
         assert!(!one.to_csv().trim_end().ends_with(",0"), "{sql} counts nothing");
     }
     // Each second is on two of them, so that everybody reads several parts of the time.
@@ -189,7 +191,7 @@ fn compare() {
     *company.homes.lock().unwrap() = (1..20).map(home).collect();
     for sql in QUESTIONS {
         assert_eq!(sorted(&ask(&engines[0], sql)), sorted(&ask(&alone, sql)), "{sql}");
-        assert_eq!(company.failures.load(Ordering::Relaxed), 0, "{sql}");
+        assert_eq!(company.failures(), 0, "{sql}");
     }
     assert_eq!(company.visits.load(Ordering::Relaxed), 3, "connections are used again");
     let plan = ask(&engines[1], &format!("EXPLAIN {}", QUESTIONS[1])).to_csv();

@@ -1,0 +1,342 @@
+//! The same data as a topic and as a row table: every feature must give the same result for both.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::{Value as Json, json};
+use tidewire_idl::{Encoding, TypeRegistry, encode};
+use tidewire_influxql::answer::{Epoch, json as to_json};
+use tidewire_query::influx::Influx;
+use tidewire_query::rollup::{Maker, Wanted};
+use tidewire_query::{Engine, Live, QueryError, Sight, Table};
+use tidewire_store::{Store, TableName, TopicMeta, Value};
+
+use crate::common::{NOON, open, sample};
+use crate::spread::Company;
+
+const SECOND: i64 = 1_000_000_000;
+
+const IDL: &str = "struct Pump { @key string point; @key string site; long long bar; double celsius; string note; boolean running; };";
+
+const SERIES: [(&str, &str); 3] = [("p1", "bergen"), ("p1", "oslo"), ("p2", "oslo")];
+
+/// A recording with one topic or row table, `pump`.
+struct Fixture {
+    is_topic: bool,
+    engine: Engine,
+    store: Arc<Store>,
+    dir: tempfile::TempDir,
+}
+
+impl Fixture {
+    /// Five minutes of three series. The last minute is still in the journal.
+    fn new(is_topic: bool) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Arc::new(open(dir.path()));
+        let fixture = Self { is_topic, engine: Engine::open(dir.path()).unwrap(), store, dir };
+        fixture.write(&SERIES, 0..240);
+        fixture.store.seal().unwrap();
+        fixture.write(&SERIES, 240..300);
+        fixture
+    }
+
+    /// Writes one row a second for each series.
+    fn write(&self, series: &[(&str, &str)], seconds: std::ops::Range<i64>) {
+        let mut types = TypeRegistry::new();
+        types.add_str("pump.idl", IDL).unwrap();
+        let ty = types.get("Pump").unwrap();
+        let descriptor = Some((*ty).clone());
+        let meta = TopicMeta { keyed: true, descriptor, ..TopicMeta::raw("pump", "Pump") };
+        let topic = self.is_topic.then(|| self.store.register_topic(&meta).unwrap());
+        let mut batch = self.store.batch();
+        for second in seconds {
+            for (at, (point, site)) in (0..).zip(series) {
+                let (time, bar) = (NOON + second * SECOND + at, second * (at + 1));
+                let (celsius, running) = ((second * 7 + at) as f64 % 101.0 / 4.0, second % 3 > 0);
+                let note = ["low", "high"][second as usize % 2];
+                if let Some(topic) = topic {
+                    let values = json!({"point": point, "site": site, "bar": bar, "celsius": celsius, "note": note, "running": running});
+                    let value = tidewire_idl::Value::from_json(&ty, &values).unwrap();
+                    let payload = encode(&ty, &value, Encoding::default()).unwrap();
+                    self.store.append(topic, &sample(point, time, payload)).unwrap();
+                    continue;
+                }
+                let rows = batch.rows(&TableName::new("pump"));
+                let series = rows.series(
+                    [("point", *point), ("site", *site)].into_iter().filter(|it| !it.1.is_empty()),
+                );
+                for (name, value) in [
+                    ("bar", Value::Integer(bar)),
+                    ("celsius", Value::Float(celsius)),
+                    ("note", Value::Text(note)),
+                    ("running", Value::Boolean(running)),
+                ] {
+                    let column = rows.column(name, value.kind());
+                    rows.set(column, value);
+                }
+                rows.end(series, time);
+            }
+        }
+        if topic.is_none() {
+            self.store.write(batch).unwrap();
+        }
+        self.store.sync().unwrap();
+    }
+
+    fn sql(&self, sql: &str) -> String {
+        csv(sql, self.engine.sql_blocking(sql))
+    }
+
+    fn influxql(&self, text: &str) -> String {
+        csv(text, self.engine.influxql(text))
+    }
+
+    /// Runs InfluxQL as the server does.
+    fn serve(&self, text: &str) -> String {
+        let statement = &tidewire_influxql::parse(text).unwrap()[0];
+        let result = Influx::new(self.store.clone()).run(statement, None, &Default::default());
+        String::from_utf8(to_json(&[result], Epoch::Seconds)).unwrap()
+    }
+
+    fn build_rollups(&self) -> u64 {
+        let spec = Wanted { tables: "pump".into(), every: Duration::from_secs(60), keep: None };
+        Maker::new(self.store.clone(), vec![spec]).turn().unwrap()
+    }
+}
+
+fn csv(query: &str, result: Result<Table, QueryError>) -> String {
+    result.unwrap_or_else(|error| panic!("{query}\n{error}")).to_csv()
+}
+
+/// The topic and the row table.
+fn fixtures() -> [Fixture; 2] {
+    [true, false].map(Fixture::new)
+}
+
+/// Asserts that each query returns rows, and the same ones for both.
+fn assert_same(both: &[Fixture; 2], queries: &[&str], run: impl Fn(&Fixture, &str) -> String) {
+    for query in queries {
+        let [topic, table] = both.each_ref().map(|fixture| run(fixture, query));
+        assert!(topic.lines().count() > 1, "{query} returns no rows: {topic}");
+        assert_eq!(topic, table, "{query}");
+    }
+}
+
+const AGGREGATES: [&str; 8] = [
+    "SELECT sum(bar) FROM pump WHERE site = 'oslo'",
+    "SELECT p.site, max(p.bar) FROM pump p WHERE p.point LIKE '%1' GROUP BY p.site ORDER BY 1",
+    "SELECT point, sum(bar) FROM pump WHERE site <> 'bergen' AND time < '2026-01-31T12:04:45Z' GROUP BY 1 ORDER BY 1",
+    "SELECT sum(bar), min(celsius), max(celsius), count(bar) FROM pump",
+    "SELECT point, avg(celsius) FROM pump GROUP BY point ORDER BY point",
+    "SELECT point, site, sum(bar) FROM pump GROUP BY point, site ORDER BY point, site",
+    "SELECT date_bin(INTERVAL '2 minutes', time) AS t, site, max(celsius) FROM pump GROUP BY t, site ORDER BY t, site",
+    "SELECT sum(bar) FROM pump WHERE point = 'p1' AND time >= '2026-01-31T12:00:30Z'",
+];
+
+const INFLUXQL: [&str; 13] = [
+    "SELECT * FROM pump WHERE site = 'oslo' AND celsius > 20",
+    "SELECT bar FROM pump GROUP BY * ORDER BY time DESC LIMIT 2 OFFSET 1",
+    "SELECT mean(celsius), count(bar), max(bar) FROM pump GROUP BY time(1m), site",
+    "SELECT first(note), last(running) FROM pump WHERE point =~ /1$/ GROUP BY point, site",
+    "SELECT percentile(celsius, 90), spread(bar) FROM pump GROUP BY point",
+    "SELECT derivative(bar, 1m) FROM pump WHERE point = 'p2' LIMIT 3",
+    "SELECT max(s) FROM (SELECT sum(bar) AS s FROM /^pu/ GROUP BY site)",
+    "SELECT count(bar) FROM pump GROUP BY time(1d) tz('Europe/Oslo')",
+    "SHOW MEASUREMENTS",
+    "SHOW TAG KEYS FROM pump",
+    "SHOW FIELD KEYS FROM pump",
+    "SHOW TAG VALUES FROM pump WITH KEY = site",
+    "SHOW SERIES",
+];
+
+#[test]
+fn sql() {
+    let both = fixtures();
+    assert_same(&both, &AGGREGATES, Fixture::sql);
+    let queries = [
+        "SELECT * FROM pump ORDER BY time",
+        "SELECT count(*), min(time), max(time) FROM pump",
+        "SELECT count(*) FROM (SELECT bar FROM pump LIMIT 7)",
+        "SELECT time, bar FROM pump WHERE celsius > 24 AND running ORDER BY time DESC LIMIT 5 OFFSET 2",
+        "SELECT count(*) FROM pump WHERE time BETWEEN '2026-01-31T12:03:50Z' AND '2026-01-31T12:04:10Z'",
+        "SELECT count(*) FROM pump WHERE point IN ('p2', 'p9') OR point = 'p8'",
+        "SELECT count(*) FROM pump WHERE point LIKE '%1' AND site <> 'oslo'",
+        "SELECT count(*) FROM pump WHERE point > 'p9'",
+        "SELECT DISTINCT ON (point, site) point, site, note FROM pump ORDER BY point, site, time DESC",
+        "SELECT median(celsius), count(DISTINCT note) FROM pump",
+        "SELECT rate(bar) OVER w, moving_average(celsius, 4) OVER w, lag(note) OVER w FROM pump WINDOW w AS (PARTITION BY point, site ORDER BY time) ORDER BY time",
+        "SELECT integral(celsius, time) FROM pump WHERE point = 'p2'",
+        "SELECT time_bucket_gapfill(INTERVAL '2 minutes', time) AS t, locf(max(bar)) FROM pump WHERE time < '2026-01-31T12:10:00Z' GROUP BY t ORDER BY t",
+        "SELECT a.time, b.bar FROM pump a ASOF JOIN pump b MATCH_CONDITION (a.time > b.time) ON a.site = b.site WHERE a.point = 'p2' ORDER BY a.time",
+        "SELECT date_trunc('day', time AT TIME ZONE 'Europe/Oslo') AS day, count(*) FROM pump GROUP BY day",
+        "SELECT column_name, data_type FROM information_schema.columns WHERE table_name = 'pump' ORDER BY ordinal_position",
+    ];
+    assert_same(&both, &queries, Fixture::sql);
+}
+
+#[test]
+fn push_down_and_statistics() {
+    for fixture in fixtures() {
+        let plan = |sql: &str| fixture.sql(&format!("EXPLAIN {sql}"));
+        let exact = plan(
+            "SELECT bar FROM pump WHERE point = 'p1' AND time > '2026-01-31T12:01:00Z' LIMIT 3",
+        );
+        assert!(
+            exact.contains("\"\"pump\"\" columns=[bar]") && exact.contains(" time>="),
+            "{exact}"
+        );
+        assert!(exact.contains(" limit=3") && !exact.contains("FilterExec"), "{exact}");
+        let bounded = plan("SELECT bar FROM pump WHERE celsius > 24");
+        assert!(bounded.contains("celsius in [24, inf]"), "{bounded}");
+        let counted = plan("SELECT count(*), min(time), max(time) FROM pump");
+        assert!(!counted.contains("columns=["), "{counted}");
+        let pruned = plan("SELECT bar FROM pump WHERE point LIKE '%2'");
+        let expected = if fixture.is_topic { r#"points=[""p2""]"# } else { "series=1 of 3" };
+        assert!(pruned.contains(expected), "{pruned}");
+    }
+}
+
+#[test]
+fn influxql() {
+    let both = fixtures();
+    assert_same(&both, &INFLUXQL, Fixture::influxql);
+    for text in [INFLUXQL[0], INFLUXQL[3], INFLUXQL[11], "SELECT bar FROM missing", "SELECT max(bar) FROM autogen.pump"] {
+        assert_eq!(both[0].serve(text), both[1].serve(text), "{text}");
+    }
+    let errors = both.each_ref().map(|it| it.engine.influxql("SELECT bar FROM pmp").unwrap_err());
+    assert_eq!(errors[0].to_string(), errors[1].to_string());
+}
+
+#[test]
+fn deletion() {
+    let both = fixtures();
+    for fixture in &both {
+        fixture.serve("DELETE FROM pump WHERE site = 'oslo' AND time < '2026-01-31T12:04:30Z'");
+        fixture.store.sync().unwrap();
+        assert_eq!(fixture.engine.count("pump").unwrap(), 300 + 2 * 30);
+    }
+    assert_same(&both, &AGGREGATES, Fixture::sql);
+}
+
+#[test]
+fn table_handles() {
+    for Fixture { is_topic, engine, store, dir } in fixtures() {
+        drop(store);
+        let table = engine.table("pump").unwrap();
+        assert_eq!(table.row_noun(), if is_topic { "sample" } else { "row" });
+        assert_eq!((table.measurement(), table.is_empty()), ("pump".into(), false));
+        assert_eq!(table.tags().unwrap(), ["point", "site"]);
+        let delete = |text| table.deletion(&tidewire_influxql::parse(text).unwrap()[0]);
+        assert!(delete("DELETE FROM any WHERE bar > 1").is_err(), "bar is a field");
+        let deletion = delete("DELETE FROM any WHERE site = 'oslo'").unwrap();
+        let (store, reader) = (open(dir.path()), tidewire_store::StoreReader::open(dir.path()).unwrap());
+        assert_eq!(table.count_deleted(&deletion, &reader).unwrap(), (600, 0));
+        store.delete_where(&deletion).unwrap();
+        store.sync().unwrap();
+        assert_eq!(engine.count("pump").unwrap(), 300);
+        let source = Influx::new(store.into()).source("tidewire", &Default::default(), &Sight::all());
+        assert_eq!(source.unwrap().table(None, "pump").unwrap().unwrap().fields().len(), 4);
+        table.drop_from(&open(dir.path())).unwrap();
+        assert!(engine.tables().unwrap().iter().all(|table| table.is_empty()));
+    }
+}
+
+#[test]
+fn rollups() {
+    let both = fixtures();
+    for fixture in &both {
+        let results =
+            || (AGGREGATES.map(|it| fixture.sql(it)), INFLUXQL.map(|it| fixture.influxql(it)));
+        let raw = results();
+        assert_eq!(fixture.build_rollups(), 3 * 5);
+        assert_eq!(results(), raw);
+        for sql in AGGREGATES {
+            let plan = fixture.sql(&format!("EXPLAIN {sql}"));
+            assert!(plan.contains("rollup_1m.pump"), "{sql}\n{plan}");
+        }
+    }
+    let stored = r#"SELECT * FROM "tidewire.rollup_1m.pump" ORDER BY time, point, site"#;
+    assert_same(&both, &[stored], Fixture::sql);
+}
+
+#[test]
+fn continuous_queries() {
+    let sql = "SELECT date_bin(INTERVAL '1 minute', time) AS time, site, sum(bar) AS bar FROM pump GROUP BY 1, 2 ORDER BY 1, 2";
+    let [topic, table] = fixtures().map(|Fixture { engine, dir: _dir, store: _store, .. }| {
+        let query = engine.standing(sql).unwrap();
+        let rows = engine.stretch(&query, NOON + 60 * SECOND, NOON + 180 * SECOND, 0).unwrap();
+        (query, rows)
+    });
+    assert_eq!(topic.1.len(), 4);
+    assert_eq!(topic, table);
+}
+
+#[test]
+fn read_scopes() {
+    for fixture in fixtures() {
+        fixture.build_rollups();
+        let (engine, sql, text) = (&fixture.engine, AGGREGATES[1], INFLUXQL[2]);
+        let [allowed, denied] = ["pump", "valve*"].map(|it| Sight::only([it.to_owned()]));
+        assert_eq!(csv(sql, engine.sql_for(sql, &allowed)), fixture.sql(sql));
+        assert_eq!(csv(text, engine.influxql_for(text, &allowed)), fixture.influxql(text));
+        assert_eq!(engine.sql_for("SHOW TABLES", &allowed).unwrap().len(), 1);
+        assert_eq!(engine.sql_for("SHOW TABLES", &denied).unwrap().len(), 0);
+        for result in [
+            engine.sql_for(sql, &denied),
+            engine.influxql_for(text, &denied),
+            engine.sql_for("SELECT * FROM tidewire.rollup_1m.pump", &allowed),
+            engine.influxql_for("SELECT * FROM rollup_1m.pump", &allowed),
+        ] {
+            assert!(matches!(result, Err(QueryError::UnknownTable { .. })), "{result:?}");
+        }
+    }
+}
+
+#[test]
+fn distributed_queries() {
+    for fixture in fixtures() {
+        let peers = Arc::new(Company::default());
+        let engines = [(); 3].map(|()| peers.join(fixture.dir.path()));
+        let filtered = "SELECT count(bar) FROM pump WHERE point LIKE '%1' AND celsius > 3";
+        for sql in AGGREGATES.into_iter().chain([filtered]) {
+            assert_eq!(csv(sql, engines[0].sql_blocking(sql)), fixture.sql(sql), "{sql}");
+            let plan = csv(sql, engines[0].sql_blocking(&format!("EXPLAIN {sql}")));
+            assert!(plan.contains("Recorders: "), "{plan}");
+        }
+        assert_eq!(peers.failures(), 0);
+    }
+}
+
+#[test]
+fn listing_and_live_rows() {
+    let [topic, table] = fixtures().map(|fixture| {
+        let listed = fixture.engine.sql_blocking("SHOW TABLES").unwrap();
+        let listed = ["topic", "samples", "first", "last"].map(|it| listed.value(0, it));
+        assert_eq!(listed[1], Some(Json::from(900)));
+        let feed = fixture.store.follow();
+        fixture.write(&SERIES[..1], 300..301);
+        let events = feed.next(Duration::from_secs(60)).unwrap();
+        let live = Live::default().tables(&events, &fixture.store.catalog(), &|_| true, 10);
+        (listed, live[0].name.clone(), live[0].rows.columns().to_vec())
+    });
+    assert_eq!(topic, table);
+}
+
+/// The differences that follow from the data models.
+#[test]
+fn intended_differences() {
+    let both = fixtures();
+    // A row replaces the one of the same series and time. A sample does so for InfluxQL only.
+    both.iter().for_each(|it| it.write(&SERIES[..1], 0..1));
+    let counts = both.each_ref().map(|it| it.sql("SELECT count(bar) AS n FROM pump"));
+    assert_eq!(counts, ["n\n901\n", "n\n900\n"]);
+    assert_same(&both, &["SELECT count(bar) FROM pump"], Fixture::influxql);
+    // A key member can be an empty string, and a tag cannot. Rollups keep the difference.
+    both.iter().for_each(|it| it.write(&[("p3", "")], 100..101));
+    let sql = "SELECT site IS NULL AS missing, n FROM (SELECT site, count(bar) AS n FROM pump GROUP BY site) ORDER BY n LIMIT 1";
+    for _ in 0..2 {
+        let found = both.each_ref().map(|it| it.sql(sql));
+        assert_eq!(found, ["missing,n\nfalse,1\n", "missing,n\ntrue,1\n"]);
+        both.iter().for_each(|it| _ = it.build_rollups());
+    }
+}
