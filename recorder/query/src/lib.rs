@@ -48,45 +48,25 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-mod asof;
-mod check;
-mod damage;
-mod encode;
+mod continuous;
+mod deprecated;
+mod distributed;
 mod engine;
 mod error;
-mod functions;
-mod hold;
-mod idioms;
-pub mod influx;
-mod limits;
-mod listing;
-mod live;
-mod measurement;
-mod names;
-mod pool;
+pub mod influxql;
+mod output;
 pub mod rollup;
-mod room;
-mod rows;
-mod running;
-mod series;
-mod sight;
-mod spread;
-mod standing;
-pub mod table;
-mod topic;
-mod zone;
+mod source;
+mod sql;
 
-pub use check::{check_influxql, check_sql};
-pub use encode::{Encoder, Encoding};
-pub use engine::Engine;
+pub use continuous::{ContinuousQuery, TimedRow};
+#[allow(deprecated)]
+pub use deprecated::*;
+pub use distributed::{DataLocation, PeerListener, Peers};
+pub use engine::{Engine, Running, TableHandle, check_influxql, check_sql};
 pub use error::QueryError;
-pub use listing::ROLLUP;
-pub use live::{Live, LiveRows};
-pub use running::Running;
-pub use sight::Sight;
-pub use spread::{Guests, Home, Others};
-pub use standing::{Found, Standing, Stretch};
-pub use table::{Format, Table};
+pub use output::{Encoder, Encoding, Format, Table};
+pub use source::{Live, LiveRows, ROLLUP, ReadScope, TimeRange};
 
 /// The Arrow that [`Table::batches`] is made of.
 pub use datafusion::arrow;

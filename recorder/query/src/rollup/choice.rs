@@ -2,21 +2,21 @@
 
 use std::ops::RangeInclusive;
 
+use tidewire_store::StoreError;
 use tidewire_store::rollups::{Coverage, Ranges};
-use tidewire_store::{StoreError, Tables};
 
-use super::told::{cut, missing, partial, pending};
-use crate::damage::Damage;
-use crate::rows::Extent;
+use super::warnings::{cut, missing, partial, pending};
+use crate::source::{Catalog, Diagnostics, Extent, TableSource};
 
 /// Ranges of clean windows that a query reads. The rows of shorter ones are read.
 const MAX_CLEAN_RANGES: usize = 4;
 
-/// Leaves out what expired before the first window that any of the rollups has.
-pub(crate) fn trimmed(
-    mut all: Vec<Coverage>,
-    tables: &Tables,
+/// The rollups of a table, without the time that expired before the first window of any of them.
+pub(super) fn coverage(
+    table: &dyn TableSource,
+    catalog: &Catalog,
 ) -> Result<Vec<Coverage>, StoreError> {
+    let (mut all, tables) = (table.rollups()?, catalog.store());
     let mut first = i64::MAX;
     for one in all.iter().filter(|one| !one.kept.is_empty() || !one.partial.is_empty()) {
         // What is damaged is reported where it is read.
@@ -40,7 +40,7 @@ pub(super) fn for_expired(
     all: &[&Coverage],
     fits: &[bool],
     times: &RangeInclusive<i64>,
-    damage: &Damage,
+    diagnostics: &Diagnostics,
 ) -> Vec<Ranges> {
     let (gone, mut chosen) = (gone(all, times), vec![Ranges::default(); all.len()]);
     let Some(until) = gone.hull().map(|hull| hull.end) else { return chosen };
@@ -70,22 +70,22 @@ pub(super) fn for_expired(
         let has = one.partial.within(&beginning(one.every)).minus(&taken.outward(one.every));
         let last_resort = gone.outward(one.every).within(&has);
         if !last_resort.is_empty() {
-            damage.remark(partial(until));
+            diagnostics.warn(partial(until));
         }
         chosen[at] = chosen[at].union(&last_resort);
         if !chosen[at].within(&one.pending).is_empty() {
-            damage.remark(pending(until));
+            diagnostics.warn(pending(until));
         }
     }
     let asked = Ranges::from(times.clone());
     let whole = order.first().map_or(asked.clone(), |at| asked.inward(all[*at].every));
     let from = all.iter().map(|one| one.from).min().unwrap_or(i64::MAX);
-    let lacking = gone.minus(&taken(&chosen)).within(&(from..i64::MAX).into());
-    if !lacking.within(&whole).is_empty() {
-        damage.remark(missing(until));
+    let uncovered = gone.minus(&taken(&chosen)).within(&(from..i64::MAX).into());
+    if !uncovered.within(&whole).is_empty() {
+        diagnostics.warn(missing(until));
     }
-    if !lacking.minus(&whole).is_empty() || !taken(&chosen).minus(&asked).is_empty() {
-        damage.remark(cut(until));
+    if !uncovered.minus(&whole).is_empty() || !taken(&chosen).minus(&asked).is_empty() {
+        diagnostics.warn(cut(until));
     }
     chosen
 }

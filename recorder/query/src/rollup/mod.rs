@@ -1,21 +1,30 @@
-//! Rollups: made from the rows of a recording while it is written, and read in their place where these have gone.
+//! Rollups (downsampling): built while a recording is written, and read in place of rows that have expired or are many.
 
+mod aggregates;
+mod builder;
 mod choice;
-mod lost;
-mod make;
-mod plan;
-mod read;
-mod sketched;
-mod stretch;
+mod diff;
+mod expired;
+mod percentile;
+mod rewrite;
+mod series;
 mod times;
-mod told;
-mod wanted;
+mod warnings;
 mod window;
 
-pub use make::{Maker, Making, Wanted};
-pub(crate) use plan::ByRollup;
-pub(crate) use read::Rolled;
-pub(crate) use sketched::register;
+pub use builder::{BackgroundBuilder, Builder, Spec};
+pub(crate) use percentile::register;
+pub(crate) use rewrite::UseRollups;
+pub(crate) use series::WithRollups;
 
-/// What a rollup has of each field: its columns are called `min_celsius`.
-const KEPT: [&str; 8] = ["count", "min", "max", "mean", "sum", "first", "last", "sketch"];
+#[doc(hidden)]
+#[deprecated(note = "use `Builder`")]
+pub type Maker = Builder;
+
+#[doc(hidden)]
+#[deprecated(note = "use `BackgroundBuilder`")]
+pub type Making = BackgroundBuilder;
+
+#[doc(hidden)]
+#[deprecated(note = "use `Spec`")]
+pub type Wanted = Spec;

@@ -6,9 +6,11 @@ use std::ops::Range;
 use tidewire_influxql::{Chunk, Field, Totals, Value};
 use tidewire_store::rollups::ROWS;
 
-use super::KEPT;
-use super::read::sketch_of;
+use super::series::sketch_of;
 use super::times::Times;
+
+/// The aggregates that a rollup stores for each field, in columns such as `min_celsius`.
+const KEPT: [&str; 8] = ["count", "min", "max", "mean", "sum", "first", "last", "sketch"];
 
 /// The column with the [`Times`] of a window's rows.
 const TIMES: &str = "_times";

@@ -10,7 +10,7 @@ use support::lines::Line;
 use support::{Database, now};
 use tidewire_influxql::answer::Answer;
 use tidewire_influxql::{self as influxql, Options, QueryError, Statement};
-use tidewire_query::influx::Influx;
+use tidewire_query::influxql::Influx;
 use tidewire_store::{Store, StoreOptions, TableName, Value};
 
 /// These write a field in another type than before. It widens or gets a column of its own, where

@@ -12,7 +12,7 @@ use std::time::Duration;
 use crate::common::{self, MS, NOON, payload, sample, values};
 use serde_json::Value as Json;
 use tidewire_query::Engine;
-use tidewire_query::rollup::{Maker, Wanted};
+use tidewire_query::rollup::{Builder, Spec};
 use tidewire_store::{Kind, Store, StoreOptions, TableName, Value, verify};
 
 const DIR: &str = "TIDEWIRE_ROLLUPS_VICTIM";
@@ -21,9 +21,9 @@ const START: &str = "TIDEWIRE_ROLLUPS_START";
 /// What is written together.
 const BATCH: i64 = 50;
 
-fn maker(store: &Arc<Store>) -> Maker {
-    let wanted = Wanted { tables: "*".into(), every: Duration::from_secs(1), keep: None };
-    Maker::new(store.clone(), vec![wanted])
+fn builder(store: &Arc<Store>) -> Builder {
+    let wanted = Spec { tables: "*".into(), every: Duration::from_secs(1), keep: None };
+    Builder::new(store.clone(), vec![wanted])
 }
 
 /// Writes numbered rows and samples for ever, the rows of one site 20 s late, and says how many are on disk.
@@ -45,10 +45,10 @@ fn victim() {
     let store = Arc::new(Store::open(&dir, options).unwrap());
     assert_eq!(store.recovery().problems, []);
     let topic = common::register(&store, "plant/pumps", true);
-    let mut maker = maker(&store);
+    let mut builder = builder(&store);
     std::thread::spawn(move || {
         loop {
-            maker.turn().unwrap();
+            builder.run_once().unwrap();
         }
     });
     for at in (0..).step_by(BATCH as usize) {
@@ -144,8 +144,8 @@ fn rollups_and_joined_files_survive_kills_at_random_moments() {
 
     let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
     assert_eq!(store.recovery().problems, []);
-    let mut maker = maker(&store);
-    while maker.turn().unwrap() > 0 {}
+    let mut builder = builder(&store);
+    while builder.run_once().unwrap() > 0 {}
     let engine = Engine::open(dir.path()).unwrap();
     let ask = |text: &str| -> Vec<Vec<Json>> { engine.influxql(text).unwrap().rows().collect() };
     for (table, field, tag) in [("plant/pumps", "motorCurrent", "point"), ("numbers", "x", "site")]
@@ -160,7 +160,7 @@ fn rollups_and_joined_files_survive_kills_at_random_moments() {
         assert!(rolled.len() > 40, "{table}: {rolled:?}");
         assert_eq!(rolled, rows, "{table}");
     }
-    drop((engine, maker));
+    drop((engine, builder));
     Arc::into_inner(store).unwrap().close().unwrap();
     assert_eq!(verify(dir.path(), |_| {}).unwrap().problems, []);
 }

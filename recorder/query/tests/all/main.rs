@@ -2,19 +2,19 @@
 
 mod common;
 
-mod answers;
 mod conformance;
+mod continuous;
+mod distributed;
+mod errors;
 mod functions;
 mod influxql;
 mod killed;
 mod leaves;
+mod manual;
 mod memory;
-mod mistakes;
 mod parity;
-mod questions;
 mod recordings;
 mod rollups;
 mod rows;
 mod series;
-mod spread;
-mod standing;
+mod sql;

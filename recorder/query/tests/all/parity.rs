@@ -6,13 +6,13 @@ use std::time::Duration;
 use serde_json::{Value as Json, json};
 use tidewire_idl::{Encoding, TypeRegistry, encode};
 use tidewire_influxql::answer::{Epoch, json as to_json};
-use tidewire_query::influx::Influx;
-use tidewire_query::rollup::{Maker, Wanted};
-use tidewire_query::{Engine, Live, QueryError, Sight, Table};
+use tidewire_query::influxql::Influx;
+use tidewire_query::rollup::{Builder, Spec};
+use tidewire_query::{Engine, Live, QueryError, ReadScope, Table};
 use tidewire_store::{Store, TableName, TopicMeta, Value};
 
 use crate::common::{NOON, open, sample};
-use crate::spread::Company;
+use crate::distributed::Cluster;
 
 const SECOND: i64 = 1_000_000_000;
 
@@ -99,8 +99,8 @@ impl Fixture {
     }
 
     fn build_rollups(&self) -> u64 {
-        let spec = Wanted { tables: "pump".into(), every: Duration::from_secs(60), keep: None };
-        Maker::new(self.store.clone(), vec![spec]).turn().unwrap()
+        let spec = Spec { tables: "pump".into(), every: Duration::from_secs(60), keep: None };
+        Builder::new(self.store.clone(), vec![spec]).run_once().unwrap()
     }
 }
 
@@ -200,7 +200,13 @@ fn push_down_and_statistics() {
 fn influxql() {
     let both = fixtures();
     assert_same(&both, &INFLUXQL, Fixture::influxql);
-    for text in [INFLUXQL[0], INFLUXQL[3], INFLUXQL[11], "SELECT bar FROM missing", "SELECT max(bar) FROM autogen.pump"] {
+    for text in [
+        INFLUXQL[0],
+        INFLUXQL[3],
+        INFLUXQL[11],
+        "SELECT bar FROM missing",
+        "SELECT max(bar) FROM autogen.pump",
+    ] {
         assert_eq!(both[0].serve(text), both[1].serve(text), "{text}");
     }
     let errors = both.each_ref().map(|it| it.engine.influxql("SELECT bar FROM pmp").unwrap_err());
@@ -227,14 +233,16 @@ fn table_handles() {
         assert_eq!((table.measurement(), table.is_empty()), ("pump".into(), false));
         assert_eq!(table.tags().unwrap(), ["point", "site"]);
         let delete = |text| table.deletion(&tidewire_influxql::parse(text).unwrap()[0]);
-        assert!(delete("DELETE FROM any WHERE bar > 1").is_err(), "bar is a field");
-        let deletion = delete("DELETE FROM any WHERE site = 'oslo'").unwrap();
-        let (store, reader) = (open(dir.path()), tidewire_store::StoreReader::open(dir.path()).unwrap());
+        assert!(delete("DELETE FROM other WHERE bar > 1").is_err(), "bar is a field");
+        let deletion = delete("DELETE FROM other WHERE site = 'oslo'").unwrap();
+        let (store, reader) =
+            (open(dir.path()), tidewire_store::StoreReader::open(dir.path()).unwrap());
         assert_eq!(table.count_deleted(&deletion, &reader).unwrap(), (600, 0));
         store.delete_where(&deletion).unwrap();
         store.sync().unwrap();
         assert_eq!(engine.count("pump").unwrap(), 300);
-        let source = Influx::new(store.into()).source("tidewire", &Default::default(), &Sight::all());
+        let source =
+            Influx::new(store.into()).source("tidewire", &Default::default(), &ReadScope::all());
         assert_eq!(source.unwrap().table(None, "pump").unwrap().unwrap().fields().len(), 4);
         table.drop_from(&open(dir.path())).unwrap();
         assert!(engine.tables().unwrap().iter().all(|table| table.is_empty()));
@@ -263,8 +271,9 @@ fn rollups() {
 fn continuous_queries() {
     let sql = "SELECT date_bin(INTERVAL '1 minute', time) AS time, site, sum(bar) AS bar FROM pump GROUP BY 1, 2 ORDER BY 1, 2";
     let [topic, table] = fixtures().map(|Fixture { engine, dir: _dir, store: _store, .. }| {
-        let query = engine.standing(sql).unwrap();
-        let rows = engine.stretch(&query, NOON + 60 * SECOND, NOON + 180 * SECOND, 0).unwrap();
+        let query = engine.continuous(sql).unwrap();
+        let rows =
+            engine.run_continuous(&query, NOON + 60 * SECOND, NOON + 180 * SECOND, 0).unwrap();
         (query, rows)
     });
     assert_eq!(topic.1.len(), 4);
@@ -276,7 +285,7 @@ fn read_scopes() {
     for fixture in fixtures() {
         fixture.build_rollups();
         let (engine, sql, text) = (&fixture.engine, AGGREGATES[1], INFLUXQL[2]);
-        let [allowed, denied] = ["pump", "valve*"].map(|it| Sight::only([it.to_owned()]));
+        let [allowed, denied] = ["pump", "valve*"].map(|it| ReadScope::only([it.to_owned()]));
         assert_eq!(csv(sql, engine.sql_for(sql, &allowed)), fixture.sql(sql));
         assert_eq!(csv(text, engine.influxql_for(text, &allowed)), fixture.influxql(text));
         assert_eq!(engine.sql_for("SHOW TABLES", &allowed).unwrap().len(), 1);
@@ -295,7 +304,7 @@ fn read_scopes() {
 #[test]
 fn distributed_queries() {
     for fixture in fixtures() {
-        let peers = Arc::new(Company::default());
+        let peers = Arc::new(Cluster::default());
         let engines = [(); 3].map(|()| peers.join(fixture.dir.path()));
         let filtered = "SELECT count(bar) FROM pump WHERE point LIKE '%1' AND celsius > 3";
         for sql in AGGREGATES.into_iter().chain([filtered]) {

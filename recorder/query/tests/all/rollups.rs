@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::Value as Json;
 use tidewire_query::Engine;
-use tidewire_query::rollup::{Maker, Wanted};
+use tidewire_query::rollup::{Builder, Spec};
 use tidewire_store::{Kind, Rollup, Store, StoreOptions, TableName, Value};
 
 const SECOND: i64 = 1_000_000_000;
@@ -40,8 +40,8 @@ fn write(store: &Store, from: i64, until: i64, add: f64) {
     store.wait(store.write(batch).unwrap()).unwrap();
 }
 
-fn wanted(every: u64) -> Wanted {
-    Wanted { tables: "pu*".into(), every: Duration::from_secs(every), keep: None }
+fn wanted(every: u64) -> Spec {
+    Spec { tables: "pu*".into(), every: Duration::from_secs(every), keep: None }
 }
 
 fn ask(engine: &Engine, sql: &str) -> Vec<Vec<Json>> {
@@ -84,9 +84,9 @@ fn answers_are_those_of_the_rows() {
         sql.chain(influx).collect()
     };
     let plain = all(&engine);
-    let mut maker = Maker::new(store.clone(), vec![wanted(60), wanted(300)]);
-    assert_eq!(maker.turn().unwrap(), 2 * 120 + 2 * 24);
-    assert_eq!(maker.turn().unwrap(), 0);
+    let mut builder = Builder::new(store.clone(), vec![wanted(60), wanted(300)]);
+    assert_eq!(builder.run_once().unwrap(), 2 * 120 + 2 * 24);
+    assert_eq!(builder.run_once().unwrap(), 0);
     let explain = |sql: &str| {
         ask(&engine, &format!("EXPLAIN {sql}"))
             .concat()
@@ -113,13 +113,13 @@ fn answers_are_those_of_the_rows() {
     write(&store, begin + 30 * MINUTE, begin + 31 * MINUTE, 1000.0);
     let late = all(&engine);
     assert!(!same(&late[0], &plain[0]));
-    assert_eq!(maker.turn().unwrap(), 2 * 2);
+    assert_eq!(builder.run_once().unwrap(), 2 * 2);
     for (with, without) in all(&engine).iter().zip(&late) {
         assert!(same(with, without), "{with:?}\n{without:?}");
     }
 
     // The rows go, and the answers stay.
-    drop(maker);
+    drop(builder);
     let told = store.rollups();
     let fixed = told.iter().map(|own| Rollup { fixed: begin + 120 * MINUTE, ..own.clone() });
     store.set_rollups(fixed.collect()).unwrap();
@@ -152,11 +152,11 @@ fn percentiles_stay_exact_until_the_rows_go() {
     let begin = begin();
     write(&store, begin, begin + 120 * MINUTE, 0.0);
     let engine = Engine::open(dir.path()).unwrap();
-    let mut maker = Maker::new(store.clone(), vec![wanted(60)]);
-    maker.turn().unwrap();
+    let mut builder = Builder::new(store.clone(), vec![wanted(60)]);
+    builder.run_once().unwrap();
     // A late row changes them, too.
     write(&store, begin + 5 * MINUTE, begin + 6 * MINUTE, -700.0);
-    assert_eq!(maker.turn().unwrap(), 2);
+    assert_eq!(builder.run_once().unwrap(), 2);
     let by = "FROM pump GROUP BY t, site ORDER BY t, site";
     let times = "SELECT date_bin(INTERVAL '10 minutes', time) AS t, site";
     let exact = [
@@ -196,7 +196,7 @@ fn percentiles_stay_exact_until_the_rows_go() {
     }
 
     // The rows of the first hour go; those of the second might have gone.
-    drop(maker);
+    drop(builder);
     let told_before = store.rollups();
     let all = told_before.iter().map(|own| Rollup { fixed: begin + 120 * MINUTE, ..own.clone() });
     store.set_rollups(all.collect()).unwrap();
@@ -263,9 +263,9 @@ fn topics_have_rollups_of_each_instance() {
     let influx = r#"SELECT mean("motorCurrent"), min("accel.x") FROM "plant/pumps" GROUP BY time(2s), point fill(none)"#;
     let all = || (ask(&engine, sql), engine.influxql(influx).unwrap().rows().collect::<Vec<_>>());
     let plain = all();
-    let wanted = Wanted { tables: "plant/*".into(), ..wanted(1) };
-    let mut maker = Maker::new(store.clone(), vec![wanted]);
-    assert_eq!(maker.turn().unwrap(), 2 * 4);
+    let wanted = Spec { tables: "plant/*".into(), ..wanted(1) };
+    let mut builder = Builder::new(store.clone(), vec![wanted]);
+    assert_eq!(builder.run_once().unwrap(), 2 * 4);
     let plan = format!("{:?}", ask(&engine, &format!("EXPLAIN {sql}")));
     assert!(plan.contains("rollup_1s.plant/pumps"), "{plan}");
     let rolled = all();
@@ -274,7 +274,7 @@ fn topics_have_rollups_of_each_instance() {
     // One sample more changes one window of one instance.
     common::record(&store, topic, &["east"], 4001..4002);
     store.sync().unwrap();
-    assert_eq!(maker.turn().unwrap(), 1);
+    assert_eq!(builder.run_once().unwrap(), 1);
 }
 
 #[test]
@@ -282,19 +282,20 @@ fn deleting_the_last_sample_of_a_block_hides_no_other_from_a_rollup() {
     let dir = tempfile::tempdir().unwrap();
     let store = Arc::new(common::open(dir.path()));
     let topic = common::register(&store, "pumps", true);
-    let mut maker = Maker::new(store.clone(), vec![Wanted { tables: "pumps".into(), ..wanted(1) }]);
+    let mut builder =
+        Builder::new(store.clone(), vec![Spec { tables: "pumps".into(), ..wanted(1) }]);
     common::record(&store, topic, &["east"], 0..1);
-    assert_eq!(maker.turn().unwrap(), 1);
+    assert_eq!(builder.run_once().unwrap(), 1);
     common::record(&store, topic, &["east"], 1000..1001);
     common::record(&store, topic, &["east"], 2000..2001);
     store.sync().unwrap();
     let last = tidewire_store::StoreReader::open(dir.path()).unwrap().topics()[0].last.unwrap();
     let delete =
         tidewire_influxql::parse(&format!("DELETE FROM pumps WHERE time = {last}")).unwrap();
-    tidewire_query::influx::Influx::new(store.clone())
+    tidewire_query::influxql::Influx::new(store.clone())
         .run(&delete[0], None, &Default::default())
         .unwrap();
-    assert_eq!(maker.turn().unwrap(), 1, "the window of the second sample");
+    assert_eq!(builder.run_once().unwrap(), 1, "the window of the second sample");
 }
 
 #[test]
@@ -303,7 +304,7 @@ fn a_table_has_its_own_fields_alone() {
     let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
     let begin = begin();
     write(&store, begin, begin + 2 * MINUTE, 0.0);
-    Maker::new(store, vec![wanted(60)]).turn().unwrap();
+    Builder::new(store, vec![wanted(60)]).run_once().unwrap();
     let engine = Engine::open(dir.path()).unwrap();
     let fields = |from: &str| {
         let table = engine.influxql(&format!("SHOW FIELD KEYS{from}")).unwrap();
@@ -321,7 +322,7 @@ fn pumps() -> (tempfile::TempDir, Arc<Store>, Engine, i64) {
     let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
     let begin = begin();
     write(&store, begin, begin + 120 * MINUTE, 0.0);
-    Maker::new(store.clone(), vec![wanted(60), wanted(300)]).turn().unwrap();
+    Builder::new(store.clone(), vec![wanted(60), wanted(300)]).run_once().unwrap();
     let engine = Engine::open(dir.path()).unwrap();
     (dir, store, engine, begin)
 }

@@ -191,7 +191,7 @@ fn a_row_beside_a_topic_hides_nothing_and_each_is_deleted_by_its_name() {
     common::record(&store, topic, &["pump1", "pump2", "pump3"], 0..1);
     row(&store, "tidewire.autogen.pumps", &[("host", "a")], 5, &[("v", Value::Float(1.0))]);
     store.sync().unwrap();
-    let influx = tidewire_query::influx::Influx::new(store);
+    let influx = tidewire_query::influxql::Influx::new(store);
     let ask = |text: &str| {
         let answer = influx.run(&parse(text).unwrap()[0], None, &Options::default());
         answer.map(|answer| format!("{answer:?}")).map_err(|error| error.to_string())
@@ -217,7 +217,7 @@ fn only_alter_changes_how_long_a_database_keeps_its_rows() {
     use tidewire_influxql::{Options, parse};
     let dir = tempfile::tempdir().unwrap();
     let store = std::sync::Arc::new(Store::open(dir.path(), Default::default()).unwrap());
-    let influx = tidewire_query::influx::Influx::new(store.clone());
+    let influx = tidewire_query::influxql::Influx::new(store.clone());
     for (text, error, seconds) in [
         ("CREATE DATABASE d WITH DURATION 1h", "", 3600),
         ("CREATE DATABASE d WITH DURATION 1h", "", 3600),

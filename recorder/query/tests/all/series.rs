@@ -161,8 +161,8 @@ fn many_rows_together() {
     let bucket = "SELECT to_unixtime(time_bucket('1 minute', time)) AS t, count(*) FROM net GROUP BY t ORDER BY t";
     assert_eq!(ask(&engine, bucket), json!([[0, 6], [60, 1]]));
     let standing = "SELECT date_bin(INTERVAL '1 minute', time) AS time, k, rate(v, time) AS rate FROM net GROUP BY 1, 2";
-    let standing = engine.standing(standing).unwrap();
-    let rows = engine.stretch(&standing, 0, 60 * SECOND, 0).unwrap();
+    let standing = engine.continuous(standing).unwrap();
+    let rows = engine.run_continuous(&standing, 0, 60 * SECOND, 0).unwrap();
     assert_eq!(rows.len(), 2);
     assert!(rows.iter().any(|row| row.values == [json!("a"), json!(1.1)]), "{rows:?}");
 }
@@ -255,8 +255,8 @@ fn the_last_row_before() {
     let plan = engine.sql_blocking(&format!("EXPLAIN {}", sql("l.k = 'a'"))).unwrap().to_csv();
     assert!(plan.contains("AsOfJoin"), "{plan}");
     let standing = "SELECT l.time, l.n, r.v FROM l ASOF JOIN r MATCH_CONDITION (l.time >= r.time) ON l.k = r.k";
-    let standing = engine.standing(standing).unwrap();
-    let rows = engine.stretch(&standing, 60 * SECOND, 61 * SECOND, 3600 * SECOND).unwrap();
+    let standing = engine.continuous(standing).unwrap();
+    let rows = engine.run_continuous(&standing, 60 * SECOND, 61 * SECOND, 3600 * SECOND).unwrap();
     assert_eq!(rows[0].values, [json!(6), json!(3.0)]);
 }
 

@@ -1,0 +1,181 @@
+//! Finds the time windows and grouping keys of a plan.
+
+use std::collections::HashMap;
+
+use datafusion::arrow::datatypes::DataType;
+use datafusion::common::Result;
+use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
+
+use crate::sql::series::GAPFILL;
+use crate::sql::{HOP, SESSION, interval, unit};
+
+pub(super) const TIME: &str = "time";
+
+const SECOND: i64 = 1_000_000_000;
+
+/// What a plan has.
+#[derive(Default)]
+pub(super) struct PlanWindows {
+    pub size: Option<i64>,
+    pub pause: Option<i64>,
+    pub groups: bool,
+    /// The table of the time that is cut into windows, and the first one.
+    pub of_time: Option<String>,
+    pub first: Option<String>,
+    /// Tables by the names that the statement gives them.
+    pub aliases: HashMap<String, String>,
+    pub unsupported: Option<String>,
+}
+
+impl PlanWindows {
+    pub fn node(&mut self, node: &LogicalPlan) -> Result<TreeNodeRecursion> {
+        match node {
+            LogicalPlan::Aggregate(_) => self.groups = true,
+            LogicalPlan::Distinct(Distinct::On(own)) => {
+                let is_time =
+                    |expr: &Expr| matches!(expr, Expr::Column(column) if column.name == TIME);
+                self.groups |= !own.on_expr.iter().any(is_time);
+            }
+            LogicalPlan::Limit(_) => {
+                self.unsupported = Some("an answer that goes on has no LIMIT".into());
+            }
+            LogicalPlan::Window(window) => {
+                let own = |expr: &Expr| expr.to_string().starts_with(SESSION);
+                if !window.window_expr.iter().all(own) {
+                    self.unsupported = Some(
+                        "OVER looks at rows of other windows, which an answer that goes on no longer has: only session(…) OVER works".into(),
+                    );
+                }
+            }
+            LogicalPlan::SubqueryAlias(own) => {
+                if let Some(table) = scanned(&own.input)? {
+                    self.aliases.insert(own.alias.table().to_owned(), table);
+                }
+            }
+            LogicalPlan::TableScan(scan) if has_time(node) => {
+                self.first.get_or_insert_with(|| scan.table_name.table().to_owned());
+            }
+            _ => {}
+        }
+        for expr in node.expressions() {
+            expr.apply(|expr| {
+                self.expr(expr);
+                Ok(TreeNodeRecursion::Continue)
+            })?;
+        }
+        Ok(TreeNodeRecursion::Continue)
+    }
+
+    fn expr(&mut self, expr: &Expr) {
+        let (name, args) = match expr {
+            Expr::ScalarFunction(function) => (function.func.name(), &function.args),
+            Expr::WindowFunction(function) => (SESSION, &function.params.args),
+            _ => return,
+        };
+        let span = |at: usize| args.get(at).and_then(interval);
+        let size = match name {
+            "date_bin" => span(0),
+            "date_trunc" => args.first().and_then(unit).map(|size| {
+                // A day by the clocks of a zone may have an hour more.
+                let is_plain = matches!(args.get(1), Some(Expr::Column(_)));
+                if is_plain || size < 86_400 * SECOND { size } else { size + 3600 * SECOND }
+            }),
+            HOP => span(2),
+            GAPFILL => {
+                self.unsupported = Some(
+                    "an answer that goes on has no empty buckets: write time_bucket in place of time_bucket_gapfill".into(),
+                );
+                return;
+            }
+            SESSION => {
+                self.pause = self.pause.max(span(1));
+                return;
+            }
+            _ => return,
+        };
+        match size {
+            Some(size) if size > 0 => self.size = self.size.max(Some(size)),
+            _ => {
+                self.unsupported = Some(format!(
+                    "the windows of {name} must be equally long: write their length as an interval of weeks, days, hours, minutes or seconds"
+                ));
+            }
+        }
+        let column = args.iter().find_map(|arg| match arg {
+            Expr::Column(column) => column.relation.as_ref(),
+            _ => None,
+        });
+        self.of_time = self.of_time.take().or_else(|| column.map(|table| table.table().to_owned()));
+    }
+}
+
+/// The first table with a time that a plan reads.
+fn scanned(plan: &LogicalPlan) -> Result<Option<String>> {
+    let mut found = None;
+    plan.apply(|node| {
+        if let LogicalPlan::TableScan(scan) = node
+            && has_time(node)
+        {
+            found = Some(scan.table_name.table().to_owned());
+            return Ok(TreeNodeRecursion::Stop);
+        }
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(found)
+}
+
+pub(super) fn has_time(node: &LogicalPlan) -> bool {
+    let field = node.schema().fields().iter().find(|field| field.name() == TIME);
+    field.is_some_and(|field| matches!(field.data_type(), DataType::Timestamp(..)))
+}
+
+/// Whether a column of a plan is one of those that rows were grouped by.
+pub(super) fn is_key(plan: &LogicalPlan, column: usize) -> bool {
+    let below = |expr: &Expr, input: &LogicalPlan| {
+        let mut expr = expr;
+        while let Expr::Alias(alias) = expr {
+            expr = &alias.expr;
+        }
+        let Expr::Column(column) = expr else { return false };
+        input.schema().maybe_index_of_column(column).is_some_and(|at| is_key(input, at))
+    };
+    match plan {
+        LogicalPlan::Aggregate(groups) => column < groups.group_expr.len(),
+        LogicalPlan::Projection(own) => below(&own.expr[column], &own.input),
+        LogicalPlan::Sort(own) => is_key(&own.input, column),
+        LogicalPlan::Filter(own) => is_key(&own.input, column),
+        LogicalPlan::SubqueryAlias(own) => is_key(&own.input, column),
+        _ => false,
+    }
+}
+
+/// Whether a column of a plan is the time of rows, or where their window begins.
+pub(super) fn is_own_time(plan: &LogicalPlan, column: usize) -> bool {
+    fn of(expr: &Expr, input: &LogicalPlan) -> bool {
+        match expr {
+            Expr::Alias(alias) => of(&alias.expr, input),
+            Expr::Cast(cast) => of(&cast.expr, input),
+            Expr::ScalarFunction(function) => {
+                ["date_bin", "date_trunc", HOP].contains(&function.func.name())
+            }
+            Expr::Column(column) => {
+                let at = input.schema().maybe_index_of_column(column);
+                at.is_some_and(|at| is_own_time(input, at))
+            }
+            _ => false,
+        }
+    }
+    match plan {
+        LogicalPlan::Projection(own) => of(&own.expr[column], &own.input),
+        LogicalPlan::Aggregate(own) => {
+            own.group_expr.get(column).is_some_and(|expr| of(expr, &own.input))
+        }
+        LogicalPlan::Sort(own) => is_own_time(&own.input, column),
+        LogicalPlan::Filter(own) => is_own_time(&own.input, column),
+        LogicalPlan::SubqueryAlias(own) => is_own_time(&own.input, column),
+        LogicalPlan::TableScan(_) => plan.schema().field(column).name() == TIME,
+        // Joins and windows of rows have what is below them.
+        _ => true,
+    }
+}

@@ -1,0 +1,123 @@
+//! Nodes of a plan that stand for work on other recorders.
+
+use std::fmt;
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::common::{internal_err, plan_err};
+use datafusion::error::Result;
+use datafusion::execution::{SendableRecordBatchStream, TaskContext};
+use datafusion::logical_expr::Expr;
+use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
+
+use super::assign::Span;
+use crate::source::TableId;
+use crate::sql::properties;
+
+/// Says where what is below it runs.
+#[derive(Debug)]
+pub struct RecordersExec {
+    pub places: Vec<String>,
+    pub input: Arc<dyn ExecutionPlan>,
+}
+
+impl DisplayAs for RecordersExec {
+    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Recorders: {}", self.places.join(", "))
+    }
+}
+
+impl ExecutionPlan for RecordersExec {
+    fn name(&self) -> &str {
+        "Recorders"
+    }
+
+    fn properties(&self) -> &Arc<PlanProperties> {
+        self.input.properties()
+    }
+
+    fn children(&self) -> Vec<&Arc<dyn ExecutionPlan>> {
+        vec![&self.input]
+    }
+
+    fn with_new_children(
+        self: Arc<Self>,
+        mut children: Vec<Arc<dyn ExecutionPlan>>,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        match (children.pop(), children.pop()) {
+            (Some(input), None) => Ok(Arc::new(Self { places: self.places.clone(), input })),
+            _ => plan_err!("it has one child"),
+        }
+    }
+
+    fn execute(
+        &self,
+        partition: usize,
+        context: Arc<TaskContext>,
+    ) -> Result<SendableRecordBatchStream> {
+        self.input.execute(partition, context)
+    }
+}
+
+/// What a scan was asked for.
+#[derive(Clone, Debug)]
+pub(crate) struct RemoteScan {
+    pub table: TableId,
+    /// Names of its columns, in order.
+    pub columns: Vec<String>,
+    pub filters: Vec<Expr>,
+    /// First and last time, in ns since the Unix epoch.
+    pub times: Span,
+    /// The same of later parts, with gaps in between.
+    pub more: Vec<Span>,
+    pub partitions: usize,
+}
+
+/// A scan that another recorder makes.
+#[derive(Debug)]
+pub struct RemoteScanExec {
+    pub remote: RemoteScan,
+    properties: Arc<PlanProperties>,
+}
+
+impl RemoteScanExec {
+    pub fn new(remote: RemoteScan, schema: SchemaRef) -> Self {
+        let properties = properties(&schema, remote.partitions);
+        Self { remote, properties }
+    }
+}
+
+impl DisplayAs for RemoteScanExec {
+    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Part:")?;
+        let all = std::iter::once(&self.remote.times).chain(&self.remote.more);
+        all.enumerate().try_for_each(|(at, (first, last))| {
+            write!(f, "{} time>={first} time<={last}", if at == 0 { "" } else { " or" })
+        })
+    }
+}
+
+impl ExecutionPlan for RemoteScanExec {
+    fn name(&self) -> &str {
+        "Part"
+    }
+
+    fn properties(&self) -> &Arc<PlanProperties> {
+        &self.properties
+    }
+
+    fn children(&self) -> Vec<&Arc<dyn ExecutionPlan>> {
+        Vec::new()
+    }
+
+    fn with_new_children(
+        self: Arc<Self>,
+        _: Vec<Arc<dyn ExecutionPlan>>,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        Ok(self)
+    }
+
+    fn execute(&self, _: usize, _: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+        internal_err!("it is for another recorder")
+    }
+}

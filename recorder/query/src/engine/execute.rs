@@ -1,0 +1,124 @@
+//! From a logical plan to rows.
+
+use std::sync::Arc;
+
+use datafusion::error::DataFusionError;
+use datafusion::execution::SendableRecordBatchStream;
+use futures::TryStreamExt;
+
+use super::plan::{Plan, Planned};
+use super::shared::Shared;
+use crate::continuous;
+use crate::error::QueryError;
+use crate::output::Table;
+use crate::source::{Diagnostics, ReadScope, Role, TableSource};
+use crate::sql::limits::Restart;
+use crate::sql::{asof, batch_bytes, buffer_start, column_names, limits, series};
+
+/// How often a query starts again after a file has moved or its recorder has failed.
+const MAX_RETRIES: usize = 3;
+
+pub(super) enum Outcome {
+    Table(Table),
+    Running(Execution),
+}
+
+/// A query whose rows are being computed.
+pub(super) struct Execution {
+    pub stream: SendableRecordBatchStream,
+    pub names: Vec<String>,
+    pub notes: Vec<String>,
+    pub diagnostics: Arc<Diagnostics>,
+    tables: Vec<Arc<dyn TableSource>>,
+    known: Vec<String>,
+    memory: usize,
+}
+
+impl Execution {
+    /// The tags of the tables that it reads.
+    pub fn tags(&self) -> Vec<String> {
+        let mut tags: Vec<String> =
+            self.tables.iter().flat_map(|it| it.columns_with(Role::Tag)).collect();
+        tags.dedup();
+        tags
+    }
+
+    /// The notes that are known only after the last row.
+    pub fn last_notes(&self) -> Vec<String> {
+        self.tables.iter().filter_map(|table| table.warning()).collect()
+    }
+
+    pub fn error(&self, error: DataFusionError, sql: &str) -> QueryError {
+        QueryError::from_datafusion(error, sql, &self.known, self.memory)
+    }
+}
+
+impl Shared {
+    /// Runs a statement and collects its result.
+    pub(super) async fn collect(&self, sql: &str, scope: &ReadScope) -> Result<Table, QueryError> {
+        let mut running = match self.run(sql, scope).await? {
+            Outcome::Table(table) => return Ok(table),
+            Outcome::Running(running) => running,
+        };
+        let schema = running.stream.schema();
+        let mut batches = Vec::new();
+        // Rows that are kept count as much as those that are sorted.
+        let kept = self.memory.reserve("the whole answer");
+        loop {
+            match running.stream.try_next().await {
+                Ok(Some(batch)) => {
+                    kept.try_grow(batch_bytes(&batch))
+                        .map_err(|error| running.error(error, sql))?;
+                    batches.push(batch);
+                }
+                Ok(None) => break,
+                Err(error) => return Err(running.error(error, sql)),
+            }
+        }
+        let notes = [running.notes.clone(), running.last_notes()].concat();
+        Ok(Table::new(schema, batches, running.names, notes)
+            .with_damaged(running.diagnostics.damaged()))
+    }
+
+    /// Runs a statement. Where a recorder is lost that has lent files, others have them, too.
+    pub(super) async fn run(&self, sql: &str, scope: &ReadScope) -> Result<Outcome, QueryError> {
+        for _ in 0..MAX_RETRIES {
+            let lost = self.pool.lost_files();
+            match self.attempt(sql, scope).await {
+                Err(_) if self.pool.lost_files() != lost => {}
+                answer => return answer,
+            }
+        }
+        self.attempt(sql, scope).await
+    }
+
+    async fn attempt(&self, sql: &str, scope: &ReadScope) -> Result<Outcome, QueryError> {
+        let Plan { context, logical, catalog, tables, used, known, mut notes } =
+            match self.plan(sql, scope).await? {
+                Planned::Table(table) => return Ok(Outcome::Table(table)),
+                Planned::Plan(plan) => *plan,
+            };
+        let memory = self.memory.bytes;
+        let failed = |error| QueryError::from_datafusion(error, sql, &known, memory);
+        let plan = match scope.time_range() {
+            Some(range) => continuous::narrow(logical, range).map_err(failed)?,
+            None => logical,
+        };
+        let plan = series::fill(plan).and_then(asof::join).map_err(failed)?;
+        let frame = context.execute_logical_plan(plan).await.map_err(failed)?;
+        let names = column_names(frame.schema(), &used);
+        let (restart, plan) = (Restart::allow(&context), frame.logical_plan().clone());
+        let stream = match self.coordinator.get() {
+            Some(coordinator) => coordinator.run(&context, &plan).await,
+            None => limits::execute(&context, &plan).await,
+        };
+        let stream = match stream.map(|stream| restart.follow(stream, context, plan)) {
+            Ok(stream) if catalog.store().borrows() => buffer_start(stream).await,
+            other => other,
+        };
+        let stream = stream.map_err(failed)?;
+        let diagnostics = catalog.diagnostics.clone();
+        notes.extend(diagnostics.warnings());
+        Ok(Outcome::Running(Execution { stream, names, notes, diagnostics, tables, known, memory }))
+    }
+}

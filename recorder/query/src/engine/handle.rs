@@ -1,0 +1,77 @@
+//! Tables by name, for tools that export or delete them.
+
+use std::sync::Arc;
+
+use tidewire_influxql::Statement;
+use tidewire_store::deletion::Deletion;
+use tidewire_store::{Store, StoreError, StoreReader};
+
+use crate::influxql::deletion_in;
+use crate::source::{Catalog, TableSource};
+
+/// A topic or row table, as of the moment when [`Engine::table`](crate::Engine::table) returned it.
+#[derive(Clone)]
+pub struct TableHandle {
+    pub(super) table: Arc<dyn TableSource>,
+    pub(super) catalog: Arc<Catalog>,
+}
+
+impl TableHandle {
+    /// Its name in SQL.
+    pub fn name(&self) -> &str {
+        self.table.name()
+    }
+
+    /// Its name without database and retention policy.
+    pub fn measurement(&self) -> String {
+        self.table.id().to_store().0.name
+    }
+
+    /// What messages call one of its rows: "sample" or "row".
+    pub fn row_noun(&self) -> &'static str {
+        self.table.row_noun()
+    }
+
+    /// Whether it is known to have no rows.
+    pub fn is_empty(&self) -> bool {
+        self.table.extent().rows == Some(0)
+    }
+
+    /// The columns that identify a series, ascending. For a topic these are `point` and its key members.
+    pub fn tags(&self) -> Result<Vec<String>, StoreError> {
+        Ok(self.table.series(0)?.map(|reader| reader.tags().to_vec()).unwrap_or_default())
+    }
+
+    /// Applies the `WHERE` of an InfluxQL `DELETE` to this table, whatever its `FROM` names. Pass the result to [`Store::delete_where`].
+    ///
+    /// # Errors
+    /// The condition names a field.
+    pub fn deletion(
+        &self,
+        statement: &Statement,
+    ) -> Result<Deletion, tidewire_influxql::QueryError> {
+        deletion_in(&self.catalog, &self.table.id(), statement)
+    }
+
+    /// How many of its rows, and how many windows of its rollups, a deletion would remove.
+    pub fn count_deleted(
+        &self,
+        deletion: &Deletion,
+        reader: &StoreReader,
+    ) -> Result<(u64, u64), StoreError> {
+        let ((name, is_topic), rollups) = (self.table.id().to_store(), self.table.rollups()?);
+        let windows = rollups.iter().map(|rollup| deletion.count(reader, (&rollup.table, false)));
+        Ok((deletion.count(reader, (&name, is_topic))?, windows.sum::<Result<_, _>>()?))
+    }
+
+    /// Deletes all its data, with its rollups. A topic stays registered.
+    pub fn drop_from(&self, store: &Store) -> Result<(), StoreError> {
+        self.table.id().drop_from(store)
+    }
+}
+
+impl std::fmt::Debug for TableHandle {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("TableHandle").field(&self.name()).finish()
+    }
+}

@@ -1,0 +1,369 @@
+//! The public entry point: opens a recording and runs statements on it.
+
+mod check;
+mod execute;
+mod handle;
+mod plan;
+mod running;
+mod runtime;
+mod shared;
+
+use std::fmt;
+use std::io::Write;
+use std::path::Path;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock, mpsc};
+
+use futures::executor::block_on;
+use tidewire_store::agree::Agree;
+use tidewire_store::{StoreError, TopicSummary};
+use tokio::runtime::Runtime;
+
+pub use check::{check_influxql, check_sql};
+pub use handle::TableHandle;
+use plan::Planned;
+pub use running::Running;
+use runtime::{QueryThreads, new_runtime, shut_down};
+use shared::Shared;
+
+use crate::continuous::{ContinuousQuery, TimedRow};
+use crate::distributed::{Coordinator, PeerListener, Peers};
+use crate::error::QueryError;
+use crate::influxql::Stop;
+use crate::output::{Encoder, Encoding, Format, Table};
+use crate::source::{ReadScope, ReaderPool, TimeRange};
+use crate::sql::limits::Cancellation;
+use crate::sql::{MemoryBudget, column_names, default_memory};
+use crate::{distributed, influxql};
+
+/// Answers SQL about one recording.
+///
+/// Each statement sees one consistent snapshot taken when it starts, so a recording can be asked
+/// while another process writes it.
+///
+/// A topic is a table of the same name with `time` (UTC, ns), `point` and one column per member:
+/// `accel.x`, `position[0]`; of an unknown type `size` and `payload` instead. Quote names that are not plain words: `FROM "plant/vibration"`.
+///
+/// A table of rows has `time`, its tags and its fields: `cpu`, `telegraf.cpu` if it is of the
+/// database `telegraf`, and `telegraf.week.cpu` if its retention policy is not the default one
+/// there. Where a topic has the same name, `tidewire.cpu` is the table.
+///
+/// ```
+/// let dir = tempfile::tempdir()?;
+/// tidewire_store::Store::open(dir.path(), Default::default())?.close()?;
+/// let engine = tidewire_query::Engine::open(dir.path())?;
+/// let error = engine.sql_blocking("SELECT * FROM nothing").unwrap_err();
+/// assert_eq!(error.to_string(), r#"no topic "nothing" in this recording; it has none"#);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+pub struct Engine {
+    shared: Arc<Shared>,
+    runtime: OnceLock<Runtime>,
+    /// Threads that work for other recorders.
+    worker_runtime: Option<Runtime>,
+}
+
+impl Engine {
+    /// Opens the recording in `dir` for reading; takes no lock and writes nothing there.
+    ///
+    /// Its statements share half of the memory that is free now, see [`Engine::open_within`].
+    pub fn open(dir: impl AsRef<Path>) -> Result<Self, QueryError> {
+        Self::open_within(dir, default_memory())
+    }
+
+    /// As [`Engine::open`], with this many bytes of memory for sorting, grouping, joining and whole
+    /// answers. Sorting and grouping go on in temporary files beyond that, in `TMPDIR` or `/var/tmp`;
+    /// what cannot do so is refused.
+    pub fn open_within(dir: impl AsRef<Path>, memory: usize) -> Result<Self, QueryError> {
+        let dir = dir.as_ref().to_owned();
+        let pool = Arc::new(ReaderPool::new(dir.clone()));
+        let shared =
+            Shared { pool, dir, memory: MemoryBudget::new(memory)?, coordinator: OnceLock::new() };
+        shared.catalog(&ReadScope::all())?;
+        Ok(Self { shared: Arc::new(shared), runtime: OnceLock::new(), worker_runtime: None })
+    }
+
+    /// Has other recorders with the same rows do a part of statements that count or group many, and does a part of
+    /// theirs: who connects by [`Peers::visit`] has to be brought to the [`PeerListener`].
+    ///
+    /// # Errors
+    /// The system has no threads left.
+    pub fn with_peers(mut self, peers: Arc<dyn Peers>) -> Result<(Self, PeerListener), QueryError> {
+        let runtime = new_runtime(Cancellation::default())?;
+        let listener = distributed::listen(
+            &runtime,
+            self.shared.pool.clone(),
+            self.shared.memory.runtime.clone(),
+            peers.clone(),
+        );
+        self.shared.coordinator.get_or_init(|| Coordinator::new(peers, runtime.handle().clone()));
+        self.worker_runtime = Some(runtime);
+        Ok((self, listener))
+    }
+
+    /// Has it read old rows and samples that this recorder does not keep from those that do.
+    pub fn with_replicator(self, replicator: Arc<dyn Agree>) -> Self {
+        self.shared.pool.set_replicator(replicator);
+        self
+    }
+
+    /// Makes it read whole samples always, also where a part of a block would do: tests compare both.
+    #[doc(hidden)]
+    pub fn by_samples(self) -> Self {
+        self.shared.pool.by_samples.store(true, Ordering::Relaxed);
+        self
+    }
+
+    /// Removes the temporary files of running statements, which then fail: for a program that is
+    /// about to end without dropping the engine, as on a signal.
+    pub fn abandon(&self) {
+        self.shared.memory.remove_files();
+    }
+
+    /// The recorded topics as of now.
+    pub fn topics(&self) -> Result<Vec<TopicSummary>, QueryError> {
+        let snapshot =
+            self.shared.pool.snapshot(&ReadScope::all()).map_err(|e| self.shared.failed(e))?;
+        Ok(tidewire_store::StoreReader::topics(&snapshot))
+    }
+
+    /// All topics, then all row tables, as of now.
+    pub fn tables(&self) -> Result<Vec<TableHandle>, QueryError> {
+        let catalog = Arc::new(self.shared.catalog(&ReadScope::all())?);
+        let handle = |table| TableHandle { table, catalog: catalog.clone() };
+        Ok(catalog.tables().into_iter().map(handle).collect())
+    }
+
+    /// The topic or row table with this SQL name, or else the topic with this ROS 2 name.
+    pub fn table(&self, name: &str) -> Result<TableHandle, QueryError> {
+        let mut all = self.tables()?;
+        let ros = all.first().and_then(|first| first.catalog.ros_topic(name));
+        match all.iter().position(|it| it.name() == ros.as_deref().unwrap_or(name)) {
+            Some(at) => Ok(all.swap_remove(at)),
+            None => Err(QueryError::unknown_table(
+                name,
+                all.iter().map(|it| it.name().to_owned()).collect(),
+            )),
+        }
+    }
+
+    /// How many data samples of a topic are recorded as of now, which is how many rows its table
+    /// has; reads no block. Disposes are recorded and replayed, but are no rows. Also counts the
+    /// rows of other tables.
+    pub fn count(&self, topic: &str) -> Result<u64, QueryError> {
+        let summary = self.table(topic)?.table.summary().map_err(|e| self.shared.failed(e))?;
+        summary.rows.map_err(|error| match error.downcast::<StoreError>() {
+            Ok(error) => self.shared.failed(*error),
+            Err(error) => QueryError::Plan(error.to_string()),
+        })
+    }
+
+    /// Runs one statement; see also [`Engine::sql_blocking`].
+    ///
+    /// # Errors
+    /// What is wrong with the statement, and where; or what it reads is damaged in part.
+    pub async fn sql(&self, sql: &str) -> Result<Table, QueryError> {
+        self.query(sql).await?.whole()
+    }
+
+    /// Runs one statement on threads of its own, which end when nobody waits for the answer any more. It comes without what is
+    /// damaged: [`Table::damaged`] names that.
+    ///
+    /// # Errors
+    /// What is wrong with the statement, and where.
+    pub async fn query(&self, sql: &str) -> Result<Table, QueryError> {
+        let threads = QueryThreads::new()?;
+        let (shared, sql) = (self.shared.clone(), sql.to_owned());
+        let result = threads.spawn(async move { shared.collect(&sql, &ReadScope::all()).await });
+        result.await.map_err(|_| QueryError::task_died())?
+    }
+
+    /// Runs one statement on the engine's own threads and waits for the answer.
+    ///
+    /// # Errors
+    /// As [`Engine::sql`].
+    pub fn sql_blocking(&self, sql: &str) -> Result<Table, QueryError> {
+        self.sql_past_damage(sql)?.whole()
+    }
+
+    /// The same without what is damaged: [`Table::damaged`] names it.
+    ///
+    /// # Errors
+    /// What is wrong with the statement, and where.
+    pub fn sql_past_damage(&self, sql: &str) -> Result<Table, QueryError> {
+        self.sql_for(sql, &ReadScope::all())
+    }
+
+    /// The same for somebody who may not see everything.
+    ///
+    /// # Errors
+    /// What is wrong with the statement, and where.
+    pub fn sql_for(&self, sql: &str, scope: &ReadScope) -> Result<Table, QueryError> {
+        let (shared, sql, scope) = (self.shared.clone(), sql.to_owned(), scope.clone());
+        self.block_on(async move { shared.collect(&sql, &scope).await })
+    }
+
+    /// Answers one statement of InfluxQL, the language of InfluxDB 1, on the caller's thread.
+    ///
+    /// A topic is a measurement. Its tags are `point` and the members that are keys, its fields the
+    /// other columns that SQL shows, but for bytes. Of several samples of one series and instant the
+    /// last one counts. Tags in `GROUP BY` are columns in front of the others.
+    ///
+    /// ```
+    /// let dir = tempfile::tempdir()?;
+    /// tidewire_store::Store::open(dir.path(), Default::default())?.close()?;
+    /// let engine = tidewire_query::Engine::open(dir.path())?;
+    /// let error = engine.influxql("DROP MEASUREMENT pump").unwrap_err();
+    /// assert_eq!(
+    ///     error.to_string(),
+    ///     "a recording is only read: SELECT and SHOW work, DROP does not"
+    /// );
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn influxql(&self, text: &str) -> Result<Table, QueryError> {
+        self.influxql_past_damage(text)?.whole()
+    }
+
+    /// The same without what is damaged: [`Table::damaged`] names it.
+    ///
+    /// # Errors
+    /// What is wrong with the statement, and where.
+    pub fn influxql_past_damage(&self, text: &str) -> Result<Table, QueryError> {
+        self.influxql_for(text, &ReadScope::all())
+    }
+
+    /// The same for somebody who may not see everything.
+    ///
+    /// # Errors
+    /// What is wrong with the statement, and where.
+    pub fn influxql_for(&self, text: &str, scope: &ReadScope) -> Result<Table, QueryError> {
+        self.influxql_until(text, scope, &|| false)
+    }
+
+    /// The same until `stop` says that the result is not wanted any more.
+    ///
+    /// # Errors
+    /// What is wrong with the statement, and where; or that it was stopped.
+    pub fn influxql_until(
+        &self,
+        text: &str,
+        scope: &ReadScope,
+        stop: &Stop<'_>,
+    ) -> Result<Table, QueryError> {
+        let catalog = self.shared.catalog(scope)?;
+        influxql::query(text, catalog, scope.database(), self.shared.memory.bytes, stop)
+    }
+
+    /// Runs one statement and writes the rows as they come: CSV and JSON of any length in bounded
+    /// memory; a table of text is aligned, which takes all rows first. Returns the number of rows.
+    ///
+    /// # Errors
+    /// What is wrong with the statement, and where. If what it reads is damaged in part, the error comes after the
+    /// rest.
+    pub fn write_blocking(
+        &self,
+        sql: &str,
+        format: Format,
+        out: &mut dyn Write,
+    ) -> Result<u64, QueryError> {
+        if format == Format::Table {
+            let table = self.sql_past_damage(sql)?;
+            table.write(format, out)?;
+            return table.whole().map(|table| table.len() as u64);
+        }
+        let encoding = if format == Format::Json { Encoding::Json } else { Encoding::Csv };
+        // Its threads do the work; this one waits, whichever runtime it may belong to.
+        block_on(async {
+            let mut running = self.start(sql, &ReadScope::all()).await?;
+            // Neither CSV nor JSON has a place for them.
+            running.notes().iter().for_each(|note| tracing::warn!("{note}"));
+            let (mut encoder, mut rows) = (Encoder::new(encoding, running.schema())?, 0);
+            while let Some(batch) = running.next().await? {
+                rows += batch.num_rows() as u64;
+                out.write_all(&encoder.put(&batch)?)?;
+            }
+            out.write_all(&encoder.end()?)?;
+            match running.damaged() {
+                [] => Ok(rows),
+                damaged => Err(QueryError::damaged(damaged)),
+            }
+        })
+    }
+
+    /// Starts a statement on threads of its own, for somebody who sees only a part. Its rows come as they are asked
+    /// for; they stop when what this returns is dropped.
+    ///
+    /// # Errors
+    /// What is wrong with the statement, and where.
+    pub async fn start(&self, sql: &str, scope: &ReadScope) -> Result<Running, QueryError> {
+        Running::start(self.shared.clone(), sql, scope).await
+    }
+
+    /// What it takes to answer a statement again and again as time goes on.
+    ///
+    /// # Errors
+    /// What is wrong with the statement, or why its answer cannot go on.
+    pub fn continuous(&self, sql: &str) -> Result<ContinuousQuery, QueryError> {
+        let (shared, text) = (self.shared.clone(), sql.to_owned());
+        self.block_on(async move {
+            match shared.plan(&text, &ReadScope::all()).await? {
+                Planned::Plan(plan) => ContinuousQuery::of(
+                    &text,
+                    &plan.logical,
+                    &column_names(plan.logical.schema(), &plan.used),
+                ),
+                Planned::Table(_) => {
+                    Err(QueryError::Plan("only SELECT can be a continuous query".into()))
+                }
+            }
+        })
+    }
+
+    /// The rows of a statement whose windows lie in a stretch of time, in order of time.
+    ///
+    /// # Errors
+    /// As [`Engine::sql`].
+    pub fn run_continuous(
+        &self,
+        query: &ContinuousQuery,
+        from: i64,
+        until: i64,
+        back: i64,
+    ) -> Result<Vec<TimedRow>, QueryError> {
+        let range = TimeRange { from, until, back, table: query.table.clone() };
+        let result = self.sql_for(&query.sql, &ReadScope::all().during(range))?.whole()?;
+        Ok(query.rows(&result))
+    }
+
+    /// Runs a task on the engine's threads and waits for it. The caller may be on a worker of another runtime.
+    fn block_on<T: Send + 'static>(
+        &self,
+        task: impl Future<Output = Result<T, QueryError>> + Send + 'static,
+    ) -> Result<T, QueryError> {
+        let (sender, result) = mpsc::sync_channel(1);
+        self.runtime()?.spawn(async move { sender.send(task.await).is_ok() });
+        result.recv().map_err(|_| QueryError::task_died())?
+    }
+
+    fn runtime(&self) -> Result<&Runtime, QueryError> {
+        if let Some(runtime) = self.runtime.get() {
+            return Ok(runtime);
+        }
+        let made = new_runtime(Cancellation::default())?;
+        Ok(self.runtime.get_or_init(|| made))
+    }
+}
+
+impl fmt::Debug for Engine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Engine").field("dir", &self.shared.dir).finish_non_exhaustive()
+    }
+}
+
+impl Drop for Engine {
+    fn drop(&mut self) {
+        // Statements that still run hold on to their files, also where the process ends before them.
+        self.abandon();
+        self.runtime.take().into_iter().chain(self.worker_runtime.take()).for_each(shut_down);
+    }
+}

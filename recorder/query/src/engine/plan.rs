@@ -1,0 +1,111 @@
+//! From SQL text to a logical plan.
+
+use std::sync::Arc;
+
+use datafusion::common::TableReference;
+use datafusion::execution::context::{SQLOptions, SessionContext};
+use datafusion::logical_expr::LogicalPlan;
+use datafusion::sql::parser::Statement;
+use datafusion::sql::sqlparser::ast::Statement as SqlStatement;
+
+use super::shared::Shared;
+use crate::error::{QueryError, verb};
+use crate::output::Table;
+use crate::rollup;
+use crate::rollup::UseRollups;
+use crate::source::{Catalog, ReadScope, TableSource};
+use crate::sql::{Provider, limits, names, rewrite, session, show_tables, zone};
+
+/// A statement before any row is read.
+pub(super) enum Planned {
+    /// The result of `SHOW TABLES`, which needs no plan.
+    Table(Table),
+    Plan(Box<Plan>),
+}
+
+pub(super) struct Plan {
+    pub context: SessionContext,
+    pub logical: LogicalPlan,
+    pub catalog: Arc<Catalog>,
+    /// The tables that it reads, and their names.
+    pub tables: Vec<Arc<dyn TableSource>>,
+    pub used: Vec<String>,
+    /// The names of all visible tables, for error messages.
+    pub known: Vec<String>,
+    pub notes: Vec<String>,
+}
+
+impl Shared {
+    pub(super) async fn plan(&self, sql: &str, scope: &ReadScope) -> Result<Planned, QueryError> {
+        let catalog = Arc::new(self.catalog(scope)?);
+        let mut tables = catalog.tables();
+        let known: Vec<String> = tables.iter().map(|table| table.name().to_owned()).collect();
+        let failed = |error| QueryError::from_datafusion(error, sql, &known, self.memory.bytes);
+
+        let mut context =
+            session(self.memory.runtime.clone(), scope.time_range()).map_err(failed)?;
+        rollup::register(&mut context).map_err(failed)?;
+        let state = context.state();
+        let mut statement = limits::parse(&state, sql).map_err(failed)?;
+        match &statement {
+            Statement::Statement(ast) => match **ast {
+                SqlStatement::ShowTables { .. } => {
+                    return show_tables(&tables).map(Planned::Table).map_err(|e| self.failed(e));
+                }
+                SqlStatement::Query(_)
+                | SqlStatement::Explain { .. }
+                | SqlStatement::ExplainTable { .. }
+                | SqlStatement::ShowColumns { .. }
+                | SqlStatement::ShowFunctions { .. } => {}
+                _ => return Err(read_only(sql)),
+            },
+            Statement::Explain(_) => {}
+            _ => return Err(read_only(sql)),
+        }
+
+        if let Some(sql) = names::inner(&mut statement) {
+            zone::check(sql)?;
+            rewrite::translate(sql)?;
+        }
+        let columns_of = |name: &str| {
+            let table = tables.iter().find(|table| table.name() == name);
+            table.map(|table| table.columns()).unwrap_or_default()
+        };
+        let (used, notes) = names::resolve(&mut statement, &known, columns_of);
+        for table in &tables {
+            let provider = Arc::new(Provider(table.clone()));
+            context.register_table(TableReference::bare(table.name()), provider).map_err(failed)?;
+        }
+        tables.retain(|table| used.iter().any(|name| name == table.name()));
+        if !catalog.store().rollups().is_empty() || !catalog.store().marks().is_empty() {
+            context.add_optimizer_rule(Arc::new(UseRollups(catalog.clone())));
+        }
+        for reference in state.resolve_table_references(&statement).map_err(failed)? {
+            let written = written(&reference);
+            let ours = !written.starts_with("information_schema.")
+                && !state.table_functions().contains_key(reference.table());
+            if ours && !known.contains(&written) {
+                return Err(QueryError::unknown_table(&written, known));
+            }
+        }
+
+        let logical = context.state().statement_to_plan(statement).await.map_err(failed)?;
+        SQLOptions::new()
+            .with_allow_ddl(false)
+            .with_allow_dml(false)
+            .with_allow_statements(false)
+            .verify_plan(&logical)
+            .map_err(|_| read_only(sql))?;
+        Ok(Planned::Plan(Box::new(Plan { context, logical, catalog, tables, used, known, notes })))
+    }
+}
+
+/// A table's name with its dots.
+fn written(reference: &TableReference) -> String {
+    let parts = [reference.catalog(), reference.schema(), Some(reference.table())];
+    parts.into_iter().flatten().collect::<Vec<_>>().join(".")
+}
+
+fn read_only(sql: &str) -> QueryError {
+    QueryError::ReadOnly(verb(sql))
+}

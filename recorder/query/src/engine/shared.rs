@@ -1,0 +1,30 @@
+//! The state that the queries of one engine share.
+
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+
+use tidewire_store::StoreError;
+
+use crate::distributed::Coordinator;
+use crate::error::QueryError;
+use crate::source::{Catalog, ReadScope, ReaderPool};
+use crate::sql::MemoryBudget;
+
+pub(super) struct Shared {
+    pub dir: PathBuf,
+    pub pool: Arc<ReaderPool>,
+    pub memory: MemoryBudget,
+    /// Set if the engine has peers.
+    pub coordinator: OnceLock<Coordinator>,
+}
+
+impl Shared {
+    /// The recording as it is now.
+    pub fn catalog(&self, scope: &ReadScope) -> Result<Catalog, QueryError> {
+        self.pool.snapshot(scope).map(Catalog::new).map_err(|error| self.failed(error))
+    }
+
+    pub fn failed(&self, source: StoreError) -> QueryError {
+        QueryError::Store { dir: self.dir.clone(), source }
+    }
+}

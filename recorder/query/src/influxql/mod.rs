@@ -1,0 +1,180 @@
+//! InfluxQL over the tables of an open recording, for a server: questions and changes.
+//!
+//! ```
+//! use std::sync::Arc;
+//! use tidewire_influxql::answer::{Epoch, json};
+//! use tidewire_influxql::{Options, parse};
+//! use tidewire_query::influxql::Influx;
+//! use tidewire_store::{Kind, Store, StoreOptions, TableName, Value};
+//!
+//! let dir = tempfile::tempdir()?;
+//! let store = Arc::new(Store::open(dir.path(), StoreOptions::default())?);
+//! let mut batch = store.batch();
+//! let rows = batch.rows(&TableName::new("cpu"));
+//! let (host, usage) = (rows.series([("host", "a")]), rows.column("usage", Kind::Float));
+//! for second in 0..10 {
+//!     rows.set(usage, Value::Float(second as f64));
+//!     rows.end(host, second * 1_000_000_000);
+//! }
+//! store.write(batch)?;
+//!
+//! let influx = Influx::new(store);
+//! let ask = |text: &str| -> Result<String, Box<dyn std::error::Error>> {
+//!     let answer = |statement| influx.run(statement, None, &Options::default());
+//!     let answers: Vec<_> = parse(text)?.iter().map(answer).collect();
+//!     Ok(String::from_utf8(json(&answers, Epoch::Seconds))?)
+//! };
+//! assert_eq!(
+//!     ask("SELECT max(usage) FROM cpu WHERE host = 'a' AND time < 5s")?,
+//!     r#"{"results":[{"statement_id":0,"series":[{"name":"cpu","columns":["time","max"],"values":[[4,4]]}]}]}"#
+//! );
+//! assert_eq!(ask("DROP MEASUREMENT cpu")?, r#"{"results":[{"statement_id":0}]}"#);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+
+mod cancel;
+mod change;
+mod database;
+mod query;
+mod result;
+mod ros_names;
+
+use std::sync::Arc;
+
+use tidewire_influxql::answer::Answer;
+use tidewire_influxql::statement::{Listing, Statement};
+use tidewire_influxql::{Options, QueryError, Source};
+use tidewire_store::{DATABASE, Store};
+
+use cancel::Cancellable;
+pub use cancel::{Stop, Stopped};
+pub(crate) use change::deletion_in;
+pub use change::{DeletedRows, deleted_rows, deletion_from};
+use database::Database;
+pub(crate) use query::query;
+use result::database_list;
+use ros_names::resolve_ros_names;
+
+use crate::source::{FieldTypeChanged, OpenStore, ReadScope};
+
+/// What a warning begins with if rows are missing because of damage.
+pub const DAMAGE: &str = "the answer lacks what is damaged: ";
+
+/// Answers InfluxQL about a store's tables and carries out what changes them.
+#[derive(Clone, Debug)]
+pub struct Influx {
+    open: OpenStore,
+}
+
+impl Influx {
+    /// For the tables of this store.
+    pub fn new(store: Arc<Store>) -> Self {
+        Self { open: OpenStore::new(store) }
+    }
+
+    /// Answers one statement, or carries it out: then the answer is empty. A question sees all rows
+    /// that were written before.
+    ///
+    /// `database` is the one of statements that name none; without it that is [`DATABASE`].
+    ///
+    /// # Errors
+    /// [`QueryError::NoDatabase`] if there is no such database, [`QueryError::Write`] if the disk
+    /// refuses a change, else as [`tidewire_influxql::run`].
+    pub fn run(
+        &self,
+        statement: &Statement,
+        database: Option<&str>,
+        options: &Options,
+    ) -> Result<Answer, QueryError> {
+        self.run_for(statement, database, options, &ReadScope::all(), &|| false)
+    }
+
+    /// The same for somebody who may not see everything, until `stop` says that the answer is not wanted any more.
+    ///
+    /// # Errors
+    /// As [`Influx::run`], and [`QueryError::Read`] with [`Stopped`].
+    pub fn run_for(
+        &self,
+        statement: &Statement,
+        database: Option<&str>,
+        options: &Options,
+        scope: &ReadScope,
+        stop: &Stop<'_>,
+    ) -> Result<Answer, QueryError> {
+        let database = statement.database().or(database).unwrap_or(DATABASE);
+        let statement =
+            &*resolve_ros_names(statement, &|name| self.open.ros_topic(database, name, scope));
+        match statement {
+            Statement::Show(show) if show.what == Listing::Databases => {
+                Ok(database_list(scope.tables(self.open.store.tables()).catalog()))
+            }
+            _ if statement.is_change() => {
+                change::apply(&self.open, statement, (database, scope.policy()), options)?;
+                Ok(Answer::default())
+            }
+            _ => loop {
+                let lost = self.open.pool.lost_files();
+                match self.attempt(statement, database, options, scope, stop) {
+                    Err(QueryError::Read(error)) if error.is::<FieldTypeChanged>() => {}
+                    // The file has moved, or another recorder has a replica.
+                    Err(QueryError::Read(_)) if self.open.pool.lost_files() != lost => {}
+                    result => return result,
+                }
+            },
+        }
+    }
+
+    /// The topics and row tables of a database as series, for protocols that have no query language.
+    ///
+    /// # Errors
+    /// There is no such database, or the recording cannot be read.
+    pub fn source(
+        &self,
+        database: &str,
+        options: &Options,
+        scope: &ReadScope,
+    ) -> Result<Box<dyn Source>, QueryError> {
+        Ok(Box::new(self.database(database, None, options, scope)?))
+    }
+
+    fn database(
+        &self,
+        name: &str,
+        statement: Option<&Statement>,
+        options: &Options,
+        scope: &ReadScope,
+    ) -> Result<Database, QueryError> {
+        let catalog = self.open.catalog(name, statement, scope);
+        Database::new(
+            catalog.map_err(|error| QueryError::Read(error.into()))?,
+            name,
+            options.most_bytes,
+        )
+    }
+
+    fn attempt(
+        &self,
+        statement: &Statement,
+        database: &str,
+        options: &Options,
+        scope: &ReadScope,
+        stop: &Stop<'_>,
+    ) -> Result<Answer, QueryError> {
+        let source = self.database(database, Some(statement), options, scope)?;
+        let mut result =
+            tidewire_influxql::run(statement, &Cancellable { source: &source, stop }, options)?;
+        let diagnostics = &source.catalog.diagnostics;
+        diagnostics.check().map_err(|error| QueryError::Read(error.into()))?;
+        result.warnings.extend(diagnostics.damaged().iter().map(|what| format!("{DAMAGE}{what}")));
+        result.warnings.extend(diagnostics.warnings());
+        Ok(result)
+    }
+}
+
+#[doc(hidden)]
+#[deprecated(note = "use `DeletedRows`")]
+pub type Gone = DeletedRows;
+
+#[doc(hidden)]
+#[deprecated(note = "use `deleted_rows`")]
+pub use deleted_rows as gone;

@@ -1,0 +1,57 @@
+//! `"/scan"` in a statement means the topic `rt/scan`, unless something has that very name.
+
+use std::borrow::Cow;
+
+use tidewire_influxql::statement::{Measurement, Origin, Select, Statement, Which};
+
+use crate::source::measurements_of;
+
+/// Replaces each measurement name for which `ros_topic` returns a topic.
+pub(super) fn resolve_ros_names<'s>(
+    statement: &'s Statement,
+    ros_topic: &dyn Fn(&str) -> Option<String>,
+) -> Cow<'s, Statement> {
+    let is_renamed =
+        |from: &Measurement| matches!(&from.which, Which::Name(name) if ros_topic(name).is_some());
+    let is_needed = match statement {
+        Statement::Select(select) => measurements_of(select).into_iter().any(is_renamed),
+        Statement::Show(show) => show.from.iter().any(is_renamed),
+        Statement::Delete(delete) | Statement::DropSeries(delete) => {
+            delete.from.iter().any(is_renamed)
+        }
+        Statement::DropMeasurement(name) => {
+            return ros_topic(name)
+                .map_or(Cow::Borrowed(statement), |it| Cow::Owned(Statement::DropMeasurement(it)));
+        }
+        _ => false,
+    };
+    if !is_needed {
+        return Cow::Borrowed(statement);
+    }
+    let rename = |from: &mut Measurement| {
+        if let Which::Name(name) = &mut from.which
+            && let Some(topic) = ros_topic(name)
+        {
+            *name = topic;
+        }
+    };
+    let mut statement = statement.clone();
+    match &mut statement {
+        Statement::Select(select) => each(select, &rename),
+        Statement::Show(show) => show.from.iter_mut().for_each(rename),
+        Statement::Delete(delete) | Statement::DropSeries(delete) => {
+            delete.from.iter_mut().for_each(rename)
+        }
+        _ => {}
+    }
+    Cow::Owned(statement)
+}
+
+fn each(select: &mut Select, change: &dyn Fn(&mut Measurement)) {
+    for from in &mut select.from {
+        match from {
+            Origin::Measurement(measurement) => change(measurement),
+            Origin::Select(inner) => each(inner, change),
+        }
+    }
+}

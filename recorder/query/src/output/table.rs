@@ -1,0 +1,232 @@
+//! The answer to a query, and its text, CSV and JSON forms.
+//!
+//! ```
+//! use std::str::FromStr;
+//! use tidewire_query::{Engine, Format};
+//!
+//! let dir = tempfile::tempdir()?;
+//! tidewire_store::Store::open(dir.path(), Default::default())?.close()?;
+//! let table = Engine::open(dir.path())?.sql_blocking("SELECT 1 AS one, 'a,b' AS two")?;
+//! assert_eq!(table.to_csv(), "one,two\n1,\"a,b\"\n");
+//! assert_eq!(table.to_json().to_string(), r#"[{"one":1,"two":"a,b"}]"#);
+//! assert_eq!(Format::from_str("csv")?, Format::Csv);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+
+use std::fmt;
+use std::io::{self, Write};
+use std::str::FromStr;
+
+use datafusion::arrow::array::{BooleanArray, RecordBatch};
+use datafusion::arrow::compute::filter_record_batch;
+use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::arrow::ipc::reader::StreamReader;
+use serde_json::Value;
+
+use super::cell::{Cell, cell};
+use super::csv::CsvWriter;
+use super::json::JsonWriter;
+use super::text;
+use crate::error::QueryError;
+
+/// How a result is printed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Format {
+    /// Aligned columns for people.
+    #[default]
+    Table,
+    /// A header line, quotes where needed (RFC 4180), and line ends of Unix.
+    Csv,
+    /// An array of objects; times as RFC 3339 text with nine fractional digits, in their own zone.
+    Json,
+}
+
+impl FromStr for Format {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text {
+            "table" | "text" => Ok(Self::Table),
+            "csv" => Ok(Self::Csv),
+            "json" => Ok(Self::Json),
+            other => Err(format!("unknown format \"{other}\": use table, csv or json")),
+        }
+    }
+}
+
+/// Rows and named columns.
+#[derive(Clone, Debug)]
+pub struct Table {
+    schema: SchemaRef,
+    batches: Vec<RecordBatch>,
+    names: Vec<String>,
+    notes: Vec<String>,
+    damaged: Vec<String>,
+}
+
+impl Table {
+    pub(crate) fn new(
+        schema: SchemaRef,
+        batches: Vec<RecordBatch>,
+        names: Vec<String>,
+        notes: Vec<String>,
+    ) -> Self {
+        Self { schema, batches, names, notes, damaged: Vec::new() }
+    }
+
+    /// Column names in order.
+    pub fn columns(&self) -> &[String] {
+        &self.names
+    }
+
+    /// Rows.
+    pub fn len(&self) -> usize {
+        self.batches.iter().map(RecordBatch::num_rows).sum()
+    }
+
+    /// Whether there is no row.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// What a user may want to know beside the rows, such as a name read in another case.
+    pub fn notes(&self) -> &[String] {
+        &self.notes
+    }
+
+    /// What the rows lack, since it is damaged: each part with its file and place.
+    pub fn damaged(&self) -> &[String] {
+        &self.damaged
+    }
+
+    /// Reads an answer that came as a stream of Arrow IPC messages, with what is to be known beside its rows.
+    ///
+    /// # Errors
+    /// It breaks off, or is no such stream.
+    pub fn read(stream: impl io::Read, notes: Vec<String>) -> Result<Self, QueryError> {
+        let broken = |error| QueryError::Plan(format!("the answer cannot be read: {error}"));
+        let stream = StreamReader::try_new(stream, None).map_err(broken)?;
+        let schema = stream.schema();
+        let names = schema.fields().iter().map(|field| field.name().clone()).collect();
+        let batches = stream.collect::<Result<_, _>>().map_err(broken)?;
+        Ok(Self::new(schema, batches, names, notes))
+    }
+
+    /// The same with what it lacks.
+    pub(crate) fn with_damaged(self, damaged: Vec<String>) -> Self {
+        Self { damaged, ..self }
+    }
+
+    /// The table, or an error if it lacks something.
+    ///
+    /// # Errors
+    /// All that is in [`Table::damaged`].
+    pub fn whole(self) -> Result<Self, QueryError> {
+        if self.damaged.is_empty() { Ok(self) } else { Err(QueryError::damaged(&self.damaged)) }
+    }
+
+    /// The same with some of its rows: `keep` gets the values of each, as [`Table::rows`] has them.
+    pub fn only(mut self, keep: impl Fn(&[Value]) -> bool) -> Self {
+        let all: Vec<bool> = self.rows().map(|row| keep(&row)).collect();
+        let mut rest = &all[..];
+        for batch in &mut self.batches {
+            let (own, others) = rest.split_at(batch.num_rows());
+            // There is one for each row.
+            if let Ok(kept) = filter_record_batch(batch, &BooleanArray::from(own.to_vec())) {
+                *batch = kept;
+            }
+            rest = others;
+        }
+        self
+    }
+
+    /// The rows as Arrow batches; their field names are the planner's, [`Table::columns`] ours.
+    pub fn batches(&self) -> &[RecordBatch] {
+        &self.batches
+    }
+
+    /// The Arrow schema of [`Table::batches`].
+    pub fn schema(&self) -> &SchemaRef {
+        &self.schema
+    }
+
+    /// Every row as JSON values in column order: integers, floats, text, RFC 3339 times.
+    pub fn rows(&self) -> impl Iterator<Item = Vec<Value>> + '_ {
+        self.cells().map(|row| row.iter().map(Cell::json).collect())
+    }
+
+    /// One value by row and column name.
+    ///
+    /// ```
+    /// # let dir = tempfile::tempdir()?;
+    /// # tidewire_store::Store::open(dir.path(), Default::default())?.close()?;
+    /// # let engine = tidewire_query::Engine::open(dir.path())?;
+    /// let table = engine.sql_blocking("SELECT 6 * 7 AS answer")?;
+    /// assert_eq!(table.value(0, "answer"), Some(serde_json::json!(42)));
+    /// assert_eq!(table.value(1, "answer"), None);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn value(&self, row: usize, column: &str) -> Option<Value> {
+        let index = self.names.iter().position(|n| n == column)?;
+        let mut left = row;
+        for batch in &self.batches {
+            if left < batch.num_rows() {
+                return Some(cell(batch, index, left).json());
+            }
+            left -= batch.num_rows();
+        }
+        None
+    }
+
+    /// Aligned text of at most `max_rows` rows (all when `None`), with a line that says how many
+    /// there are.
+    pub fn to_text(&self, max_rows: Option<usize>) -> String {
+        let mut out = Vec::new();
+        // Writing to memory cannot fail, and every cell's text is UTF-8.
+        let _ = text::render(self, max_rows, &mut out);
+        String::from_utf8_lossy(&out).into_owned()
+    }
+
+    /// Comma-separated values with a header line.
+    pub fn to_csv(&self) -> String {
+        let mut out = Vec::new();
+        // Writing to memory cannot fail, and every cell's text is UTF-8.
+        let _ = self.write(Format::Csv, &mut out);
+        String::from_utf8_lossy(&out).into_owned()
+    }
+
+    /// Array of objects.
+    pub fn to_json(&self) -> Value {
+        let object = |row: Vec<Value>| Value::Object(self.names.iter().cloned().zip(row).collect());
+        Value::Array(self.rows().map(object).collect())
+    }
+
+    /// Writes the table in `format`; text is not shortened.
+    pub fn write(&self, format: Format, out: &mut dyn Write) -> io::Result<()> {
+        match format {
+            Format::Table => text::render(self, None, out),
+            Format::Csv => {
+                let mut writer = CsvWriter::new(out, &self.names)?;
+                self.batches.iter().try_for_each(|batch| writer.batch(batch))
+            }
+            Format::Json => {
+                let mut writer = JsonWriter::new(out, &self.names)?;
+                self.batches.iter().try_for_each(|batch| writer.batch(batch))?;
+                writer.finish().map(drop)
+            }
+        }
+    }
+
+    pub(super) fn cells(&self) -> impl Iterator<Item = Vec<Cell<'_>>> {
+        self.batches.iter().flat_map(|batch| {
+            (0..batch.num_rows())
+                .map(move |row| (0..batch.num_columns()).map(|c| cell(batch, c, row)).collect())
+        })
+    }
+}
+
+impl fmt::Display for Table {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.to_text(None))
+    }
+}

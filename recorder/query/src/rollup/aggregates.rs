@@ -1,0 +1,280 @@
+//! Functions that rollups can answer, and what they need.
+
+use datafusion::arrow::datatypes::DataType;
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::{Column, Result, ScalarValue};
+use datafusion::functions::expr_fn::{coalesce, greatest, isnan};
+use datafusion::functions_aggregate::expr_fn::{max, min, sum};
+use datafusion::logical_expr::expr::AggregateFunction;
+use datafusion::logical_expr::{Expr, cast, col, lit, when};
+use tidewire_store::rollups::ROWS;
+
+use super::percentile::sketched;
+use crate::source::time_type;
+
+/// What a function needs of a row, or of a window.
+#[derive(Clone, Copy, PartialEq)]
+enum Function {
+    Count,
+    Sum,
+    Min,
+    Max,
+    Mean,
+    /// Counts rows, whatever they hold.
+    Rows,
+    First,
+    Last,
+    /// The first time and the last one.
+    Earliest,
+    Latest,
+    /// What this part of all values lies below.
+    Percentile(f64),
+    /// The same, as long as there are rows to tell it exactly.
+    Exact(f64),
+}
+
+/// Where a column comes from.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Input {
+    /// Rows that no window stands for.
+    Rows,
+    Windows,
+    /// Rows that are left of those windows.
+    Left,
+}
+
+/// A function of a field, and the type of its answer.
+pub(super) struct RollupAggregate {
+    function: Function,
+    field: Column,
+    kind: DataType,
+    /// As it was asked.
+    call: AggregateFunction,
+}
+
+impl RollupAggregate {
+    pub(super) fn of(expr: &Expr, kind: DataType) -> Option<Self> {
+        let Expr::AggregateFunction(call) = expr else { return None };
+        let params = &call.params;
+        if params.distinct || params.filter.is_some() {
+            return None;
+        }
+        let is_time = |expr: &Expr| matches!(expr, Expr::Column(column) if column.name == "time");
+        let (mut of, others) = params.args.split_first()?;
+        let function = match (call.func.name(), others, &params.order_by[..]) {
+            ("count", [], []) => Function::Count,
+            ("sum", [], []) => Function::Sum,
+            ("min", [], []) => Function::Min,
+            ("max", [], []) => Function::Max,
+            ("avg", [], []) => Function::Mean,
+            (name @ ("first_value" | "last_value"), [], [order]) if is_time(&order.expr) => {
+                // Backwards the first one is the last.
+                if (name == "first_value") == order.asc { Function::First } else { Function::Last }
+            }
+            ("approx_median", [], []) => Function::Percentile(0.5),
+            ("median", [], []) => Function::Exact(0.5),
+            (name, [Expr::Literal(ScalarValue::Float64(Some(part)), _), ..], order) => {
+                let part = if order.iter().all(|order| order.asc) { *part } else { 1.0 - part };
+                match name {
+                    "approx_percentile_cont" => Function::Percentile(part),
+                    "percentile_cont" => Function::Exact(part),
+                    _ => return None,
+                }
+            }
+            _ => return None,
+        };
+        // What is made wider stays the same number.
+        while let Expr::Cast(cast) = of
+            && *cast.field.data_type() == DataType::Float64
+        {
+            of = &cast.expr;
+        }
+        let (function, field) = match (function, of) {
+            (Function::Count, Expr::Literal(value, _)) if !value.is_null() => {
+                (Function::Rows, Column::from_name("time"))
+            }
+            (function, Expr::Column(field)) if field.name == "time" => {
+                let function = match function {
+                    Function::Count => Function::Rows,
+                    Function::Min => Function::Earliest,
+                    Function::Max => Function::Latest,
+                    _ => return None,
+                };
+                (function, field.clone())
+            }
+            (function, Expr::Column(field)) => (function, field.clone()),
+            _ => return None,
+        };
+        let wanted = Self { function, field, kind, call: call.clone() };
+        // Tags have no rollups, and of texts only the first and the last are known.
+        (wanted.kind.is_numeric() || wanted.prefers_raw_rows()).then_some(wanted)
+    }
+
+    /// The column that it reads.
+    pub(super) fn field(&self) -> &str {
+        &self.field.name
+    }
+
+    /// Whether it counts rows.
+    pub(super) fn counts_rows(&self) -> bool {
+        self.function == Function::Rows
+    }
+
+    /// Whether a table tells it of its rows.
+    pub(super) fn is_in_statistics(&self) -> bool {
+        self.is_time() || self.counts_rows()
+    }
+
+    /// Whether it is the time of a row.
+    pub(super) fn is_time(&self) -> bool {
+        matches!(self.function, Function::Earliest | Function::Latest)
+    }
+
+    /// Whether rows say it better, as long as they are there.
+    pub(super) fn prefers_raw_rows(&self) -> bool {
+        let is_end = matches!(self.function, Function::First | Function::Last);
+        is_end || self.is_in_statistics() || self.is_exact()
+    }
+
+    /// Whether it reads all rows that are there.
+    pub(super) fn is_exact(&self) -> bool {
+        matches!(self.function, Function::Exact(_))
+    }
+
+    /// Whether it is a percentile.
+    pub(super) fn is_sketched(&self) -> bool {
+        matches!(self.function, Function::Percentile(_) | Function::Exact(_))
+    }
+
+    /// The columns that it is made of. Those of a rollup are called so, with the field's name behind.
+    pub(super) fn parts(&self) -> &'static [&'static str] {
+        match self.function {
+            Function::Count => &["count"],
+            Function::Sum => &["sum"],
+            Function::Min => &["min"],
+            Function::Max => &["max"],
+            Function::Mean => &["sum", "count"],
+            Function::Rows => &["rows"],
+            Function::First => &["first", "time"],
+            Function::Last => &["last", "time"],
+            Function::Earliest | Function::Latest => &["time"],
+            Function::Percentile(_) => &["min", "max", "sketch"],
+            Function::Exact(_) => &["min", "max", "sketch", "value", "left"],
+        }
+    }
+
+    /// Whether a rollup has what it needs, by the names of its columns.
+    pub(super) fn is_in(&self, has: &dyn Fn(&str) -> bool) -> bool {
+        self.parts().iter().all(|part| match *part {
+            "rows" | "time" | "value" => true,
+            "left" => has(&format!("count_{}", self.field.name)),
+            part => has(&format!("{part}_{}", self.field.name)),
+        })
+    }
+
+    /// One of the parts. `all` are the names of a rollup's columns, and `column` gives a column by its name.
+    pub(super) fn part(
+        &self,
+        part: &str,
+        from: Input,
+        all: &[String],
+        column: &dyn Fn(&str) -> Expr,
+    ) -> Expr {
+        let field = column(&self.field.name);
+        let own = |part: &str| column(&format!("{part}_{}", self.field.name));
+        let nothing = lit(ScalarValue::Null);
+        let value = match (part, from) {
+            ("value", Input::Windows) => nothing,
+            ("value", _) => field,
+            // Less than 0 in all means that some rows have gone.
+            ("left", Input::Rows) => lit(0_i64),
+            ("left", Input::Windows) => lit(0_i64) - cast(own("count"), DataType::Int64),
+            ("left", Input::Left) => {
+                let number = isnan(cast(field.clone(), DataType::Float64)).is_false();
+                cast(field.is_not_null().and(number), DataType::Int64)
+            }
+            (_, Input::Left) | ("sketch", Input::Rows) => nothing,
+            // The sum of infinite values is none, and then they do not count for the mean.
+            ("count", Input::Windows) if self.function == Function::Mean => {
+                cast(own("sum").is_not_null(), DataType::Int64) * own(part)
+            }
+            // Earlier releases did not count them: there were at least as many as values of any field.
+            ("rows", Input::Windows) => {
+                let counts = all.iter().filter(|name| name.starts_with("count_"));
+                greatest(counts.map(|name| column(name)).chain([column(ROWS)]).collect())
+            }
+            ("time", _) => column("time"),
+            (_, Input::Windows) => own(part),
+            ("rows", Input::Rows) => lit(1_i64),
+            ("count", Input::Rows) => cast(field.is_not_null(), DataType::Int64),
+            (_, Input::Rows) => field,
+        };
+        let kind = match (part, self.function) {
+            ("count" | "left" | "rows", _) => DataType::Int64,
+            ("time", _) => time_type(),
+            ("sketch", _) => DataType::Utf8,
+            (_, Function::Mean | Function::Percentile(_) | Function::Exact(_)) => DataType::Float64,
+            _ => self.kind.clone(),
+        };
+        cast(value, kind)
+    }
+
+    /// Functions of the parts over a group. `column` gives a part.
+    pub(super) fn totals(&self, column: &dyn Fn(&str) -> Expr) -> Result<Vec<Expr>> {
+        let percentile = |part: f64| {
+            let args = ["min", "max", "sketch"].map(column).into_iter().chain([lit(part)]);
+            sketched().call(args.collect())
+        };
+        Ok(match self.function {
+            Function::Count => vec![sum(column("count"))],
+            Function::Sum => vec![sum(column("sum"))],
+            Function::Min => vec![min(column("min"))],
+            Function::Max => vec![max(column("max"))],
+            Function::Mean => vec![sum(column("sum")), sum(column("count"))],
+            Function::Rows => vec![sum(column("rows"))],
+            Function::First => vec![self.called("first", column)?],
+            Function::Last => vec![self.called("last", column)?],
+            Function::Earliest => vec![min(column("time"))],
+            Function::Latest => vec![max(column("time"))],
+            Function::Percentile(part) => vec![percentile(part)],
+            Function::Exact(part) => {
+                vec![percentile(part), self.called("value", column)?, sum(column("left"))]
+            }
+        })
+    }
+
+    /// The function as it was asked, of one of the parts.
+    fn called(&self, part: &str, column: &dyn Fn(&str) -> Expr) -> Result<Expr> {
+        let mut call = self.call.clone();
+        if self.parts().contains(&"time") {
+            // Rows that are left of a window are in it already.
+            call.params.filter = Some(Box::new(col("time").is_not_null()));
+        }
+        let own = Expr::AggregateFunction(call).transform(|expr| {
+            Ok(match expr {
+                Expr::Column(own) if own.name == "time" => Transformed::yes(column("time")),
+                Expr::Column(_) => Transformed::yes(column(part)),
+                other => Transformed::no(other),
+            })
+        })?;
+        Ok(own.data)
+    }
+
+    /// The answer, of what the totals gave.
+    pub(super) fn answer(&self, totals: &[Expr]) -> Result<Expr> {
+        let value = match (self.function, totals) {
+            (Function::Count | Function::Rows, [count]) => {
+                coalesce(vec![count.clone(), lit(0_i64)])
+            }
+            (Function::Mean, [sum, count]) => {
+                cast(sum.clone(), DataType::Float64) / cast(count.clone(), DataType::Float64)
+            }
+            (Function::Exact(_), [percentile, exact, left]) => {
+                let exact = cast(exact.clone(), DataType::Float64);
+                when(left.clone().lt(lit(0_i64)), percentile.clone()).otherwise(exact)?
+            }
+            (_, totals) => totals.first().cloned().unwrap_or_else(|| lit(ScalarValue::Null)),
+        };
+        Ok(cast(value, self.kind.clone()))
+    }
+}

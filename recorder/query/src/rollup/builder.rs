@@ -1,0 +1,448 @@
+//! Building rollups: finds the dirty windows, has them computed, and clears their marks.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use tidewire_influxql::SourceError;
+use tidewire_store::rollups::{Built, Ranges};
+use tidewire_store::tables::{self, Keep, Policy};
+use tidewire_store::{Batch, Rollup, Store, StoreError, TableName, Tables};
+
+use super::diff::{DiffResult, Flush, RollupDiff};
+use crate::error::QueryError;
+use crate::source::{LazyCatalog, OpenStore, TableId};
+
+/// Pause between two looks at what is new.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Pause before windows are tried again that could not be built.
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Earlier than this, ns since the Unix epoch, this machine's clock has not been set.
+const MIN_VALID_CLOCK: i64 = 1_600_000_000_000_000_000;
+
+/// Windows that are read at once.
+const MAX_WINDOWS: usize = 120;
+
+/// Rows that are written together.
+const BATCH_ROWS: usize = 1 << 14;
+
+/// Attempts in a row that a deletion or another recorder may void.
+const MAX_ATTEMPTS: usize = 20;
+
+/// Bytes of decoded samples that may wait for their series' turn.
+const PREFETCH_BYTES: usize = 64 << 20;
+
+/// A rollup as it is configured.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Spec {
+    /// Names of topics and tables, as a shell pattern.
+    pub tables: String,
+    /// How long a window is.
+    pub every: Duration,
+    /// How long rollups are kept; `None` is for ever.
+    pub keep: Option<Duration>,
+}
+
+/// Makes the rollups of a recording that this program writes.
+///
+/// ```
+/// use std::sync::Arc;
+/// use std::time::Duration;
+/// use tidewire_query::{Engine, rollup::{Builder, Spec}};
+/// use tidewire_store::{Kind, Store, TableName, Value};
+///
+/// let dir = tempfile::tempdir()?;
+/// let store = Arc::new(Store::open(dir.path(), Default::default())?);
+/// let mut batch = store.batch();
+/// let rows = batch.rows(&TableName::new("pump"));
+/// let (oslo, celsius) = (rows.series([("site", "oslo")]), rows.column("celsius", Kind::Float));
+/// for second in 0..120 {
+///     rows.set(celsius, Value::Float(second as f64));
+///     rows.end(oslo, second * 1_000_000_000);
+/// }
+/// store.wait(store.write(batch)?)?;
+///
+/// let spec = Spec { tables: "pump".into(), every: Duration::from_secs(60), keep: None };
+/// assert_eq!(Builder::new(store, vec![spec]).run_once()?, 2);
+/// let engine = Engine::open(dir.path())?;
+/// let rows = engine.sql_blocking(r#"SELECT max_celsius FROM "tidewire.rollup_1m.pump" ORDER BY time"#)?;
+/// assert_eq!(rows.value(1, "max_celsius"), Some(119.0.into()));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+pub struct Builder {
+    open: OpenStore,
+    specs: Vec<Spec>,
+    /// The tables, and how many topics there were, when they were last given marks.
+    marked: Option<(Arc<tables::Catalog>, usize)>,
+    /// When windows of a table last failed.
+    failed: HashMap<TableName, Instant>,
+    /// The first failure of this turn.
+    failure: Option<String>,
+    /// Set to end it.
+    stopping: Arc<AtomicBool>,
+}
+
+/// Some windows of one table or topic.
+struct Job {
+    /// Its place among those that are built.
+    source: usize,
+    table: TableId,
+    times: Range<i64>,
+}
+
+fn nanoseconds(duration: Duration) -> i64 {
+    i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)
+}
+
+fn patterns(specs: &[Spec]) -> Vec<(String, i64)> {
+    specs.iter().map(|it| (it.tables.clone(), nanoseconds(it.every).max(1))).collect()
+}
+
+impl Builder {
+    /// Makes them of what this store has.
+    pub fn new(store: Arc<Store>, specs: Vec<Spec>) -> Self {
+        let (failed, stopping) = Default::default();
+        Self { open: OpenStore::new(store), specs, marked: None, failed, failure: None, stopping }
+    }
+
+    /// Brings all rollups up to now. Returns how many rows they got, those included that were there with other values.
+    ///
+    /// # Errors
+    /// The disk refuses, or something cannot be read. All other windows are built all the same.
+    pub fn run_once(&mut self) -> Result<u64, QueryError> {
+        let dir = self.open.store.dir().to_owned();
+        let count = self.advance_all().map_err(|source| QueryError::Store { dir, source })?;
+        self.failure.take().map_or(Ok(count), |why| Err(QueryError::Plan(why)))
+    }
+
+    fn advance_all(&mut self) -> Result<u64, StoreError> {
+        let store = self.open.store.clone();
+        if self.marked.is_none() {
+            store.configure_rollups(&patterns(&self.specs), None)?;
+        }
+        let now = store.now();
+        if now < MIN_VALID_CLOCK {
+            return Ok(0);
+        }
+        // Everything up to this is in whatever is read from now on.
+        let through = store.sync()?;
+        let (catalog, topics) = (store.catalog(), store.topic_count());
+        if !self.marked.as_ref().is_some_and(|it| Arc::ptr_eq(&it.0, &catalog) && it.1 == topics) {
+            store.mark_sources()?;
+            self.marked = Some((catalog, topics));
+        }
+        self.failed.retain(|_, when| when.elapsed() < RETRY_INTERVAL);
+        let (before, mut count) = (store.rollups(), 0);
+        let mut after = before.clone();
+        for (rollup, spec) in after.iter_mut().zip(self.specs.clone()) {
+            let keep = spec.keep.map_or(i64::MAX, nanoseconds);
+            let from = spec.keep.map_or(i64::MIN, |_| {
+                rollup.window(now.saturating_sub(keep)).saturating_add(rollup.every)
+            });
+            // Those that an earlier release has made have no sketches.
+            let sketched = rollup.sketched.min(rollup.until);
+            let next = Rollup {
+                through,
+                until: rollup.window(now).max(rollup.until),
+                from,
+                sketched,
+                ..rollup.clone()
+            };
+            count += self.advance(rollup, &next, Policy { duration: keep })?;
+            if self.stopping.load(Ordering::Relaxed) {
+                return Ok(count);
+            }
+            *rollup = next;
+        }
+        if after != before {
+            store.set_rollups(after)?;
+        }
+        Ok(count)
+    }
+
+    fn advance(
+        &mut self,
+        known: &Rollup,
+        next: &Rollup,
+        policy: Policy,
+    ) -> Result<u64, StoreError> {
+        let (tables, every) =
+            (self.open.store.between_deletions(|| self.open.store.tables()), known.every);
+        let new = Rollup { through: known.through, ..next.clone() };
+        let is_idle = (known.through, known.until) == (next.through, next.until);
+        let touched = if is_idle { BTreeSet::new() } else { tables.touched(&new, known.until)? };
+        let (mut built, mut jobs, mut catalogs) =
+            (Vec::new(), Vec::new(), LazyCatalog::new(&tables));
+        let (open, mut policies) = (next.from..i64::MAX, BTreeSet::new());
+        for (source, rolled) in tables.marks() {
+            let Some(marks) = rolled.rollups.get(&every) else { continue };
+            let is_dirty = marks.dirty.overlaps(&open) && !self.failed.contains_key(source);
+            let id = TableId::from_store(source, rolled.is_topic);
+            let is_touched = !is_idle && id.may_have_changed(&touched);
+            if !(is_dirty || is_touched) || !known.is_for(&id.title(&tables)) {
+                continue;
+            }
+            let table = catalogs.containing(&id, &self.open)?.open(&id);
+            let dirty = if is_dirty {
+                marks.dirty.outward(every).within(&open.clone().into())
+            } else {
+                Ranges::default()
+            };
+            let target = known.table(source);
+            let find = || -> Result<_, StoreError> {
+                let mut windows = BTreeSet::new();
+                if let Some(table) = &table {
+                    windows = table.changed_windows(&new, known.until)?;
+                }
+                for times in dirty.within(&(i64::MIN..next.until).into()).iter() {
+                    windows.extend(tables.windows(&target, every, times.clone())?);
+                    if let Some(table) = &table {
+                        windows.extend(table.windows(every, times)?);
+                    }
+                }
+                Ok(windows)
+            };
+            let mut one = Built { every, version: rolled.version, ..Built::default() };
+            match find() {
+                Ok(windows) => {
+                    one.due =
+                        windows.iter().map(|start| *start..start.saturating_add(every)).collect();
+                    one.done = one.due.within(&open.clone().into()).union(&dirty);
+                    let starts: Vec<i64> = windows.range(next.from..).copied().collect();
+                    for starts in starts
+                        .chunk_by(|a, b| a.saturating_add(every) == *b)
+                        .flat_map(|it| it.chunks(MAX_WINDOWS))
+                    {
+                        let times = starts[0]..starts[starts.len() - 1].saturating_add(every);
+                        jobs.push(Job { source: built.len(), table: id.clone(), times });
+                        policies.insert((target.database.clone(), target.policy.clone()));
+                    }
+                }
+                Err(error) => {
+                    one.due = Ranges::all();
+                    self.fail(source, &error.to_string());
+                }
+            }
+            built.push((source.clone(), one));
+        }
+        drop((catalogs, tables));
+        self.set_policies(known, policies, &policy)?;
+        let (mut count, mut rest, mut attempts) = (0, &jobs[..], 0);
+        while !rest.is_empty() && !self.stopping.load(Ordering::Relaxed) {
+            match self.attempt(known, rest, &mut built, &mut count)? {
+                Some(done) => (rest, attempts) = (&rest[done..], 0),
+                None if attempts < MAX_ATTEMPTS => attempts += 1,
+                // They stay dirty.
+                None => break,
+            }
+        }
+        for job in rest {
+            let one = &mut built[job.source].1;
+            (one.done, one.due) = (
+                one.done.minus(&job.times.clone().into()),
+                one.due.union(&job.times.clone().into()),
+            );
+        }
+        self.open.store.finish_rollups(&built).map(|()| count)
+    }
+
+    /// Rollups are kept as long as their retention policy says. This sets it where it is needed or exists.
+    fn set_policies(
+        &self,
+        rollup: &Rollup,
+        mut names: BTreeSet<(String, String)>,
+        policy: &Policy,
+    ) -> Result<(), StoreError> {
+        let (catalog, own) = (self.open.store.catalog(), rollup.policy());
+        let existing = catalog.databases.iter().filter(|(_, it)| it.policies.contains_key(&own));
+        names.extend(existing.map(|(database, _)| (database.clone(), own.clone())));
+        for (database, name) in names {
+            if catalog
+                .databases
+                .get(&database)
+                .is_some_and(|it| it.policies.get(&name) != Some(policy))
+            {
+                self.open.store.set_policy(&database, &name, policy.clone(), false)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Does the first jobs, as many as fill a batch, and returns their number. `None` if they have to be done again.
+    fn attempt(
+        &mut self,
+        rollup: &Rollup,
+        jobs: &[Job],
+        built: &mut [(TableName, Built)],
+        count: &mut u64,
+    ) -> Result<Option<usize>, StoreError> {
+        let store = self.open.store.clone();
+        let (mut basis, mut batch, mut done) = (store.rollup_basis()?, store.batch(), 0);
+        let (tables, before) = (store.between_deletions(|| store.tables()), *count);
+        let mut write = |batch: &mut Batch, count: &mut u64| -> Result<bool, StoreError> {
+            let rows = batch.len() as u64;
+            let is_written = rows == 0
+                || store.write_rollups(std::mem::replace(batch, store.batch()), &mut basis)?;
+            *count += if is_written { rows } else { 0 };
+            Ok(is_written)
+        };
+        for job in jobs {
+            let (source, one) = &mut built[job.source];
+            let flush: &mut Flush<'_> =
+                &mut |batch| Ok(batch.len() < BATCH_ROWS || write(batch, count)?);
+            match self.build(rollup, source, job, &tables, (&mut batch, flush)) {
+                Ok(None) => return Ok(None),
+                Ok(Some(found)) if !found.stale.is_empty() => {
+                    return self.remove_stale(&rollup.table(source), found).map(|()| None);
+                }
+                Ok(Some(found)) => {
+                    one.inexact = one.inexact.union(&found.inexact.into_iter().collect())
+                }
+                Err(error) => {
+                    let times = Ranges::from(job.times.clone());
+                    (one.done, one.due) = (one.done.minus(&times), one.due.union(&times));
+                    self.fail(source, &error.to_string());
+                }
+            }
+            done += 1;
+            if *count > before || self.stopping.load(Ordering::Relaxed) {
+                break;
+            }
+        }
+        Ok(write(&mut batch, count)?.then_some(done))
+    }
+
+    fn build(
+        &self,
+        rollup: &Rollup,
+        source: &TableName,
+        job: &Job,
+        tables: &Tables,
+        (batch, flush): (&mut Batch, &mut Flush<'_>),
+    ) -> Result<Option<DiffResult>, SourceError> {
+        let mut catalogs = LazyCatalog::new(tables);
+        let catalog = catalogs.containing(&job.table, &self.open)?;
+        let (tables, Some(table)) = (catalog.store(), catalog.open(&job.table)) else {
+            return Ok(Some(DiffResult::default()));
+        };
+        let (Some(rows), Some(rolled)) =
+            (table.series(PREFETCH_BYTES)?, tables.marks().get(source))
+        else {
+            return Ok(Some(DiffResult::default()));
+        };
+        let mut gone = rolled.gone().union(&(i64::MIN..rollup.fixed).into());
+        // Another recorder may have removed rows for lack of room.
+        if self.open.store.is_agreed() && tables.is_away(&job.times) {
+            gone = Ranges::all();
+        }
+        let (target, every, times) = (&rollup.table(source), rollup.every, job.times.clone());
+        let mut found =
+            RollupDiff { rows: &*rows, catalog, target, every, times, gone }.build(batch, flush)?;
+        if let Some(found) = &mut found {
+            // SQL counts all samples of one series and instant, and rollups the last one.
+            let mut counts = table.sql_row_counts(rollup, &job.times)?;
+            counts.retain(|start, count| found.counts.get(start) != Some(count));
+            found.inexact.extend(counts.keys().map(|start| *start..start.saturating_add(every)));
+        }
+        Ok(found)
+    }
+
+    /// Deletes windows of a rollup that have values which their rows lack.
+    fn remove_stale(&self, target: &TableName, found: DiffResult) -> Result<(), StoreError> {
+        let tables = self.open.store.tables();
+        let mut windows: BTreeMap<i64, Vec<u32>> = BTreeMap::new();
+        for (start, tags) in found.stale {
+            let Some(view) = tables.view(target, &(start..=start))? else { continue };
+            let series = view.all_series().find(tags.iter().map(|(tag, value)| (&**tag, &**value)));
+            windows.entry(start).or_default().extend(series);
+        }
+        windows.iter().try_for_each(|(start, series)| {
+            self.open.store.delete(target, series, &(*start..=*start))
+        })
+    }
+
+    fn fail(&mut self, source: &TableName, why: &str) {
+        self.failed.insert(source.clone(), Instant::now());
+        self.failure.get_or_insert_with(|| format!("those of {:?}: {why}", source.name));
+    }
+}
+
+/// Rollups that are made in the background until this is dropped.
+#[derive(Debug)]
+pub struct BackgroundBuilder {
+    /// Set, and then dropped, to end it.
+    stopping: Arc<AtomicBool>,
+    stop: Option<Sender<()>>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl BackgroundBuilder {
+    /// Begins to make them.
+    ///
+    /// # Errors
+    /// The system has no threads left.
+    pub fn start(store: Arc<Store>, specs: Vec<Spec>) -> std::io::Result<Self> {
+        Self::start_and(store, specs, |_| {})
+    }
+
+    /// Begins to make them, and sets what the store keeps: no row expires before it is in its rollups.
+    ///
+    /// # Errors
+    /// The disk refuses, or the system has no threads left.
+    pub fn start_keeping(store: Arc<Store>, specs: Vec<Spec>, keep: Keep) -> std::io::Result<Self> {
+        store.configure_rollups(&patterns(&specs), Some(keep)).map_err(std::io::Error::other)?;
+        Self::start(store, specs)
+    }
+
+    /// Begins to make them, and calls `then` once they have what the recording has now. Where that takes
+    /// little time, it is done when this returns.
+    ///
+    /// # Errors
+    /// The system has no threads left.
+    pub fn start_and(
+        store: Arc<Store>,
+        specs: Vec<Spec>,
+        then: impl FnOnce(&Store) + Send + 'static,
+    ) -> std::io::Result<Self> {
+        let ((stop, stopped), (begin, begun)) = (channel(), channel::<()>());
+        let mut builder = Builder::new(store, specs);
+        let stopping = builder.stopping.clone();
+        let run = move || {
+            let mut last_logged = String::new();
+            let mut run_once = |builder: &mut Builder| {
+                let failure = builder.run_once().err().map(|error| error.to_string());
+                if let Some(why) = failure.filter(|why| *why != last_logged) {
+                    tracing::warn!("rollups wait: {why}");
+                    last_logged = why;
+                }
+            };
+            run_once(&mut builder);
+            if builder.stopping.load(Ordering::Relaxed) {
+                return;
+            }
+            then(&builder.open.store);
+            drop(begin);
+            while stopped.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                run_once(&mut builder);
+            }
+        };
+        let thread = std::thread::Builder::new().name("rollups".into()).spawn(run)?;
+        let _ = begun.recv_timeout(POLL_INTERVAL);
+        Ok(Self { stopping, stop: Some(stop), thread: Some(thread) })
+    }
+}
+
+impl Drop for BackgroundBuilder {
+    fn drop(&mut self) {
+        self.stopping.store(true, Ordering::Relaxed);
+        drop(self.stop.take());
+        // It only ends early by a panic, which was told.
+        self.thread.take().map(JoinHandle::join);
+    }
+}

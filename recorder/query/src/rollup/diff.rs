@@ -1,0 +1,199 @@
+//! Building some windows of one rollup of one table: what differs from the rollup as it is goes into a batch.
+
+use std::collections::{BTreeMap, HashMap};
+use std::ops::{ControlFlow, Range};
+
+use tidewire_influxql::{Scan, SourceError, Table, Value};
+use tidewire_store::rollups::Ranges;
+use tidewire_store::{Batch, TableName};
+
+use super::series::{tagged, value};
+use super::window::{Row, Window, columns, is_same};
+use crate::source::Catalog;
+
+/// What is compared, all of one snapshot.
+pub(super) struct RollupDiff<'a> {
+    pub(super) rows: &'a dyn Table,
+    pub(super) catalog: &'a Catalog,
+    pub(super) target: &'a TableName,
+    pub(super) every: i64,
+    pub(super) times: Range<i64>,
+    /// Windows whose rows may have expired: late rows are added to them, and nothing is taken out.
+    pub(super) gone: Ranges,
+}
+
+/// What was found.
+#[derive(Default)]
+pub(super) struct DiffResult {
+    /// Rows of each window, by its start.
+    pub(super) counts: BTreeMap<i64, u64>,
+    pub(super) inexact: Vec<Range<i64>>,
+    /// Windows of the rollup with values that their rows lack, each with its series' tags. Overwriting does not clear these.
+    pub(super) stale: Vec<(i64, Vec<(String, String)>)>,
+}
+
+/// Takes the batch after each series. `false` ends the work.
+pub(super) type Flush<'a> = dyn FnMut(&mut Batch) -> Result<bool, SourceError> + 'a;
+
+impl RollupDiff<'_> {
+    /// `None` if `flush` has ended it.
+    pub(super) fn build(
+        &self,
+        batch: &mut Batch,
+        flush: &mut Flush<'_>,
+    ) -> Result<Option<DiffResult>, SourceError> {
+        let (rows, times) = (self.rows, self.times.start..=self.times.end - 1);
+        let rollup = self.catalog.rollup(self.target).series(0)?;
+        rows.prepare(&times)?;
+        let mut names = rows.tags().to_vec();
+        names.extend(
+            rollup.iter().flat_map(|it| it.tags()).filter(|it| !rows.tags().contains(it)).cloned(),
+        );
+        let mut series: BTreeMap<Vec<String>, [Option<usize>; 2]> = BTreeMap::new();
+        for (tags, number) in tagged(rows, rows.alive(), &names) {
+            series.entry(tags).or_default()[0] = Some(number);
+        }
+        let (columns, mut places) = (columns(rows.fields()), Vec::new());
+        if let Some(rollup) = rollup.as_deref() {
+            rollup.prepare(&times)?;
+            for (tags, number) in tagged(rollup, rollup.alive(), &names) {
+                series.entry(tags).or_default()[1] = Some(number);
+            }
+            let all: HashMap<&str, usize> = columns.iter().map(String::as_str).zip(0..).collect();
+            let fields = rollup.fields().iter().enumerate();
+            places.extend(fields.filter_map(|(at, field)| Some((at, *all.get(&*field.name)?))));
+        }
+        let mut found = DiffResult::default();
+        for (tags, [of_rows, of_rollup]) in series {
+            let mut old = match rollup.as_deref().zip(of_rollup) {
+                Some((rollup, series)) => self.stored(rollup, series, &places, columns.len())?,
+                None => BTreeMap::new(),
+            };
+            let new = of_rows.map(|series| self.computed(series, &old, &mut found)).transpose()?;
+            self.catalog.diagnostics.check()?;
+            if let Some(damage) = self.catalog.diagnostics.damaged().pop() {
+                return Err(damage.into());
+            }
+            let tags = names.iter().map(String::as_str).zip(tags.iter().map(String::as_str));
+            let tags = tags.filter(|(_, value)| !value.is_empty());
+            let mut stale = Vec::new();
+            for (start, row) in new.unwrap_or_default() {
+                let old = old.remove(&start).unwrap_or_default();
+                let pairs = || old.iter().zip(&row);
+                if pairs().any(|(old, new)| new.is_null() && !old.is_null()) {
+                    stale.push(start);
+                }
+                if old.is_empty() || pairs().any(|(old, new)| !new.is_null() && !is_same(old, new))
+                {
+                    let rows = batch.rows(self.target);
+                    let series = rows.series(tags.clone());
+                    columns.iter().zip(&row).for_each(|(name, value)| set(rows, name, value));
+                    rows.end(series, start);
+                }
+            }
+            let stale =
+                stale.into_iter().chain(old.into_keys()).filter(|start| !self.is_gone(*start));
+            let owned =
+                || tags.clone().map(|(tag, value)| (tag.to_owned(), value.to_owned())).collect();
+            found.stale.extend(stale.map(|start| (start, owned())));
+            if !flush(batch)? {
+                return Ok(None);
+            }
+        }
+        Ok(Some(found))
+    }
+
+    fn is_gone(&self, start: i64) -> bool {
+        self.gone.overlaps(&(start..start.saturating_add(self.every)))
+    }
+
+    fn scan<'s>(&self, series: &'s [usize], fields: &'s [usize]) -> Scan<'s> {
+        let times = self.times.start..=self.times.end - 1;
+        Scan { series, fields, times, newest_first: false, enough: None, sketches: false }
+    }
+
+    /// The rows that the rollup has of a series. `places` pairs its fields with the columns of a [`Row`].
+    fn stored(
+        &self,
+        rollup: &dyn Table,
+        series: usize,
+        places: &[(usize, usize)],
+        width: usize,
+    ) -> Result<BTreeMap<i64, Row>, SourceError> {
+        let (fields, mut all): (Vec<usize>, _) =
+            (places.iter().map(|it| it.0).collect(), BTreeMap::new());
+        rollup.scan(&self.scan(&[series], &fields), &mut |_, chunk| {
+            for (at, time) in chunk.times.iter().enumerate() {
+                let row = all.entry(*time).or_insert_with(|| vec![Value::Null; width]);
+                places
+                    .iter()
+                    .zip(chunk.columns)
+                    .for_each(|((_, to), column)| row[*to] = value(column, at));
+            }
+            ControlFlow::Continue(())
+        })?;
+        Ok(all)
+    }
+
+    /// The rows that the rollup should have of a series, for the windows in which that has rows.
+    fn computed(
+        &self,
+        series: usize,
+        old: &BTreeMap<i64, Row>,
+        found: &mut DiffResult,
+    ) -> Result<Vec<(i64, Row)>, SourceError> {
+        let fields: Vec<usize> = (0..self.rows.fields().len()).collect();
+        // Each with its start, what the rollup has of expired rows, and the rows at those times and at others.
+        let mut windows: Vec<(i64, Option<Window>, [Window; 2])> = Vec::new();
+        self.rows.scan(&self.scan(&[series], &fields), &mut |_, chunk| {
+            let mut from = 0;
+            while let Some(time) = chunk.times.get(from) {
+                let start = time.div_euclid(self.every).saturating_mul(self.every);
+                if windows.last().is_none_or(|last| last.0 != start) {
+                    let kept = old.get(&start).filter(|_| self.is_gone(start));
+                    let known = Window::new(if kept.is_some() { fields.len() } else { 0 });
+                    let kept = kept.map(|row| Window::of(start, row));
+                    windows.push((start, kept, [known, Window::new(fields.len())]));
+                }
+                let Some((_, kept, [known, late])) = windows.last_mut() else { break };
+                let rest = &chunk.times[from..];
+                let mut count =
+                    rest.partition_point(|time| *time < start.saturating_add(self.every)).max(1);
+                let is_known = kept.as_ref().is_some_and(|kept| kept.may_have(time - start));
+                if let Some(kept) = kept {
+                    count = rest[..count]
+                        .iter()
+                        .take_while(|time| kept.may_have(**time - start) == is_known)
+                        .count();
+                }
+                if is_known { known } else { late }.push(start, chunk, from..from + count);
+                from += count;
+            }
+            ControlFlow::Continue(())
+        })?;
+        let finish = |(start, kept, [known, late]): (i64, Option<Window>, [Window; 2])| {
+            *found.counts.entry(start).or_default() += known.rows + late.rows;
+            let window = match kept {
+                Some(kept) => kept.updated(known, late),
+                None => late,
+            };
+            let (row, is_exact) = window.finish();
+            found.inexact.extend((!is_exact).then(|| start..start.saturating_add(self.every)));
+            (start, row)
+        };
+        Ok(windows.into_iter().map(finish).collect())
+    }
+}
+
+fn set(rows: &mut tidewire_store::Rows, name: &str, value: &Value) {
+    let value = match value {
+        Value::Float(value) => tidewire_store::Value::Float(*value),
+        Value::Integer(value) => tidewire_store::Value::Integer(*value),
+        Value::Unsigned(value) => tidewire_store::Value::Unsigned(*value),
+        Value::Boolean(value) => tidewire_store::Value::Boolean(*value),
+        Value::Text(value) => tidewire_store::Value::Text(value),
+        Value::Null | Value::Time(_) => return,
+    };
+    let column = rows.column(name, value.kind());
+    rows.set(column, value);
+}

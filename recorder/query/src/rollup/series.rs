@@ -1,0 +1,367 @@
+//! A topic or table for InfluxQL, with its rollups in the place of rows that have gone or are many.
+
+use std::collections::HashMap;
+use std::ops::{ControlFlow, Range, RangeInclusive};
+use std::sync::OnceLock;
+
+use tidewire_influxql::{
+    Cells, Chunk, Column, Field, Piece, Scan, Sketch, SourceError, Summary, Table, Take, TakePiece,
+    Value,
+};
+use tidewire_store::rollups::{Coverage, Ranges};
+
+use super::choice::{add_clean, coverage, for_expired};
+use crate::source::{Catalog, Diagnostics, TableSource};
+
+/// What summaries are made of, in this order. Only where rows have gone the last three are wanted.
+pub(super) const PARTS: [&str; 7] = ["count", "sum", "min", "max", "first", "last", "sketch"];
+
+/// Parts without the last three.
+const FEW: usize = 4;
+
+/// The places of a field's [`PARTS`] in a rollup.
+type Parts = [Option<usize>; PARTS.len()];
+
+/// So many windows tell whether most of them fit.
+const SOME: i64 = 16;
+
+/// Rows, and rollups of them.
+pub(crate) struct WithRollups<'t> {
+    pub(super) rows: Box<dyn Table>,
+    /// Those with the longest windows first.
+    pub(super) rollups: Vec<RollupReader>,
+    series: OnceLock<SeriesIndex>,
+    pub(super) diagnostics: &'t Diagnostics,
+}
+
+/// The rollups of one length.
+pub(super) struct RollupReader {
+    pub(super) coverage: Coverage,
+    table: Box<dyn Table>,
+    parts: Vec<Parts>,
+}
+
+/// Which series there are.
+#[derive(Default)]
+pub(super) struct SeriesIndex {
+    /// The tags of those that only rollups still have: they are numbered behind the others.
+    gone: Vec<Vec<String>>,
+    /// For each of the rollups their own numbers.
+    pub(super) own: Vec<HashMap<usize, usize>>,
+}
+
+impl<'t> WithRollups<'t> {
+    /// Opens a table for reading by series, as [`TableSource::series`] does, together with its rollups.
+    pub(crate) fn open(
+        source: &dyn TableSource,
+        catalog: &'t Catalog,
+        memory: usize,
+    ) -> Result<Option<Box<dyn Table + 't>>, SourceError> {
+        let Some(rows) = source.series(memory)? else { return Ok(None) };
+        let mut rollups = Vec::new();
+        for coverage in coverage(source, catalog)? {
+            let Some(table) = catalog.rollup(&coverage.table).series(memory)? else { continue };
+            let place = |name: String| table.fields().iter().position(|own| own.name == name);
+            let parts = |field: &Field| PARTS.map(|part| place(format!("{part}_{}", field.name)));
+            let parts = rows.fields().iter().map(parts).collect();
+            rollups.push(RollupReader { coverage, table, parts });
+        }
+        if rollups.is_empty() {
+            return Ok(Some(rows));
+        }
+        let diagnostics = &*catalog.diagnostics;
+        Ok(Some(Box::new(Self { rows, rollups, series: OnceLock::new(), diagnostics })))
+    }
+
+    pub(super) fn known(&self) -> &SeriesIndex {
+        self.series.get_or_init(SeriesIndex::default)
+    }
+
+    pub(super) fn coverage(&self) -> Vec<&Coverage> {
+        self.rollups.iter().map(|one| &one.coverage).collect()
+    }
+
+    /// For each rollup, whether its windows mostly fit into those of a query.
+    fn fitting(
+        &self,
+        times: &RangeInclusive<i64>,
+        together: &dyn Fn(&RangeInclusive<i64>) -> bool,
+    ) -> Vec<bool> {
+        let fits = |Coverage { every, clean, kept, .. }: &Coverage| {
+            let has = clean.union(kept).within(&Ranges::from(times.clone()).outward(*every));
+            let Some(stretch) = has.hull() else { return false };
+            // An open end is no start of a window.
+            let first = stretch.start.max(i64::MIN / 2).div_euclid(*every) * every;
+            let windows = (0..SOME).map(|at| first.saturating_add(at.saturating_mul(*every)));
+            let windows = windows.take_while(|start| *start < stretch.end);
+            let fits = windows.map(|start| together(&(start..=start.saturating_add(every - 1))));
+            let fits: Vec<bool> = fits.collect();
+            2 * fits.iter().filter(|fits| **fits).count() > fits.len()
+        };
+        self.coverage().into_iter().map(fits).collect()
+    }
+
+    /// Reads some windows of a series from a rollup that fits. `Break` means that no more is wanted.
+    fn scan_windows(
+        &self,
+        (at, stretch): (usize, Range<i64>),
+        series: usize,
+        scan: &Scan<'_>,
+        together: &dyn Fn(&RangeInclusive<i64>) -> bool,
+        take: &mut TakePiece<'_>,
+    ) -> Result<ControlFlow<()>, SourceError> {
+        let Some(number) = self.known().own.get(at).and_then(|own| own.get(&series)) else {
+            return Ok(ControlFlow::Continue(()));
+        };
+        let one = &self.rollups[at];
+        for (time, known) in
+            one.summaries(*number, scan.fields, stretch.start..=stretch.end - 1, FEW)?
+        {
+            let end = time.saturating_add(one.coverage.every);
+            // It may reach into the next group.
+            let fits = together(&(time..=end - 1));
+            if fits && take(series, Piece::Summaries(&known)).is_continue() {
+                continue;
+            }
+            // Then the rows are wanted, if they are still there.
+            if one.coverage.clean.overlaps(&(time..end)) {
+                if self.scan_rows(series, time..=end - 1, scan, together, take)?.is_break() {
+                    return Ok(ControlFlow::Break(()));
+                }
+            } else if fits || take(series, Piece::Summaries(&known)).is_break() {
+                let _ = extremes(series, time, &known, take);
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+}
+
+impl RollupReader {
+    /// What is known of each window of a series, with its beginning: the first so many of the [`PARTS`].
+    pub(super) fn summaries(
+        &self,
+        series: usize,
+        fields: &[usize],
+        times: RangeInclusive<i64>,
+        wanted: usize,
+    ) -> Result<Vec<(i64, Vec<Summary>)>, SourceError> {
+        let mut parts: Vec<Parts> = fields.iter().map(|field| self.parts[*field]).collect();
+        parts.iter_mut().for_each(|parts| parts[wanted..].fill(None));
+        let wanted: Vec<usize> = parts.iter().flatten().flatten().copied().collect();
+        let series = [series];
+        let scan = Scan {
+            series: &series,
+            fields: &wanted,
+            times,
+            newest_first: false,
+            enough: None,
+            sketches: false,
+        };
+        let mut found = Vec::new();
+        self.table.scan(&scan, &mut |_, chunk| {
+            for (row, time) in chunk.times.iter().enumerate() {
+                let mut columns = chunk.columns.iter();
+                let mut next = |part: &Option<usize>| {
+                    part.and_then(|_| columns.next()).map_or(Value::Null, |own| value(own, row))
+                };
+                let summary = |parts: &Parts| {
+                    let [count, sum, min, max, first, last, sketch] =
+                        parts.each_ref().map(&mut next);
+                    Summary {
+                        count: count.as_f64().unwrap_or_default() as u64,
+                        sum,
+                        sketch: sketch_of(&sketch, &min, &max),
+                        min: (*time, min),
+                        max: (*time, max),
+                        first: (*time, first),
+                        last: (*time, last),
+                    }
+                };
+                found.push((*time, parts.iter().map(summary).collect()));
+            }
+            ControlFlow::Continue(())
+        })?;
+        Ok(found)
+    }
+}
+
+pub(super) fn sketch_of(text: &Value, min: &Value, max: &Value) -> Option<Sketch> {
+    let (Value::Text(text), Some(min), Some(max)) = (text, min.as_f64(), max.as_f64()) else {
+        return None;
+    };
+    let mut sketch = Sketch::default();
+    sketch.merge_text(text, min, max).then_some(sketch)
+}
+
+pub(super) fn value(column: &Column<'_>, row: usize) -> Value {
+    if column.valid.is_some_and(|valid| !valid[row]) {
+        return Value::Null;
+    }
+    match column.cells {
+        Cells::Float(cells) => Value::Float(cells[row]),
+        Cells::Integer(cells) => Value::Integer(cells[row]),
+        Cells::Unsigned(cells) => Value::Unsigned(cells[row]),
+        Cells::String(cells) => cells[row].into(),
+        Cells::Boolean(cells) => Value::Boolean(cells[row]),
+        Cells::Nothing => Value::Null,
+    }
+}
+
+/// Two rows in the place of those that a window had: the least and the greatest values.
+pub(super) fn extremes(
+    series: usize,
+    time: i64,
+    known: &[Summary],
+    take: &mut TakePiece<'_>,
+) -> ControlFlow<()> {
+    enum Pair {
+        Float([f64; 2]),
+        Integer([i64; 2]),
+        Unsigned([u64; 2]),
+        Nothing,
+    }
+    let pair = |known: &Summary| match (&known.min.1, &known.max.1) {
+        (Value::Float(min), Value::Float(max)) => Pair::Float([*min, *max]),
+        (Value::Integer(min), Value::Integer(max)) => Pair::Integer([*min, *max]),
+        (Value::Unsigned(min), Value::Unsigned(max)) => Pair::Unsigned([*min, *max]),
+        _ => Pair::Nothing,
+    };
+    let pairs: Vec<Pair> = known.iter().map(pair).collect();
+    fn cells(pair: &Pair) -> Cells<'_> {
+        match pair {
+            Pair::Float(pair) => Cells::Float(pair),
+            Pair::Integer(pair) => Cells::Integer(pair),
+            Pair::Unsigned(pair) => Cells::Unsigned(pair),
+            Pair::Nothing => Cells::Nothing,
+        }
+    }
+    let columns: Vec<Column<'_>> =
+        pairs.iter().map(|pair| Column { cells: cells(pair), valid: None }).collect();
+    take(series, Piece::Rows(&Chunk { times: &[time, time + 1], columns: &columns }))
+}
+
+/// Series of a table with their tags, in the order of these names.
+pub(super) fn tagged<'t>(
+    table: &'t dyn Table,
+    series: Vec<usize>,
+    names: &[String],
+) -> impl Iterator<Item = (Vec<String>, usize)> + 't {
+    let place = |name| table.tags().iter().position(|own| own == name);
+    let places: Vec<Option<usize>> = names.iter().map(place).collect();
+    series.into_iter().map(move |series| {
+        let tag = |place: &Option<usize>| place.map_or("", |tag| table.tag(series, tag)).to_owned();
+        (places.iter().map(tag).collect(), series)
+    })
+}
+
+impl Table for WithRollups<'_> {
+    fn tags(&self) -> &[String] {
+        self.rows.tags()
+    }
+
+    fn fields(&self) -> &[Field] {
+        self.rows.fields()
+    }
+
+    fn prepare(&self, times: &RangeInclusive<i64>) -> Result<(), SourceError> {
+        self.rows.prepare(times)?;
+        if self.series.get().is_some() {
+            return Ok(());
+        }
+        let (names, mut known) = (self.rows.tags(), SeriesIndex::default());
+        let all = self.rows.series();
+        let mut numbers: HashMap<Vec<String>, usize> =
+            tagged(&*self.rows, (0..all).collect(), names).collect();
+        for one in &self.rollups {
+            one.table.prepare(times)?;
+            let mut own = HashMap::new();
+            for (tags, series) in tagged(&*one.table, one.table.alive(), names) {
+                let number = *numbers.entry(tags).or_insert_with_key(|tags| {
+                    known.gone.push(tags.clone());
+                    all + known.gone.len() - 1
+                });
+                own.insert(number, series);
+            }
+            known.own.push(own);
+        }
+        self.series.get_or_init(|| known);
+        Ok(())
+    }
+
+    fn series(&self) -> usize {
+        self.rows.series() + self.known().gone.len()
+    }
+
+    fn alive(&self) -> Vec<usize> {
+        let mut alive = self.rows.alive();
+        alive.extend(self.known().own.iter().flat_map(HashMap::keys));
+        alive.sort_unstable();
+        alive.dedup();
+        alive
+    }
+
+    fn tag(&self, series: usize, tag: usize) -> &str {
+        match series.checked_sub(self.rows.series()) {
+            Some(gone) => &self.known().gone[gone][tag],
+            None => self.rows.tag(series, tag),
+        }
+    }
+
+    fn series_with(&self, tag: usize, value: &str) -> Option<Vec<usize>> {
+        let gone = &self.known().gone;
+        let mut found = self.rows.series_with(tag, value)?;
+        let others = gone.iter().enumerate().filter(|(_, tags)| tags[tag] == value);
+        found.extend(others.map(|(at, _)| self.rows.series() + at));
+        Some(found)
+    }
+
+    fn scan(&self, scan: &Scan<'_>, take: &mut Take<'_>) -> Result<(), SourceError> {
+        let there = scan.series.partition_point(|series| *series < self.rows.series());
+        self.rows.scan(&Scan { series: &scan.series[..there], ..scan.clone() }, take)
+    }
+
+    fn miss(&self, scan: &Scan<'_>) -> Result<(), SourceError> {
+        self.tell_lost(scan)
+    }
+
+    fn scan_summed(
+        &self,
+        scan: &Scan<'_>,
+        together: &dyn Fn(&RangeInclusive<i64>) -> bool,
+        take: &mut TakePiece<'_>,
+    ) -> Result<(), SourceError> {
+        let (all, fits) = (self.coverage(), self.fitting(&scan.times, together));
+        if !fits.contains(&true) {
+            return self.scan_left(scan, together, take);
+        }
+        let mut chosen = for_expired(&all, &fits, &scan.times, self.diagnostics);
+        add_clean(&all, &fits, &scan.times, &mut chosen);
+        let rows =
+            Ranges::from(scan.times.clone()).minus(&chosen.iter().flat_map(Ranges::iter).collect());
+        let rollups =
+            chosen.iter().enumerate().flat_map(|(at, it)| it.iter().map(move |it| (Some(at), it)));
+        let mut parts: Vec<_> = rows.iter().map(|times| (None, times)).chain(rollups).collect();
+        parts.sort_by_key(|(_, times)| times.start);
+        for &series in scan.series {
+            for (rollup, stretch) in &parts {
+                let last = if stretch.end == i64::MAX { stretch.end } else { stretch.end - 1 };
+                let times = stretch.start..=last.min(*scan.times.end());
+                let flow = match *rollup {
+                    None => self.scan_rows(series, times, scan, together, take)?,
+                    Some(at) if fits[at] => {
+                        self.scan_windows((at, stretch.clone()), series, scan, together, take)?
+                    }
+                    Some(at) => {
+                        let scan = Scan { times, ..scan.clone() };
+                        let lost = self.lost(series, &scan, &[(at, stretch.clone())])?;
+                        self.scan_around(series, lost, &scan, together, take)?
+                    }
+                };
+                if flow.is_break() {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,32 @@
+//! The tables of a recording, behind one interface.
+//!
+//! A recording stores topics, which have encoded samples, and row tables, which have columns. [`Catalog`] resolves a name to a
+//! [`TableSource`], which `topic` and `rows` implement. No code outside this module knows which of the two it reads.
+
+mod catalog;
+mod diagnostics;
+mod extent;
+mod filter;
+mod id;
+mod live;
+mod rows;
+mod scope;
+mod snapshot;
+mod store;
+mod table;
+mod topic;
+
+pub(crate) use catalog::Catalog;
+pub(crate) use diagnostics::Diagnostics;
+pub(crate) use extent::Extent;
+pub(crate) use filter::{Bound, Filter, depends_only_on, matching_rows, needs_outer_context};
+pub(crate) use id::TableId;
+pub use live::{Live, LiveRows};
+pub(crate) use rows::FieldTypeChanged;
+pub use rows::ROLLUP;
+pub use scope::{ReadScope, TimeRange};
+pub(crate) use snapshot::{ReaderPool, Snapshot};
+pub(crate) use store::{LazyCatalog, OpenStore, measurements_of};
+pub(crate) use table::{
+    BatchScan, BatchSink, Role, ScanRequest, TableSource, TableSummary, time_literal, time_type,
+};

@@ -1,0 +1,180 @@
+//! A table as InfluxQL reads it.
+
+use std::ops::{ControlFlow, RangeInclusive};
+use std::sync::{Arc, OnceLock};
+
+use tidewire_influxql::{Field, FieldType, Piece, Scan, SourceError, Table, Take, TakePiece};
+use tidewire_store::{Kind, Piece as Rows, StoreError, TableName, TableView, Tables, Want};
+
+use super::chunk::emit;
+use crate::source::Diagnostics;
+
+/// So many series are worth an order of their own.
+const MANY: usize = 100;
+
+/// Whether times lie in one window.
+type Together<'a> = dyn Fn(&RangeInclusive<i64>) -> bool + 'a;
+
+/// A table of one snapshot.
+pub(crate) struct RowSeries {
+    tables: Arc<Tables>,
+    diagnostics: Arc<Diagnostics>,
+    name: TableName,
+    /// Ascending.
+    tags: Vec<String>,
+    fields: Vec<Field>,
+    /// The rows in the range that the statement reads.
+    opened: OnceLock<Opened>,
+}
+
+struct Opened {
+    view: TableView,
+    /// Where each tag stands in the series, if one has it.
+    tags: Vec<Option<usize>>,
+    /// The place of each field in the view: others may have come since the statement was planned.
+    fields: Vec<usize>,
+    times: RangeInclusive<i64>,
+    /// The place of each series in the order of the files.
+    places: OnceLock<Vec<u32>>,
+}
+
+/// A field got another type while a statement was planned. The next attempt sees the new one.
+#[derive(Debug, thiserror::Error)]
+#[error("field `{0}` has just got another type; ask again")]
+pub(crate) struct FieldTypeChanged(String);
+
+impl Opened {
+    fn places(&self) -> &[u32] {
+        self.places.get_or_init(|| {
+            let series = self.view.all_series();
+            let mut order: Vec<u32> = (0..series.len() as u32).collect();
+            series.sort(&mut order);
+            let mut places = vec![0; order.len()];
+            (0..).zip(order).for_each(|(place, series)| places[series as usize] = place);
+            places
+        })
+    }
+}
+
+impl RowSeries {
+    /// Takes tags and fields from `view`, which needs no rows.
+    pub(super) fn new(
+        tables: Arc<Tables>,
+        name: TableName,
+        view: &TableView,
+        diagnostics: Arc<Diagnostics>,
+    ) -> Self {
+        let mut tags: Vec<String> = view.all_series().tags().map(|tag| tag.to_string()).collect();
+        tags.sort_unstable();
+        let field = |field: &tidewire_store::Field| Field::new(&*field.name, kind(field.kind));
+        let fields = view.fields().iter().map(field).collect();
+        Self { tables, diagnostics, name, tags, fields, opened: OnceLock::new() }
+    }
+
+    /// Its rows in a range of time, as far as they can be read.
+    fn view(&self, times: &RangeInclusive<i64>) -> Result<Option<TableView>, StoreError> {
+        self.tables.view_past_damage(&self.name, times, &mut |error| self.diagnostics.report(error))
+    }
+
+    fn read(
+        &self,
+        scan: &Scan<'_>,
+        together: Option<&Together<'_>>,
+        take: &mut TakePiece<'_>,
+    ) -> Result<(), SourceError> {
+        let Some(opened) = self.opened.get() else { return Ok(()) };
+        let mut series: Vec<u32> = scan.series.iter().map(|series| *series as u32).collect();
+        // Many share a block, which is opened once in this order.
+        if series.len() > MANY {
+            series.sort_unstable_by_key(|series| opened.places()[*series as usize]);
+        }
+        let fields: Vec<usize> = scan.fields.iter().map(|field| opened.fields[*field]).collect();
+        let want = Want {
+            series: &series,
+            fields: &fields,
+            times: scan.times.clone(),
+            newest_first: scan.newest_first,
+            together,
+        };
+        let mut take = |series: u32, piece: &Rows<'_>| emit(series as usize, piece, take);
+        opened.view.read_past_damage(&want, &mut take, &mut |error| {
+            self.diagnostics.report_read_error(error)
+        });
+        Ok(())
+    }
+}
+
+fn kind(kind: Kind) -> FieldType {
+    match kind {
+        Kind::Float => FieldType::Float,
+        Kind::Integer => FieldType::Integer,
+        Kind::Unsigned => FieldType::Unsigned,
+        Kind::Boolean => FieldType::Boolean,
+        Kind::Text => FieldType::String,
+    }
+}
+
+impl Table for RowSeries {
+    fn tags(&self) -> &[String] {
+        &self.tags
+    }
+
+    fn fields(&self) -> &[Field] {
+        &self.fields
+    }
+
+    fn prepare(&self, times: &RangeInclusive<i64>) -> Result<(), SourceError> {
+        if self.opened.get().is_none()
+            && let Some(view) = self.view(times)?
+        {
+            let tags = self.tags.iter().map(|tag| view.all_series().tag(tag)).collect();
+            let place = |field: &Field| {
+                let same = |found: &tidewire_store::Field| {
+                    *found.name == *field.name && kind(found.kind) == field.kind
+                };
+                let place = view.fields().iter().position(same);
+                place.ok_or_else(|| FieldTypeChanged(field.name.clone()))
+            };
+            let fields = self.fields.iter().map(place).collect::<Result<_, _>>()?;
+            let (times, places) = (times.clone(), OnceLock::new());
+            self.opened.get_or_init(|| Opened { view, tags, fields, times, places });
+        }
+        Ok(())
+    }
+
+    fn series(&self) -> usize {
+        self.opened.get().map_or(0, |opened| opened.view.all_series().len())
+    }
+
+    fn alive(&self) -> Vec<usize> {
+        let Some(Opened { view, times, .. }) = self.opened.get() else { return Vec::new() };
+        view.series_in(times).into_iter().map(|series| series as usize).collect()
+    }
+
+    fn tag(&self, series: usize, tag: usize) -> &str {
+        let place = self.opened.get().and_then(|opened| Some((&opened.view, opened.tags[tag]?)));
+        place.map_or("", |(view, place)| view.all_series().value(series as u32, place))
+    }
+
+    fn series_with(&self, tag: usize, value: &str) -> Option<Vec<usize>> {
+        let Opened { view, tags, .. } = self.opened.get()?;
+        let found = view.all_series().with(tags[tag]?, value);
+        Some(found.into_iter().map(|series| series as usize).collect())
+    }
+
+    fn scan(&self, scan: &Scan<'_>, take: &mut Take<'_>) -> Result<(), SourceError> {
+        self.read(scan, None, &mut |series, piece| match piece {
+            Piece::Rows(chunk) => take(series, chunk),
+            Piece::Summaries(_) => ControlFlow::Break(()),
+        })
+    }
+
+    fn scan_summed(
+        &self,
+        scan: &Scan<'_>,
+        together: &Together<'_>,
+        take: &mut TakePiece<'_>,
+    ) -> Result<(), SourceError> {
+        self.read(scan, Some(together), take)
+    }
+}

@@ -1,0 +1,125 @@
+//! What somebody may see of a recording.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use tidewire_store::tables::{Catalog, Named, fits, names_database};
+use tidewire_store::{DATABASE, TableName, Tables, TopicSummary};
+
+/// Which topics and tables a question sees. For it there are no others.
+///
+/// ```
+/// use tidewire_query::ReadScope;
+///
+/// let plant = ReadScope::only(["plant/*".into(), "weather".into()]);
+/// assert!(plant.sees("plant/pump") && plant.sees("weather"));
+/// assert!(!plant.sees("prices") && ReadScope::all().sees("prices"));
+/// ```
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ReadScope {
+    only: Option<Arc<[String]>>,
+    database: Option<Arc<str>>,
+    policy: Option<Arc<str>>,
+    time_range: Option<Arc<TimeRange>>,
+}
+
+/// The part of a recording that a statement reads.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TimeRange {
+    /// First time, in ns since the Unix epoch.
+    pub from: i64,
+    /// The time after the last.
+    pub until: i64,
+    /// How much earlier rows of other tables may be than those of this one.
+    pub back: i64,
+    /// The table whose time is meant.
+    pub table: String,
+}
+
+impl ReadScope {
+    /// Everything.
+    pub fn all() -> Self {
+        Self::default()
+    }
+
+    /// Those whose names fit a pattern, in which `*` stands for anything.
+    pub fn only(patterns: impl IntoIterator<Item = String>) -> Self {
+        Self { only: Some(patterns.into_iter().collect()), ..Self::default() }
+    }
+
+    /// The same from within a database: there its tables have their short names, before all others.
+    pub fn within(self, database: &str) -> Self {
+        Self { database: Some(database.into()), ..self }
+    }
+
+    /// The same where a `DELETE` that names no retention policy means this one.
+    pub fn deleting_in(self, policy: Option<&str>) -> Self {
+        Self { policy: policy.map(Arc::from), ..self }
+    }
+
+    pub(crate) fn policy(&self) -> Option<&str> {
+        self.policy.as_deref()
+    }
+
+    /// The same of a stretch of time alone, in SQL.
+    pub fn during(self, time_range: TimeRange) -> Self {
+        Self { time_range: Some(time_range.into()), ..self }
+    }
+
+    pub(crate) fn time_range(&self) -> Option<&TimeRange> {
+        self.time_range.as_deref()
+    }
+
+    /// Whether it sees a topic or table of this name.
+    pub fn sees(&self, name: &str) -> bool {
+        self.only.as_ref().is_none_or(|all| all.iter().any(|pattern| fits(pattern, name)))
+    }
+
+    /// Whether it sees a database: the default one, one that a pattern names, or one with a table that it sees.
+    pub fn sees_database(&self, catalog: &Catalog, name: &str) -> bool {
+        let has_table = || catalog.tables_of(name).any(|table| self.sees(&catalog.title(table)));
+        catalog.databases.contains_key(name) && (self.names_database(name) || has_table())
+    }
+
+    fn names_database(&self, name: &str) -> bool {
+        let names = |all: &Arc<[String]>| all.iter().any(|pattern| names_database(pattern, name));
+        name == DATABASE || self.only.as_ref().is_none_or(names)
+    }
+
+    pub(crate) fn database(&self) -> Option<&str> {
+        self.database.as_deref()
+    }
+
+    pub(crate) fn topics(&self, mut topics: Vec<TopicSummary>) -> Vec<TopicSummary> {
+        topics.retain(|topic| self.sees(&topic.meta.name));
+        topics
+    }
+
+    pub(crate) fn tables(&self, tables: Tables) -> Tables {
+        match self.only {
+            None => tables,
+            Some(_) => tables
+                .seen_by(|catalog: &Catalog, table: &TableName| self.sees(&catalog.title(table)))
+                .with_databases(|name| self.names_database(name)),
+        }
+    }
+
+    /// Gives the tables of the database that it is within their short names.
+    pub(crate) fn rename(&self, topics: &mut Vec<TopicSummary>, named: &mut Vec<Named>) {
+        let Some(database) = self.database.as_deref().filter(|name| *name != DATABASE) else {
+            return;
+        };
+        let short = |table: &Named| {
+            let rest = table.title.strip_prefix(database)?.strip_prefix('.')?;
+            (table.name.database == database).then(|| rest.to_owned())
+        };
+        let all: HashSet<String> = named.iter().filter_map(short).collect();
+        topics.retain(|topic| !all.contains(&topic.meta.name));
+        named.retain(|table| short(table).is_some() || !all.contains(&table.title));
+        for table in named {
+            if let Some(name) = short(table) {
+                table.title = name;
+            }
+        }
+    }
+}

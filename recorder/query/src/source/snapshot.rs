@@ -1,0 +1,127 @@
+//! Readers at work and at rest.
+
+use std::ops::Deref;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use tidewire_store::agree::Agree;
+use tidewire_store::{Chunk, Leaves, StoreError, StoreReader, Tables, TopicSummary};
+
+use crate::source::{Diagnostics, ReadScope};
+
+/// Readers kept at rest, with what they have read of the journal.
+const MAX_IDLE_READERS: usize = 4;
+
+/// Each query has a reader of its own for as long as it runs, so that its snapshot stands still;
+/// readers are used again because catching up is cheaper than opening.
+#[derive(Debug)]
+pub(crate) struct ReaderPool {
+    dir: PathBuf,
+    idle: Mutex<Vec<StoreReader>>,
+    /// Who has what this recorder does not keep.
+    replicator: OnceLock<Arc<dyn Agree>>,
+    /// Counts files that were gone when a statement came to them.
+    moved: Arc<AtomicU64>,
+    /// Whether samples are made also where their leaves would do.
+    pub(crate) by_samples: AtomicBool,
+}
+
+impl ReaderPool {
+    pub(crate) fn new(dir: PathBuf) -> Self {
+        Self {
+            dir,
+            idle: Mutex::default(),
+            replicator: OnceLock::new(),
+            moved: Arc::default(),
+            by_samples: AtomicBool::default(),
+        }
+    }
+
+    /// From now on it also reads what others lend.
+    pub(crate) fn set_replicator(&self, replicator: Arc<dyn Agree>) {
+        self.replicator.get_or_init(|| replicator);
+        self.idle().clear();
+    }
+
+    /// Changes when a file could not be read any more, since it has moved or who lent it is gone. A statement that met
+    /// one is worth another attempt.
+    pub(crate) fn lost_files(&self) -> u64 {
+        let remote = self.replicator.get().map_or(0, |replicator| replicator.lost());
+        remote + self.moved.load(Ordering::Acquire)
+    }
+
+    /// The recording as it is now.
+    pub(crate) fn snapshot(self: &Arc<Self>, scope: &ReadScope) -> Result<Snapshot, StoreError> {
+        let idle = self.idle().pop();
+        let reader = match idle {
+            Some(mut reader) => {
+                reader.refresh()?;
+                reader
+            }
+            None => StoreReader::open_among(&self.dir, self.replicator.get().cloned())?,
+        };
+        let (pool, scope) = (self.clone(), scope.clone());
+        let diagnostics = Diagnostics::counting(pool.moved.clone()).into();
+        Ok(Snapshot { reader: Some(reader), pool, scope, topics: OnceLock::new(), diagnostics })
+    }
+
+    fn idle(&self) -> std::sync::MutexGuard<'_, Vec<StoreReader>> {
+        // A list of readers is whole whenever the lock is free.
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A reader on loan.
+pub(crate) struct Snapshot {
+    /// `None` only while it is dropped.
+    reader: Option<StoreReader>,
+    pool: Arc<ReaderPool>,
+    /// What the statement sees of it.
+    pub(super) scope: ReadScope,
+    topics: OnceLock<Vec<TopicSummary>>,
+    /// Met by the statement that it is for.
+    pub(crate) diagnostics: Arc<Diagnostics>,
+}
+
+impl Snapshot {
+    /// What [`Chunk::leaves`] has, where payloads have less than `max_bytes` bytes on average. `None`: samples
+    /// have to be read, which also tells of damage.
+    pub(crate) fn leaves(&self, chunk: &Chunk, names: &[&str], max_bytes: usize) -> Option<Leaves> {
+        let header = chunk.header();
+        let is_small = header.payload_bytes / u64::from(header.count.max(1)) < max_bytes as u64;
+        let may = is_small && !self.pool.by_samples.load(Ordering::Relaxed);
+        may.then(|| chunk.leaves(names))?
+    }
+
+    /// The topics that are seen.
+    pub(super) fn topics(&self) -> &[TopicSummary] {
+        self.topics.get_or_init(|| self.scope.topics(self.deref().topics()))
+    }
+
+    pub(super) fn last_sample_time(&self) -> Option<i64> {
+        self.topics().iter().filter_map(|topic| topic.last).max()
+    }
+
+    /// The tables that are seen.
+    pub(crate) fn tables(&self) -> Tables {
+        self.scope.tables(self.deref().tables())
+    }
+}
+
+impl Deref for Snapshot {
+    type Target = StoreReader;
+
+    fn deref(&self) -> &StoreReader {
+        self.reader.as_ref().expect("the reader is given back by drop alone")
+    }
+}
+
+impl Drop for Snapshot {
+    fn drop(&mut self) {
+        let mut idle = self.pool.idle();
+        if idle.len() < MAX_IDLE_READERS {
+            idle.extend(self.reader.take());
+        }
+    }
+}

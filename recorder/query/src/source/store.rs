@@ -1,0 +1,162 @@
+//! Name resolution in the process that writes the recording.
+//!
+//! Row tables are read from the store's memory. Topics are read from the files, through a [`Snapshot`], which costs more and is
+//! taken only when it is needed.
+
+use std::sync::Arc;
+
+use tidewire_influxql::statement::{Measurement, Origin, Select, Statement, Which};
+use tidewire_store::deletion::{Target, Text};
+use tidewire_store::{DATABASE, POLICY, Rollup, Store, StoreError, TableName, Tables};
+
+use super::catalog::ros_topic;
+use crate::source::{Catalog, ReadScope, ReaderPool, TableId};
+
+/// A store that this process has open for writing, with readers for its topics.
+#[derive(Clone, Debug)]
+pub(crate) struct OpenStore {
+    pub store: Arc<Store>,
+    pub pool: Arc<ReaderPool>,
+}
+
+impl OpenStore {
+    pub fn new(store: Arc<Store>) -> Self {
+        let pool = Arc::new(ReaderPool::new(store.dir().to_owned()));
+        if let Some(replicator) = store.others() {
+            pool.set_replicator(replicator);
+        }
+        Self { store, pool }
+    }
+
+    /// A catalog with all tables of a database, or at least those that `statement` reads.
+    pub fn catalog(
+        &self,
+        database: &str,
+        statement: Option<&Statement>,
+        scope: &ReadScope,
+    ) -> Result<Catalog, StoreError> {
+        let tables = scope.tables(self.store.tables());
+        if !self.has_topics(database)
+            || statement.is_some_and(|it| self.reads_no_topic(it, &tables))
+        {
+            return Ok(Catalog::of_row_tables(tables));
+        }
+        self.pool.snapshot(scope).map(Catalog::new)
+    }
+
+    /// A catalog with everything that was written to a database so far.
+    pub fn synced_catalog(&self, database: &str) -> Result<Catalog, StoreError> {
+        if self.has_topics(database) {
+            self.store.sync()?;
+        }
+        self.catalog(database, None, &ReadScope::all())
+    }
+
+    fn has_topics(&self, database: &str) -> bool {
+        database == DATABASE && self.store.has_topics()
+    }
+
+    fn reads_no_topic(&self, statement: &Statement, tables: &Tables) -> bool {
+        let is_no_topic = |from: &Measurement| {
+            let Which::Name(name) = &from.which else { return false };
+            let is_table = |policy: &str| {
+                tables.catalog().tables.contains(&TableName::of(DATABASE, policy, name))
+            };
+            match &from.policy {
+                Some(policy) => is_table(policy) || !self.store.has_topic(name),
+                None => is_table(POLICY) && !self.store.has_topic(name),
+            }
+        };
+        match statement {
+            Statement::Select(select) => measurements_of(select).into_iter().all(is_no_topic),
+            Statement::Show(show) => !show.from.is_empty() && show.from.iter().all(is_no_topic),
+            _ => true,
+        }
+    }
+
+    /// As [`Catalog::ros_topic`].
+    pub fn ros_topic(&self, database: &str, name: &str, scope: &ReadScope) -> Option<String> {
+        let is_topic =
+            |name: &str| database == DATABASE && scope.sees(name) && self.store.has_topic(name);
+        ros_topic(name, is_topic, || self.store.catalog().tables.contains(&TableName::new(name)))
+    }
+
+    /// Drops the topic with this name, or the row tables with it in all retention policies.
+    pub fn drop_measurement(&self, database: &str, name: &str) -> Result<(), StoreError> {
+        let store = &*self.store;
+        let (name, is_topic) = self.resolve(database, name);
+        if is_topic {
+            return TableId::Topic(name.to_owned()).drop_from(store);
+        }
+        // Dropping a table drops its rollups. Other rollups of this name may belong to a topic.
+        let has_topic = database == DATABASE && store.has_topic(name);
+        let is_named =
+            |table: &&TableName| table.name == name && !(has_topic && Rollup::is_one(table));
+        let catalog = store.catalog();
+        catalog.tables_of(database).filter(is_named).try_for_each(|table| store.drop_table(table))
+    }
+
+    /// What a `DELETE` applies to: one item of its `FROM`, or everything. `policy` counts unless that item names one.
+    pub fn deletion_target(
+        &self,
+        database: &str,
+        policy: Option<&str>,
+        from: Option<&Measurement>,
+    ) -> Target {
+        let named = from.and_then(|from| from.policy.as_deref());
+        let (name, tables, topics) = match from.map(|from| &from.which) {
+            None => (Text::Matches(String::new()), true, true),
+            Some(Which::Pattern(pattern)) => (Text::Matches(pattern.regex().into()), true, true),
+            Some(Which::Name(name)) => {
+                let (name, is_topic) = self.resolve(database, name);
+                (Text::Is(name.into()), !is_topic || named.is_some_and(|it| it != POLICY), is_topic)
+            }
+        };
+        let policy = named.or(policy).map(str::to_owned);
+        Target { name, policy, tables, topics, keeps_rollups: named.is_some() }
+    }
+
+    /// The stored name of a measurement, and whether it is a topic.
+    fn resolve<'n>(&self, database: &str, name: &'n str) -> (&'n str, bool) {
+        match name.strip_prefix(DATABASE).and_then(|rest| rest.strip_prefix('.')) {
+            _ if database != DATABASE => (name, false),
+            Some(short) if self.store.has_topic(short) => (short, false),
+            _ => (name, self.store.has_topic(name)),
+        }
+    }
+}
+
+/// Opens tables by identity, and takes a snapshot only for the first topic. It never sees half of a deletion.
+pub(crate) struct LazyCatalog {
+    rows: Catalog,
+    topics: Option<Catalog>,
+}
+
+impl LazyCatalog {
+    /// `tables` must have been taken between deletions.
+    pub fn new(tables: &Tables) -> Self {
+        Self { rows: Catalog::of_row_tables(tables.clone()), topics: None }
+    }
+
+    /// The catalog in which to open this table.
+    pub fn containing(&mut self, id: &TableId, open: &OpenStore) -> Result<&Catalog, StoreError> {
+        match (id, &mut self.topics) {
+            (TableId::Rows(_), _) => Ok(&self.rows),
+            (_, Some(catalog)) => Ok(catalog),
+            (_, missing) => {
+                let snapshot =
+                    open.store.between_deletions(|| open.pool.snapshot(&ReadScope::all()))?;
+                Ok(missing.insert(Catalog::new(snapshot)))
+            }
+        }
+    }
+}
+
+/// The measurements that a query and its subqueries name.
+pub(crate) fn measurements_of(select: &Select) -> Vec<&Measurement> {
+    let all = select.from.iter().flat_map(|from| match from {
+        Origin::Measurement(measurement) => vec![measurement],
+        Origin::Select(inner) => measurements_of(inner),
+    });
+    all.collect()
+}

@@ -1,0 +1,192 @@
+//! The interface that topics and row tables implement.
+//!
+//! A table has two read paths. SQL reads Arrow batches in any order, with all samples of equal time ([`TableSource::scan`]).
+//! InfluxQL and the rollup builder read series in time order, with the last sample of equal ones ([`TableSource::series`]). Both
+//! dispatch once per batch.
+//!
+//! Planning does not depend on where the data is: [`TableId`] and [`ScanRequest`] are plain values that can be sent to another node.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Range;
+
+use datafusion::arrow::array::RecordBatch;
+use datafusion::arrow::datatypes::{DataType, SchemaRef, TimeUnit};
+use datafusion::catalog::Session;
+use datafusion::common::ScalarValue;
+use datafusion::error::Result;
+use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
+use tidewire_influxql::{SourceError, Table as SeriesReader};
+use tidewire_store::rollups::{Coverage, Windows};
+use tidewire_store::{Rollup, StoreError};
+use tokio::sync::mpsc::Sender;
+
+use crate::source::{Extent, TableId};
+
+/// One topic or row table of one snapshot. Creating it is cheap: it reads nothing until a method is called.
+pub(crate) trait TableSource: Send + Sync {
+    fn id(&self) -> TableId;
+
+    /// Its name in SQL.
+    fn name(&self) -> &str;
+
+    /// What messages call one of its rows: "sample" or "row".
+    fn row_noun(&self) -> &'static str;
+
+    /// Its columns in SQL. The first one is `time`.
+    fn schema(&self) -> SchemaRef;
+
+    /// The role of the column at this index of [`Self::schema`].
+    fn role_at(&self, column: usize) -> Role;
+
+    /// How much of a filter [`Self::scan`] applies.
+    ///
+    /// IMPORTANT: a filter may become `Exact` only if all releases in a cluster apply it. The coordinator drops exact filters from
+    /// the plan that it sends to its peers.
+    fn push_down(&self, filter: &Expr) -> TableProviderFilterPushDown;
+
+    /// Plans a read of Arrow batches. `session` evaluates filters on tags.
+    fn scan(&self, session: &dyn Session, request: &ScanRequest) -> Result<Box<dyn BatchScan>>;
+
+    /// Opens it for reading by series, without its rollups. The reader may prefetch `memory` bytes. `None` if the table is gone.
+    fn series(&self, memory: usize) -> Result<Option<Box<dyn SeriesReader>>, StoreError>;
+
+    /// Its line in `SHOW TABLES`. An exact row count may require reading.
+    fn summary(&self) -> Result<TableSummary, StoreError>;
+
+    /// What the index knows of all rows.
+    fn extent(&self) -> Extent;
+
+    /// Where `GROUP BY time(…)` ends if the query sets no end.
+    fn end_time(&self, now: i64) -> Option<i64>;
+
+    /// A warning about the rows that were read so far.
+    fn warning(&self) -> Option<String> {
+        None
+    }
+
+    /// Its rollups, longest windows first.
+    fn rollups(&self) -> Result<Vec<Coverage>, StoreError>;
+
+    /// The windows with rows that `rollup` has not seen, or that are at `open` or later.
+    fn changed_windows(&self, rollup: &Rollup, open: i64) -> Result<Windows, StoreError>;
+
+    /// The windows of length `every` that have rows within `times`.
+    fn windows(&self, every: i64, times: Range<i64>) -> Result<Windows, StoreError>;
+
+    /// How many rows SQL sees in each window, by its start. Empty if both read paths always see the same rows.
+    fn sql_row_counts(
+        &self,
+        _rollup: &Rollup,
+        _times: &Range<i64>,
+    ) -> Result<BTreeMap<i64, u64>, StoreError> {
+        Ok(BTreeMap::new())
+    }
+}
+
+impl dyn TableSource + '_ {
+    pub fn columns(&self) -> Vec<String> {
+        self.schema().fields().iter().map(|field| field.name().clone()).collect()
+    }
+
+    pub fn role(&self, column: &str) -> Option<Role> {
+        self.schema().index_of(column).ok().map(|at| self.role_at(at))
+    }
+
+    /// The names of the columns with this role.
+    pub fn columns_with(&self, role: Role) -> Vec<String> {
+        let all = self.columns().into_iter().enumerate();
+        all.filter(|(at, _)| self.role_at(*at) == role).map(|(_, name)| name).collect()
+    }
+}
+
+/// What a column holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    Time,
+    /// A string that identifies the series and is in the index.
+    Tag,
+    /// Identifies the series, but is stored in the payload. Rollups have it as a tag, from which its value can be restored.
+    Key,
+    /// A value that is stored under this name.
+    Field,
+    /// A value that is decoded or renamed when it is read.
+    Derived,
+}
+
+/// What to read of a table.
+#[derive(Clone, Debug)]
+pub(crate) struct ScanRequest {
+    /// Indices into [`TableSource::schema`].
+    pub projection: Vec<usize>,
+    /// Applied as far as [`TableSource::push_down`] says.
+    pub filters: Vec<Expr>,
+    /// Rows after which each partition may stop.
+    pub limit: Option<usize>,
+    pub max_partitions: usize,
+}
+
+/// A planned read of Arrow batches.
+pub(crate) trait BatchScan: Send + Sync {
+    /// Its name in `EXPLAIN`.
+    fn name(&self) -> &'static str;
+
+    /// Writes the filters that it applies, for `EXPLAIN`, each after a space.
+    fn explain(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result;
+
+    /// At least 1.
+    fn partitions(&self) -> usize;
+
+    /// The first and last time that its filters allow.
+    fn times(&self) -> (i64, i64);
+
+    /// Exact statistics of its rows, ignoring the limit. `None` if it filters.
+    fn extent(&self) -> Option<Extent>;
+
+    /// First time, last time and approximate row count of each block or file that it reads.
+    fn estimate(&self) -> Vec<(i64, i64, u64)>;
+
+    /// Reads one partition. It blocks until all batches are sent or the sink is closed.
+    fn read(&self, partition: usize, sink: &BatchSink) -> Result<()>;
+}
+
+/// Receives the batches of one partition.
+pub(crate) struct BatchSink {
+    /// The projected columns.
+    pub schema: SchemaRef,
+    /// The largest number of rows in a batch.
+    pub batch_rows: usize,
+    pub sender: Sender<Result<RecordBatch>>,
+}
+
+impl BatchSink {
+    /// Waits until the consumer takes the batch. Returns `false` if it wants no more.
+    pub fn send(&self, batch: RecordBatch) -> bool {
+        self.sender.blocking_send(Ok(batch)).is_ok()
+    }
+
+    pub fn is_closed(&self) -> bool {
+        self.sender.is_closed()
+    }
+}
+
+/// A line of `SHOW TABLES`.
+pub(crate) struct TableSummary {
+    pub type_name: Option<String>,
+    /// The row count, or the damage that prevents counting.
+    pub rows: Result<u64, SourceError>,
+    pub bytes: Option<u64>,
+    /// The first and last time.
+    pub times: Option<(i64, i64)>,
+    pub points: Option<String>,
+}
+
+/// The type of the `time` column: UTC, whatever the session's time zone.
+pub(crate) fn time_type() -> DataType {
+    DataType::Timestamp(TimeUnit::Nanosecond, Some("UTC".into()))
+}
+
+/// A value of [`time_type`].
+pub(crate) fn time_literal(ns: i64) -> ScalarValue {
+    ScalarValue::TimestampNanosecond(Some(ns), Some("UTC".into()))
+}

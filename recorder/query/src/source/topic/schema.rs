@@ -1,0 +1,225 @@
+//! Which columns a topic's table has.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use tidewire_idl::TypeDescriptor;
+use tidewire_idl::cdr::{Column, ColumnType, Columns};
+use tidewire_store::TopicMeta;
+
+use crate::output::JSON_MARK;
+use crate::source::{Role, time_type};
+
+/// Where a table column comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ColumnSource {
+    /// The sample's source time.
+    Time,
+    /// The sample's collection point.
+    Point,
+    /// Bytes of the payload with its encapsulation header (unknown types).
+    Size,
+    /// The payload itself (unknown types).
+    Payload,
+    /// Value column of the decoder, by its index there.
+    Value(usize),
+}
+
+/// The columns of one topic: those of its present type, then what only earlier types had.
+pub(crate) struct TopicSchema {
+    pub(crate) topic: String,
+    /// Its present type as far as it is known: a recorder that was told less changes nothing.
+    pub(crate) meta: Arc<TopicMeta>,
+    pub(crate) schema: SchemaRef,
+    /// One per field of the schema.
+    pub(crate) sources: Vec<ColumnSource>,
+    /// How samples of the present type are decoded; `None` for an unknown type.
+    pub(crate) own: Option<Columns>,
+    /// What the value columns hold: first those of `own`.
+    pub(crate) values: Vec<Column>,
+    /// Whether all samples were recorded with the present type.
+    has_one_type: bool,
+}
+
+/// Columns of an earlier description of a topic's type.
+pub(crate) struct Variant {
+    /// `None` where it is not known: nothing can be read then.
+    pub(crate) columns: Option<Columns>,
+    /// Value column of the shape for each of them.
+    pub(crate) index: Vec<Option<usize>>,
+}
+
+impl Variant {
+    /// Samples of a type that is not known.
+    pub(crate) fn unknown() -> Self {
+        Self { columns: None, index: Vec::new() }
+    }
+}
+
+impl TopicSchema {
+    /// `types` has each description of the topic, the present one last.
+    pub(crate) fn new(types: &[Arc<TopicMeta>]) -> Self {
+        let last = types.last().cloned();
+        let last = last.unwrap_or_else(|| Arc::new(TopicMeta::raw(String::new(), String::new())));
+        let known =
+            |meta: &&Arc<TopicMeta>| meta.descriptor.is_some() && meta.type_name == last.type_name;
+        let meta = types.iter().rev().find(known).unwrap_or(&last).clone();
+        let mut fields = vec![
+            Field::new("time", time_type(), false),
+            Field::new("point", DataType::Utf8, false),
+        ];
+        let mut sources = vec![ColumnSource::Time, ColumnSource::Point];
+        let own = meta.descriptor.as_ref().map(Columns::new);
+        let mut values = own.as_ref().map(|own| own.columns().to_vec()).unwrap_or_default();
+        if own.is_none() {
+            fields.push(Field::new("size", DataType::Int64, false));
+            fields.push(Field::new("payload", DataType::Binary, false));
+            sources.extend([ColumnSource::Size, ColumnSource::Payload]);
+        } else {
+            let earlier = types.iter().rev().filter_map(|meta| meta.descriptor.as_ref());
+            earlier.for_each(|descriptor| widen(&mut values, Columns::new(descriptor).columns()));
+        }
+        let mut taken: HashSet<String> = ["time", "point"].map(String::from).into();
+        for (index, column) in values.iter().enumerate() {
+            // The key member `point` is what the point column shows already.
+            if column.name == "point" && column.key && column.ty == ColumnType::Text {
+                continue;
+            }
+            let changed = values[..index].iter().any(|before| before.name == column.name);
+            fields.push(field(column, changed, &mut taken));
+            sources.push(ColumnSource::Value(index));
+        }
+        let (topic, schema) = (last.name.clone(), Arc::new(Schema::new(fields)));
+        let is_present = |other: &Arc<TopicMeta>| {
+            other
+                .descriptor
+                .as_ref()
+                .zip(meta.descriptor.as_ref())
+                .is_some_and(|(a, b)| a.is_same(b))
+        };
+        let has_one_type = types.iter().all(is_present);
+        Self { topic, meta, schema, sources, own, values, has_one_type }
+    }
+
+    pub(crate) fn role(&self, column: usize) -> Role {
+        // A rollup has keys as text, and no value for an empty one. After a type change that could also mean NULL.
+        let is_restorable = |it: &Column| {
+            it.key
+                && self.has_one_type
+                && (is_whole(it.ty) || matches!(it.ty, ColumnType::Text | ColumnType::Bool))
+        };
+        match self.sources[column] {
+            ColumnSource::Time => Role::Time,
+            ColumnSource::Point => Role::Tag,
+            ColumnSource::Value(at) if is_restorable(&self.values[at]) => Role::Key,
+            _ => Role::Derived,
+        }
+    }
+
+    /// How to read samples that were recorded with another description of the type: its columns,
+    /// and for each the value column that has its values here.
+    pub(crate) fn variant(&self, descriptor: &TypeDescriptor) -> Variant {
+        let columns = Columns::new(descriptor);
+        let index = columns.columns().iter().map(|theirs| place(&self.values, theirs)).collect();
+        Variant { columns: Some(columns), index }
+    }
+}
+
+/// Adds what an earlier type had. Whole numbers stay what they are now, and lack values that do not fit. Where some
+/// are no whole numbers, all become floating point numbers, as in tables of rows. Texts and truth values cannot join
+/// them.
+fn widen(values: &mut Vec<Column>, earlier: &[Column]) {
+    for theirs in earlier {
+        match place(values, theirs) {
+            Some(at) if values[at].ty == theirs.ty => {}
+            Some(at) if is_whole(values[at].ty) && is_whole(theirs.ty) => {}
+            Some(at) => values[at].ty = ColumnType::F64,
+            None => values.push(theirs.clone()),
+        }
+    }
+}
+
+fn place(values: &[Column], theirs: &Column) -> Option<usize> {
+    let fits = |ours: &Column| ours.ty == theirs.ty || is_number(ours.ty) && is_number(theirs.ty);
+    values.iter().position(|ours| ours.name == theirs.name && fits(ours))
+}
+
+fn is_number(ty: ColumnType) -> bool {
+    is_whole(ty) || matches!(ty, ColumnType::F32 | ColumnType::F64)
+}
+
+fn is_whole(ty: ColumnType) -> bool {
+    matches!(ty, ColumnType::I64 | ColumnType::U64)
+}
+
+/// A member called as one of our own columns gets an underscore: `time_`. What a member was before its type
+/// `changed` altogether is called `level_string`, as in tables of rows.
+fn field(column: &Column, changed: bool, taken: &mut HashSet<String>) -> Field {
+    let mut name = column.name.clone();
+    if changed {
+        name.push_str(match column.ty {
+            ColumnType::Bool => "_boolean",
+            ColumnType::Text => "_string",
+            ColumnType::Json => "_json",
+            ColumnType::Bytes => "_bytes",
+            _ => "_number",
+        });
+    }
+    while !taken.insert(name.clone()) {
+        name.push('_');
+    }
+    let ty = match column.ty {
+        ColumnType::Bool => DataType::Boolean,
+        ColumnType::I64 => DataType::Int64,
+        ColumnType::U64 => DataType::UInt64,
+        ColumnType::F32 => DataType::Float32,
+        ColumnType::F64 => DataType::Float64,
+        ColumnType::Text | ColumnType::Json => DataType::Utf8,
+        ColumnType::Bytes => DataType::Binary,
+    };
+    let mut metadata = HashMap::new();
+    if column.ty == ColumnType::Json {
+        metadata.insert(JSON_MARK.to_owned(), String::new());
+    }
+    if let Some(unit) = &column.unit {
+        metadata.insert("unit".to_owned(), unit.clone());
+    }
+    // Nullable: an optional member, or a sample that does not decode.
+    Field::new(name, ty, true).with_metadata(metadata)
+}
+
+/// Readers of the types that a topic had before its present one.
+#[derive(Default)]
+pub(crate) struct Variants(Vec<(Arc<TopicMeta>, Option<Variant>)>);
+
+impl Variants {
+    /// `None` reads as the topic is described now, which also serves samples of the same type that
+    /// were recorded before it was known.
+    pub(crate) fn of(
+        &mut self,
+        layout: &TopicSchema,
+        recorded: &Arc<TopicMeta>,
+    ) -> Option<&Variant> {
+        if Arc::ptr_eq(&layout.meta, recorded) {
+            return None;
+        }
+        let at = self.0.iter().position(|(meta, _)| Arc::ptr_eq(meta, recorded));
+        let at = at.unwrap_or_else(|| {
+            let same = match (&recorded.descriptor, &layout.meta.descriptor) {
+                (Some(recorded), Some(now)) => recorded.is_same(now),
+                (Some(_), None) => false,
+                // Without a name the type was lost with the catalog.
+                (None, _) => ["", &*layout.meta.type_name].contains(&&*recorded.type_name),
+            };
+            let variant = match &recorded.descriptor {
+                _ if same => None,
+                Some(descriptor) => Some(layout.variant(descriptor)),
+                None => Some(Variant::unknown()),
+            };
+            self.0.push((recorded.clone(), variant));
+            self.0.len() - 1
+        });
+        self.0[at].1.as_ref()
+    }
+}

@@ -1,0 +1,153 @@
+//! Which series a sample belongs to.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use tidewire_idl::{KeyHash, Sample};
+use tidewire_store::{Leaf, TopicMeta};
+
+use super::TopicSeries;
+use crate::output::cell;
+use crate::source::topic::Topic;
+use crate::source::topic::batch::{BatchBuilder, Pick};
+use crate::source::topic::schema::Variants;
+
+/// Decodes the key of each instance once.
+pub(super) struct Keys<'t> {
+    topic: &'t Topic,
+    builder: BatchBuilder,
+    variants: Variants,
+    /// By description of the type and hash of the key.
+    known: HashMap<(*const TopicMeta, KeyHash), Option<usize>>,
+    /// By the values of a key of the topic's own type.
+    valued: HashMap<Vec<u8>, Option<usize>>,
+}
+
+impl<'t> Keys<'t> {
+    pub(super) fn new(measurement: &'t TopicSeries) -> Self {
+        let topic = &*measurement.topic;
+        let builder = BatchBuilder::of(&topic.layout, &measurement.keys);
+        let (known, valued) = (HashMap::new(), HashMap::new());
+        Self { topic, builder, variants: Variants::default(), known, valued }
+    }
+
+    /// The leaves that [`Self::numbers`] needs.
+    pub(super) fn leaves(&self) -> Option<Vec<&'t str>> {
+        self.builder.leaves(&self.topic.layout)
+    }
+
+    /// Whether samples that were recorded as this are of the topic's own type.
+    pub(super) fn are_own(&mut self, recorded: &Arc<TopicMeta>) -> bool {
+        self.variants.of(&self.topic.layout, recorded).is_none()
+    }
+
+    /// What `number` makes of the tags of some samples of one point and of the topic's own type, by their
+    /// leaves.
+    pub(super) fn numbers(
+        &mut self,
+        point: &str,
+        times: &[i64],
+        keys: &[Leaf],
+        number: &mut dyn FnMut(Vec<String>) -> Option<usize>,
+    ) -> Vec<Option<usize>> {
+        let mut found: Vec<Option<Option<usize>>> = Vec::new();
+        let groups = groups(keys, times.len());
+        let of = |(row, group): (usize, u32)| {
+            let group = group as usize;
+            if found.len() <= group {
+                found.resize(group + 1, None);
+            }
+            *found[group].get_or_insert_with(|| {
+                let values = values(keys, row);
+                if let Some(known) = self.valued.get(&values) {
+                    return *known;
+                }
+                self.builder.fill(point, times, keys, &Pick::Rows(&[row as u32]));
+                let found = self.made().and_then(&mut *number);
+                self.valued.insert(values, found);
+                found
+            })
+        };
+        groups.into_iter().enumerate().map(of).collect()
+    }
+
+    /// What `number` makes of the sample's tags. `None` also for a sample that does not decode.
+    pub(super) fn number(
+        &mut self,
+        sample: &Sample,
+        recorded: &Arc<TopicMeta>,
+        number: &mut dyn FnMut(Vec<String>) -> Option<usize>,
+    ) -> Option<usize> {
+        // It is zero where the type was not known when the sample was recorded.
+        let hash = Some(sample.info.key).filter(|hash| *hash != KeyHash::default());
+        let key = hash.map(|hash| (Arc::as_ptr(recorded), hash));
+        if let Some(known) = key.and_then(|key| self.known.get(&key)) {
+            return *known;
+        }
+        let found = number(self.tags(sample, recorded)?);
+        if let Some(key) = key {
+            self.known.insert(key, found);
+        }
+        found
+    }
+
+    /// Samples whose key was wanted and did not decode.
+    pub(super) fn undecodable(&self) -> u64 {
+        self.builder.undecodable()
+    }
+
+    fn tags(&mut self, sample: &Sample, recorded: &Arc<TopicMeta>) -> Option<Vec<String>> {
+        let before = self.builder.undecodable();
+        self.builder.push(sample, self.variants.of(&self.topic.layout, recorded));
+        self.made().filter(|_| self.builder.undecodable() == before)
+    }
+
+    /// The tags of the one row that the builder has.
+    fn made(&mut self) -> Option<Vec<String>> {
+        let batch = self.builder.finish().ok()?;
+        let tag = |at| cell(&batch, at, 0).text().into_owned();
+        Some((0..batch.num_columns()).map(tag).collect())
+    }
+}
+
+/// A number for each sample: the same only if all leaves are.
+fn groups(leaves: &[Leaf], rows: usize) -> Vec<u32> {
+    if let [Leaf::Text(texts)] = leaves {
+        return texts.numbers().to_vec();
+    }
+    let mut groups = vec![0; rows];
+    for leaf in leaves {
+        let mut seen = HashMap::new();
+        for (row, group) in groups.iter_mut().enumerate() {
+            let new = seen.len() as u32;
+            *group = *seen.entry((*group, bits(leaf, row))).or_insert(new);
+        }
+    }
+    groups
+}
+
+fn bits(leaf: &Leaf, row: usize) -> u64 {
+    match leaf {
+        Leaf::Bool(values) => values[row].into(),
+        Leaf::I64(values) => values[row] as u64,
+        Leaf::U64(values) => values[row],
+        Leaf::F32(values) => values[row].to_bits().into(),
+        Leaf::F64(values) => values[row].to_bits(),
+        Leaf::Text(texts) => texts.numbers()[row].into(),
+    }
+}
+
+/// The leaves of one sample, as bytes that only the same ones have.
+fn values(leaves: &[Leaf], row: usize) -> Vec<u8> {
+    let mut values = Vec::new();
+    for leaf in leaves {
+        if let Leaf::Text(texts) = leaf {
+            let text = texts.get(texts.numbers()[row]);
+            values.extend_from_slice(&text.len().to_le_bytes());
+            values.extend_from_slice(text.as_bytes());
+        } else {
+            values.extend_from_slice(&bits(leaf, row).to_le_bytes());
+        }
+    }
+    values
+}

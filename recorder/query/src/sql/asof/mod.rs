@@ -1,0 +1,325 @@
+//! `ASOF JOIN`: beside each row of a table the last row of another one at its time or before it.
+//!
+//! `idioms` makes it a LEFT JOIN whose condition calls [`ASOF`]. Here such joins become a table of their own, so that the planner
+//! tells it which columns and rows are needed. `merge` reads both sides in order, each once.
+
+mod merge;
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use datafusion::catalog::{Session, TableProvider};
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::{Column, Result, ScalarValue, plan_err};
+use datafusion::datasource::provider_as_source;
+use datafusion::execution::registry::FunctionRegistry;
+use datafusion::logical_expr::binary::comparison_coercion;
+use datafusion::logical_expr::expr::ScalarFunction;
+use datafusion::logical_expr::utils::{conjunction, split_conjunction};
+use datafusion::logical_expr::{
+    BinaryExpr, ColumnarValue, Expr, ExprSchemable, Join, LogicalPlan, LogicalPlanBuilder,
+    Operator, ScalarFunctionArgs, ScalarUDFImpl, Signature, TableProviderFilterPushDown, TableType,
+    Volatility, binary_expr, cast, lit,
+};
+use datafusion::physical_plan::ExecutionPlan;
+
+use merge::{Merge, Side};
+
+use crate::source::{needs_outer_context, time_type};
+use crate::sql::interval;
+
+/// The function that marks the condition on times.
+pub(crate) const ASOF: &str = "asof";
+
+/// How such a join is written.
+pub(crate) const HOW: &str = "write ASOF JOIN b MATCH_CONDITION (a.time >= b.time) ON a.pump = b.pump; rows that are too old are left out \
+                   with AND a.time - b.time <= INTERVAL '10 minutes' in MATCH_CONDITION";
+
+pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
+    let signature = Signature::any(1, Volatility::Immutable);
+    registry.register_udf(Arc::new(Mark { signature }.into())).map(drop)
+}
+
+/// Stands around the condition on times until the join is made.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Mark {
+    signature: Signature,
+}
+
+impl ScalarUDFImpl for Mark {
+    fn name(&self) -> &str {
+        ASOF
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
+        Ok(DataType::Boolean)
+    }
+
+    fn invoke_with_args(&self, _: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        plan_err!("{ASOF} is no function to call: {HOW}")
+    }
+}
+
+/// Makes the joins of a plan.
+pub(crate) fn join(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let joined = plan.transform_up_with_subqueries(|node| match node {
+        LogicalPlan::Join(own) if own.filter.as_ref().is_some_and(has_mark) => {
+            AsOf::plan(own).map(Transformed::yes)
+        }
+        other => Ok(Transformed::no(other)),
+    })?;
+    Ok(joined.data)
+}
+
+fn has_mark(filter: &Expr) -> bool {
+    split_conjunction(filter).iter().any(|condition| marked(condition).is_some())
+}
+
+fn marked(condition: &Expr) -> Option<&Expr> {
+    match condition {
+        Expr::ScalarFunction(ScalarFunction { func, args }) if func.name() == ASOF => args.first(),
+        _ => None,
+    }
+}
+
+/// Rows of one plan beside those of another.
+#[derive(Debug)]
+struct AsOf {
+    left: LogicalPlan,
+    right: LogicalPlan,
+    /// What is equal on both sides.
+    keys: Vec<(Expr, Expr)>,
+    times: (Expr, Expr),
+    /// Whether the right time must be less.
+    strict: bool,
+    /// In ns, how much less it may be.
+    most: Option<i64>,
+    /// The columns of both, called by their places.
+    schema: SchemaRef,
+}
+
+impl AsOf {
+    fn plan(own: Join) -> Result<LogicalPlan> {
+        let (left, right) = (own.left.as_ref().clone(), own.right.as_ref().clone());
+        let sides = |one: &Expr, other: &Expr| {
+            let (one, other) = (one.clone(), other.clone());
+            match () {
+                () if is_of(&one, &left) && is_of(&other, &right) => Some((one, other)),
+                () if is_of(&other, &left) && is_of(&one, &right) => Some((other, one)),
+                () => None,
+            }
+        };
+        let (mut keys, mut times, mut strict, mut most) = (own.on.clone(), None, false, None);
+        for condition in own.filter.iter().flat_map(split_conjunction) {
+            let Some(condition) = marked(condition) else {
+                let pair = match condition {
+                    Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) => {
+                        sides(left, right)
+                    }
+                    _ => None,
+                };
+                match pair {
+                    Some(pair) => keys.push(pair),
+                    None => {
+                        return plan_err!(
+                            "ON of an ASOF JOIN takes equal columns only, not {condition}"
+                        );
+                    }
+                }
+                continue;
+            };
+            for part in split_conjunction(condition) {
+                let Expr::BinaryExpr(BinaryExpr { left: one, op, right: other }) = part else {
+                    return plan_err!("{part} is no condition on times: {HOW}");
+                };
+                let span = match (&**one, op, interval(other)) {
+                    (Expr::BinaryExpr(it), Operator::LtEq, Some(span))
+                        if it.op == Operator::Minus =>
+                    {
+                        Some((sides(&it.left, &it.right), span))
+                    }
+                    _ => None,
+                };
+                let found = match op {
+                    Operator::GtEq | Operator::Gt => sides(one, other).filter(|it| it.0 == **one),
+                    Operator::LtEq | Operator::Lt => sides(one, other).filter(|it| it.1 == **one),
+                    _ => None,
+                };
+                match (span, found) {
+                    (Some((Some(_), span)), _) => most = Some(span),
+                    (None, Some(found)) if times.is_none() => {
+                        times = Some(found);
+                        strict = matches!(op, Operator::Gt | Operator::Lt);
+                    }
+                    _ => {
+                        return plan_err!(
+                            "{part} does not say which row is the last one before: {HOW}"
+                        );
+                    }
+                }
+            }
+        }
+        let Some(times) = times else { return plan_err!("ASOF JOIN needs both times: {HOW}") };
+        for (time, plan) in [(&times.0, &left), (&times.1, &right)] {
+            if !matches!(time.get_type(plan.schema())?, DataType::Timestamp(..)) {
+                return plan_err!("{time} is no time: {HOW}");
+            }
+        }
+        let fields = own.schema.fields().iter().enumerate();
+        let fields =
+            fields.map(|(at, it)| Field::new(at.to_string(), it.data_type().clone(), true));
+        let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
+        let table = Self { left, right, keys, times, strict, most, schema };
+        let names = own.schema.iter().enumerate().map(|(at, (table, field))| {
+            Expr::Column(Column::new(Some(ASOF), at.to_string()))
+                .alias_qualified(table.cloned(), field.name())
+        });
+        LogicalPlanBuilder::scan(ASOF, provider_as_source(Arc::new(table)), None)?
+            .project(names.collect::<Vec<_>>())?
+            .build()
+    }
+
+    /// A condition on this table as one on the left side, if it is that.
+    fn own(&self, filter: &Expr) -> Option<Expr> {
+        let columns = self.left.schema().columns();
+        let own = filter.clone().transform(|expr| match &expr {
+            Expr::Column(column) => {
+                let own = column.name.parse().ok().and_then(|at: usize| columns.get(at));
+                match own {
+                    Some(own) => Ok(Transformed::yes(Expr::Column(own.clone()))),
+                    None => plan_err!("it is on the right"),
+                }
+            }
+            _ => Ok(Transformed::no(expr)),
+        });
+        own.ok().map(|own| own.data)
+    }
+
+    /// What a condition on the left side says of the right one.
+    fn across(&self, own: &Expr) -> Option<Expr> {
+        let columns = own.column_refs();
+        let key = |column: &Column| {
+            let is_it = |key: &&(Expr, Expr)| key.0 == Expr::Column(column.clone());
+            self.keys.iter().find(is_it).map(|key| key.1.clone())
+        };
+        if !columns.is_empty() && columns.iter().all(|column| key(column).is_some()) {
+            let there = own.clone().transform(|expr| match &expr {
+                Expr::Column(column) => {
+                    Ok(key(column).map_or(Transformed::no(expr), Transformed::yes))
+                }
+                _ => Ok(Transformed::no(expr)),
+            });
+            return there.ok().map(|there| there.data);
+        }
+        let Expr::BinaryExpr(BinaryExpr { left, op, right }) = own else { return None };
+        if **left != self.times.0 || !right.column_refs().is_empty() {
+            return None;
+        }
+        let time = || self.times.1.clone();
+        match (op, self.most) {
+            (Operator::Lt | Operator::LtEq, _) => Some(binary_expr(time(), *op, (**right).clone())),
+            (Operator::Gt | Operator::GtEq, Some(most)) => {
+                let most = lit(ScalarValue::new_interval_mdn(0, 0, most));
+                Some(time().gt_eq(binary_expr((**right).clone(), Operator::Minus, most)))
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Whether an expression is about rows of a plan.
+fn is_of(expr: &Expr, plan: &LogicalPlan) -> bool {
+    let columns = expr.column_refs();
+    !columns.is_empty() && columns.into_iter().all(|column| plan.schema().has_column(column))
+}
+
+#[async_trait]
+impl TableProvider for AsOf {
+    fn schema(&self) -> SchemaRef {
+        self.schema.clone()
+    }
+
+    fn table_type(&self) -> TableType {
+        TableType::View
+    }
+
+    fn supports_filters_pushdown(
+        &self,
+        filters: &[&Expr],
+    ) -> Result<Vec<TableProviderFilterPushDown>> {
+        let support = |filter: &&Expr| match self.own(filter) {
+            Some(_) if !filter.is_volatile() && !needs_outer_context(filter) => {
+                TableProviderFilterPushDown::Exact
+            }
+            _ => TableProviderFilterPushDown::Unsupported,
+        };
+        Ok(filters.iter().map(support).collect())
+    }
+
+    async fn scan(
+        &self,
+        state: &dyn Session,
+        projection: Option<&Vec<usize>>,
+        filters: &[Expr],
+        _: Option<usize>,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        let own: Vec<Expr> = filters.iter().filter_map(|filter| self.own(filter)).collect();
+        let across = own.iter().filter_map(|own| self.across(own)).collect::<Vec<_>>();
+        let all = (0..self.schema.fields().len()).collect();
+        let (mut left, mut right, mut columns) = (Vec::new(), Vec::new(), Vec::new());
+        let first = self.left.schema().fields().len();
+        for at in projection.unwrap_or(&all) {
+            let (side, place): (fn(usize) -> Side, _) = match at.checked_sub(first) {
+                None => (Side::Left, (&mut left, *at)),
+                Some(at) => (Side::Right, (&mut right, at)),
+            };
+            columns.push(side(place.0.len()));
+            place.0.push(place.1);
+        }
+        // Keys have one type on both sides, times are ours.
+        let (mut left_keys, mut right_keys) = (Vec::new(), Vec::new());
+        for (one, other) in &self.keys {
+            let own = one.get_type(self.left.schema())?;
+            let theirs = other.get_type(self.right.schema())?;
+            let Some(kind) = comparison_coercion(&own, &theirs) else {
+                return plan_err!("{one} and {other} cannot be compared");
+            };
+            left_keys.push(cast(one.clone(), kind.clone()));
+            right_keys.push(cast(other.clone(), kind));
+        }
+        left_keys.push(cast(self.times.0.clone(), time_type()));
+        right_keys.push(cast(self.times.1.clone(), time_type()));
+        let left = side(&self.left, own, &left, left_keys)?;
+        let right = side(&self.right, across, &right, right_keys)?;
+        let schema = match projection {
+            Some(projection) => Arc::new(self.schema.project(projection)?),
+            None => self.schema.clone(),
+        };
+        let left = state.create_physical_plan(&left).await?;
+        let right = state.create_physical_plan(&right).await?;
+        let (keys, strict) = (self.keys.len(), self.strict);
+        Ok(Arc::new(Merge::new([left, right], keys, columns, schema, strict, self.most)))
+    }
+}
+
+/// The columns of one side that are needed, with its keys and its time behind them.
+fn side(
+    plan: &LogicalPlan,
+    filters: Vec<Expr>,
+    columns: &[usize],
+    keys: Vec<Expr>,
+) -> Result<LogicalPlan> {
+    let all = plan.schema().columns();
+    let wanted = columns.iter().map(|at| Expr::Column(all[*at].clone())).chain(keys);
+    let wanted = wanted.enumerate().map(|(at, expr)| expr.alias(at.to_string()));
+    let mut plan = LogicalPlanBuilder::from(plan.clone());
+    if let Some(filter) = conjunction(filters) {
+        plan = plan.filter(filter)?;
+    }
+    plan.project(wanted.collect::<Vec<_>>())?.build()
+}

@@ -1,0 +1,61 @@
+//! The column names of a result.
+
+use std::collections::HashMap;
+
+use datafusion::common::DFSchema;
+
+/// Column names as a user would say them: `avg(x)` for the planner's `avg(plant/vibration.x)`, and
+/// with the table in front only where two columns would be called the same.
+pub(crate) fn column_names(schema: &DFSchema, topics: &[String]) -> Vec<String> {
+    let short: Vec<String> = schema
+        .iter()
+        .map(|(_, field)| match topics {
+            [topic] => plain(&field.name().replace(&format!("{topic}."), "")),
+            _ => plain(field.name()),
+        })
+        .collect();
+    let mut counts: HashMap<&str, usize> = HashMap::new();
+    short.iter().for_each(|name| *counts.entry(name).or_default() += 1);
+    let mut names = Vec::with_capacity(short.len());
+    for (i, (relation, field)) in schema.iter().enumerate() {
+        let twice = counts[short[i].as_str()] > 1;
+        names.push(match relation {
+            Some(relation) if twice => format!("{}.{}", relation.table(), field.name()),
+            _ => short[i].clone(),
+        });
+    }
+    names
+}
+
+/// The planner writes the type around every literal: `round(x,Int64(2))` is read as `round(x,2)`.
+fn plain(name: &str) -> String {
+    const WRAPPERS: [&str; 6] = ["Utf8(", "Int64(", "Float64(", "Boolean(", "UInt64(", "Int32("];
+    let mut out = String::with_capacity(name.len());
+    let mut rest = name;
+    while let Some((at, wrapper)) =
+        WRAPPERS.iter().filter_map(|w| Some((rest.find(w)?, *w))).min_by_key(|(at, _)| *at)
+    {
+        let shared = &rest[at + wrapper.len()..];
+        let Some(end) = shared.find(')') else {
+            break;
+        };
+        out.push_str(&rest[..at]);
+        out.push_str(&shared[..end].replace('"', "'"));
+        rest = &shared[end + 1..];
+    }
+    out.push_str(rest);
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn literals_lose_their_types() {
+        assert_eq!(plain("round(x / Int64(3),Int64(2))"), "round(x / 3,2)");
+        assert_eq!(plain(r#"like(point,Utf8("a%"))"#), "like(point,'a%')");
+        assert_eq!(plain("x"), "x");
+        assert_eq!(plain("Int64("), "Int64(");
+    }
+}

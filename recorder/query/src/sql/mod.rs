@@ -1,0 +1,28 @@
+//! SQL on DataFusion: the table provider and its scan node, our functions and syntax, and the limits of a statement.
+
+pub(crate) mod asof;
+mod buffer;
+mod error;
+mod functions;
+mod interval;
+mod labels;
+pub(crate) mod limits;
+mod memory;
+pub(crate) mod names;
+mod provider;
+pub(crate) mod rewrite;
+mod scan;
+pub(crate) mod series;
+mod session;
+mod show_tables;
+pub(crate) mod zone;
+
+pub(crate) use buffer::{batch_bytes, buffer_start};
+pub(crate) use functions::{HOP, SESSION, register as register_functions};
+pub(crate) use interval::{interval, length, unit};
+pub(crate) use labels::column_names;
+pub(crate) use memory::{MemoryBudget, default_memory};
+pub(crate) use provider::Provider;
+pub(crate) use scan::{ScanExec, properties};
+pub(crate) use session::session;
+pub(crate) use show_tables::show_tables;

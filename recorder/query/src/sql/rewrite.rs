@@ -1,0 +1,159 @@
+//! What people know from other databases, said in the planner's words: `ASOF JOIN`, and `locf` without OVER.
+
+use std::ops::ControlFlow;
+
+use datafusion::sql::sqlparser::ast::{
+    BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList,
+    FunctionArguments, Ident, JoinConstraint, JoinOperator, ObjectName, Query, Select, SelectItem,
+    SetExpr, Statement, VisitMut, VisitorMut, WindowSpec, WindowType,
+};
+
+use crate::error::QueryError;
+use crate::sql::asof::ASOF;
+use crate::sql::series::CARRIED;
+
+/// Rewrites a statement in place.
+///
+/// # Errors
+/// An `ASOF JOIN` that does not say how rows belong together.
+pub(crate) fn translate(statement: &mut Statement) -> Result<(), QueryError> {
+    match statement.visit(&mut Idioms) {
+        ControlFlow::Break(why) => Err(QueryError::Plan(why)),
+        ControlFlow::Continue(()) => Ok(()),
+    }
+}
+
+struct Idioms;
+
+impl VisitorMut for Idioms {
+    type Break = String;
+
+    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<String> {
+        joins(&mut query.body)
+    }
+
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<String> {
+        if let Expr::Function(call) = expr
+            && is_carried(call)
+        {
+            // `series::fill` says along what.
+            call.over = Some(WindowType::WindowSpec(WindowSpec {
+                window_name: None,
+                partition_by: Vec::new(),
+                order_by: Vec::new(),
+                window_frame: None,
+            }));
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+/// Whether it goes along the buckets of the statement.
+fn is_carried(call: &Function) -> bool {
+    call.over.is_none() && CARRIED.iter().any(|name| is_called(call, name))
+}
+
+fn is_called(call: &Function, name: &str) -> bool {
+    matches!(&call.name.0[..], [part] if part.as_ident().is_some_and(|it| it.value.eq_ignore_ascii_case(name)))
+}
+
+fn joins(body: &mut SetExpr) -> ControlFlow<String> {
+    match body {
+        SetExpr::Select(select) => {
+            select.projection.iter_mut().for_each(named);
+            joins_of(select)
+        }
+        SetExpr::SetOperation { left, right, .. } => {
+            joins(left)?;
+            joins(right)
+        }
+        _ => ControlFlow::Continue(()),
+    }
+}
+
+/// Such a column is called as it was written, without OVER.
+fn named(item: &mut SelectItem) {
+    if let SelectItem::UnnamedExpr(expr) = item
+        && let Expr::Function(call) = &*expr
+        && is_carried(call)
+    {
+        let alias = Ident::with_quote('"', expr.to_string());
+        *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias };
+    }
+}
+
+/// An ASOF JOIN becomes a LEFT JOIN that calls a function of its condition, which `asof` finds in the plan.
+fn joins_of(select: &mut Select) -> ControlFlow<String> {
+    for join in select.from.iter_mut().flat_map(|table| &mut table.joins) {
+        let JoinOperator::AsOf { match_condition, constraint } = &join.join_operator else {
+            continue;
+        };
+        let condition = marked(match_condition.clone());
+        let on = match constraint {
+            JoinConstraint::On(on) => Some(on.clone()),
+            JoinConstraint::Using(columns) => match equal(match_condition, columns) {
+                Some(on) => Some(on),
+                None => {
+                    return ControlFlow::Break(
+                        "USING needs the names of both tables in MATCH_CONDITION: (a.time >= b.time)".into(),
+                    );
+                }
+            },
+            JoinConstraint::None => None,
+            JoinConstraint::Natural => {
+                return ControlFlow::Break("ASOF JOIN is never NATURAL".into());
+            }
+        };
+        let on = on.into_iter().fold(condition, both);
+        join.join_operator = JoinOperator::LeftOuter(JoinConstraint::On(on));
+    }
+    ControlFlow::Continue(())
+}
+
+fn both(one: Expr, other: Expr) -> Expr {
+    let one = Expr::Nested(one.into()).into();
+    Expr::BinaryOp { left: one, op: BinaryOperator::And, right: Expr::Nested(other.into()).into() }
+}
+
+fn marked(condition: Expr) -> Expr {
+    let none = FunctionArguments::None;
+    Expr::Function(Function {
+        name: ObjectName::from(vec![Ident::new(ASOF)]),
+        uses_odbc_syntax: false,
+        parameters: none,
+        args: FunctionArguments::List(FunctionArgumentList {
+            duplicate_treatment: None,
+            args: vec![FunctionArg::Unnamed(FunctionArgExpr::Expr(condition))],
+            clauses: Vec::new(),
+        }),
+        filter: None,
+        null_treatment: None,
+        over: None,
+        within_group: Vec::new(),
+    })
+}
+
+/// `a.pump = b.pump` for USING (pump), with the tables of the condition.
+fn equal(condition: &Expr, columns: &[ObjectName]) -> Option<Expr> {
+    let (one, other) = match condition {
+        Expr::Nested(inner) => return equal(inner, columns),
+        Expr::BinaryOp { left, op: BinaryOperator::And, .. } => return equal(left, columns),
+        Expr::BinaryOp { left, right, .. } => (table(left)?, table(right)?),
+        _ => return None,
+    };
+    let equal = columns.iter().map(|column| {
+        let own = |table: &[Ident]| {
+            let column = column.0.iter().filter_map(|part| part.as_ident()).cloned();
+            Box::new(Expr::CompoundIdentifier(table.iter().cloned().chain(column).collect()))
+        };
+        Expr::BinaryOp { left: own(one), op: BinaryOperator::Eq, right: own(other) }
+    });
+    equal.reduce(both)
+}
+
+fn table(column: &Expr) -> Option<&[Ident]> {
+    match column {
+        Expr::CompoundIdentifier(parts) => parts.split_last().map(|(_, table)| table),
+        _ => None,
+    }
+}

@@ -1,0 +1,377 @@
+//! Buckets of time without rows: `GROUP BY time_bucket_gapfill(…)` has them, too, and `locf` and `interpolate` give
+//! them values.
+//!
+//! Behind each group's row come the empty buckets up to its next one. So the plan gets a list of times for each row, which is unnested.
+
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+
+use datafusion::arrow::array::{
+    Array, AsArray, ListBuilder, TimestampNanosecondArray, TimestampNanosecondBuilder,
+};
+use datafusion::arrow::compute::cast;
+use datafusion::arrow::datatypes::{DataType, Field, IntervalUnit, TimestampNanosecondType};
+use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::{Result, plan_err};
+use datafusion::execution::registry::FunctionRegistry;
+use datafusion::functions_aggregate::min_max::{max_udaf, min_udaf};
+use datafusion::functions_window::lead_lag::{lag_udwf, lead_udwf};
+use datafusion::logical_expr::expr::{ScalarFunction, WindowFunction};
+use datafusion::logical_expr::utils::split_conjunction;
+use datafusion::logical_expr::{
+    Aggregate, BinaryExpr, ColumnarValue, Expr, LogicalPlan, LogicalPlanBuilder, Operator,
+    ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility, Window,
+    WindowFunctionDefinition, binary_expr, cast as cast_to, col, when,
+};
+
+use super::{CARRIED, how};
+use crate::source::time_type;
+use crate::sql::length;
+
+/// The function that rows are grouped by.
+pub(crate) const GAPFILL: &str = "time_bucket_gapfill";
+
+/// Buckets that a statement may add.
+const MOST: i64 = 1_000_000;
+
+/// Columns between the steps of a plan.
+const NEXT: &str = "next bucket";
+const BEFORE: &str = "bucket before";
+const FIRST: &str = "first bucket";
+const LAST: &str = "last bucket";
+const BUCKETS: &str = "buckets";
+
+pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
+    let bin = datafusion::functions::datetime::date_bin();
+    registry.register_udf(Arc::new(bin.as_ref().clone().with_aliases(["time_bucket"])))?;
+    let signature = Signature::user_defined(Volatility::Immutable);
+    registry.register_udf(Arc::new(Bucket { signature }.into()))?;
+    Ok(())
+}
+
+/// What `locf` and `interpolate` go along.
+struct Filled {
+    bucket: Expr,
+    groups: Vec<Expr>,
+}
+
+/// Has a plan fill its gaps.
+pub(crate) fn fill(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let (mut latest, mut is_new) = (None, false);
+    let plan = plan.transform_up_with_subqueries(|node| {
+        let node = match node {
+            LogicalPlan::Aggregate(own)
+                if own.group_expr.iter().any(|group| call(group).is_some()) =>
+            {
+                let (node, filled) = gaps(&own)?;
+                (latest, is_new) = (Some(filled), true);
+                return Ok(Transformed::yes(node));
+            }
+            LogicalPlan::Window(own) if own.window_expr.iter().any(is_open) => {
+                is_new = true;
+                return carry(own, latest.take()).map(Transformed::yes);
+            }
+            other => other,
+        };
+        let mut stray = false;
+        node.apply_expressions(|expr| {
+            stray |= expr.exists(|expr| Ok(call(expr).is_some()))?;
+            Ok(TreeNodeRecursion::Continue)
+        })?;
+        if stray {
+            return plan_err!("{GAPFILL} has to stand in GROUP BY, too");
+        }
+        // Columns may be NULL now that never were.
+        if is_new {
+            node.recompute_schema().map(Transformed::yes)
+        } else {
+            Ok(Transformed::no(node))
+        }
+    })?;
+    Ok(plan.data)
+}
+
+fn call(expr: &Expr) -> Option<&ScalarFunction> {
+    match expr {
+        Expr::ScalarFunction(call) if call.func.name() == GAPFILL => Some(call),
+        _ => None,
+    }
+}
+
+/// Whether it is a function that goes along the buckets of the statement.
+fn is_open(expr: &Expr) -> bool {
+    let Expr::WindowFunction(call) = expr else { return false };
+    CARRIED.contains(&call.fun.name()) && call.params.order_by.is_empty()
+}
+
+fn carry(own: Window, filled: Option<Filled>) -> Result<LogicalPlan> {
+    let (open, others): (Vec<Expr>, Vec<Expr>) = own.window_expr.into_iter().partition(is_open);
+    let knows = |filled: &Filled| {
+        let mut columns = filled.bucket.column_refs().into_iter();
+        columns.all(|column| own.input.schema().has_column(column))
+    };
+    let Some(Filled { bucket, groups }) = filled.filter(knows) else {
+        return how(if open[0].to_string().starts_with("locf") { "locf" } else { "interpolate" });
+    };
+    let complete = |expr: Expr| {
+        let name = expr.schema_name().to_string();
+        match expr {
+            Expr::WindowFunction(mut call) => {
+                call.params.args.truncate(1);
+                call.params.args.push(bucket.clone());
+                call.params.partition_by.clone_from(&groups);
+                call.params.order_by = vec![bucket.clone().sort(true, true)];
+                Expr::WindowFunction(call).alias(name)
+            }
+            other => other,
+        }
+    };
+    let plan = LogicalPlanBuilder::from(own.input);
+    let plan = if others.is_empty() { plan } else { plan.window(others)? };
+    plan.window(open.into_iter().map(complete))?.build()
+}
+
+/// Groups with the empty buckets between them.
+fn gaps(own: &Aggregate) -> Result<(LogicalPlan, Filled)> {
+    let is_bucket = |expr: &Expr| call(expr).is_some();
+    let at = own.group_expr.iter().position(is_bucket).unwrap_or_default();
+    let Some(ScalarFunction { args, .. }) = call(&own.group_expr[at]) else {
+        return plan_err!("{GAPFILL} has to stand alone in GROUP BY");
+    };
+    let stride = stride(args.first())?;
+    let (mut from, mut until) = bounds(&own.input, &args[1]);
+    if let [_, _, first, last] = &args[..] {
+        (from, until) = (vec![first.clone()], vec![(last.clone(), true)]);
+    }
+
+    let columns: Vec<Expr> = own.schema.columns().into_iter().map(Expr::Column).collect();
+    let bucket = columns[at].clone();
+    let mut groups = columns[..own.group_expr.len()].to_vec();
+    groups.remove(at);
+    let beside = |fun: WindowFunctionDefinition, name: &str| {
+        let mut call = WindowFunction::new(fun, vec![bucket.clone()]);
+        call.params.partition_by.clone_from(&groups);
+        call.params.order_by = vec![bucket.clone().sort(true, true)];
+        Expr::from(call).alias(name)
+    };
+    let ends = |fun: WindowFunctionDefinition, name: &str| {
+        Expr::from(WindowFunction::new(fun, vec![bucket.clone()])).alias(name)
+    };
+    let mut plan = LogicalPlanBuilder::from(LogicalPlan::Aggregate(own.clone()))
+        .window([beside(lead_udwf().into(), NEXT), beside(lag_udwf().into(), BEFORE)])?;
+    if from.is_empty() || until.is_empty() {
+        plan = plan.window([ends(min_udaf().into(), FIRST), ends(max_udaf().into(), LAST)])?;
+    }
+    if from.is_empty() {
+        from.push(col(FIRST));
+    }
+    if until.is_empty() {
+        until.push((col(LAST), false));
+    }
+
+    let open = until.iter().map(|(_, open)| *open).collect();
+    let added = Added::default();
+    let signature = Signature::variadic_any(Volatility::Immutable);
+    let list = ScalarUDF::from(Buckets { signature, stride, open, added });
+    let times = [bucket.clone(), col(NEXT), col(BEFORE)].into_iter();
+    let times = times.chain(from).chain(until.into_iter().map(|(time, _)| time));
+    let list = list.call(times.map(|it| cast_to(it, time_type())).collect()).alias(BUCKETS);
+    let plan = plan.project(columns.iter().cloned().chain([list]))?.unnest_column(BUCKETS)?;
+
+    let is_own = binary_expr(col(BUCKETS), Operator::IsNotDistinctFrom, bucket.clone());
+    let columns = columns.into_iter().enumerate().map(|(place, column)| {
+        let (table, name) = own.schema.qualified_field(place);
+        Ok(match place {
+            _ if place == at => col(BUCKETS).alias_qualified(table.cloned(), name.name()),
+            _ if place < own.group_expr.len() => column,
+            _ => when(is_own.clone(), column).end()?.alias_qualified(table.cloned(), name.name()),
+        })
+    });
+    let plan = plan.project(columns.collect::<Result<Vec<_>>>()?)?.build()?;
+    Ok((plan, Filled { bucket, groups }))
+}
+
+/// The times that WHERE allows: the first ones, and the last ones with whether they are meant themselves no more.
+fn bounds(mut plan: &LogicalPlan, time: &Expr) -> (Vec<Expr>, Vec<(Expr, bool)>) {
+    let (mut from, mut until) = (Vec::new(), Vec::new());
+    while let LogicalPlan::Filter(filter) = plan {
+        for condition in split_conjunction(&filter.predicate) {
+            let (one, op, other) = match condition {
+                Expr::Between(it) if !it.negated && *it.expr == *time => {
+                    from.push((*it.low).clone());
+                    until.push(((*it.high).clone(), false));
+                    continue;
+                }
+                Expr::BinaryExpr(BinaryExpr { left, op, right }) => (left, *op, right),
+                _ => continue,
+            };
+            let (op, bound) = match op.swap() {
+                _ if **one == *time => (op, other),
+                Some(op) if **other == *time => (op, one),
+                _ => continue,
+            };
+            // What another question answers is not known here.
+            if !bound.column_refs().is_empty() || bound.contains_outer() {
+                continue;
+            }
+            match op {
+                Operator::Gt | Operator::GtEq => from.push((**bound).clone()),
+                Operator::Lt | Operator::LtEq => {
+                    until.push(((**bound).clone(), op == Operator::Lt));
+                }
+                _ => {}
+            }
+        }
+        plan = &filter.input;
+    }
+    (from, until)
+}
+
+/// How long a bucket is, in ns.
+fn stride(expr: Option<&Expr>) -> Result<i64> {
+    let interval = DataType::Interval(IntervalUnit::MonthDayNano);
+    let value = match expr {
+        Some(Expr::Literal(value, _)) => value.cast_to(&interval).ok(),
+        _ => None,
+    };
+    match value.as_ref().and_then(length).filter(|stride| *stride > 0) {
+        Some(stride) => Ok(stride),
+        None => plan_err!(
+            "{GAPFILL} wants the length of a bucket first, in weeks, days, hours, minutes or seconds: {GAPFILL}(INTERVAL '5 minutes', time)"
+        ),
+    }
+}
+
+/// `time_bucket_gapfill(stride, time)`: where the bucket begins that a time is in.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Bucket {
+    signature: Signature,
+}
+
+impl ScalarUDFImpl for Bucket {
+    fn name(&self) -> &str {
+        GAPFILL
+    }
+
+    fn aliases(&self) -> &[String] {
+        static ALIASES: std::sync::LazyLock<[String; 1]> =
+            std::sync::LazyLock::new(|| ["date_bin_gapfill".into()]);
+        &*ALIASES
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
+        match types {
+            [_, DataType::Timestamp(..)] | [_, DataType::Timestamp(..), _, _] => {
+                let interval = DataType::Interval(IntervalUnit::MonthDayNano);
+                let times = types[1..].iter().map(|_| time_type());
+                Ok(std::iter::once(interval).chain(times).collect())
+            }
+            _ => plan_err!(
+                "{GAPFILL} is written {GAPFILL}(INTERVAL '5 minutes', time); the first and the last time may stand behind that"
+            ),
+        }
+    }
+
+    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
+        Ok(time_type())
+    }
+
+    fn invoke_with_args(&self, own: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let stride = match &own.args[0] {
+            ColumnarValue::Scalar(value) => stride(Some(&Expr::Literal(value.clone(), None)))?,
+            ColumnarValue::Array(_) => stride(None)?,
+        };
+        let times = own.args[1].to_array(own.number_rows)?;
+        let times = times.as_primitive::<TimestampNanosecondType>();
+        let buckets: TimestampNanosecondArray =
+            times.unary(|time| time.div_euclid(stride).saturating_mul(stride));
+        Ok(ColumnarValue::Array(Arc::new(buckets.with_timezone("UTC"))))
+    }
+}
+
+/// Counts the buckets that a statement has added.
+#[derive(Debug, Default)]
+struct Added(AtomicI64);
+
+/// Each is that of its own statement.
+impl PartialEq for Added {
+    fn eq(&self, other: &Self) -> bool {
+        std::ptr::eq(self, other)
+    }
+}
+
+impl Eq for Added {}
+
+impl Hash for Added {
+    fn hash<H: Hasher>(&self, _: &mut H) {}
+}
+
+/// A bucket with the empty ones behind it, and for the first of a group those before it. Its arguments are the bucket, the next
+/// one and the one before, then the first and the last times of all.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Buckets {
+    signature: Signature,
+    stride: i64,
+    /// For each last time whether it is the first that is too late.
+    open: Vec<bool>,
+    added: Added,
+}
+
+impl ScalarUDFImpl for Buckets {
+    fn name(&self) -> &str {
+        BUCKETS
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
+        Ok(DataType::List(Field::new("item", time_type(), true).into()))
+    }
+
+    fn invoke_with_args(&self, own: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let all =
+            own.args.iter().map(|arg| Ok(cast(&arg.to_array(own.number_rows)?, &time_type())?));
+        let all = all.collect::<Result<Vec<_>>>()?;
+        let at = |place: usize, row: usize| {
+            let times = all[place].as_primitive::<TimestampNanosecondType>();
+            times.is_valid(row).then(|| times.value(row))
+        };
+        let ends = all.len() - self.open.len();
+        let mut lists =
+            ListBuilder::new(TimestampNanosecondBuilder::new().with_data_type(time_type()));
+        for row in 0..own.number_rows {
+            let Some(bucket) = at(0, row) else {
+                lists.values().append_null();
+                lists.append(true);
+                continue;
+            };
+            let number = |time: i64| time.div_euclid(self.stride);
+            let own = number(bucket);
+            let first = (3..ends).filter_map(|place| at(place, row)).max().map_or(own, number);
+            let last = self.open.iter().enumerate().filter_map(|(nth, open)| {
+                Some(at(ends + nth, row)?.saturating_sub(i64::from(*open)))
+            });
+            let last = last.min().map_or(own, number);
+            let from = if at(2, row).is_none() { first.min(own) } else { own };
+            let until = at(1, row).map_or(last.max(own), |next| number(next) - 1);
+            let added = until - from;
+            if self.added.0.fetch_add(added, Ordering::Relaxed).saturating_add(added) > MOST {
+                return plan_err!(
+                    "more than {MOST} buckets would have no rows\n  hint: take longer buckets, or a shorter time in WHERE"
+                );
+            }
+            for bucket in from..=until {
+                lists.values().append_value(bucket.saturating_mul(self.stride));
+            }
+            lists.append(true);
+        }
+        Ok(ColumnarValue::Array(Arc::new(lists.finish())))
+    }
+}

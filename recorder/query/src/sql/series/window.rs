@@ -1,0 +1,270 @@
+//! Functions that give each row a value, from the rows before it.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use datafusion::arrow::array::{Array, ArrayRef, AsArray, Float64Array, UInt32Array};
+use datafusion::arrow::compute::take;
+use datafusion::arrow::datatypes::{
+    DataType, Field, FieldRef, Float64Type, TimestampNanosecondType,
+};
+use datafusion::common::{Result, ScalarValue, plan_err};
+use datafusion::logical_expr::function::{PartitionEvaluatorArgs, WindowUDFFieldArgs};
+use datafusion::logical_expr::{
+    PartitionEvaluator, Signature, Volatility, WindowUDF, WindowUDFImpl,
+};
+
+use super::sliding_sum::Sums;
+use super::{coerce, parameter, passed, unit};
+use crate::sql::length;
+
+/// What is asked of a row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Asked {
+    /// How fast a counter has grown since the row before.
+    Rate,
+    /// How fast a value has changed since then.
+    Derivative,
+    /// The mean of the newest.
+    MovingAverage,
+    /// A mean in which older ones weigh less.
+    Ewma,
+    /// The last value that there was.
+    Locf,
+    /// A value on the straight line between its neighbours.
+    Interpolate,
+}
+
+use Asked::{Derivative, Ewma, Interpolate, Locf, MovingAverage, Rate};
+
+const ALL: [Asked; 6] = [Rate, Derivative, MovingAverage, Ewma, Locf, Interpolate];
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+pub struct Step {
+    asked: Asked,
+    signature: Signature,
+}
+
+impl Step {
+    pub fn all() -> impl Iterator<Item = Arc<WindowUDF>> {
+        ALL.into_iter().map(|asked| {
+            let signature = Signature::user_defined(Volatility::Immutable);
+            Arc::new(WindowUDF::from(Self { asked, signature }))
+        })
+    }
+
+    pub fn named(name: &str) -> Option<Arc<WindowUDF>> {
+        Self::all().find(|step| step.name() == name)
+    }
+}
+
+impl WindowUDFImpl for Step {
+    fn name(&self) -> &str {
+        match self.asked {
+            Rate => "rate",
+            Derivative => "derivative",
+            MovingAverage => "moving_average",
+            Ewma => "ewma",
+            Locf => "locf",
+            Interpolate => "interpolate",
+        }
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
+        coerce(self.name(), self.asked == Locf, types)
+    }
+
+    fn partition_evaluator(
+        &self,
+        own: PartitionEvaluatorArgs<'_>,
+    ) -> Result<Box<dyn PartitionEvaluator>> {
+        let parameter = parameter(own.input_exprs())?;
+        Ok(Box::new(match self.asked {
+            Rate => Work::Change { unit: unit(self.name(), parameter)?, counts: true },
+            Derivative => Work::Change { unit: unit(self.name(), parameter)?, counts: false },
+            MovingAverage => Work::Mean(newest(parameter)?),
+            Ewma => Work::Fading(fading(parameter)?),
+            Locf => Work::Last,
+            Interpolate => Work::Between,
+        }))
+    }
+
+    fn field(&self, own: WindowUDFFieldArgs<'_>) -> Result<FieldRef> {
+        let kind = match own.get_input_field(0) {
+            Some(value) if self.asked == Locf => value.data_type().clone(),
+            _ => DataType::Float64,
+        };
+        Ok(Field::new(own.name(), kind, true).into())
+    }
+}
+
+/// Values that a mean is taken of.
+#[derive(Clone, Copy, Debug)]
+enum Newest {
+    Rows(usize),
+    /// Those of so many ns.
+    Time(i64),
+}
+
+fn newest(parameter: Option<ScalarValue>) -> Result<Newest> {
+    let rows = parameter.as_ref().and_then(|parameter| match parameter {
+        ScalarValue::Int64(rows) => *rows,
+        _ => None,
+    });
+    match (rows, parameter.as_ref().and_then(length)) {
+        (Some(rows), _) if rows > 0 => Ok(Newest::Rows(rows as usize)),
+        (_, Some(time)) if time > 0 => Ok(Newest::Time(time)),
+        _ => plan_err!(
+            "moving_average wants to know of how many rows or how much time, such as moving_average(value, 5) or moving_average(value, INTERVAL '10 minutes')"
+        ),
+    }
+}
+
+/// How older values weigh less.
+#[derive(Clone, Copy, Debug)]
+enum Fading {
+    /// The newest has this share, all before it have the rest.
+    Share(f64),
+    /// After so many ns a value weighs half.
+    Half(f64),
+}
+
+fn fading(parameter: Option<ScalarValue>) -> Result<Fading> {
+    let share =
+        parameter.as_ref().and_then(|parameter| match parameter.cast_to(&DataType::Float64) {
+            Ok(ScalarValue::Float64(share)) => share,
+            _ => None,
+        });
+    match (parameter.as_ref().and_then(length), share) {
+        (Some(half), _) if half > 0 => Ok(Fading::Half(half as f64)),
+        (None, Some(share)) if share > 0.0 && share <= 1.0 => Ok(Fading::Share(share)),
+        _ => plan_err!(
+            "ewma wants the share of the newest value, from 0 to 1, or the time after which one weighs half: ewma(value, 0.2) or ewma(value, INTERVAL '1 minute')"
+        ),
+    }
+}
+
+#[derive(Debug)]
+enum Work {
+    Change { unit: f64, counts: bool },
+    Mean(Newest),
+    Fading(Fading),
+    Last,
+    Between,
+}
+
+impl PartitionEvaluator for Work {
+    fn evaluate_all(&mut self, columns: &[ArrayRef], _: usize) -> Result<ArrayRef> {
+        if let Self::Last = self {
+            let mut last = None;
+            let rows = (0..columns[0].len() as u32).map(|row| {
+                last = if columns[0].is_null(row as usize) { last } else { Some(row) };
+                last
+            });
+            return Ok(take(&columns[0], &rows.collect::<UInt32Array>(), None)?);
+        }
+        let values = columns[0].as_primitive::<Float64Type>();
+        let times = columns[1].as_primitive::<TimestampNanosecondType>();
+        let rows = times.iter().zip(values);
+        // NaN is no value, either.
+        let rows = rows.map(|(time, value)| Some((time?, value.filter(|value| !value.is_nan())?)));
+        let found: Float64Array = match *self {
+            Self::Change { unit, counts } => {
+                let mut before = None;
+                rows.map(|row| {
+                    let row = row?;
+                    change(before.replace(row)?, row, unit, counts)
+                })
+                .collect()
+            }
+            Self::Mean(newest) => mean(rows, newest),
+            Self::Fading(fading) => fade(rows, fading),
+            Self::Between | Self::Last => between(&rows.collect::<Vec<_>>(), times.values()),
+        };
+        Ok(Arc::new(found))
+    }
+}
+
+/// A value and its time in ns.
+pub type Row = (i64, f64);
+
+/// What a value has grown by. A counter that is less than before has begun anew at 0.
+pub fn growth(before: f64, now: f64, counts: bool) -> f64 {
+    if counts && now < before { now } else { now - before }
+}
+
+/// `None` between values of the same time.
+fn change(before: Row, now: Row, unit: f64, counts: bool) -> Option<f64> {
+    (now.0 > before.0).then(|| growth(before.1, now.1, counts) / (passed(before.0, now.0) / unit))
+}
+
+fn mean(rows: impl Iterator<Item = Option<Row>>, newest: Newest) -> Float64Array {
+    let (mut sums, mut times) = (Sums::default(), VecDeque::new());
+    rows.map(|row| {
+        let (time, value) = row?;
+        sums.push(value);
+        let is_whole = match newest {
+            Newest::Rows(rows) => {
+                if sums.len() > rows {
+                    sums.pop();
+                }
+                sums.len() == rows
+            }
+            Newest::Time(span) => {
+                times.push_back(time);
+                while times.front().is_some_and(|first| time.saturating_sub(*first) >= span) {
+                    times.pop_front();
+                    sums.pop();
+                }
+                true
+            }
+        };
+        is_whole.then(|| sums.sum() / sums.len() as f64)
+    })
+    .collect()
+}
+
+fn fade(rows: impl Iterator<Item = Option<Row>>, fading: Fading) -> Float64Array {
+    let (mut before, mut sum, mut weight) = (None, 0.0, 0.0);
+    rows.map(|row| {
+        let (time, value) = row?;
+        let passed = passed(before.replace(time).unwrap_or(time), time);
+        match fading {
+            Fading::Share(_) if weight == 0.0 => (sum, weight) = (value, 1.0),
+            Fading::Share(share) => sum += share * (value - sum),
+            Fading::Half(half) => {
+                let left = (-passed / half).exp2();
+                (sum, weight) = (sum * left + value, weight * left + 1.0);
+            }
+        }
+        Some(sum / weight)
+    })
+    .collect()
+}
+
+fn between(rows: &[Option<Row>], times: &[i64]) -> Float64Array {
+    let mut next = vec![None; rows.len()];
+    let mut behind = None;
+    for (at, row) in rows.iter().enumerate().rev() {
+        behind = row.or(behind);
+        next[at] = behind;
+    }
+    let mut before = None;
+    rows.iter()
+        .zip(next)
+        .zip(times)
+        .map(|((row, next), time)| {
+            before = row.or(before);
+            let ((from, low), (until, high)): (Row, Row) = (before?, next?);
+            if row.is_some() || until <= from {
+                return Some(low);
+            }
+            let part = passed(from, *time) / passed(from, until);
+            Some(low + (high - low) * part)
+        })
+        .collect()
+}

@@ -1,0 +1,122 @@
+//! Statements whose answer goes on: stretch by stretch they give what they give at once.
+
+use std::collections::BTreeSet;
+
+use tidewire_query::{Engine, TimedRow};
+use tidewire_store::{Store, StoreOptions, TableName, Value};
+
+const SECOND: i64 = 1_000_000_000;
+const START: i64 = 1_772_377_200 * SECOND;
+
+/// Ten minutes of two pumps, one row in 3 s, each with a pause after every minute and a half; and who looked after them.
+fn pumps() -> (tempfile::TempDir, Store) {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path(), StoreOptions::default()).unwrap();
+    let mut batch = store.batch();
+    let rows = batch.rows(&TableName::new("pump"));
+    let celsius = rows.column("celsius", Value::Float(0.0).kind());
+    let valve = rows.column("valve", Value::Integer(0).kind());
+    for (pump, series) in [("a", 0), ("b", 1)].map(|(name, at)| (at, rows.series([("name", name)])))
+    {
+        for at in (0..600_i64).step_by(3).filter(|at| at % 90 < 70) {
+            rows.set(celsius, Value::Float((at * (pump + 3) % 17) as f64));
+            rows.set(valve, Value::Integer(at % 2));
+            rows.end(series, START + (at + pump) * SECOND);
+        }
+    }
+    store.write(batch).unwrap();
+    let mut batch = store.batch();
+    let rows = batch.rows(&TableName::new("visit"));
+    let (who, series) = (rows.column("who", Value::Text("").kind()), rows.series([]));
+    for (at, name) in [(100, "Kari"), (400, "Ola")] {
+        rows.set(who, Value::Text(name));
+        rows.end(series, START + at * SECOND);
+    }
+    store.write(batch).unwrap();
+    store.sync().unwrap();
+    (dir, store)
+}
+
+/// All rows at once, and those of many short stretches that overlap.
+fn both(engine: &Engine, sql: &str) -> (BTreeSet<String>, BTreeSet<String>) {
+    let standing = engine.continuous(sql).unwrap_or_else(|error| panic!("{sql}\n{error}"));
+    let text = |rows: Vec<TimedRow>| rows.into_iter().map(|row| format!("{row:?}"));
+    let window = standing.size + standing.pause.unwrap_or(0);
+    let whole = engine.run_continuous(&standing, i64::MIN, START + 3600 * SECOND, 0).unwrap();
+    let whole: BTreeSet<String> = text(whole).collect();
+    let mut parts = BTreeSet::new();
+    for at in -20..100 {
+        let from = START + at * 7 * SECOND;
+        // Sessions take up to two minutes.
+        let until = from + 150 * SECOND + 2 * window;
+        let rows =
+            engine.run_continuous(&standing, from, until, 3600 * SECOND).unwrap().into_iter();
+        let is_whole = |row: &TimedRow| row.time >= from && row.time + standing.size <= until;
+        parts.extend(text(rows.filter(is_whole).collect()));
+    }
+    (whole, parts)
+}
+
+#[test]
+fn parts_are_the_whole() {
+    let (dir, _store) = pumps();
+    let engine = Engine::open(dir.path()).unwrap();
+    for sql in [
+        "SELECT time, name, celsius FROM pump WHERE celsius > 9",
+        "SELECT date_bin(INTERVAL '1 minute', time) AS time, name, avg(celsius) AS mean, median(celsius) FROM pump GROUP BY 1, 2",
+        "WITH hot AS (SELECT * FROM pump AS p WHERE p.celsius > 5) SELECT min(h.time) AS began, date_bin(INTERVAL '1 minute', h.time) AS minute, count(*) AS n FROM hot AS h GROUP BY minute",
+        "SELECT date_trunc('minute', time) AS t, valve, count(*) AS n FROM pump GROUP BY t, valve HAVING count(*) > 3 ORDER BY t",
+        "SELECT start, name, max(celsius) AS most FROM (SELECT *, unnest(hop(time, INTERVAL '20 seconds', INTERVAL '1 minute')) AS start FROM pump) GROUP BY start, name",
+        "SELECT s, name, count(*) AS n, max(time) - s AS lasts FROM (SELECT *, session(time, INTERVAL '15 seconds') OVER (PARTITION BY name ORDER BY time) AS s FROM pump) GROUP BY s, name",
+        "SELECT DISTINCT ON (visit.time) visit.time, who, celsius FROM visit JOIN pump ON pump.time <= visit.time AND name = 'a' ORDER BY visit.time, pump.time DESC",
+    ] {
+        let (whole, parts) = both(&engine, sql);
+        // What anybody gets who asks afterwards.
+        assert_eq!(whole.len(), engine.sql_blocking(sql).unwrap().len(), "{sql}");
+        let differ: Vec<&String> = whole.symmetric_difference(&parts).collect();
+        assert!(whole.len() > 1 && differ.is_empty(), "{sql}\n{differ:#?}");
+    }
+}
+
+#[test]
+fn columns_that_rows_are_grouped_by_tell_them_apart() {
+    let (dir, _store) = pumps();
+    let engine = Engine::open(dir.path()).unwrap();
+    let sql = "SELECT date_bin(INTERVAL '2 minutes', time) AS t, valve AS v, name, avg(celsius) AS mean FROM pump GROUP BY t, v, name";
+    let standing = engine.continuous(sql).unwrap();
+    assert_eq!((standing.table.as_str(), standing.size), ("pump", 120 * SECOND));
+    assert_eq!(standing.columns, ["v", "name", "mean"]);
+    assert_eq!(standing.keys, [true, true, false]);
+    let sql = "SELECT max(name) AS last, date_bin(INTERVAL '1 minute', p.time) AS t FROM pump AS p GROUP BY t";
+    let standing = engine.continuous(sql).unwrap();
+    assert_eq!((standing.table.as_str(), &standing.keys[..]), ("pump", &[false][..]));
+}
+
+#[test]
+fn what_has_no_answer_that_goes_on_is_told() {
+    let (dir, _store) = pumps();
+    let engine = Engine::open(dir.path()).unwrap();
+    for (sql, why) in [
+        ("SELECT avg(celsius) FROM pump", "needs the time"),
+        ("SELECT max(time), name FROM pump GROUP BY name", "where its window begins"),
+        ("SELECT time, celsius FROM pump LIMIT 5", "no LIMIT"),
+        ("SELECT time, lag(celsius) OVER (ORDER BY time) FROM pump", "rows of other windows"),
+        (
+            "SELECT date_bin(INTERVAL '1 month', time) AS t, count(*) FROM pump GROUP BY t",
+            "equally long",
+        ),
+        ("SELECT time + INTERVAL '1 hour' AS time, celsius FROM pump", "as it is"),
+        (
+            "SELECT max(time) AS t, name FROM pump GROUP BY name, date_bin(INTERVAL '1 hour', time)",
+            "where its window begins",
+        ),
+        ("SELECT time FROM pmp", "no topic \"pmp\""),
+        ("SHOW TABLES", "only SELECT"),
+        ("SELECT now() AS time", "needs the time"),
+    ] {
+        let error = engine.continuous(sql).unwrap_err().to_string();
+        assert!(error.contains(why), "{sql}: {error}");
+    }
+    let error = engine.sql_blocking("SELECT hop(time, 1, 2) FROM pump").unwrap_err().to_string();
+    assert!(error.contains("two intervals"), "{error}");
+}

@@ -1,0 +1,208 @@
+//! Statements that several engines answer together, beside one that answers alone.
+
+use std::io;
+use std::net::{TcpListener, TcpStream};
+use std::process::Command;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+
+use crate::common::{MS, NOON, open, record, register};
+use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
+use tidewire_query::{DataLocation, Engine, PeerListener, Peers, Table};
+use tidewire_store::{Store, TableName, Value};
+
+/// Engines over one recording, as if each had a copy.
+#[derive(Debug, Default)]
+pub struct Cluster {
+    listeners: Mutex<Vec<PeerListener>>,
+    visits: AtomicUsize,
+    failures: AtomicUsize,
+    /// Who has what is old.
+    homes: Mutex<Vec<DataLocation>>,
+}
+
+impl Cluster {
+    /// Opens one more engine.
+    pub fn join(self: &Arc<Self>, dir: &std::path::Path) -> Engine {
+        let (engine, listeners) = Engine::open(dir).unwrap().with_peers(self.clone()).unwrap();
+        self.listeners.lock().unwrap().push(listeners);
+        engine
+    }
+
+    pub fn failures(&self) -> usize {
+        self.failures.load(Ordering::Relaxed)
+    }
+}
+
+impl Peers for Cluster {
+    fn places(&self) -> Vec<String> {
+        (0..3).map(|at| format!("recorder{at}:1")).collect()
+    }
+
+    fn visit(&self, place: &str) -> io::Result<TcpStream> {
+        let at: usize = place["recorder".len()..].trim_end_matches(":1").parse().unwrap();
+        let listeners = self.listeners.lock().unwrap().get(at).cloned();
+        let listeners = listeners.ok_or(io::ErrorKind::ConnectionRefused)?;
+        self.visits.fetch_add(1, Ordering::Relaxed);
+        let listener = TcpListener::bind("127.0.0.1:0")?;
+        let there = TcpStream::connect(listener.local_addr()?)?;
+        listeners.receive(listener.accept()?.0);
+        Ok(there)
+    }
+
+    fn worth(&self) -> u64 {
+        1
+    }
+
+    fn homes(&self) -> Vec<DataLocation> {
+        self.homes.lock().unwrap().clone()
+    }
+
+    fn reached(&self) -> u64 {
+        7
+    }
+
+    fn show(&self, reached: u64) -> bool {
+        reached == 7
+    }
+
+    fn catch_up(&self) {}
+
+    fn forget(&self) {
+        self.failures.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+/// Rows and samples of some minutes: the last part is not in files yet.
+fn plant() -> (tempfile::TempDir, Store) {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(dir.path());
+    let topic = register(&store, "pumps", true);
+    for part in 0..3 {
+        let mut batch = store.batch();
+        let rows = batch.rows(&TableName::new("cpu"));
+        for at in part * 1000..(part + 1) * 1000 {
+            for host in ["a", "b", "c d"] {
+                let idle = rows.column("idle", Value::Float(0.0).kind());
+                rows.set(idle, Value::Float((at * 7 % 101) as f64));
+                if at % 3 == 0 {
+                    let note = rows.column("note", Value::Text("").kind());
+                    rows.set(note, Value::Text(["x", "yy"][at as usize % 2]));
+                }
+                let series = rows.series([("host", host)]);
+                rows.end(series, NOON + at * 10 * MS);
+            }
+        }
+        store.write(batch).unwrap();
+        record(&store, topic, &["pump1", "pump2"], part * 500..(part + 1) * 500);
+        if part < 2 {
+            store.seal().unwrap();
+        }
+    }
+    store.sync().unwrap();
+    (dir, store)
+}
+
+fn ask(engine: &Engine, sql: &str) -> Table {
+    engine.sql_blocking(sql).unwrap_or_else(|error| panic!("{sql}\n{error}"))
+}
+
+/// Its lines, in any order.
+fn sorted(table: &Table) -> Vec<String> {
+    let mut lines: Vec<String> = table.to_csv().lines().map(str::to_owned).collect();
+    lines.sort_unstable();
+    lines
+}
+
+const QUESTIONS: [&str; 20] = [
+    "SELECT count(*) AS n, sum(idle) AS s, min(time) AS t FROM cpu WHERE idle > -1",
+    "SELECT host, count(note) AS n, max(note) AS m FROM cpu GROUP BY host ORDER BY host",
+    "SELECT count(*) AS n FROM cpu WHERE host LIKE '%c%' AND idle > 50",
+    "SELECT count(idle) AS n FROM cpu WHERE time >= '2026-01-31T12:00:05Z' AND time < '2026-01-31T12:00:17.5Z'",
+    "SELECT date_bin(INTERVAL '1 second', time) AS t, avg(idle) AS v FROM cpu GROUP BY t ORDER BY t",
+    "SELECT count(DISTINCT idle) AS n, median(idle) AS m FROM cpu",
+    "SELECT upper(host) AS h, count(*) AS n FROM cpu GROUP BY h HAVING count(*) > 10 ORDER BY h DESC",
+    "SELECT note IS NULL AS none, count(*) AS n FROM cpu GROUP BY none ORDER BY none",
+    "SELECT max(n) AS n FROM (SELECT host, count(*) AS n FROM cpu WHERE idle < 90 GROUP BY host)",
+    "SELECT count(*) AS n FROM cpu a JOIN cpu b ON a.time = b.time AND a.host < b.host",
+    "SELECT 'cpu' AS t, count(idle) AS n FROM cpu UNION ALL SELECT 'pumps', count(point) FROM pumps WHERE point > 'a' ORDER BY t",
+    "SELECT point, count(*) AS n, max(\"motorCurrent\") AS m FROM pumps GROUP BY point ORDER BY point",
+    "SELECT count(*) AS n FROM pumps WHERE point = 'pump2' AND \"motorCurrent\" > 0",
+    "SELECT host, count(*) AS n FROM cpu GROUP BY host",
+    "SELECT a.host, count(*) AS n FROM cpu a JOIN (SELECT max(idle) AS m FROM cpu WHERE idle > 1) b ON a.idle = b.m GROUP BY a.host ORDER BY a.host",
+    "SELECT count(*) AS n FROM cpu WHERE idle > (SELECT avg(idle) FROM cpu)",
+    "WITH RECURSIVE r AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM r WHERE i < (SELECT count(idle) FROM cpu) AND i < 4) SELECT max(i) AS n FROM r",
+    "SELECT host, rate(idle, time) AS r, integral(idle, time) AS i FROM cpu GROUP BY host ORDER BY host",
+    "SELECT a.host, count(b.n) AS n FROM cpu a ASOF JOIN (SELECT host, min(time) AS time, count(idle) AS n FROM cpu WHERE idle > 1 GROUP BY host) b MATCH_CONDITION (a.time >= b.time) ON a.host = b.host GROUP BY a.host",
+    "SELECT sum(idle) FILTER (WHERE host = 'a') AS a, count(*) AS n FROM cpu WHERE idle IN (1, 2, 3)",
+];
+
+#[test]
+fn together_they_say_what_one_says() {
+    compare();
+}
+
+#[test]
+fn what_is_damaged_elsewhere_is_read_here() {
+    let (dir, store) = plant();
+    store.close().unwrap();
+    let copy = tempfile::tempdir().unwrap();
+    let copied = Command::new("cp").arg("-r").arg(dir.path()).arg(copy.path().join("r")).status();
+    assert!(copied.unwrap().success());
+    for part in std::fs::read_dir(copy.path().join("r/parts")).unwrap() {
+        let part = part.unwrap().path();
+        let whole = std::fs::read(&part).unwrap();
+        std::fs::write(&part, &whole[..whole.len() / 2]).unwrap();
+    }
+    let cluster = Arc::new(Cluster::default());
+    let broken = copy.path().join("r");
+    let engines = [dir.path(), &broken, &broken].map(|dir| cluster.join(dir));
+    let sql = "SELECT count(idle) AS n FROM cpu WHERE idle > -1";
+    assert_eq!(ask(&engines[0], sql).to_csv(), "n\n9000\n");
+    assert!(engines[1].sql_blocking(sql).is_err(), "its own files are damaged");
+}
+
+#[test]
+fn on_one_processor_they_do_so_too() {
+    // The threads that it starts keep to it.
+    let all = sched_getaffinity(None).unwrap();
+    let mut one = CpuSet::new();
+    one.set((0..CpuSet::MAX_CPU).find(|cpu| all.is_set(*cpu)).unwrap());
+    sched_setaffinity(None, &one).unwrap();
+    compare();
+}
+
+fn compare() {
+    let (dir, _store) = plant();
+    let alone = Engine::open(dir.path()).unwrap();
+    let cluster = Arc::new(Cluster::default());
+    let engines: Vec<Engine> = (0..3).map(|_| cluster.join(dir.path())).collect();
+    for sql in QUESTIONS {
+        let (one, all) = (ask(&alone, sql), ask(&engines[0], sql));
+        assert_eq!(sorted(&all), sorted(&one), "{sql}");
+        assert_eq!(cluster.failures(), 0, "{sql}");
+        assert!(!one.to_csv().trim_end().ends_with(",0"), "{sql} counts nothing");
+    }
+    // Each second is on two of them, so that everybody reads several parts of the time.
+    let home = |second: i64| DataLocation {
+        last: NOON + second * 1000 * MS - 1,
+        places: [second, second + 1].map(|at| format!("recorder{}:1", at % 3)).into(),
+    };
+    *cluster.homes.lock().unwrap() = (1..20).map(home).collect();
+    for sql in QUESTIONS {
+        assert_eq!(sorted(&ask(&engines[0], sql)), sorted(&ask(&alone, sql)), "{sql}");
+        assert_eq!(cluster.failures(), 0, "{sql}");
+    }
+    assert_eq!(cluster.visits.load(Ordering::Relaxed), 3, "connections are used again");
+    let plan = ask(&engines[1], &format!("EXPLAIN {}", QUESTIONS[1])).to_csv();
+    assert!(plan.contains("Recorders: recorder0:1, recorder1:1, recorder2:1"), "{plan}");
+    let plan = ask(&engines[1], "EXPLAIN SELECT * FROM cpu ORDER BY time LIMIT 3").to_csv();
+    assert!(!plan.contains("Recorders"), "there is nothing to count: {plan}");
+    // One is gone, and those who come find nobody.
+    drop(engines.into_iter().nth(2));
+    let (engine, _) = Engine::open(dir.path()).unwrap().with_peers(cluster.clone()).unwrap();
+    cluster.listeners.lock().unwrap().truncate(1);
+    for sql in QUESTIONS {
+        assert_eq!(sorted(&ask(&engine, sql)), sorted(&ask(&alone, sql)), "{sql}");
+    }
+}
