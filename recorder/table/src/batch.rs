@@ -1,4 +1,4 @@
-//! Rows on their way in.
+//! A write batch: rows that are collected column by column.
 
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
@@ -11,10 +11,10 @@ use crate::run::Run;
 use crate::schema::Column;
 use crate::watch::Watch;
 
-/// With more tables than that, looking at each of them takes longer than a hash.
-const FEW: usize = 16;
+/// With more tables than this, a hash lookup is faster than a linear search.
+const MAX_LINEAR_SEARCH: usize = 16;
 
-/// Rows of any tables that are written together: all of them or none.
+/// Rows of any tables that are written atomically.
 ///
 /// ```
 /// use std::sync::Arc;
@@ -31,37 +31,36 @@ const FEW: usize = 16;
 pub struct Batch {
     registry: Arc<Registry>,
     pub(crate) tables: Vec<Rows>,
-    /// Their places.
+    /// The index of each table in `tables`.
     pub(crate) names: HashMap<TableName, usize>,
-    /// Nobody looks at its rows any more.
+    /// The write hook has seen its rows: see [`Batch::release`].
     pub(crate) is_released: bool,
     /// The tables that it may write, if not all.
     allowed: Option<Watch>,
     is_dry_run: bool,
 }
 
-/// Rows of one table on their way in, column by column.
+/// The rows of one table in a batch.
 #[derive(Debug)]
 pub struct Rows {
     pub(crate) table: Arc<Table>,
     pub(crate) series: Vec<u32>,
     pub(crate) times: Vec<i64>,
     pub(crate) columns: Vec<(Column, u32, Cells)>,
-    /// Places by number in the table's schema.
+    /// The index in `columns` of each column number of the schema.
     places: HashMap<u32, usize>,
-    /// The place that was asked for last.
+    /// The index that was requested last.
     latest: usize,
 }
 
 impl Batch {
-    /// Rows for the tables of a registry.
     pub fn new(registry: Arc<Registry>) -> Self {
         let (tables, names) = Default::default();
         Self { registry, tables, names, is_released: false, allowed: None, is_dry_run: false }
     }
 
-    /// Takes rows of the allowed tables only. Other rows go to scratch tables, so that they change no schema and learn nothing of
-    /// one. [`Batch::take_refused`] counts them.
+    /// Accepts rows of the allowed tables only. Other rows go to scratch tables, so that they neither change nor reveal a schema.
+    /// [`Batch::take_refused`] counts them.
     ///
     /// ```
     /// use std::sync::Arc;
@@ -83,8 +82,8 @@ impl Batch {
         Self { is_dry_run: true, ..self }
     }
 
-    /// Removes the rows that [`Batch::restrict`] does not allow, and returns their number for each table. That ends the restriction,
-    /// and the [places](Batch::place) of tables change.
+    /// Removes the rows that [`Batch::restrict`] does not allow, and returns their count for each table. This ends the restriction, and
+    /// changes the [indices](Batch::place) of tables.
     pub fn take_refused(&mut self) -> Vec<(TableName, usize)> {
         let Some(Watch(allowed)) = self.allowed.take() else { return Vec::new() };
         let refused = self.tables.extract_if(.., |rows| !allowed(&rows.table.name));
@@ -105,16 +104,15 @@ impl Batch {
         watched.unwrap_or_else(|| self.registry.table(name))
     }
 
-    /// The rows of a table.
     pub fn rows(&mut self, name: &TableName) -> &mut Rows {
         let at = self.place(name);
         &mut self.tables[at]
     }
 
-    /// The place of a table's rows, for [`Batch::at`].
+    /// The index of a table, for [`Batch::at`].
     pub fn place(&mut self, name: &TableName) -> usize {
         let known = match self.tables.len() {
-            ..=FEW => self.tables.iter().position(|rows| rows.table.name == *name),
+            ..=MAX_LINEAR_SEARCH => self.tables.iter().position(|rows| rows.table.name == *name),
             _ => self.names.get(name).copied(),
         };
         known.unwrap_or_else(|| {
@@ -124,13 +122,12 @@ impl Batch {
         })
     }
 
-    /// The rows of the table at a place.
     #[inline]
     pub fn at(&mut self, place: usize) -> &mut Rows {
         &mut self.tables[place]
     }
 
-    /// The tables that have rows: how many, and their first and last time.
+    /// The row count and time range of each table that has rows.
     pub fn extents(&self) -> impl Iterator<Item = (&TableName, usize, RangeInclusive<i64>)> {
         self.tables.iter().filter_map(|rows| {
             let (first, last) = (rows.times.iter().min()?, rows.times.iter().max()?);
@@ -138,34 +135,31 @@ impl Batch {
         })
     }
 
-    /// The rows of each table.
     pub fn tables(&self) -> &[Rows] {
         &self.tables
     }
 
-    /// Rows in all tables.
     pub fn len(&self) -> usize {
         self.tables.iter().map(|rows| rows.times.len()).sum()
     }
 
-    /// Whether there are no rows.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Takes out the rows of tables that are not to be written, and tells how many there were of each.
+    /// Removes the rows of the tables that `keep` rejects, and returns their count for each table.
     pub fn retain(&mut self, mut keep: impl FnMut(&TableName) -> bool) -> Vec<(TableName, usize)> {
-        let mut gone = Vec::new();
+        let mut removed = Vec::new();
         for rows in &mut self.tables {
             if !rows.times.is_empty() && !keep(&rows.table.name) {
-                gone.push((rows.table.name.clone(), rows.times.len()));
+                removed.push((rows.table.name.clone(), rows.times.len()));
                 *rows = Rows::new(rows.table.clone());
             }
         }
-        gone
+        removed
     }
 
-    /// The rows of each table in order.
+    /// The rows of each table, sorted.
     pub fn into_runs(self) -> Vec<(Arc<Table>, Run)> {
         let some = self
             .tables
@@ -187,7 +181,6 @@ impl Rows {
         }
     }
 
-    /// The table.
     pub fn table(&self) -> &Arc<Table> {
         &self.table
     }
@@ -197,20 +190,18 @@ impl Rows {
         self.series.iter().copied().zip(self.times.iter().copied())
     }
 
-    /// The value of a row in a column.
     pub fn get(&self, column: usize, row: usize) -> Option<Value<'_>> {
         let cells = self.columns.get(column).map(|(.., cells)| cells)?;
         if row < cells.len() { cells.get(row) } else { None }
     }
 
-    /// The number of a series.
     pub fn series<'a>(&self, tags: impl IntoIterator<Item = (&'a str, &'a str)> + Clone) -> u32 {
         self.table.number(tags)
     }
 
-    /// The place of a column in these rows, for [`Rows::set`].
+    /// The index of a column, for [`Rows::set`].
     pub fn column(&mut self, name: &str, kind: Kind) -> usize {
-        // Most often they are asked for in the same order again and again.
+        // Callers usually request the columns in the same order for each row.
         for place in [self.latest + 1, 0] {
             let column = self.columns.get(place).map(|(column, ..)| column);
             if column.is_some_and(|column| *column.name == *name && column.kind == kind) {
@@ -228,13 +219,12 @@ impl Rows {
         self.latest
     }
 
-    /// The columns so far, in the order of their places.
+    /// The columns so far, by index.
     pub fn columns(&self) -> impl ExactSizeIterator<Item = &Column> {
         self.columns.iter().map(|(column, ..)| column)
     }
 
-    /// Gives the row that comes next a value, which must be of the column's kind. The last one
-    /// counts.
+    /// Sets a value of the current row, replacing an earlier one. It must be of the column's kind.
     #[inline(always)]
     pub fn set(&mut self, column: usize, value: Value<'_>) {
         let row = self.times.len();
@@ -251,14 +241,14 @@ impl Rows {
         self.times.push(time);
     }
 
-    /// Takes back what a column was given since the last row ended.
+    /// Clears one value of the current row.
     #[inline]
     pub fn unset(&mut self, column: usize) {
         let row = self.times.len();
         self.columns[column].2.truncate(row);
     }
 
-    /// Takes back what was set since the last row ended.
+    /// Clears all values of the current row.
     pub fn cancel(&mut self) {
         let rows = self.times.len();
         self.columns.iter_mut().for_each(|(.., cells)| cells.truncate(rows));

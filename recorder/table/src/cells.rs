@@ -1,32 +1,28 @@
-//! The values of one column, with holes.
+//! The values of one nullable column.
 
 use std::ops::Range;
 
-/// What a column holds.
+/// The data type of a column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Kind {
-    /// 64-bit floating point.
     Float = 0,
-    /// Signed 64-bit integers.
     Integer = 1,
-    /// Unsigned 64-bit integers.
     Unsigned = 2,
-    /// Truth values.
     Boolean = 3,
-    /// UTF-8.
+    /// UTF-8 strings.
     Text = 4,
 }
 
 impl Kind {
-    /// The kind of a number in a file.
+    /// Decodes the number that files use for a kind.
     pub fn from_u8(number: u8) -> Option<Self> {
         [Self::Float, Self::Integer, Self::Unsigned, Self::Boolean, Self::Text]
             .into_iter()
             .find(|kind| *kind as u8 == number)
     }
 
-    /// As InfluxDB calls it: `float`, `integer`, `unsigned`, `boolean`, `string`.
+    /// Its name in InfluxDB: `float`, `integer`, `unsigned`, `boolean`, `string`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Float => "float",
@@ -37,29 +33,21 @@ impl Kind {
         }
     }
 
-    /// Whether it counts or measures something.
     pub fn is_number(self) -> bool {
         matches!(self, Self::Float | Self::Integer | Self::Unsigned)
     }
 }
 
-/// One value.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Value<'a> {
-    /// A floating point number.
     Float(f64),
-    /// A signed integer.
     Integer(i64),
-    /// An unsigned integer.
     Unsigned(u64),
-    /// True or false.
     Boolean(bool),
-    /// A text.
     Text(&'a str),
 }
 
 impl Value<'_> {
-    /// Which column it fits.
     pub fn kind(&self) -> Kind {
         match self {
             Self::Float(_) => Kind::Float,
@@ -71,26 +59,23 @@ impl Value<'_> {
     }
 }
 
-/// Texts in one buffer.
+/// Strings in one buffer.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Texts {
-    /// Where each text ends.
+    /// The end offset of each string.
     pub(crate) ends: Vec<u32>,
     pub(crate) text: String,
 }
 
 impl Texts {
-    /// How many there are.
     pub fn len(&self) -> usize {
         self.ends.len()
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.ends.is_empty()
     }
 
-    /// One of them.
     pub fn get(&self, row: usize) -> &str {
         &self.text[self.start(row)..self.ends[row] as usize]
     }
@@ -130,16 +115,16 @@ pub enum Values {
     Text(Texts),
 }
 
-/// The cells of a column: values, and which rows have one.
+/// A column's values and their validity.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Cells {
-    /// One for each row. Where there is no value, it means nothing.
+    /// One for each row. The value of a NULL row is unspecified.
     pub values: Values,
     /// Which rows have a value; `None` if all have.
     pub valid: Option<Vec<bool>>,
 }
 
-/// Runs the same code for the vector of each kind, and other code for texts.
+/// Runs the same code for the vector of each kind, and other code for strings.
 macro_rules! each {
     ($values:expr, $vector:ident => $plain:expr, $texts:ident => $other:expr) => {
         match $values {
@@ -153,7 +138,6 @@ macro_rules! each {
 }
 
 impl Values {
-    /// No values yet.
     pub fn new(kind: Kind) -> Self {
         match kind {
             Kind::Float => Self::Float(Vec::new()),
@@ -164,7 +148,6 @@ impl Values {
         }
     }
 
-    /// What they are.
     pub fn kind(&self) -> Kind {
         match self {
             Self::Float(_) => Kind::Float,
@@ -175,17 +158,14 @@ impl Values {
         }
     }
 
-    /// How many there are.
     pub fn len(&self) -> usize {
         each!(self, values => values.len(), texts => texts.len())
     }
 
-    /// Whether there are none.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// One of them.
     pub fn get(&self, row: usize) -> Value<'_> {
         match self {
             Self::Float(values) => Value::Float(values[row]),
@@ -196,7 +176,6 @@ impl Values {
         }
     }
 
-    /// Bytes that they take.
     pub fn bytes(&self) -> usize {
         match self {
             Self::Text(texts) => texts.text.len() + 4 * texts.len(),
@@ -229,48 +208,42 @@ impl Values {
 }
 
 impl Cells {
-    /// An empty column.
     pub fn new(kind: Kind) -> Self {
         Self { values: Values::new(kind), valid: None }
     }
 
-    pub(crate) fn with_room(kind: Kind, rows: usize) -> Self {
+    pub(crate) fn with_capacity(kind: Kind, rows: usize) -> Self {
         let mut cells = Self::new(kind);
         cells.values.reserve(rows);
         cells
     }
 
-    /// Rows, those without a value included.
+    /// The row count, including NULLs.
     pub fn len(&self) -> usize {
         self.values.len()
     }
 
-    /// Whether it has no rows.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// What it holds.
     pub fn kind(&self) -> Kind {
         self.values.kind()
     }
 
-    /// Whether a row has a value.
     pub fn has(&self, row: usize) -> bool {
         self.valid.as_ref().is_none_or(|valid| valid[row])
     }
 
-    /// The value of a row.
     pub fn get(&self, row: usize) -> Option<Value<'_>> {
         self.has(row).then(|| self.values.get(row))
     }
 
-    /// Bytes in memory.
     pub fn bytes(&self) -> usize {
         self.values.bytes() + self.valid.as_ref().map_or(0, Vec::len)
     }
 
-    /// Adds rows without a value until there are `rows`.
+    /// Appends NULLs until there are `rows` rows.
     pub fn fill_to(&mut self, rows: usize) {
         let len = self.len();
         if len < rows {
@@ -288,8 +261,7 @@ impl Cells {
         }
     }
 
-    /// Appends the value of a row if all rows before it have one and it is of a number's kind: the
-    /// usual case, and the quick one.
+    /// The fast path of [`Self::put`]: appends a float or integer to a column without NULLs. Returns `false` in any other case.
     #[inline(always)]
     pub(crate) fn append(&mut self, row: usize, value: Value<'_>) -> bool {
         match (&mut self.values, value) {
@@ -305,7 +277,7 @@ impl Cells {
         true
     }
 
-    /// Gives a row a value, wherever the column ends.
+    /// Truncates or pads the column to `row` rows, and appends a value.
     #[inline(never)]
     pub fn put(&mut self, row: usize, value: Value<'_>) {
         self.truncate(row);
@@ -358,7 +330,7 @@ impl Cells {
             }
     }
 
-    /// The rows at these places, in this order.
+    /// The rows at these indices, in this order.
     pub fn gather(&self, order: &[u32]) -> Self {
         let places = || order.iter().map(|row| *row as usize);
         let valid = self.valid.as_ref().map(|valid| places().map(|row| valid[row]).collect());
@@ -382,7 +354,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn holes_are_kept_whatever_is_done_with_them() {
+    fn nulls_survive_every_operation() {
         let mut a = Cells::new(Kind::Text);
         a.push(Value::Text("x"));
         a.fill_to(3);

@@ -1,9 +1,8 @@
-//! Tables of measurements: rows with a time, tags and typed fields, in memory and in files.
+//! Row tables: time series with tags and typed fields, in memory and in columnar files.
 //!
-//! A [`Batch`] takes rows in, a [`Run`] holds them in order, [`wire`] makes bytes of them for the
-//! journal, and [`part`] keeps millions of them compressed in a file. [`Registry`] knows which
-//! tables, columns and series there are. This crate has no threads and no locks on files: the store
-//! puts it to work. `docs/format.md` draws the bytes.
+//! A [`Batch`] collects rows, a [`Run`] holds them sorted, [`wire`] encodes them for the journal, and [`part`] stores millions of them
+//! compressed in a file. [`Registry`] numbers tables, columns and series. Threads and file locks belong to the store. `docs/format.md`
+//! describes the bytes.
 
 mod batch;
 mod cells;

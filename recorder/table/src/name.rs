@@ -1,23 +1,21 @@
-//! What a table is called.
+//! Table names.
 
 use std::fmt;
 
-/// The database of everything that names none.
+/// The default database.
 pub const DATABASE: &str = "tidewire";
 
-/// The retention policy of everything that names none, as InfluxDB calls it.
+/// The default retention policy, named as in InfluxDB.
 pub const POLICY: &str = "autogen";
 
-/// The column that each table has of its own: when a row was. No tag and no field may have this name.
+/// The name of the time column. No tag or field may have it.
 pub const TIME: &str = "time";
 
 /// A table's full name. Measurements of one name in two databases or retention policies are two
 /// tables.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TableName {
-    /// Its database.
     pub database: String,
-    /// Its retention policy.
     pub policy: String,
     /// The measurement or topic.
     pub name: String,
@@ -33,7 +31,6 @@ impl TableName {
         Self::of(DATABASE, POLICY, name)
     }
 
-    /// A table of any database.
     pub fn of(
         database: impl Into<String>,
         policy: impl Into<String>,
@@ -44,7 +41,7 @@ impl TableName {
 }
 
 impl fmt::Display for TableName {
-    /// The parts that are not the default ones, and the name.
+    /// The name, qualified by the parts that are not the default.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.database == DATABASE, self.policy == POLICY) {
             (true, true) => f.write_str(&self.name),

@@ -1,4 +1,4 @@
-//! What a program knows of the tables: their columns and series, by number.
+//! The registry of tables, which numbers their columns and series within one process.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -11,7 +11,7 @@ use crate::schema::{Column, Schema};
 use crate::series::Series;
 use crate::watch::Watch;
 
-/// Different tags of a table, at most: a series takes some room for each.
+/// The most distinct tags of a table. Each costs memory in every series.
 pub const MAX_TAGS: usize = 1024;
 
 /// Scratch tables take their numbers from here on, in a cycle: above the stored tables and below the watched ones.
@@ -20,15 +20,13 @@ const SCRATCH_IDS: u32 = 1 << 30;
 /// A table without its rows.
 #[derive(Debug)]
 pub struct Table {
-    /// Its place in the registry.
+    /// Its index in the registry.
     pub id: u32,
-    /// What it is called.
     pub name: TableName,
-    /// Its columns.
     pub schema: RwLock<Schema>,
     dropped: AtomicBool,
     watched: bool,
-    /// Its series, as of now: whoever reads may hold on to them.
+    /// Its current series. Readers may keep the `Arc` as a snapshot.
     pub series: RwLock<Arc<Series>>,
 }
 
@@ -39,8 +37,7 @@ impl Table {
         Self { id, name, dropped, watched: false, schema, series }
     }
 
-    /// Whether it only stands for the table of its name, until somebody has looked at its rows: its
-    /// fields may have any kinds.
+    /// Whether it is a staging table for rows that the write hook has not seen yet. Its fields may have any kinds.
     pub fn is_watched(&self) -> bool {
         self.watched
     }
@@ -50,23 +47,23 @@ impl Table {
         (SCRATCH_IDS..2 * SCRATCH_IDS).contains(&self.id)
     }
 
-    /// Whether it was dropped: rows of this name belong to another table by now.
+    /// Whether it was dropped. New rows of this name belong to another table.
     pub fn is_dropped(&self) -> bool {
         self.dropped.load(Ordering::Acquire)
     }
 
-    /// The number of a column, which is made if it is not there.
+    /// The number of a column, which is created if it is missing.
     pub fn column(&self, column: &Column) -> u32 {
         let known = self.schema.read().find(column);
         known.unwrap_or_else(|| self.schema.write().add(column))
     }
 
-    /// Makes tags known, so that they come in this order.
+    /// Declares tags, which fixes their order.
     pub fn declare<'a>(&self, tags: impl Iterator<Item = &'a str>) {
         Arc::make_mut(&mut self.series.write()).declare(tags);
     }
 
-    /// Whether a series with these tags may be added: else the table would have more than [`MAX_TAGS`].
+    /// Whether a series with these tags keeps the table within [`MAX_TAGS`].
     pub fn takes<'a>(&self, tags: impl Iterator<Item = &'a str> + Clone) -> bool {
         let series = self.series.read();
         let known = series.tags().len();
@@ -74,13 +71,12 @@ impl Table {
             || known + tags.filter(|tag| series.tag(tag).is_none()).count() <= MAX_TAGS
     }
 
-    /// The number of a series, which is new if no other has the same tags.
+    /// The number of the series with these tags, which is created if it is missing.
     pub fn number<'a>(&self, tags: impl IntoIterator<Item = (&'a str, &'a str)> + Clone) -> u32 {
         let known = self.series.read().find(tags.clone());
         known.unwrap_or_else(|| Arc::make_mut(&mut self.series.write()).add(tags))
     }
 
-    /// The numbers of many series.
     pub fn number_all<'a, T>(&self, all: impl Iterator<Item = T> + Clone) -> Vec<u32>
     where
         T: IntoIterator<Item = (&'a str, &'a str)>,
@@ -96,7 +92,7 @@ impl Table {
     }
 }
 
-/// All tables that a program has met.
+/// All tables that this process has seen.
 #[derive(Debug, Default)]
 pub struct Registry {
     inner: RwLock<Inner>,
@@ -108,19 +104,18 @@ pub struct Registry {
 struct Inner {
     tables: Vec<Arc<Table>>,
     names: HashMap<TableName, u32>,
-    /// Those that stand for tables of their names. Their numbers go down from the highest one.
+    /// The staging tables. Their numbers count down from the highest.
     watched: HashMap<TableName, Arc<Table>>,
     next_watched: u32,
 }
 
 impl Registry {
-    /// A table by its name.
     pub fn find(&self, name: &TableName) -> Option<Arc<Table>> {
         let inner = self.inner.read();
         inner.names.get(name).map(|id| inner.tables[*id as usize].clone())
     }
 
-    /// A table by its name, which is made if it is not there.
+    /// A table by its name, which is created if it is missing.
     pub fn table(&self, name: &TableName) -> Arc<Table> {
         if let Some(table) = self.find(name) {
             return table;
@@ -136,13 +131,13 @@ impl Registry {
         table
     }
 
-    /// Has somebody look at the rows of some tables, in the batches that are begun from now on: see
-    /// [`Batch::release`](crate::Batch::release). The first call counts.
+    /// Stages the rows of some tables for a write hook, in all later batches: see [`Batch::release`](crate::Batch::release). Only the
+    /// first call has an effect.
     pub fn watch(&self, which: impl Fn(&TableName) -> bool + Send + Sync + 'static) {
         let _ = self.watch.set(Watch(Box::new(which)));
     }
 
-    /// What stands for a table whose rows are looked at.
+    /// The staging table for a watched name.
     pub(crate) fn watched(&self, name: &TableName) -> Option<Arc<Table>> {
         if !self.watch.get()?.0(name) {
             return None;
@@ -176,24 +171,23 @@ impl Registry {
         copy
     }
 
-    /// Lets go of tables. Whoever still holds one finds it dropped; its name is free for another.
+    /// Drops tables. Existing handles report [`Table::is_dropped`], and the names can be reused.
     pub fn forget(&self, which: impl Fn(&TableName) -> bool) {
         let mut inner = self.inner.write();
         let Inner { tables, names, watched, .. } = &mut *inner;
         watched.retain(|name, _| !which(name));
         names.retain(|name, id| {
-            let gone = which(name);
-            if gone {
+            let is_dropped = which(name);
+            if is_dropped {
                 let table = &mut tables[*id as usize];
                 table.dropped.store(true, Ordering::Release);
-                // Its number stays taken; its series go with the last who holds it.
+                // Its number stays taken. Its series are freed with the last handle.
                 *table = Arc::new(Table::new(*id, name, true));
             }
-            !gone
+            !is_dropped
         });
     }
 
-    /// All tables, by number.
     pub fn tables(&self) -> Vec<Arc<Table>> {
         self.inner.read().tables.clone()
     }

@@ -1,4 +1,4 @@
-//! The columns of a table, which grow and never go.
+//! The schema of a table. Columns are added, and never removed.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,13 +9,11 @@ use crate::cells::Kind;
 /// another column.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Column {
-    /// The field's name.
     pub name: Arc<str>,
-    /// What it holds.
     pub kind: Kind,
 }
 
-/// All columns that a table ever had, in the order in which they came.
+/// All columns that a table ever had, in order of creation.
 #[derive(Clone, Debug, Default)]
 pub struct Schema {
     columns: Vec<Column>,
@@ -27,14 +25,13 @@ pub struct Schema {
 pub struct Field {
     /// Unique in its table.
     pub name: Arc<str>,
-    /// What it holds.
     pub kind: Kind,
     /// Its columns in [`Schema::columns`].
     pub columns: Vec<u32>,
 }
 
 impl Schema {
-    /// The columns; their places are their numbers.
+    /// The columns, by number.
     pub fn columns(&self) -> &[Column] {
         &self.columns
     }
@@ -44,7 +41,7 @@ impl Schema {
         self.known.get(column).copied()
     }
 
-    /// The number of a column, which is made if it is not there.
+    /// The number of a column, which is created if it is missing.
     pub fn add(&mut self, column: &Column) -> u32 {
         *self.known.entry(column.clone()).or_insert_with(|| {
             self.columns.push(column.clone());
@@ -63,9 +60,8 @@ impl Schema {
 
     /// The fields, ascending by name.
     ///
-    /// Numbers of several kinds become one field of floating point numbers. Texts and truth values
-    /// cannot join them: what came later is a field of its own, called `level_string` if `level`
-    /// was a number.
+    /// Numbers of several kinds become one float field. Strings and booleans cannot be widened: the later kind is a field of its own,
+    /// such as `level_string` if `level` was a number.
     ///
     /// ```
     /// use tidewire_table::{Column, Kind, Schema};
@@ -111,7 +107,7 @@ impl Schema {
         fields
     }
 
-    /// For each column the place of its field among [`Self::fields`].
+    /// For each column, the index of its field in [`Self::fields`].
     pub fn field_of_columns(&self) -> Vec<u32> {
         let mut places = vec![0; self.columns.len()];
         for (place, field) in (0..).zip(self.fields()) {

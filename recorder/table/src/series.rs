@@ -1,11 +1,11 @@
-//! The series of a table: which sets of tags there are.
+//! The series index of a table: its distinct tag sets.
 
 use std::hash::{BuildHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use hashbrown::{DefaultHashBuilder, HashMap, HashTable};
 
-/// The series that a program has met in a table, numbered from 0 as they came.
+/// The series of a table that this process has seen, numbered from 0 in order of arrival.
 ///
 /// A tag without a value is the same as no tag.
 ///
@@ -30,7 +30,7 @@ pub struct Series {
 #[derive(Clone)]
 struct Tag {
     name: Arc<str>,
-    /// The value's number of each series; those at the end may be left out if they have none.
+    /// The value number of each series. Trailing zeros may be omitted.
     of: Vec<u32>,
     /// Number 0 is no value.
     values: Vec<Arc<str>>,
@@ -44,22 +44,20 @@ impl Tag {
 }
 
 impl Series {
-    /// How many there are.
     pub fn len(&self) -> usize {
         self.len as usize
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// The tags' names, in the order in which they came.
+    /// The tag names, in order of arrival.
     pub fn tags(&self) -> impl ExactSizeIterator<Item = &Arc<str>> {
         self.tags.iter().map(|tag| &tag.name)
     }
 
-    /// The place of a tag.
+    /// The index of a tag.
     pub fn tag(&self, name: &str) -> Option<usize> {
         self.tags.iter().position(|tag| &*tag.name == name)
     }
@@ -107,7 +105,7 @@ impl Series {
         self.known.find(hash, same).copied()
     }
 
-    /// The number of a series, which is new if no other has the same tags.
+    /// The number of the series with these tags, which is created if it is missing.
     pub fn add<'a>(&mut self, tags: impl IntoIterator<Item = (&'a str, &'a str)>) -> u32 {
         let mut set: Vec<(u32, u32)> = Vec::with_capacity(16);
         for (name, value) in tags {
@@ -143,14 +141,14 @@ impl Series {
         series
     }
 
-    /// Makes tags known that may have no value yet.
+    /// Declares tags that may have no value yet.
     pub fn declare<'a>(&mut self, tags: impl Iterator<Item = &'a str>) {
         for name in tags {
             self.place(name);
         }
     }
 
-    /// The place of a tag, which is made if it is not there.
+    /// The index of a tag, which is created if it is missing.
     fn place(&mut self, name: &str) -> usize {
         self.tag(name).unwrap_or_else(|| {
             let (name, values) = (name.into(), vec!["".into()]);
@@ -159,7 +157,7 @@ impl Series {
         })
     }
 
-    /// Sorts series by their values of the tags, the tags ascending by name: the order in files.
+    /// Sorts series into file order: by their tag values, with the tags ascending by name.
     pub fn sort(&self, series: &mut [u32]) {
         let mut tags: Vec<&Tag> = self.tags.iter().collect();
         tags.sort_by(|a, b| a.name.cmp(&b.name));
@@ -178,7 +176,7 @@ impl Series {
         series.sort_unstable_by(|a, b| rank(*a).cmp(rank(*b)));
     }
 
-    /// Bytes in memory, about.
+    /// Approximate bytes in memory.
     pub fn bytes(&self) -> usize {
         let tag =
             |tag: &Tag| 4 * tag.of.len() + tag.values.iter().map(|v| 64 + v.len()).sum::<usize>();

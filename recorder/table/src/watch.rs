@@ -1,4 +1,4 @@
-//! Rows that somebody looks at before they are taken in.
+//! Staged rows, which a write hook inspects before they are stored.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use crate::name::TableName;
 use crate::registry::Table;
 use crate::schema::Column;
 
-/// Says which tables are watched.
+/// A predicate on table names.
 pub(crate) struct Watch(pub Box<dyn Fn(&TableName) -> bool + Send + Sync>);
 
 impl fmt::Debug for Watch {
@@ -18,10 +18,8 @@ impl fmt::Debug for Watch {
     }
 }
 
-/// Rows as columns.
 #[derive(Clone, Debug)]
 pub struct Columns {
-    /// Their table.
     pub table: Arc<Table>,
     /// The number of each row's series.
     pub series: Vec<u32>,
@@ -32,7 +30,7 @@ pub struct Columns {
 }
 
 impl Batch {
-    /// Takes out the rows of watched tables. Rows that come from now on are watched by nobody.
+    /// Removes and returns the rows of watched tables. Later rows of this batch are not staged.
     ///
     /// ```
     /// use std::sync::Arc;
@@ -82,8 +80,7 @@ impl Rows {
         Columns { table, series, times, columns }
     }
 
-    /// Adds rows that are columns already, each with a cell for each row. The series are numbers of the same table as
-    /// [`Rows::series`] gives them.
+    /// Appends whole columns, each with one cell for each row. `series` are numbers from [`Rows::series`].
     pub fn extend(&mut self, series: &[u32], times: Vec<i64>, columns: Vec<(Column, Cells)>) {
         self.cancel();
         let before = self.times.len();

@@ -1,4 +1,4 @@
-//! A batch as bytes that need nothing else to be understood: what the journal keeps.
+//! The self-contained encoding of a batch, as the journal stores it.
 
 use std::sync::Arc;
 
@@ -7,15 +7,16 @@ use crate::name::TableName;
 use crate::registry::{Registry, Table};
 use crate::run::{Run, Span};
 use crate::schema::Column;
-use crate::stream::{Bad, Streams, put_flags, put_quick, put_quick_floats, put_quick_texts};
+use crate::stream::{
+    DecodeError, Streams, put_flags, put_quick, put_quick_floats, put_quick_texts,
+};
 
-/// What times most often count.
-const UNITS: [i64; 3] = [1_000_000_000, 1_000_000, 1_000];
+/// The common resolutions of times.
+const TIME_UNITS: [i64; 3] = [1_000_000_000, 1_000_000, 1_000];
 
-/// A byte of a batch may stand for so many in memory, and a small batch for more: columns that never change take next
-/// to nothing.
-const MOST: usize = 1 << 10;
-const ALWAYS: usize = 1 << 30;
+/// The most bytes that one byte of a batch may decode to, and a floor for small batches: constant columns encode to almost nothing.
+const MAX_EXPANSION: usize = 1 << 10;
+const MIN_DECODE_LIMIT: usize = 1 << 30;
 
 /// Writes the rows of some tables.
 pub fn put(out: &mut Vec<u8>, runs: &[(Arc<Table>, Run)]) {
@@ -38,7 +39,7 @@ pub fn put(out: &mut Vec<u8>, runs: &[(Arc<Table>, Run)]) {
         let lens: Vec<i64> =
             run.spans.iter().map(|span| i64::from(span.end - span.start)).collect();
         put_quick(out, &lens, &[]);
-        put_quick(out, &run.times, &UNITS);
+        put_quick(out, &run.times, &TIME_UNITS);
         let columns = || run.columns.iter().map(|(number, _)| &schema.columns()[*number as usize]);
         put_quick_texts(out, columns().map(|column| &*column.name));
         for (_, cells) in &run.columns {
@@ -48,8 +49,8 @@ pub fn put(out: &mut Vec<u8>, runs: &[(Arc<Table>, Run)]) {
 }
 
 fn put_cells(out: &mut Vec<u8>, cells: &Cells) {
-    let holes = cells.valid.is_some();
-    put_quick(out, &[cells.kind() as i64 | i64::from(holes) << 8], &[]);
+    let has_nulls = cells.valid.is_some();
+    put_quick(out, &[cells.kind() as i64 | i64::from(has_nulls) << 8], &[]);
     if let Some(valid) = &cells.valid {
         put_flags(out, valid);
     }
@@ -66,11 +67,9 @@ fn put_cells(out: &mut Vec<u8>, cells: &Cells) {
 }
 
 /// Reads what [`put`] wrote.
-///
-/// # Errors
-/// What is wrong with the bytes.
-pub fn get(bytes: &[u8], registry: &Registry) -> Result<Vec<(Arc<Table>, Run)>, Bad> {
-    let mut streams = Streams::within(bytes, bytes.len().saturating_mul(MOST).max(ALWAYS));
+pub fn get(bytes: &[u8], registry: &Registry) -> Result<Vec<(Arc<Table>, Run)>, DecodeError> {
+    let mut streams =
+        Streams::within(bytes, bytes.len().saturating_mul(MAX_EXPANSION).max(MIN_DECODE_LIMIT));
     let tables = count(streams.integers(1)?[0])?;
     let mut runs = Vec::new();
     for _ in 0..tables {
@@ -82,7 +81,10 @@ pub fn get(bytes: &[u8], registry: &Registry) -> Result<Vec<(Arc<Table>, Run)>, 
     Ok(runs)
 }
 
-fn get_run(streams: &mut Streams<'_>, registry: &Registry) -> Result<(Arc<Table>, Run), Bad> {
+fn get_run(
+    streams: &mut Streams<'_>,
+    registry: &Registry,
+) -> Result<(Arc<Table>, Run), DecodeError> {
     let counts = streams.integers(4)?;
     let [rows, spans, tags, columns] =
         [count(counts[0])?, count(counts[1])?, count(counts[2])?, count(counts[3])?];
@@ -99,11 +101,11 @@ fn get_run(streams: &mut Streams<'_>, registry: &Registry) -> Result<(Arc<Table>
     let known = table.number_all((0..spans).map(own));
     for (series, len) in known.into_iter().zip(lens) {
         let start = end;
-        end = count(len).ok().and_then(|len| len.checked_add(start)).ok_or(WRONG)?;
+        end = count(len).ok().and_then(|len| len.checked_add(start)).ok_or(BAD_SPANS)?;
         run.spans.push(Span { series, start: start as u32, end: end as u32 });
     }
     if end != rows || run.spans.iter().any(|span| span.start == span.end) {
-        return Err(WRONG);
+        return Err(BAD_SPANS);
     }
     let names = texts(streams, columns)?;
     for at in 0..columns {
@@ -111,23 +113,23 @@ fn get_run(streams: &mut Streams<'_>, registry: &Registry) -> Result<(Arc<Table>
         let column = Column { name: names.get(at).into(), kind: cells.kind() };
         run.columns.push((table.column(&column), cells));
     }
-    // Numbers of series and columns are another program's or an earlier run's.
+    // The process that wrote the batch had other numbers for series and columns.
     run.columns.sort_unstable_by_key(|(number, _)| *number);
     Ok((table, run.ordered()))
 }
 
-const WRONG: Bad = "the series of a batch do not fit its rows";
+const BAD_SPANS: DecodeError = "the series of a batch do not fit its rows";
 
-fn count(number: i64) -> Result<usize, Bad> {
+fn count(number: i64) -> Result<usize, DecodeError> {
     u32::try_from(number).map(|number| number as usize).map_err(|_| "a batch has a wrong count")
 }
 
-fn texts(streams: &mut Streams<'_>, n: usize) -> Result<Texts, Bad> {
+fn texts(streams: &mut Streams<'_>, n: usize) -> Result<Texts, DecodeError> {
     let (ends, text) = streams.quick_texts(n)?;
     Ok(Texts { ends, text })
 }
 
-fn get_cells(streams: &mut Streams<'_>, rows: usize) -> Result<Cells, Bad> {
+fn get_cells(streams: &mut Streams<'_>, rows: usize) -> Result<Cells, DecodeError> {
     let head = streams.integers(1)?[0];
     let kind = Kind::from_u8(head as u8).ok_or("a column has an unknown kind")?;
     let valid = if head >> 8 & 1 == 1 { Some(streams.flags(rows)?) } else { None };

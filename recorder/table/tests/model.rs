@@ -12,7 +12,7 @@ use tidewire_table::{Batch, Layer, Registry, TableName, TableView, Value, Want, 
 type Row = BTreeMap<String, String>;
 type Model = BTreeMap<(String, i64), Row>;
 
-/// Fields of one name and two kinds: whole numbers at first, then any.
+/// Fields of one name and two kinds: integers at first, then floats.
 fn value(rng: &mut StdRng, field: usize, late: bool) -> Value<'static> {
     match field {
         0 if late => Value::Float(f64::from(rng.random_range(0..1000)) / 10.0),

@@ -1,4 +1,4 @@
-//! Decoded columns that may be wanted again.
+//! A cache of decoded columns.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use super::read::BlockRows;
 use crate::cells::Cells;
 
-/// Which stream: the file's number and the stream's place in it.
+/// The number of a file, and the index of a stream in it.
 pub type Key = (u64, u32);
 
 #[derive(Clone, Debug)]
@@ -28,10 +28,10 @@ impl Decoded {
     }
 }
 
-/// Keeps what was decoded last, up to a number of bytes. Files share one.
+/// Keeps the most recently used columns of many files, up to a byte limit.
 #[derive(Debug)]
 pub struct Cache {
-    /// Tells its entries from those of other caches in the same memory.
+    /// Distinguishes its entries from those of other caches that share the memory.
     id: u64,
     inner: Arc<Mutex<Inner>>,
 }
@@ -41,7 +41,7 @@ static SHARED: LazyLock<Arc<Mutex<Inner>>> = LazyLock::new(|| Inner::new(Cache::
 
 type Generation = HashMap<(u64, Key), Decoded, DefaultHashBuilder>;
 
-/// Two generations: what is used moves to the young one, and when that is full, the old one goes.
+/// Two generations: a used entry moves to the young one. When that is full, it replaces the old one.
 #[derive(Debug, Default)]
 struct Inner {
     capacity: usize,
@@ -51,10 +51,10 @@ struct Inner {
 }
 
 impl Cache {
-    /// What the shared caches of a process hold together, unless [`Cache::limit_shared`] is called.
+    /// The default limit of all shared caches of a process: see [`Cache::limit_shared`].
     pub const SHARED_BYTES: usize = 512 << 20;
 
-    /// A cache of so many bytes.
+    /// A cache with a byte limit of its own.
     pub fn new(bytes: usize) -> Self {
         Self { id: 0, inner: Inner::new(bytes) }
     }
@@ -65,7 +65,7 @@ impl Cache {
         Self { id: NEXT_ID.fetch_add(1, Ordering::Relaxed), inner: SHARED.clone() }
     }
 
-    /// Sets the bytes that the shared caches of this process hold together.
+    /// Sets the byte limit of all shared caches of this process.
     pub fn limit_shared(bytes: usize) {
         *SHARED.lock() = Inner { capacity: bytes, ..Inner::default() };
     }
@@ -84,7 +84,7 @@ impl Cache {
         self.inner.lock().put((self.id, key), decoded);
     }
 
-    /// Lets go of a file's columns.
+    /// Evicts the columns of a file.
     pub fn forget(&self, part: u64) {
         self.inner.lock().evict(|(id, (of, _))| *id == self.id && *of == part);
     }

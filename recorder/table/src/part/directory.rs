@@ -6,15 +6,14 @@ use crate::cells::{Kind, Texts, Value, Values};
 use crate::name::TableName;
 use crate::schema::Column;
 use crate::stream::{
-    Bad, Streams, put_floats, put_integers, put_quick, put_quick_texts, put_texts,
+    DecodeError, Streams, put_floats, put_integers, put_quick, put_quick_texts, put_texts,
 };
 
-/// What a file says about itself.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Directory {
-    /// Last journal seq whose rows may be in it.
+    /// The last journal sequence number whose rows it may have.
     pub seq: u64,
-    /// Numbers of the files whose rows it took over.
+    /// The numbers of the files that were compacted into it.
     pub replaces: Vec<u64>,
     pub tables: Vec<Entry>,
 }
@@ -30,44 +29,39 @@ pub struct Entry {
     pub blocks: Vec<Block>,
 }
 
-/// A column, and what is known of it in each block.
+/// A column and its statistics for each block.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ColumnEntry {
     pub column: Column,
-    /// Values in each block.
     pub counts: Vec<i64>,
-    /// Least and greatest value and sum of each block, for numbers. Without values they are 0.
+    /// Minimum, maximum and sum of each block, for numbers. They are 0 for a block without values.
     pub least: Values,
     pub most: Values,
     pub sums: Vec<f64>,
 }
 
-/// Rows that lie together.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Block {
     pub rows: u32,
-    /// First series, by its place in the file, and how many there are.
+    /// The index of its first series in the file, and below their count.
     pub first: u32,
     pub series: u32,
     pub min: i64,
     pub max: i64,
-    /// Where its first stream begins.
     pub offset: u64,
-    /// Length and CRC-32 of its streams: rows of each series, times, then one for each column. One
-    /// that is not needed has no bytes.
+    /// Length and CRC-32 of its streams: rows per series, times, then one for each column. An unneeded stream is empty.
     pub streams: Vec<(u32, u32)>,
 }
 
-/// What is known of a column's values in a block without reading them.
+/// The statistics of a column in one block.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Known<'a> {
-    /// How many there are.
+pub struct ColumnStats<'a> {
+    /// The number of values.
     pub count: u64,
-    /// The least one, if they are numbers.
+    /// The minimum, for numbers.
     pub least: Option<Value<'a>>,
-    /// The greatest one.
+    /// The maximum, for numbers.
     pub most: Option<Value<'a>>,
-    /// Their sum.
     pub sum: f64,
 }
 
@@ -86,7 +80,7 @@ impl ColumnEntry {
         entry
     }
 
-    /// Adds blocks without values until there are so many.
+    /// Appends empty blocks until there are `blocks`.
     pub fn fill_to(&mut self, blocks: usize) {
         while self.counts.len() < blocks {
             self.counts.push(0);
@@ -135,9 +129,9 @@ impl ColumnEntry {
         self.sums.push(sum);
     }
 
-    pub fn known(&self, block: usize) -> Known<'_> {
+    pub fn known(&self, block: usize) -> ColumnStats<'_> {
         let number = self.column.kind.is_number() && self.counts[block] > 0;
-        Known {
+        ColumnStats {
             count: self.counts[block] as u64,
             least: number.then(|| self.least.get(block)),
             most: number.then(|| self.most.get(block)),
@@ -156,7 +150,7 @@ fn push(values: &mut Values, value: i64) {
 }
 
 impl Directory {
-    /// Ends a file with it. It begins at an offset of the file.
+    /// Appends the directory and the trailer. `offset` is the directory's position in the file.
     pub fn put_last(&self, out: &mut Vec<u8>, offset: u64) {
         let start = out.len();
         self.put(out);
@@ -181,8 +175,8 @@ impl Directory {
         }
     }
 
-    pub fn get(bytes: &[u8]) -> Result<Self, Bad> {
-        // Columns of equal numbers take no room, however many there are.
+    pub fn get(bytes: &[u8]) -> Result<Self, DecodeError> {
+        // A constant column takes a few bytes, however long it is.
         let mut streams = Streams::within(bytes, bytes.len().saturating_mul(1 << 12));
         let head = streams.integers(3)?;
         let replaces = streams.integers(count(head[1])?)?;
@@ -191,7 +185,7 @@ impl Directory {
             replaces: replaces.into_iter().map(|number| number as u64).collect(),
             tables: Vec::new(),
         };
-        let mut offset = super::HEADER as u64;
+        let mut offset = super::HEADER_BYTES as u64;
         for _ in 0..count(head[2])? {
             directory.tables.push(Entry::get(&mut streams, &mut offset)?);
         }
@@ -234,7 +228,7 @@ impl Entry {
         }
     }
 
-    fn get(streams: &mut Streams<'_>, offset: &mut u64) -> Result<Self, Bad> {
+    fn get(streams: &mut Streams<'_>, offset: &mut u64) -> Result<Self, DecodeError> {
         let counts = streams.integers(4)?;
         let [series, tags, columns, blocks] =
             [count(counts[0])?, count(counts[1])?, count(counts[2])?, count(counts[3])?];
@@ -249,7 +243,7 @@ impl Entry {
             }
             Ok((names.get(tag).into(), Texts { ends, text }))
         });
-        let tags = tags.collect::<Result<Vec<_>, Bad>>()?;
+        let tags = tags.collect::<Result<Vec<_>, DecodeError>>()?;
         let names = texts(streams.quick_texts(columns)?);
         let kinds = streams.integers(columns)?;
         let [rows, first, own, min, length] = [(); 5].map(|()| streams.integers(blocks));
@@ -268,7 +262,7 @@ impl Entry {
                 min: min[at],
                 max: min[at].wrapping_add(length[at]),
                 offset: *offset,
-                streams: sizes.iter().map(one).collect::<Result<_, Bad>>()?,
+                streams: sizes.iter().map(one).collect::<Result<_, DecodeError>>()?,
             };
             let end = block.first.checked_add(block.series);
             if block.series == 0 || end.is_none_or(|end| end as usize > series) {
@@ -288,7 +282,7 @@ impl Entry {
             let (least, most) = (numbers(streams, kind, blocks)?, numbers(streams, kind, blocks)?);
             Ok(ColumnEntry { column, counts, least, most, sums: streams.floats(blocks)? })
         });
-        let columns = columns.collect::<Result<Vec<_>, Bad>>()?;
+        let columns = columns.collect::<Result<Vec<_>, DecodeError>>()?;
         Ok(Self { name, series, tags, columns, blocks: all })
     }
 }
@@ -305,7 +299,7 @@ fn put_numbers(out: &mut Vec<u8>, values: &Values) {
     }
 }
 
-fn numbers(streams: &mut Streams<'_>, kind: Kind, n: usize) -> Result<Values, Bad> {
+fn numbers(streams: &mut Streams<'_>, kind: Kind, n: usize) -> Result<Values, DecodeError> {
     Ok(match kind {
         Kind::Float => Values::Float(streams.floats(n)?),
         Kind::Unsigned => {
@@ -319,10 +313,10 @@ fn texts((ends, text): (Vec<u32>, String)) -> Texts {
     Texts { ends, text }
 }
 
-fn count(number: i64) -> Result<usize, Bad> {
+fn count(number: i64) -> Result<usize, DecodeError> {
     self::number(number).map(|number| number as usize)
 }
 
-fn number(number: i64) -> Result<u32, Bad> {
+fn number(number: i64) -> Result<u32, DecodeError> {
     u32::try_from(number).map_err(|_| "a number of the directory is out of range")
 }

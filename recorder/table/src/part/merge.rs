@@ -1,4 +1,4 @@
-//! Rows of several files and runs into one file, without ever holding all of them.
+//! Compaction: merges files and runs into one file, in bounded memory.
 
 use std::collections::HashMap;
 use std::ops::{ControlFlow, RangeInclusive};
@@ -11,26 +11,19 @@ use crate::registry::Table;
 use crate::run::{Run, Span};
 use crate::view::{Layer, Piece, TableView, Want};
 
-/// Rows that are in memory at a time, about.
-const ROOM: u64 = 1 << 19;
-/// Their bytes, about.
-const BYTES: u64 = 256 << 20;
+/// Approximate limits of the rows in memory at a time.
+const MAX_RUN_ROWS: u64 = 1 << 19;
+const MAX_RUN_BYTES: u64 = 256 << 20;
 
-/// Rows that are left out.
+/// Rows to omit.
 #[derive(Clone, Debug)]
 pub struct Without<'a> {
-    /// Numbers of series, ascending.
     pub series: &'a [u32],
-    /// The first and the last time.
     pub times: RangeInclusive<i64>,
 }
 
-/// Writes the rows that some layers of a table have together in a range of time, the oldest layer first.
-/// `each` is called after some rows, so that the caller can put the writer's bytes away; after `Break` the
-/// rest is left out.
-///
-/// # Errors
-/// A file cannot be read or is damaged.
+/// Merges the layers of a table, oldest first, within a time range into `writer`. `each` is called regularly, so that the caller can
+/// drain the writer; `Break` ends the merge.
 pub fn merge(
     writer: &mut PartWriter,
     table: &Arc<Table>,
@@ -39,20 +32,16 @@ pub fn merge(
     without: Option<&Without<'_>>,
     each: &mut dyn FnMut(&mut PartWriter) -> ControlFlow<()>,
 ) -> Result<(), TableError> {
-    hand_over(table, layers, times, without, &mut |run| {
+    merge_runs(table, layers, times, without, &mut |run| {
         writer.write(table, &run);
         each(writer)
     })
 }
 
-/// Hands over the same rows, some at a time. What comes later is of later series in the order of [`Series::sort`], or of later
-/// times of the same one. After `Break` the rest is left out.
-///
-/// # Errors
-/// A file cannot be read or is damaged.
+/// Yields the rows of [`merge`] run by run, in the order of [`Series::sort`] and then by time. `Break` ends the merge.
 ///
 /// [`Series::sort`]: crate::Series::sort
-pub fn hand_over(
+pub fn merge_runs(
     table: &Arc<Table>,
     layers: Vec<Layer>,
     times: &RangeInclusive<i64>,
@@ -60,7 +49,7 @@ pub fn hand_over(
     take: &mut dyn FnMut(Run) -> ControlFlow<()>,
 ) -> Result<(), TableError> {
     let weights = weights(&layers);
-    let room = ROOM.min(BYTES / row_bytes(&layers)?).max(1);
+    let max_rows = MAX_RUN_ROWS.min(MAX_RUN_BYTES / row_bytes(&layers)?).max(1);
     let mut order: Vec<u32> = weights.keys().copied().collect();
     table.series.read().sort(&mut order);
     let view = TableView::columns(table.clone(), layers);
@@ -68,7 +57,7 @@ pub fn hand_over(
     let mut from = 0;
     while from < order.len() {
         let (mut to, mut rows) = (from, 0);
-        while to < order.len() && (to == from || rows + weights[&order[to]].0 <= room) {
+        while to < order.len() && (to == from || rows + weights[&order[to]].0 <= max_rows) {
             rows += weights[&order[to]].0;
             to += 1;
         }
@@ -81,8 +70,8 @@ pub fn hand_over(
             from = to;
             continue;
         }
-        // One long series comes slice by slice.
-        let slices = rows.div_ceil(room).max(1);
+        // A long series is split into time slices.
+        let slices = rows.div_ceil(max_rows).max(1);
         for slice in 0..slices {
             let at = |slice| {
                 let length = i128::from(last) - i128::from(first) + 1;
@@ -103,9 +92,9 @@ pub fn hand_over(
     Ok(())
 }
 
-/// Bytes of the longest rows, judged by some of each layer.
+/// Estimates the bytes of the widest rows from a sample of each layer.
 fn row_bytes(layers: &[Layer]) -> Result<u64, TableError> {
-    let mut most = 8;
+    let mut widest = 8;
     for layer in layers {
         let (bytes, rows) = match layer {
             Layer::Run(run) => (run.bytes() as u64, run.len() as u64),
@@ -119,12 +108,12 @@ fn row_bytes(layers: &[Layer]) -> Result<u64, TableError> {
                 (bytes, part.block_len(block))
             }
         };
-        most = most.max(bytes / rows.max(1));
+        widest = widest.max(bytes / rows.max(1));
     }
-    Ok(most)
+    Ok(widest)
 }
 
-/// Rows of each series, about, with the first and the last time.
+/// The approximate row count, first time and last time of each series.
 fn weights(layers: &[Layer]) -> HashMap<u32, (u64, i64, i64)> {
     let mut weights: HashMap<u32, (u64, i64, i64)> = HashMap::new();
     let mut add = |series, rows, first: i64, last: i64| {

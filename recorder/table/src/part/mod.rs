@@ -1,7 +1,6 @@
-//! Files of blocks: millions of rows of any tables, sorted, compressed and never changed.
+//! Part files: immutable, sorted and compressed blocks with the rows of any tables.
 //!
-//! A file describes itself: it names its tables, columns and series, and knows of every block which
-//! rows it holds. `docs/format.md` draws it.
+//! A file is self-describing: its directory names its tables, columns and series, and lists every block. See `docs/format.md`.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -29,30 +28,46 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-mod at;
 mod cache;
 mod directory;
-mod mend;
 mod merge;
 mod read;
+mod read_at;
 mod renumber;
+mod repair;
 mod salvage;
 mod write;
 
-pub use at::ReadAt;
 pub use cache::Cache;
-pub use directory::Known;
-pub use mend::{Mended, flipped, mend};
-pub use merge::{Without, hand_over, merge};
+pub use directory::ColumnStats;
+pub use merge::{Without, merge, merge_runs};
 pub use read::{BlockRows, Part, PartTable};
+pub use read_at::ReadAt;
 pub use renumber::renumber;
+pub use repair::{Repaired, flipped, repair};
 pub use salvage::Cost;
 pub use write::{Finished, PartWriter};
 
 /// First and last bytes of a file.
 pub const MAGIC: [u8; 8] = *b"TWPART\r\n";
 /// Bytes in front of the first block: the magic, the version (u32) and zero.
-const HEADER: usize = 16;
+const HEADER_BYTES: usize = 16;
 /// Bytes after the directory: its offset (u64), length and CRC-32 (u32 each), and the magic.
-const TRAILER: usize = 24;
+const TRAILER_BYTES: usize = 24;
 const VERSION: u32 = 1;
+
+#[doc(hidden)]
+#[deprecated(note = "use `ColumnStats`")]
+pub type Known<'a> = ColumnStats<'a>;
+
+#[doc(hidden)]
+#[deprecated(note = "use `Repaired`")]
+pub type Mended = Repaired;
+
+#[doc(hidden)]
+#[deprecated(note = "use `repair`")]
+pub use repair::repair as mend;
+
+#[doc(hidden)]
+#[deprecated(note = "use `merge_runs`")]
+pub use merge_runs as hand_over;

@@ -1,30 +1,30 @@
-//! Blocks back into rows.
+//! Reads part files.
 
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::at::ReadAt;
 use super::cache::{Cache, Decoded};
-use super::directory::{Block, Directory, Entry, Known};
-use super::{HEADER, MAGIC, TRAILER, VERSION};
+use super::directory::{Block, ColumnStats, Directory, Entry};
+use super::read_at::ReadAt;
+use super::{HEADER_BYTES, MAGIC, TRAILER_BYTES, VERSION};
 use crate::cells::{Cells, Kind, Texts, Values};
 use crate::error::TableError;
 use crate::registry::{Registry, Table};
-use crate::stream::{Bad, Streams};
+use crate::stream::{DecodeError, Streams};
 
-/// A byte of a stream may stand for so many in memory, beside the rows themselves.
-const MOST: usize = 1 << 15;
+/// The most bytes that one byte of a stream may decode to, beyond 16 for each row.
+const MAX_EXPANSION: usize = 1 << 15;
 
-/// A file of blocks, open for reading. It stays readable after the file was removed.
+/// An open part file. It stays readable after the file is removed.
 #[derive(Debug)]
 pub struct Part {
     source: Arc<Source>,
     seq: u64,
     replaces: Vec<u64>,
     tables: Vec<Arc<PartTable>>,
-    /// The registry's number of each table with its place in `tables`, ascending.
+    /// The registry number of each table with its index in `tables`, ascending.
     places: Vec<(u32, usize)>,
     len: u64,
 }
@@ -44,7 +44,7 @@ pub struct PartTable {
     table: Arc<Table>,
     /// The table's number of each series, in the order of the file.
     series: Vec<u32>,
-    /// The same ascending, with the place in the file.
+    /// The same, ascending, each with its index in the file.
     places: Vec<(u32, u32)>,
     /// The table's number of each column.
     columns: Vec<u32>,
@@ -63,10 +63,10 @@ pub struct BlockRows {
 }
 
 impl Part {
-    /// Opens a file. Its number tells it apart from others that share the cache.
+    /// Opens a file. Its number distinguishes it from others that share the cache.
     ///
     /// # Errors
-    /// The file cannot be read, or is no such file, or its directory is damaged.
+    /// The file cannot be read, is no part file, or has a damaged directory.
     pub fn open(
         path: &Path,
         number: u64,
@@ -78,10 +78,7 @@ impl Part {
         Self::read(path, Arc::new(file), number, registry, cache)
     }
 
-    /// The same for a file that may be on another machine. Errors name its path.
-    ///
-    /// # Errors
-    /// As for [`Self::open`].
+    /// As [`Self::open`], for a file that may be remote. Errors name `path`.
     pub fn read(
         path: &Path,
         file: Arc<dyn ReadAt>,
@@ -96,19 +93,19 @@ impl Part {
             offset,
             what: what.to_owned(),
         };
-        if len < (HEADER + TRAILER) as u64 {
-            return Err(damaged(0, "the file is too short for one of blocks"));
+        if len < (HEADER_BYTES + TRAILER_BYTES) as u64 {
+            return Err(damaged(0, "the file is too short for a part file"));
         }
-        let mut header = [0; HEADER];
+        let mut header = [0; HEADER_BYTES];
         file.read_at(&mut header, 0).map_err(failed)?;
         if header[..8] != MAGIC {
-            return Err(damaged(0, "the first bytes are not those of a file of blocks"));
+            return Err(damaged(0, "the first bytes are not those of a part file"));
         }
         if header[8..12] != VERSION.to_le_bytes() {
             return Err(damaged(8, "the file has an unknown version"));
         }
-        let end = len - TRAILER as u64;
-        let mut trailer = [0; TRAILER];
+        let end = len - TRAILER_BYTES as u64;
+        let mut trailer = [0; TRAILER_BYTES];
         file.read_at(&mut trailer, end).map_err(failed)?;
         let word = |at: usize| {
             let mut word = [0; 4];
@@ -139,17 +136,14 @@ impl Part {
         Ok(Self { source, seq: directory.seq, replaces: directory.replaces, tables, places, len })
     }
 
-    /// What it has of one table, by the table's number in the registry.
+    /// Its entries for one table, by the table's number in the registry.
     pub fn of_table(&self, id: u32) -> impl Iterator<Item = &Arc<PartTable>> {
         let from = self.places.partition_point(|(table, _)| *table < id);
         let own = self.places[from..].iter().take_while(move |(table, _)| *table == id);
         own.map(|(_, at)| &self.tables[*at])
     }
 
-    /// Compares every stream with its checksum, and decodes none.
-    ///
-    /// # Errors
-    /// The first stream that is damaged or cannot be read.
+    /// Verifies the checksum of every stream without decoding, up to the first error.
     pub fn check(&self) -> Result<(), TableError> {
         for table in &self.tables {
             for block in &table.entry.blocks {
@@ -160,27 +154,24 @@ impl Part {
         Ok(())
     }
 
-    /// The file.
     pub fn path(&self) -> &Path {
         &self.source.path
     }
 
-    /// The number it was opened under.
     pub fn number(&self) -> u64 {
         self.source.number
     }
 
-    /// Last journal seq whose rows may be in it.
+    /// The last journal sequence number whose rows it may have.
     pub fn seq(&self) -> u64 {
         self.seq
     }
 
-    /// Numbers of the files whose rows it took over.
+    /// The numbers of the files that were compacted into it.
     pub fn replaces(&self) -> &[u64] {
         &self.replaces
     }
 
-    /// Its tables.
     pub fn tables(&self) -> &[Arc<PartTable>] {
         &self.tables
     }
@@ -209,12 +200,10 @@ impl PartTable {
         Self { source, table, series, places, columns, entry, first }
     }
 
-    /// The table.
     pub fn table(&self) -> &Arc<Table> {
         &self.table
     }
 
-    /// Rows in all blocks.
     pub fn rows(&self) -> u64 {
         self.entry.blocks.iter().map(|block| u64::from(block.rows)).sum()
     }
@@ -229,24 +218,20 @@ impl PartTable {
         &self.columns
     }
 
-    /// How many blocks there are.
     pub fn blocks(&self) -> usize {
         self.entry.blocks.len()
     }
 
-    /// The first and the last time.
     pub fn times(&self) -> Option<(i64, i64)> {
         let blocks = self.entry.blocks.iter().map(|block| (block.min, block.max));
         blocks.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
     }
 
-    /// The first and the last time of a block.
     pub fn block_times(&self, block: usize) -> (i64, i64) {
         let block = &self.entry.blocks[block];
         (block.min, block.max)
     }
 
-    /// Rows of a block.
     pub fn block_len(&self, block: usize) -> u64 {
         self.entry.blocks[block].rows.into()
     }
@@ -257,7 +242,7 @@ impl PartTable {
         &self.series[block.first as usize..(block.first + block.series) as usize]
     }
 
-    /// The blocks with rows of a series, by time, and its place in the first of them.
+    /// The blocks with rows of a series, by time, each with the series' index in it.
     pub fn blocks_of(&self, series: u32) -> impl Iterator<Item = (usize, usize)> {
         let found = self.places.binary_search_by_key(&series, |(number, _)| *number);
         let place = found.map_or(u32::MAX, |at| self.places[at].1);
@@ -267,16 +252,13 @@ impl PartTable {
         own.map(move |at| (at, (place - blocks[at].first) as usize))
     }
 
-    /// What is known of a column in a block; nothing if the file does not have it.
-    pub fn known(&self, block: usize, column: u32) -> Option<Known<'_>> {
+    /// The statistics of a column in a block; `None` if the file lacks the column.
+    pub fn known(&self, block: usize, column: u32) -> Option<ColumnStats<'_>> {
         let at = self.columns.iter().position(|number| *number == column)?;
         Some(self.entry.columns[at].known(block))
     }
 
-    /// Which rows a block has.
-    ///
-    /// # Errors
-    /// The bytes cannot be read, or are not what was written.
+    /// Decodes the series and times of a block.
     pub fn block_rows(&self, block: usize) -> Result<Arc<BlockRows>, TableError> {
         let key = self.key(block, 0);
         if let Some(Decoded::Rows(rows)) = self.source.cache.get(key) {
@@ -305,9 +287,6 @@ impl PartTable {
     }
 
     /// The cells of a column in a block; `None` if no row of it has a value.
-    ///
-    /// # Errors
-    /// The bytes cannot be read, or are not what was written.
     pub fn cells(&self, block: usize, column: u32) -> Result<Option<Arc<Cells>>, TableError> {
         let Some(at) = self.columns.iter().position(|number| *number == column) else {
             return Ok(None);
@@ -338,7 +317,7 @@ impl PartTable {
         &self,
         block: &Block,
         stream: usize,
-        work: impl FnOnce(Streams<'_>) -> Result<T, Bad>,
+        work: impl FnOnce(Streams<'_>) -> Result<T, DecodeError>,
     ) -> Result<T, TableError> {
         let (len, crc) = block.streams[stream];
         let mut bytes = vec![0; len as usize];
@@ -354,12 +333,13 @@ impl PartTable {
         if crc32fast::hash(&bytes) != crc {
             return Err(self.damaged(block, stream, "the checksum of a column is wrong"));
         }
-        let limit = (block.rows as usize * 16).saturating_add(bytes.len().saturating_mul(MOST));
+        let limit =
+            (block.rows as usize * 16).saturating_add(bytes.len().saturating_mul(MAX_EXPANSION));
         work(Streams::within(&bytes, limit)).map_err(|what| self.damaged(block, stream, what))
     }
 
     fn damaged(&self, block: &Block, stream: usize, what: &str) -> TableError {
-        // The first two say which rows there are.
+        // The first two streams are the series and the times.
         let column = stream.checked_sub(2).and_then(|at| self.entry.columns.get(at));
         let column = column.map_or_else(String::new, |c| format!(", column {}", c.column.name));
         let time = |ns: i64| {
@@ -382,24 +362,24 @@ pub fn get_cells(
     kind: Kind,
     rows: usize,
     count: usize,
-) -> Result<Cells, Bad> {
+) -> Result<Cells, DecodeError> {
     let valid = if count < rows { Some(streams.flags(rows)?) } else { None };
     if valid.as_ref().is_some_and(|valid| valid.iter().filter(|has| **has).count() != count) {
         return Err("a column has the wrong number of values");
     }
     let values = match kind {
-        Kind::Float => Values::Float(spread(streams.floats(count)?, valid.as_deref())),
-        Kind::Integer => Values::Integer(spread(streams.integers(count)?, valid.as_deref())),
+        Kind::Float => Values::Float(expand(streams.floats(count)?, valid.as_deref())),
+        Kind::Integer => Values::Integer(expand(streams.integers(count)?, valid.as_deref())),
         Kind::Unsigned => {
             let values = streams.integers(count)?.into_iter().map(i64::cast_unsigned).collect();
-            Values::Unsigned(spread(values, valid.as_deref()))
+            Values::Unsigned(expand(values, valid.as_deref()))
         }
-        Kind::Boolean => Values::Boolean(spread(streams.flags(count)?, valid.as_deref())),
+        Kind::Boolean => Values::Boolean(expand(streams.flags(count)?, valid.as_deref())),
         Kind::Text => {
             let (ends, bytes) = streams.texts(count)?;
-            let text = String::from_utf8(bytes).map_err(|_| "a text is not UTF-8")?;
+            let text = String::from_utf8(bytes).map_err(|_| "a string is not UTF-8")?;
             if ends.iter().any(|end| !text.is_char_boundary(*end as usize)) {
-                return Err("a text is not UTF-8");
+                return Err("a string is not UTF-8");
             }
             let ends = match valid.as_deref() {
                 None => ends,
@@ -421,8 +401,8 @@ pub fn get_cells(
     Ok(Cells { values, valid })
 }
 
-/// Puts values into the rows that have one.
-fn spread<T: Default>(values: Vec<T>, valid: Option<&[bool]>) -> Vec<T> {
+/// Expands dense values to the rows that are not NULL.
+fn expand<T: Default>(values: Vec<T>, valid: Option<&[bool]>) -> Vec<T> {
     let Some(valid) = valid else { return values };
     let mut next = values.into_iter();
     valid.iter().map(|has| if *has { next.next() } else { None }.unwrap_or_default()).collect()

@@ -1,21 +1,21 @@
-//! What can still be read of a damaged block.
+//! Salvages the readable columns of a damaged block.
 
 use super::PartTable;
 use crate::error::TableError;
 use crate::run::{Run, Span};
 
-/// What a damaged stream costs.
+/// The data that a damaged stream loses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cost {
-    /// So many rows.
+    /// This many rows.
     Rows(u64),
-    /// So many values of one column; the rows stay.
+    /// This many values of one column; the rows remain.
     Values(u64),
 }
 
 impl PartTable {
-    /// The rows of a block without the columns that cannot be read; `None` if nobody can tell which rows it has. `lost`
-    /// hears of everything that is missing.
+    /// The rows of a block without its unreadable columns; `None` if its series or times are unreadable. Each loss is reported to
+    /// `lost`.
     pub fn salvage(&self, block: usize, lost: &mut dyn FnMut(TableError, Cost)) -> Option<Run> {
         let rows = match self.block_rows(block) {
             Ok(rows) => rows,

@@ -1,11 +1,11 @@
-//! Rows into blocks.
+//! Writes part files.
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use super::directory::{Block, ColumnEntry, Directory, Entry};
 use super::read::get_cells;
-use super::{HEADER, MAGIC, VERSION};
+use super::{HEADER_BYTES, MAGIC, VERSION};
 use crate::cells::{Cells, Texts, Values};
 use crate::registry::Table;
 use crate::run::Run;
@@ -13,31 +13,29 @@ use crate::stream::{
     Streams, put_flags, put_floats, put_integers, put_plain, put_steps, put_texts,
 };
 
-/// Rows after which a block ends with its series.
-const GOOD: usize = 1 << 13;
-/// Rows that no block exceeds.
-const MOST: usize = 1 << 14;
+/// A block with this many rows ends with its current series.
+const TARGET_BLOCK_ROWS: usize = 1 << 13;
+const MAX_BLOCK_ROWS: usize = 1 << 14;
 
-/// Builds a file in memory, piece by piece.
+/// Builds a file incrementally.
 ///
-/// Rows come table by table, and within a table in the order of [`Series::sort`]: a run may begin
-/// with later rows of the series that the one before ended with.
+/// Write table by table, and within a table in the order of [`Series::sort`]. A run may continue the last series of the previous one.
 ///
 /// [`Series::sort`]: crate::Series::sort
 #[derive(Debug)]
 pub struct PartWriter {
     out: Vec<u8>,
-    /// Bytes that were taken out already.
+    /// The bytes that [`PartWriter::take`] has returned.
     taken: u64,
     seq: u64,
     replaces: Vec<u64>,
-    tables: Vec<Draft>,
+    tables: Vec<PendingTable>,
     rows: u64,
     times: Option<(i64, i64)>,
 }
 
 #[derive(Debug)]
-struct Draft {
+struct PendingTable {
     table: Arc<Table>,
     /// Numbers of the series in the order of the file.
     series: Vec<u32>,
@@ -49,39 +47,36 @@ struct Draft {
 /// The end of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finished {
-    /// The last bytes.
     pub bytes: Vec<u8>,
     /// Length of the whole file.
     pub len: u64,
-    /// Rows in it.
     pub rows: u64,
     /// The first and the last time; `None` without rows.
     pub times: Option<(i64, i64)>,
 }
 
 impl PartWriter {
-    /// A file for rows up to a journal seq, which takes the place of some others.
+    /// A file for rows up to a journal sequence number, which replaces some others.
     pub fn new(seq: u64, replaces: Vec<u64>) -> Self {
         let mut out = MAGIC.to_vec();
         out.extend_from_slice(&VERSION.to_le_bytes());
-        out.resize(HEADER, 0);
+        out.resize(HEADER_BYTES, 0);
         Self { out, taken: 0, seq, replaces, tables: Vec::new(), rows: 0, times: None }
     }
 
-    /// Adds the next rows.
     pub fn write(&mut self, table: &Arc<Table>, run: &Run) {
         let mut order: Vec<u32> = run.spans.iter().map(|span| span.series).collect();
         table.series.read().sort(&mut order);
         self.write_sorted(table, run, &order);
     }
 
-    /// The same for one whose series are known in the order of the file.
+    /// As [`Self::write`], with the run's series already in file order.
     pub fn write_sorted(&mut self, table: &Arc<Table>, run: &Run, order: &[u32]) {
         if run.is_empty() {
             return;
         }
-        if self.tables.last().is_none_or(|draft| draft.table.id != table.id) {
-            self.tables.push(Draft {
+        if self.tables.last().is_none_or(|pending| pending.table.id != table.id) {
+            self.tables.push(PendingTable {
                 table: table.clone(),
                 series: Vec::new(),
                 columns: Vec::new(),
@@ -96,8 +91,8 @@ impl PartWriter {
         for series in order.iter().copied() {
             let own = run.rows(series, &(i64::MIN..=i64::MAX));
             let place = self.place(series);
-            let pieces = own.len().div_ceil(MOST);
-            if rows > 0 && rows + own.len() > MOST {
+            let pieces = own.len().div_ceil(MAX_BLOCK_ROWS);
+            if rows > 0 && rows + own.len() > MAX_BLOCK_ROWS {
                 self.block(run, &std::mem::take(&mut waiting));
                 rows = 0;
             }
@@ -105,7 +100,7 @@ impl PartWriter {
                 let at = |piece| own.start + own.len() * piece / pieces;
                 waiting.push((place, at(piece)..at(piece + 1)));
                 rows += at(piece + 1) - at(piece);
-                if rows >= GOOD || piece + 1 < pieces {
+                if rows >= TARGET_BLOCK_ROWS || piece + 1 < pieces {
                     self.block(run, &std::mem::take(&mut waiting));
                     rows = 0;
                 }
@@ -116,20 +111,19 @@ impl PartWriter {
         }
     }
 
-    /// The place of a series in the file.
     fn place(&mut self, series: u32) -> u32 {
-        let draft = self.tables.last_mut().expect("a table has begun");
-        if draft.series.last() != Some(&series) {
-            draft.series.push(series);
+        let pending = self.tables.last_mut().expect("a table has begun");
+        if pending.series.last() != Some(&series) {
+            pending.series.push(series);
         }
-        draft.series.len() as u32 - 1
+        pending.series.len() as u32 - 1
     }
 
     fn block(&mut self, run: &Run, pieces: &[(u32, Range<usize>)]) {
         let offset = self.taken + self.out.len() as u64;
-        let (out, draft) = (&mut self.out, self.tables.last_mut().expect("a table has begun"));
+        let (out, pending) = (&mut self.out, self.tables.last_mut().expect("a table has begun"));
         let rows: usize = pieces.iter().map(|(_, rows)| rows.len()).sum();
-        let mut streams = Vec::with_capacity(draft.columns.len() + 2);
+        let mut streams = Vec::with_capacity(pending.columns.len() + 2);
         let mut stream = |put: &dyn Fn(&mut Vec<u8>)| {
             let start = out.len();
             put(out);
@@ -151,17 +145,17 @@ impl PartWriter {
             }
         }));
         for (number, _) in &run.columns {
-            if draft.columns.iter().all(|(known, _)| known != number) {
-                let column = draft.table.schema.read().columns()[*number as usize].clone();
-                draft.columns.push((*number, ColumnEntry::new(column, draft.blocks.len())));
+            if pending.columns.iter().all(|(known, _)| known != number) {
+                let column = pending.table.schema.read().columns()[*number as usize].clone();
+                pending.columns.push((*number, ColumnEntry::new(column, pending.blocks.len())));
             }
         }
-        for (number, entry) in &mut draft.columns {
+        for (number, entry) in &mut pending.columns {
             let Some(cells) = run.column(*number) else {
                 streams.push((0, 0));
                 continue;
             };
-            let mut own = Cells::with_room(cells.kind(), rows);
+            let mut own = Cells::with_capacity(cells.kind(), rows);
             pieces.iter().for_each(|(_, rows)| own.extend(cells, rows.clone()));
             let own = dense(own);
             if own.values.is_empty() {
@@ -171,7 +165,7 @@ impl PartWriter {
             streams.push(stream(&|out| put_checked(out, &own, rows)));
             entry.push(&own.values);
         }
-        draft.blocks.push(Block {
+        pending.blocks.push(Block {
             rows: rows as u32,
             first: pieces[0].0,
             series: pieces.len() as u32,
@@ -180,8 +174,8 @@ impl PartWriter {
             offset,
             streams,
         });
-        let blocks = draft.blocks.len();
-        draft.columns.iter_mut().for_each(|(_, entry)| entry.fill_to(blocks));
+        let blocks = pending.blocks.len();
+        pending.columns.iter_mut().for_each(|(_, entry)| entry.fill_to(blocks));
     }
 
     /// Bytes that [`PartWriter::take`] would give.
@@ -189,16 +183,16 @@ impl PartWriter {
         self.out.len()
     }
 
-    /// The bytes since the last call: they may go to the file already.
+    /// Drains the bytes that are ready to be written.
     pub fn take(&mut self) -> Vec<u8> {
         self.taken += self.out.len() as u64;
         std::mem::take(&mut self.out)
     }
 
-    /// Writes the directory.
     pub fn finish(mut self) -> Finished {
         let offset = self.taken + self.out.len() as u64;
-        let tables = std::mem::take(&mut self.tables).into_iter().map(Draft::entry).collect();
+        let tables =
+            std::mem::take(&mut self.tables).into_iter().map(PendingTable::entry).collect();
         let directory = Directory { seq: self.seq, replaces: self.replaces, tables };
         directory.put_last(&mut self.out, offset);
         let len = self.taken + self.out.len() as u64;
@@ -206,7 +200,7 @@ impl PartWriter {
     }
 }
 
-impl Draft {
+impl PendingTable {
     fn entry(mut self) -> Entry {
         let series = self.table.series.read().clone();
         let mut tags: Vec<(Arc<str>, usize)> = series.tags().cloned().zip(0..).collect();
@@ -217,7 +211,7 @@ impl Draft {
             (!values.text.is_empty()).then_some((name, values))
         });
         let tags = tags.collect();
-        // Columns that came late: the blocks before do not have them.
+        // Earlier blocks lack the columns that were added later.
         for block in &mut self.blocks {
             block.streams.resize(self.columns.len() + 2, (0, 0));
         }
@@ -231,7 +225,7 @@ impl Draft {
     }
 }
 
-/// The same cells with nothing in the rows without a value.
+/// Removes the placeholder values of NULL rows.
 fn dense(mut cells: Cells) -> Cells {
     if let Some(valid) = &cells.valid {
         let rows: Vec<u32> =
@@ -245,7 +239,7 @@ fn dense(mut cells: Cells) -> Cells {
     cells
 }
 
-/// Writes cells so that they come back: should a codec ever fail at it, numbers go as they are.
+/// Encodes cells and verifies the round trip. Should a codec ever fail, numbers are stored uncompressed.
 fn put_checked(out: &mut Vec<u8>, cells: &Cells, rows: usize) {
     let start = out.len();
     put_cells(out, cells);
@@ -267,7 +261,7 @@ fn put_checked(out: &mut Vec<u8>, cells: &Cells, rows: usize) {
     }
 }
 
-/// Which rows have a value, if not all do, and the values.
+/// Encodes the validity, if there are NULLs, and the values.
 fn put_cells(out: &mut Vec<u8>, cells: &Cells) {
     if let Some(valid) = &cells.valid {
         put_flags(out, valid);

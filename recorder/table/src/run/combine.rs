@@ -1,4 +1,4 @@
-//! Many runs become one.
+//! Merges runs.
 
 use std::collections::HashMap;
 use std::ops::{ControlFlow, RangeInclusive};
@@ -6,14 +6,12 @@ use std::ops::{ControlFlow, RangeInclusive};
 use super::{Run, Span, within};
 use crate::cells::Cells;
 
-/// Columns to take rows from.
 pub struct Input<'a> {
     pub times: &'a [i64],
     pub columns: &'a [(u32, Cells)],
 }
 
 impl Input<'_> {
-    /// Whether a column has a value in a row.
     fn has(&self, column: u32, row: usize) -> bool {
         let at = self.columns.binary_search_by_key(&column, |(number, _)| *number);
         at.is_ok_and(|at| self.columns[at].1.has(row))
@@ -25,25 +23,22 @@ impl Input<'_> {
 pub enum Take {
     /// Rows of an input: its number, the first row, the row after the last.
     Rows(u32, u32, u32),
-    /// One row made of several: their places in the list of merged rows, the newest last.
+    /// One row merged from several: their range in the list of merged rows, the newest last.
     Merged(u32, u32),
 }
 
-/// Combines the rows of several runs, the oldest run first, that lie in a range of time. Of rows
-/// that share series and time, the newest value of each column counts.
+/// Merges runs, oldest first, within a time range. Of rows with equal series and time, the newest value of each column wins.
 pub fn combine(runs: &[&Run], times: &RangeInclusive<i64>) -> Run {
     combine_fields(runs, times, &[])
 }
 
-/// The same for columns of which some belong to one field: `fields` has a number for each. There the newest value
-/// of the field counts, whichever column it is in.
+/// As [`combine`], where several columns may belong to one field: `fields` has each column's. The newest value of the field wins.
 pub fn combine_fields(runs: &[&Run], times: &RangeInclusive<i64>, fields: &[u32]) -> Run {
-    join(runs, &pieces(runs, times), fields)
+    merge_pieces(runs, &pieces(runs, times), fields)
 }
 
-/// The same in parts of at least so many rows, but for the last one: where there are many, one whole copy of them takes
-/// longer than its parts, whose memory is used again. `sort` says in which order the series come; a series is in one part.
-/// `each` gets a part with its series in that order.
+/// As [`combine_fields`], in parts of at least `rows` rows except the last. That is faster than one large copy, because the parts reuse
+/// memory. `sort` orders the series, and no series is split. `each` gets a part and its series in that order.
 pub fn combine_in_parts(
     runs: &[&Run],
     times: &RangeInclusive<i64>,
@@ -73,7 +68,7 @@ pub fn combine_in_parts(
         let (own, others) = rest.split_at(count);
         rest = others;
         part.sort_unstable();
-        each(&join(runs, &part, fields), own)?;
+        each(&merge_pieces(runs, &part, fields), own)?;
     }
     ControlFlow::Continue(())
 }
@@ -82,7 +77,6 @@ pub fn combine_in_parts(
 type Piece = (u32, i64, u32, u32, u32);
 
 fn pieces(runs: &[&Run], times: &RangeInclusive<i64>) -> Vec<Piece> {
-    // Sorting brings together what belongs together.
     let mut pieces: Vec<Piece> = Vec::new();
     for (number, run) in (0..).zip(runs) {
         for span in &run.spans {
@@ -98,7 +92,7 @@ fn pieces(runs: &[&Run], times: &RangeInclusive<i64>) -> Vec<Piece> {
 }
 
 /// Makes one run of pieces, which are sorted.
-fn join(runs: &[&Run], pieces: &[Piece], fields: &[u32]) -> Run {
+fn merge_pieces(runs: &[&Run], pieces: &[Piece], fields: &[u32]) -> Run {
     let (mut takes, mut merged) = (Vec::with_capacity(pieces.len()), Vec::new());
     let (mut spans, mut len) = (Vec::new(), 0u32);
     for own in pieces.chunk_by(|a, b| a.0 == b.0) {
@@ -120,7 +114,7 @@ fn join(runs: &[&Run], pieces: &[Piece], fields: &[u32]) -> Run {
     Run { spans, times, columns }
 }
 
-/// Rows of one series whose times overlap; gives how many rows they become.
+/// Merges overlapping pieces of one series, and returns the resulting row count.
 fn interleave(
     runs: &[&Run],
     pieces: &[Piece],
@@ -153,7 +147,7 @@ fn interleave(
     count
 }
 
-/// Puts rows together, one column after the other.
+/// Copies the selected rows, column by column.
 pub fn assemble(
     inputs: &[Input<'_>],
     takes: &[Take],
@@ -197,7 +191,7 @@ pub fn assemble(
             })
             .collect();
         let kind = of.iter().flatten().next().expect("a column of one of them").kind();
-        let mut cells = Cells::with_room(kind, rows);
+        let mut cells = Cells::with_capacity(kind, rows);
         for take in takes {
             match *take {
                 Take::Rows(input, from, to) => match of[input as usize] {
@@ -210,7 +204,7 @@ pub fn assemble(
                     for (input, row) in rows {
                         let (own, row) = (of[*input as usize], *row as usize);
                         newest = own.filter(|column| column.has(row)).map(|column| (column, row));
-                        // A newer value of the field in another column takes the place of older ones.
+                        // A newer value of the field in another column replaces older ones.
                         let other = |other: &u32| inputs[*input as usize].has(*other, row);
                         if newest.is_some() || others.iter().any(other) {
                             break;

@@ -1,4 +1,4 @@
-//! Rows of one table in the order of their series and times.
+//! Sorted runs: the in-memory form of a table's rows.
 
 mod combine;
 mod sort;
@@ -9,42 +9,37 @@ use crate::cells::Cells;
 
 pub use combine::{combine, combine_fields, combine_in_parts};
 
-/// Rows sorted by series and time, at most one of each.
+/// Rows sorted by series and time, without duplicates.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Run {
-    /// Where the rows of each series lie, ascending by series.
+    /// The rows of each series, ascending by series.
     pub spans: Vec<Span>,
     /// Nanoseconds since 1970, ascending within a series.
     pub times: Vec<i64>,
-    /// Columns by number, ascending. One that is not there has no values.
+    /// Columns by number, ascending. A missing column is all NULL.
     pub columns: Vec<(u32, Cells)>,
 }
 
 /// The rows of one series in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
-    /// The number of the series.
     pub series: u32,
-    /// Its first row.
     pub start: u32,
     /// The row after its last one.
     pub end: u32,
 }
 
 impl Span {
-    /// Its rows.
     pub fn rows(&self) -> Range<usize> {
         self.start as usize..self.end as usize
     }
 }
 
 impl Run {
-    /// Rows.
     pub fn len(&self) -> usize {
         self.times.len()
     }
 
-    /// Whether it has no rows.
     pub fn is_empty(&self) -> bool {
         self.times.is_empty()
     }
@@ -57,31 +52,29 @@ impl Run {
         }
     }
 
-    /// A column by its number.
     pub fn column(&self, number: u32) -> Option<&Cells> {
         let at = self.columns.binary_search_by_key(&number, |(number, _)| *number).ok()?;
         Some(&self.columns[at].1)
     }
 
-    /// The first and the last time.
     pub fn times(&self) -> Option<(i64, i64)> {
         let first = self.spans.iter().map(|span| self.times[span.start as usize]).min()?;
         let last = self.spans.iter().map(|span| self.times[span.end as usize - 1]).max()?;
         Some((first, last))
     }
 
-    /// The rows that are not of some series (ascending) in a range of time.
+    /// A copy without the rows of some series (ascending) in a time range.
     pub fn without(&self, series: &[u32], times: &RangeInclusive<i64>) -> Self {
         let (mut spans, mut takes, mut len) = (Vec::new(), Vec::new(), 0);
         for span in &self.spans {
-            let gone = match series.binary_search(&span.series) {
+            let removed = match series.binary_search(&span.series) {
                 Ok(_) => within(&self.times, span.rows(), times),
                 Err(_) => 0..0,
             };
             let start = len;
-            let kept = match gone.is_empty() {
+            let kept = match removed.is_empty() {
                 true => [span.start..span.end, 0..0],
-                false => [span.start..gone.start as u32, gone.end as u32..span.end],
+                false => [span.start..removed.start as u32, removed.end as u32..span.end],
             };
             for rows in kept.into_iter().filter(|rows| !rows.is_empty()) {
                 len += rows.len() as u32;
@@ -96,7 +89,7 @@ impl Run {
         Self { spans, times, columns }
     }
 
-    /// The same rows, if the series were not ascending.
+    /// Sorts the spans by series, if necessary.
     pub(crate) fn ordered(self) -> Self {
         match self.spans.is_sorted_by(|a, b| a.series < b.series) {
             true => self,
@@ -104,14 +97,13 @@ impl Run {
         }
     }
 
-    /// Bytes in memory.
     pub fn bytes(&self) -> usize {
         let cells: usize = self.columns.iter().map(|(_, cells)| cells.bytes()).sum();
         cells + 8 * self.times.len() + size_of::<Span>() * self.spans.len()
     }
 }
 
-/// Those of some rows that lie in a range of time.
+/// The part of `rows` whose times are in a range.
 pub fn within(all: &[i64], rows: Range<usize>, times: &RangeInclusive<i64>) -> Range<usize> {
     let own = &all[rows.clone()];
     if own.first().is_none_or(|first| times.contains(first))

@@ -1,4 +1,4 @@
-//! Rows as they came, put in order.
+//! Sorts the rows of a batch.
 
 use super::combine::{Input, Take, assemble};
 use super::{Run, Span};
@@ -60,7 +60,7 @@ impl Run {
     }
 }
 
-/// The rows by series, those of each as they came.
+/// The row indices, stably sorted by series.
 fn by_series(series: &[u32]) -> Vec<u32> {
     let least = series.iter().copied().min().unwrap_or(0);
     let range = series.iter().copied().max().unwrap_or(0) - least;
@@ -71,7 +71,7 @@ fn by_series(series: &[u32]) -> Vec<u32> {
         keys.sort_unstable();
         return keys.into_iter().map(|key| key as u32).collect();
     }
-    // Their numbers are close together: it is enough to count the rows of each.
+    // The series numbers are dense, so a counting sort is enough.
     let mut next = vec![0; range as usize + 2];
     series.iter().for_each(|series| next[(series - least) as usize + 1] += 1);
     let mut before = 0;

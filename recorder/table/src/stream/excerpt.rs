@@ -1,23 +1,23 @@
-//! Texts that are pieces of something longer, which somebody has compressed already.
+//! Strings stored as ranges of a buffer that is already compressed.
 
 use std::borrow::Cow;
 use std::ops::Range;
 
-use super::{Bad, Streams, TOO_LONG, ZSTD, put_numbers, put_stream};
+use super::{DecodeError, Streams, TOO_LONG, ZSTD, put_numbers, put_stream};
 
 /// `size u32 | where each text begins | how long each is | zstd frames that hold size bytes`.
 pub const EXCERPT: u8 = 11;
 
-/// Bytes with what they were compressed to.
+/// A buffer in both forms.
 #[derive(Clone, Copy, Debug)]
 pub struct Frame<'a> {
     /// One or more zstd frames.
     pub packed: &'a [u8],
-    /// What they hold.
+    /// Their decompressed content.
     pub plain: &'a [u8],
 }
 
-/// Writes texts by their places in a frame, which is kept as it is.
+/// Writes strings as ranges of a frame, which is stored as it is.
 pub fn put_excerpts(out: &mut Vec<u8>, places: &[Range<u32>], frame: Frame<'_>) {
     let mut body = (frame.plain.len() as u32).to_le_bytes().to_vec();
     put_numbers(&mut body, &places.iter().map(|place| place.start).collect::<Vec<_>>());
@@ -30,17 +30,16 @@ pub fn put_excerpts(out: &mut Vec<u8>, places: &[Range<u32>], frame: Frame<'_>) 
 }
 
 impl<'a> Streams<'a> {
-    /// The same where it is known what the frames of excerpts hold: they are not decompressed.
+    /// Supplies the decompressed content of the excerpts' frames, to save decompressing them.
     pub fn knowing(self, plain: &'a [u8]) -> Self {
         Self { plain: Some(plain), ..self }
     }
 
-    /// The texts of an excerpt's body.
     pub(super) fn excerpts(
         &mut self,
         body: &'a [u8],
         n: usize,
-    ) -> Result<(Vec<u32>, Vec<u8>), Bad> {
+    ) -> Result<(Vec<u32>, Vec<u8>), DecodeError> {
         let (size, rest) = body.split_first_chunk().ok_or("an excerpt is cut short")?;
         let size = u32::from_le_bytes(*size) as usize;
         let mut inner = self.inside(rest);
@@ -61,16 +60,16 @@ impl<'a> Streams<'a> {
         Ok((ends, bytes))
     }
 
-    fn frames(&mut self, size: usize) -> Result<Vec<u8>, Bad> {
+    fn frames(&mut self, size: usize) -> Result<Vec<u8>, DecodeError> {
         let (codec, packed) = self.next()?;
         self.fits(size, 1)?;
-        // A byte of zstd can stand for 2^15.
+        // A byte of zstd decodes to at most 2^15.
         if codec != ZSTD || size >> 16 > packed.len() {
             return Err(TOO_LONG);
         }
         match zstd::bulk::decompress(packed, size) {
             Ok(plain) if plain.len() == size => Ok(plain),
-            _ => Err("zstd refuses a column"),
+            _ => Err("zstd cannot decompress a column"),
         }
     }
 }
@@ -96,7 +95,7 @@ mod tests {
         let expected = Ok((vec![89_969, 89_969, 239_928], texts.clone()));
         assert_eq!(streams(&out).texts(3), expected);
         assert_eq!(streams(&out).knowing(&plain).texts(3), expected);
-        // Whatever is changed costs an error or other texts, and no more memory than they may take.
+        // Any corruption gives an error or other strings, within the memory limit.
         for at in 0..out.len().min(60) {
             let mut bad = out.clone();
             bad[at] ^= 0x80;

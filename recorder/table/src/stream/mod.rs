@@ -3,16 +3,16 @@
 //! Every stream is `codec u8 | length u32 | bytes`, so a reader can step over columns it does not
 //! want. `docs/format.md` lists the codecs.
 
+mod compact;
 mod excerpt;
-mod quick;
-mod small;
+mod fast;
 
 use pco::ChunkConfig;
 use pco::standalone::{simple_compress, simple_decompress_into};
 
+pub use compact::{put_floats, put_integers};
 pub use excerpt::{Frame, put_excerpts};
-pub use quick::{put_flags, put_quick, put_quick_floats, put_quick_texts, put_steps};
-pub use small::{put_floats, put_integers};
+pub use fast::{put_flags, put_quick, put_quick_floats, put_quick_texts, put_steps};
 
 const CONST: u8 = 0;
 const PCO: u8 = 1;
@@ -23,9 +23,9 @@ const DICTIONARY: u8 = 4;
 /// Below pco's own default of 8: columns here hold about 1 k values, too few for more effort to pay.
 const PCO_LEVEL: usize = 4;
 const ZSTD_LEVEL: i32 = 1;
-/// A longer text that is alone in its column, such as a point cloud, is compressed.
+/// A longer string that is alone in its column, such as a point cloud, is compressed.
 const MAX_CONSTANT_BYTES: usize = 256;
-/// Pieces of long texts that are compressed on trial, and the size of each.
+/// How many samples of a long string are test-compressed, and their size.
 const TRIALS: usize = 8;
 const TRIAL_BYTES: usize = 8 << 10;
 /// More distinct values than this are not a dictionary.
@@ -33,8 +33,8 @@ const MAX_DICTIONARY: usize = 255;
 /// No block decodes to more than this, whatever a damaged length says.
 const MAX_DECODED: usize = 1 << 31;
 
-/// Why a stream could not be read.
-pub type Bad = &'static str;
+/// Why a stream could not be decoded.
+pub type DecodeError = &'static str;
 
 fn u32_at(bytes: &[u8], at: usize) -> u32 {
     let mut array = [0; 4];
@@ -44,13 +44,10 @@ fn u32_at(bytes: &[u8], at: usize) -> u32 {
 
 /// A number that a column can hold; compared and stored by its bits.
 pub trait Num: pco::data_types::Number {
-    /// Its bytes.
     const SIZE: usize;
-    /// Whether the bits are the same.
     fn same(&self, other: &Self) -> bool;
     /// Appends it, little-endian.
     fn put(&self, out: &mut Vec<u8>);
-    /// Reads it again.
     fn get(bytes: &[u8]) -> Self;
 }
 
@@ -81,7 +78,7 @@ fn put_stream(out: &mut Vec<u8>, codec: u8, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
-/// Whether some pieces of many bytes get smaller by a twentieth. Those of JPEG and of noise do not.
+/// Whether samples of a large buffer shrink by 5 %. JPEG and noise do not.
 fn may_compress(bytes: &[u8]) -> bool {
     if bytes.len() < 4 * TRIALS * TRIAL_BYTES {
         return true;
@@ -99,7 +96,6 @@ fn put_compressed(out: &mut Vec<u8>, bytes: &[u8]) {
     }
 }
 
-/// Writes a column of numbers.
 pub fn put_numbers<T: Num>(out: &mut Vec<u8>, values: &[T]) {
     let Some(first) = values.first() else {
         return put_stream(out, PLAIN, &[]);
@@ -112,7 +108,7 @@ pub fn put_numbers<T: Num>(out: &mut Vec<u8>, values: &[T]) {
     put_pco(out, values, PCO_LEVEL);
 }
 
-/// Numbers through pco, or as they are if that is no longer.
+/// Writes numbers with pco, or uncompressed if that is no larger.
 fn put_pco<T: Num>(out: &mut Vec<u8>, values: &[T], level: usize) {
     let plain_len = values.len() * T::SIZE;
     let config = ChunkConfig::default().with_compression_level(level);
@@ -122,14 +118,13 @@ fn put_pco<T: Num>(out: &mut Vec<u8>, values: &[T], level: usize) {
     }
 }
 
-/// Writes numbers as they are.
+/// Writes numbers uncompressed.
 pub fn put_plain<T: Num>(out: &mut Vec<u8>, values: &[T]) {
     let mut plain = Vec::with_capacity(values.len() * T::SIZE);
     values.iter().for_each(|value| value.put(&mut plain));
     put_stream(out, PLAIN, &plain);
 }
 
-/// Writes a column of single bytes.
 pub fn put_octets(out: &mut Vec<u8>, values: &[u8]) {
     match values.first() {
         Some(first) if values.iter().all(|v| v == first) => put_stream(out, CONST, &[*first]),
@@ -156,7 +151,7 @@ pub fn put_texts(out: &mut Vec<u8>, ends: &[u32], bytes: &[u8]) {
         put_octets(&mut body, &indices);
         return put_stream(out, DICTIONARY, &body);
     }
-    // Repetitions between many short texts would escape the trial.
+    // Sampling would miss repetitions between many short strings.
     put_joined(out, ends, bytes, bytes.len() / ends.len() < TRIAL_BYTES || may_compress(bytes));
 }
 
@@ -211,28 +206,26 @@ pub struct Streams<'a> {
     bytes: &'a [u8],
     /// Bytes that columns may still decode to.
     left: usize,
-    /// What the frames of excerpts hold, if that is known.
+    /// The decompressed content of the excerpts' frames, if the caller has it.
     plain: Option<&'a [u8]>,
 }
 
-const TOO_LONG: Bad = "a column is longer than the block's payloads allow";
+const TOO_LONG: DecodeError = "a column is longer than the block's payloads allow";
 
 impl<'a> Streams<'a> {
-    /// Streams of a block of `rows` rows with `payload` bytes of payload in all. Columns take at most 90
-    /// bytes for a row and 5 for a byte of payload: a few bytes that stand for more are damage, and
-    /// must not cost memory.
+    /// The streams of a block with `rows` rows and `payload` bytes of payload. Columns decode to at most 90 bytes for each row and 5
+    /// for each byte of payload. A stream that claims more is damaged, and must not cause an allocation.
     pub fn new(bytes: &'a [u8], rows: usize, payload: u64) -> Self {
         let payload = usize::try_from(payload).unwrap_or(usize::MAX);
         let left = payload.saturating_mul(16).saturating_add(rows.saturating_mul(128));
         Self { bytes, left: left.min(MAX_DECODED), plain: None }
     }
 
-    /// Streams that decode to at most so many bytes.
+    /// Streams that decode to at most `limit` bytes.
     pub fn within(bytes: &'a [u8], limit: usize) -> Self {
         Self { bytes, left: limit.min(MAX_DECODED), plain: None }
     }
 
-    /// Whether all streams are read.
     pub fn is_empty(&self) -> bool {
         self.bytes.is_empty()
     }
@@ -241,19 +234,19 @@ impl<'a> Streams<'a> {
         Self { bytes, ..*self }
     }
 
-    /// Whether so many values of so many bytes can still come.
-    pub fn fits(&self, n: usize, size: usize) -> Result<(), Bad> {
+    /// Checks that `n` values of `size` bytes are within the limit.
+    pub fn fits(&self, n: usize, size: usize) -> Result<(), DecodeError> {
         let bytes = n.checked_mul(size).filter(|&bytes| bytes <= self.left);
         bytes.map(drop).ok_or(TOO_LONG)
     }
 
-    fn claim(&mut self, n: usize, size: usize) -> Result<(), Bad> {
+    fn claim(&mut self, n: usize, size: usize) -> Result<(), DecodeError> {
         self.fits(n, size)?;
         self.left -= n * size;
         Ok(())
     }
 
-    fn next(&mut self) -> Result<(u8, &'a [u8]), Bad> {
+    fn next(&mut self) -> Result<(u8, &'a [u8]), DecodeError> {
         if self.bytes.len() < 5 {
             return Err("a column is missing");
         }
@@ -266,27 +259,26 @@ impl<'a> Streams<'a> {
         Ok((codec, body))
     }
 
-    fn compressed(&mut self) -> Result<Vec<u8>, Bad> {
+    fn compressed(&mut self) -> Result<Vec<u8>, DecodeError> {
         let (codec, body) = self.next()?;
         match codec {
             PLAIN => Ok(body.to_vec()),
             ZSTD => {
-                // It takes all the memory it is allowed, whatever it needs: as much as the frame says, of
-                // which a byte can stand for 2^15.
+                // zstd allocates all that it is allowed, so allow only the size in the frame. A byte decodes to at most 2^15.
                 let size = zstd::zstd_safe::get_frame_content_size(body).ok().flatten();
                 let size = size.and_then(|size| usize::try_from(size).ok()).ok_or(TOO_LONG)?;
                 self.fits(size, 1)?;
                 if size >> 16 > body.len() {
                     return Err(TOO_LONG);
                 }
-                zstd::bulk::decompress(body, size).map_err(|_| "zstd refuses a column")
+                zstd::bulk::decompress(body, size).map_err(|_| "zstd cannot decompress a column")
             }
             _ => Err("a column has an unknown codec"),
         }
     }
 
     /// A column of `n` numbers.
-    pub fn numbers<T: Num>(&mut self, n: usize) -> Result<Vec<T>, Bad> {
+    pub fn numbers<T: Num>(&mut self, n: usize) -> Result<Vec<T>, DecodeError> {
         self.claim(n, T::SIZE)?;
         let (codec, body) = self.next()?;
         let values: Vec<T> = match codec {
@@ -294,7 +286,7 @@ impl<'a> Streams<'a> {
             PCO => {
                 let mut values = vec![T::get(&[0; 8][..T::SIZE]); n];
                 let done = simple_decompress_into(body, &mut values);
-                let done = done.map_err(|_| "pco refuses a column")?;
+                let done = done.map_err(|_| "pco cannot decompress a column")?;
                 if !done.finished || done.n_processed != n {
                     return Err("a column has the wrong number of values");
                 }
@@ -310,7 +302,7 @@ impl<'a> Streams<'a> {
     }
 
     /// A column of `n` single bytes.
-    pub fn octets(&mut self, n: usize) -> Result<Vec<u8>, Bad> {
+    pub fn octets(&mut self, n: usize) -> Result<Vec<u8>, DecodeError> {
         self.claim(n, 1)?;
         if self.bytes.first() == Some(&CONST) {
             let (_, body) = self.next()?;
@@ -327,7 +319,7 @@ impl<'a> Streams<'a> {
     }
 
     /// A column of `n` byte strings: their ends and their bytes.
-    pub fn texts(&mut self, n: usize) -> Result<(Vec<u32>, Vec<u8>), Bad> {
+    pub fn texts(&mut self, n: usize) -> Result<(Vec<u32>, Vec<u8>), DecodeError> {
         self.claim(n, 4)?;
         let (codec, body) = self.next()?;
         let (mut ends, mut bytes) = (Vec::with_capacity(n), Vec::new());
@@ -371,13 +363,13 @@ impl<'a> Streams<'a> {
     }
 }
 
-fn read_entries(body: &[u8]) -> Result<(Vec<&[u8]>, &[u8]), Bad> {
+fn read_entries(body: &[u8]) -> Result<(Vec<&[u8]>, &[u8]), DecodeError> {
     let cut = "a dictionary is cut short";
     let mut rest = body;
     let mut take = |n: usize| {
         let (head, tail) = rest.split_at_checked(n).ok_or(cut)?;
         rest = tail;
-        Ok::<_, Bad>(head)
+        Ok::<_, DecodeError>(head)
     };
     let count = u32_at(take(4)?, 0) as usize;
     let mut entries = Vec::with_capacity(count.min(MAX_DICTIONARY));
@@ -387,6 +379,10 @@ fn read_entries(body: &[u8]) -> Result<(Vec<&[u8]>, &[u8]), Bad> {
     }
     Ok((entries, rest))
 }
+
+#[doc(hidden)]
+#[deprecated(note = "use `DecodeError`")]
+pub type Bad = DecodeError;
 
 #[cfg(test)]
 mod tests {
@@ -398,7 +394,7 @@ mod tests {
         let streams = || Streams::new(&out, values.len() + 1, 0);
         let back = streams().numbers::<T>(values.len()).unwrap();
         assert!(values.iter().zip(&back).all(|(a, b)| a.same(b)));
-        // A constant has no count of its own; everything else knows when it is asked for too many.
+        // A constant stores no count. Every other codec detects a wrong one.
         assert!(out[0] == CONST || streams().numbers::<T>(values.len() + 1).is_err());
         out.len()
     }

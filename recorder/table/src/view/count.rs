@@ -1,4 +1,4 @@
-//! How many rows there are, with as little reading as that takes.
+//! Counts rows with as little reading as possible.
 
 use std::ops::ControlFlow;
 
@@ -6,25 +6,21 @@ use super::{Layer, TableView, Want};
 use crate::error::TableError;
 
 impl TableView {
-    /// Rows: of those with series and time in common there is one. Only where layers share times, their rows are looked at.
-    ///
-    /// # Errors
-    /// A file cannot be read or is damaged.
+    /// The first time, last time and row count of each layer that has rows.
+    pub fn layer_extents(&self) -> Vec<(i64, i64, u64)> {
+        let extent = |layer: &Layer| match layer {
+            Layer::Run(run) => run.times().map(|(first, last)| (first, last, run.len() as u64)),
+            Layer::Part(part) => part.times().map(|(first, last)| (first, last, part.rows())),
+        };
+        self.layers().iter().filter_map(extent).collect()
+    }
+
+    /// The row count, with rows of equal series and time counted once. It reads only where layers overlap in time.
     pub fn count(&self) -> Result<u64, TableError> {
-        let mut places: Vec<(i64, i64, u64)> = self
-            .layers()
-            .iter()
-            .filter_map(|layer| {
-                let (times, rows) = match layer {
-                    Layer::Run(run) => (run.times(), run.len() as u64),
-                    Layer::Part(part) => (part.times(), part.rows()),
-                };
-                times.map(|(first, last)| (first, last, rows))
-            })
-            .collect();
-        places.sort_unstable();
+        let mut layers = self.layer_extents();
+        layers.sort_unstable();
         let mut groups: Vec<(i64, i64, u64, bool)> = Vec::new();
-        for (first, last, rows) in places {
+        for (first, last, rows) in layers {
             match groups.last_mut() {
                 Some(group) if first <= group.1 => {
                     *group = (group.0, group.1.max(last), group.2 + rows, true);
@@ -33,8 +29,8 @@ impl TableView {
             }
         }
         let mut count = 0;
-        for (first, last, rows, shared) in groups {
-            if !shared {
+        for (first, last, rows, overlaps) in groups {
+            if !overlaps {
                 count += rows;
                 continue;
             }

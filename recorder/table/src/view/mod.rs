@@ -1,4 +1,4 @@
-//! A table as of one moment, wherever its rows lie.
+//! A snapshot of a table across memory and files.
 
 mod count;
 mod piece;
@@ -10,22 +10,20 @@ use std::sync::Arc;
 
 use crate::cells::Cells;
 use crate::error::TableError;
-use crate::part::{Known, PartTable};
+use crate::part::{ColumnStats, PartTable};
 use crate::registry::Table;
 use crate::run::{Run, within};
 use crate::schema::{Column, Field};
 use crate::series::Series;
 
-/// Rows of a table in one place.
+/// One run or file with rows of a table.
 #[derive(Clone, Debug)]
 pub enum Layer {
-    /// In memory.
     Run(Arc<Run>),
-    /// In a file.
     Part(Arc<PartTable>),
 }
 
-/// One table as of one moment. What is written later does not change it.
+/// A snapshot of one table. Later writes do not change it.
 ///
 /// ```
 /// use std::ops::ControlFlow;
@@ -58,28 +56,28 @@ pub struct TableView {
     table: Arc<Table>,
     series: Arc<Series>,
     fields: Vec<Field>,
-    /// Where fields are columns of several to a field: which belong together.
+    /// If each column is read as a field: the real field of each.
     together: Vec<u32>,
-    /// The oldest first: of two values for one place, the later one counts.
+    /// Oldest first: a later layer overwrites an earlier one.
     layers: Vec<Layer>,
 }
 
-/// Whether what lies between two times may come as what is known of it.
+/// Whether statistics may replace the rows of a time range.
 pub type Together<'a> = dyn Fn(&RangeInclusive<i64>) -> bool + 'a;
 
 /// Which rows to read.
 #[derive(Clone)]
+#[doc(alias = "ReadRequest")]
 pub struct Want<'a> {
-    /// Numbers of series. They come in this order.
+    /// Series numbers, in the order to read them.
     pub series: &'a [u32],
-    /// Places in [`TableView::fields`].
+    /// Indices into [`TableView::fields`].
     pub fields: &'a [usize],
     /// The first and the last nanosecond since 1970.
     pub times: RangeInclusive<i64>,
     /// The latest piece of a series comes first; its rows are ascending all the same.
     pub newest_first: bool,
-    /// Says of two times whether everything between them may come as what is known of it, without
-    /// its rows.
+    /// Whether statistics may replace the rows of a time range.
     pub together: Option<&'a Together<'a>>,
 }
 
@@ -93,34 +91,31 @@ impl<'a> Want<'a> {
 /// Some rows of one series, ascending by time.
 #[derive(Debug)]
 pub struct Piece<'a> {
-    /// Their times.
     pub times: &'a [i64],
-    /// Where the rows lie in the cells.
+    /// The range of the rows in `cells`.
     pub rows: Range<usize>,
     /// One for each of [`Want::fields`], in the field's kind; `None` if no row has a value.
     pub cells: &'a [Option<&'a Cells>],
-    /// What is known of each field, in place of its rows. Then `cells` is empty and `times` has
-    /// the first and the last one.
-    pub known: Option<&'a [Known<'a>]>,
+    /// The statistics of each field, in place of its rows. Then `cells` is empty, and `times` has the first and last time.
+    pub known: Option<&'a [ColumnStats<'a>]>,
 }
 
-/// Receives the number of a series and some of its rows. After `Break` the rest of that series is
-/// not wanted; the next one is. After `Break` on what is known its rows come.
+/// Receives a series number and a piece. `Break` after rows skips to the next series. `Break` after statistics requests their rows.
 pub type Take<'a> = dyn FnMut(u32, &Piece<'_>) -> ControlFlow<()> + 'a;
 
-/// Says of an error whether reading goes on without what it names.
+/// Handles a read error. `Ok` skips the damaged part.
 type Fail<'a> = dyn FnMut(TableError) -> Result<(), TableError> + 'a;
 
 impl TableView {
-    /// A table whose rows lie in some layers, the oldest first.
+    /// A view of some layers, oldest first.
     pub fn new(table: Arc<Table>, layers: Vec<Layer>) -> Self {
-        // Columns first: whoever adds rows adds their columns and series before.
+        // Take the columns first: a writer adds columns and series before it adds rows.
         let fields = table.schema.read().fields();
         let series = table.series.read().clone();
         Self { table, series, fields, together: Vec::new(), layers }
     }
 
-    /// The same, but each column is a field, whatever its name: for rows that are only moved.
+    /// A view in which each column is a field of its own, for copying rows unchanged.
     pub(crate) fn columns(table: Arc<Table>, layers: Vec<Layer>) -> Self {
         let mut view = Self::new(table, layers);
         let schema = view.table.schema.read();
@@ -135,28 +130,25 @@ impl TableView {
         view
     }
 
-    /// The table.
     pub fn table(&self) -> &Arc<Table> {
         &self.table
     }
 
-    /// The fields there ever were, ascending by name.
+    /// All fields that the table ever had, ascending by name.
     pub fn fields(&self) -> &[Field] {
         &self.fields
     }
 
-    /// All series that the program knows of the table, by number.
+    /// All series of the table that this process has seen, by number.
     pub fn all_series(&self) -> &Series {
         &self.series
     }
 
-    /// Where its rows lie.
     pub fn layers(&self) -> &[Layer] {
         &self.layers
     }
 
-    /// The series that have rows in a range of time, ascending by number. Some may have none there
-    /// after all, if the range ends in the middle of a block.
+    /// The series with rows in a time range, ascending. It may include others if the range ends within a block.
     pub fn series_in(&self, times: &RangeInclusive<i64>) -> Vec<u32> {
         let mut has = vec![false; self.series.len()];
         let mut add = |series: u32| {
@@ -184,7 +176,7 @@ impl TableView {
         (0..).zip(has).filter(|(_, has)| *has).map(|(series, _)| series).collect()
     }
 
-    /// Whether there is any row.
+    /// Whether it has no rows.
     pub fn is_empty(&self) -> bool {
         self.layers.iter().all(|layer| match layer {
             Layer::Run(run) => run.is_empty(),

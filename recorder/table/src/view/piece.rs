@@ -1,4 +1,4 @@
-//! The columns of one run or block as a reader wants them.
+//! Reads the fields of one run or block.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -9,14 +9,13 @@ use crate::error::TableError;
 use crate::part::BlockRows;
 use crate::schema::Field;
 
-/// Cells, whoever owns them.
 #[derive(Clone, Debug)]
-pub enum Held<'a> {
+pub enum CellsRef<'a> {
     Borrowed(&'a Cells),
     Shared(Arc<Cells>),
 }
 
-impl Deref for Held<'_> {
+impl Deref for CellsRef<'_> {
     type Target = Cells;
 
     fn deref(&self) -> &Cells {
@@ -30,27 +29,25 @@ impl Deref for Held<'_> {
 /// A run, or a block that is open.
 #[derive(Debug)]
 pub struct Open<'a> {
-    /// The block, if it is one.
     pub block: Option<usize>,
     pub rows: Option<Arc<BlockRows>>,
     /// One for each wanted field.
-    pub cells: Vec<Option<Held<'a>>>,
+    pub cells: Vec<Option<CellsRef<'a>>>,
 }
 
 impl TableView {
-    /// The cells of some fields in a layer.
     pub(super) fn cells(
         &self,
         layer: usize,
         block: Option<usize>,
         fields: &[usize],
         fail: &mut Fail<'_>,
-    ) -> Result<Vec<Option<Held<'_>>>, TableError> {
+    ) -> Result<Vec<Option<CellsRef<'_>>>, TableError> {
         let mut column = |number: u32| {
             Ok(match (&self.layers[layer], block) {
-                (Layer::Run(run), _) => run.column(number).map(Held::Borrowed),
+                (Layer::Run(run), _) => run.column(number).map(CellsRef::Borrowed),
                 (Layer::Part(part), Some(block)) => match part.cells(block, number) {
-                    Ok(cells) => cells.map(Held::Shared),
+                    Ok(cells) => cells.map(CellsRef::Shared),
                     Err(error) => {
                         fail(error)?;
                         None
@@ -72,8 +69,8 @@ impl TableView {
     }
 }
 
-/// One column of the field's kind out of several; the last one that has a value counts.
-fn widen<'a>(field: &Field, mut columns: Vec<Held<'a>>) -> Option<Held<'a>> {
+/// Widens the columns of a field into one. The last one with a value wins.
+fn widen<'a>(field: &Field, mut columns: Vec<CellsRef<'a>>) -> Option<CellsRef<'a>> {
     if columns.len() < 2 && columns.iter().all(|cells| cells.kind() == field.kind) {
         return columns.pop();
     }
@@ -89,5 +86,5 @@ fn widen<'a>(field: &Field, mut columns: Vec<Held<'a>>) -> Option<Held<'a>> {
             _ => wide.fill_to(row + 1),
         }
     }
-    Some(Held::Shared(Arc::new(wide)))
+    Some(CellsRef::Shared(Arc::new(wide)))
 }

@@ -1,38 +1,37 @@
-//! Handing over the rows of some series.
+//! Reads rows series by series.
 
 use std::ops::{ControlFlow, Range};
 
 use super::piece::Open;
-use super::plan::Place;
+use super::plan::Segment;
 use super::{Fail, Layer, Piece, TableView, Take, Want};
 use crate::cells::Cells;
 use crate::error::TableError;
-use crate::part::Known;
+use crate::part::ColumnStats;
 use crate::run::{Run, Span, combine_fields, within};
 
 impl TableView {
-    /// Hands over rows, one series after the other.
+    /// Passes rows to `take`, series by series.
     ///
     /// # Errors
-    /// A file cannot be read or is damaged. Nothing of the block in question was handed over.
+    /// A file cannot be read or is damaged. No row of the affected block was passed on.
     pub fn read(&self, want: &Want<'_>, take: &mut Take<'_>) -> Result<(), TableError> {
         self.read_or(want, take, &mut Err)
     }
 
-    /// The same, past whatever is damaged: a column lacks its values of a block, or the block all its
-    /// rows. Where a damaged one had corrected older rows, they come as they were before. `damaged` hears of it,
-    /// maybe more than once.
+    /// As [`Self::read`], but skips damaged columns and blocks. Older rows that a damaged block had overwritten reappear. Each damage
+    /// is reported to `damaged` at least once.
     pub fn read_past_damage(
         &self,
         want: &Want<'_>,
         take: &mut Take<'_>,
         damaged: &mut dyn FnMut(TableError),
     ) {
-        let went_on = self.read_or(want, take, &mut |error| {
+        let result = self.read_or(want, take, &mut |error| {
             damaged(error);
             Ok(())
         });
-        debug_assert!(went_on.is_ok(), "no error ends it");
+        debug_assert!(result.is_ok(), "no error ends it");
     }
 
     fn read_or(
@@ -44,7 +43,7 @@ impl TableView {
         // Series that follow one another often share a block.
         let mut open: Vec<Option<Open<'_>>> = self.layers.iter().map(|_| None).collect();
         for series in want.series {
-            let mut groups = self.places(*series, &want.times);
+            let mut groups = self.segments(*series, &want.times);
             if want.newest_first {
                 groups.reverse();
             }
@@ -60,50 +59,50 @@ impl TableView {
     fn group<'a>(
         &'a self,
         series: u32,
-        group: &[Place],
+        group: &[Segment],
         want: &Want<'_>,
         open: &mut [Option<Open<'a>>],
         take: &mut Take<'_>,
         fail: &mut Fail<'_>,
     ) -> Result<ControlFlow<()>, TableError> {
-        if let ([place], Some(together)) = (group, want.together)
-            && let Some(known) = self.known(place, want)
-            && together(&(place.min..=place.max))
+        if let ([segment], Some(together)) = (group, want.together)
+            && let Some(known) = self.known(segment, want)
+            && together(&(segment.min..=segment.max))
         {
-            let times = [place.min, place.max];
+            let times = [segment.min, segment.max];
             let piece = Piece { times: &times, rows: 0..0, cells: &[], known: Some(&known) };
             if take(series, &piece).is_continue() {
                 return Ok(ControlFlow::Continue(()));
             }
         }
-        let [place] = group else {
+        let [segment] = group else {
             return self.overlapping(series, group, want, open, take, fail);
         };
-        let rows = self.open(series, place, want, &mut open[place.layer], fail)?;
+        let rows = self.open(series, segment, want, &mut open[segment.layer], fail)?;
         Ok(match rows.is_empty() {
             true => ControlFlow::Continue(()),
-            false => self.hand_over(series, place.layer, rows, open, take),
+            false => self.emit(series, segment.layer, rows, open, take),
         })
     }
 
-    /// Rows of several places whose times may overlap.
+    /// Merges segments whose times may overlap.
     fn overlapping<'a>(
         &'a self,
         series: u32,
-        group: &[Place],
+        group: &[Segment],
         want: &Want<'_>,
         open: &mut [Option<Open<'a>>],
         take: &mut Take<'_>,
         fail: &mut Fail<'_>,
     ) -> Result<ControlFlow<()>, TableError> {
-        let mut order: Vec<&Place> = group.iter().collect();
-        // Of two values the one of the later layer counts.
-        order.sort_by_key(|place| (place.layer, place.min));
+        let mut order: Vec<&Segment> = group.iter().collect();
+        // The later layer wins.
+        order.sort_by_key(|segment| (segment.layer, segment.min));
         let mut runs = Vec::with_capacity(order.len());
-        for place in order {
-            let rows = self.open(series, place, want, &mut open[place.layer], fail)?;
+        for segment in order {
+            let rows = self.open(series, segment, want, &mut open[segment.layer], fail)?;
             if !rows.is_empty() {
-                runs.push(self.copy(series, place.layer, rows, open));
+                runs.push(self.copy(series, segment.layer, rows, open));
             }
         }
         let runs: Vec<&Run> = runs.iter().collect();
@@ -119,32 +118,32 @@ impl TableView {
         Ok(take(series, &piece))
     }
 
-    /// Opens a place if it is not open, and finds the rows of a series in it.
+    /// Opens a segment unless it is open, and finds the rows of a series in it.
     fn open<'a>(
         &'a self,
         series: u32,
-        place: &Place,
+        segment: &Segment,
         want: &Want<'_>,
         open: &mut Option<Open<'a>>,
         fail: &mut Fail<'_>,
     ) -> Result<Range<usize>, TableError> {
-        let block = place.block.map(|(block, _)| block);
+        let block = segment.block.map(|(block, _)| block);
         if open.as_ref().is_none_or(|open| open.block != block) {
             let (mut rows, mut cells) = (None, Vec::new());
-            let read = match (&self.layers[place.layer], block) {
+            let read = match (&self.layers[segment.layer], block) {
                 (Layer::Part(part), Some(block)) => part.block_rows(block).map(Some),
                 _ => Ok(None),
             };
             match read {
                 Ok(read) => {
                     rows = read;
-                    cells = self.cells(place.layer, block, want.fields, fail)?;
+                    cells = self.cells(segment.layer, block, want.fields, fail)?;
                 }
                 Err(error) => fail(error)?,
             }
             *open = Some(Open { block, rows, cells });
         }
-        Ok(match (&self.layers[place.layer], open, place.block) {
+        Ok(match (&self.layers[segment.layer], open, segment.block) {
             (Layer::Run(run), ..) => run.rows(series, &want.times),
             (_, Some(Open { rows: Some(rows), .. }), Some((_, own))) => {
                 let start = if own == 0 { 0 } else { rows.ends[own - 1] as usize };
@@ -162,7 +161,7 @@ impl TableView {
         }
     }
 
-    fn hand_over(
+    fn emit(
         &self,
         series: u32,
         layer: usize,
@@ -176,7 +175,7 @@ impl TableView {
         take(series, &Piece { times, rows, cells: &cells, known: None })
     }
 
-    /// Rows of a series by themselves; columns are numbered as the fields that are wanted.
+    /// Copies rows of a series. The columns are numbered as the requested fields.
     fn copy(
         &self,
         series: u32,
@@ -188,7 +187,7 @@ impl TableView {
         let cells = open[layer].iter().flat_map(|open| &open.cells);
         let columns = (0..).zip(cells).filter_map(|(number, cells)| {
             let cells = cells.as_deref()?;
-            let mut own = Cells::with_room(cells.kind(), rows.len());
+            let mut own = Cells::with_capacity(cells.kind(), rows.len());
             own.extend(cells, rows.clone());
             Some((number, own))
         });
@@ -196,16 +195,17 @@ impl TableView {
         Run { spans: vec![Span { series, start: 0, end: times.len() as u32 }], times, columns }
     }
 
-    /// What is known of all wanted fields in a block that lies in the range and has one series.
-    fn known(&self, place: &Place, want: &Want<'_>) -> Option<Vec<Known<'_>>> {
-        let (Layer::Part(part), Some((block, _))) = (&self.layers[place.layer], place.block) else {
+    /// The statistics of all requested fields, for a block of one series that is within the range.
+    fn known(&self, segment: &Segment, want: &Want<'_>) -> Option<Vec<ColumnStats<'_>>> {
+        let (Layer::Part(part), Some((block, _))) = (&self.layers[segment.layer], segment.block)
+        else {
             return None;
         };
-        let inside = want.times.contains(&place.min) && want.times.contains(&place.max);
+        let inside = want.times.contains(&segment.min) && want.times.contains(&segment.max);
         if !inside || part.block_series(block).len() != 1 {
             return None;
         }
-        let nothing = Known { count: 0, least: None, most: None, sum: 0.0 };
+        let nothing = ColumnStats { count: 0, least: None, most: None, sum: 0.0 };
         let known = want.fields.iter().map(|field| match self.fields[*field].columns[..] {
             [column] => Some(part.known(block, column).unwrap_or(nothing)),
             _ => None,

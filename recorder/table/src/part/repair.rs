@@ -1,33 +1,33 @@
-//! Flipped bits, put right by the checksums that they spoil.
+//! Repairs single flipped bits from checksums.
 //!
-//! One flipped bit changes a CRC-32 in a way of its own, so the difference tells which bit it was.
+//! Each flipped bit changes a CRC-32 differently, so the difference identifies the bit.
 
 use std::io;
 use std::sync::{Arc, LazyLock};
 
-use super::at::ReadAt;
 use super::directory::Directory;
-use super::{HEADER, MAGIC, TRAILER, VERSION};
+use super::read_at::ReadAt;
+use super::{HEADER_BYTES, MAGIC, TRAILER_BYTES, VERSION};
 
-/// More bytes than this under one checksum are left alone: other damage might look like one flipped bit.
-const MOST: usize = 1 << 20;
+/// Longer checksummed ranges are not repaired: other damage might look like one flipped bit.
+const MAX_REPAIR_BYTES: usize = 1 << 20;
 
-/// What a CRC-32 (IEEE) makes of each byte, and which byte has made the highest eight bits.
-static TABLE: LazyLock<([u32; 256], [u8; 256])> = LazyLock::new(|| {
-    let (mut table, mut made_by) = ([0; 256], [0; 256]);
+/// The CRC-32 (IEEE) table, and its inverse by the highest eight bits.
+static CRC_TABLE: LazyLock<([u32; 256], [u8; 256])> = LazyLock::new(|| {
+    let (mut table, mut inverse) = ([0; 256], [0; 256]);
     for byte in 0..=255u8 {
         let mut crc = u32::from(byte);
         for _ in 0..8 {
             crc = if crc & 1 == 1 { crc >> 1 ^ 0xEDB8_8320 } else { crc >> 1 };
         }
         table[usize::from(byte)] = crc;
-        made_by[(crc >> 24) as usize] = byte;
+        inverse[(crc >> 24) as usize] = byte;
     }
-    (table, made_by)
+    (table, inverse)
 });
 
-/// The one bit whose flip explains that some bytes have not this CRC-32: the place of its byte, and a mask to put it
-/// right. `None` if none does, or if nothing is wrong.
+/// Finds the single flipped bit that explains a CRC-32 mismatch: the index of its byte, and its mask. `None` if there is no such bit or
+/// no mismatch.
 ///
 /// ```
 /// let mut bytes = b"high water at noon".to_vec();
@@ -39,31 +39,31 @@ static TABLE: LazyLock<([u32; 256], [u8; 256])> = LazyLock::new(|| {
 /// ```
 pub fn flipped(bytes: &[u8], crc: u32) -> Option<(usize, u8)> {
     let mut left = crc32fast::hash(bytes) ^ crc;
-    if left == 0 || bytes.len() > MOST {
+    if left == 0 || bytes.len() > MAX_REPAIR_BYTES {
         return None;
     }
-    let (table, made_by) = &*TABLE;
+    let (table, inverse) = &*CRC_TABLE;
     for at in (0..bytes.len()).rev() {
-        let byte = made_by[(left >> 24) as usize];
+        let byte = inverse[(left >> 24) as usize];
         if byte.is_power_of_two() && table[usize::from(byte)] == left {
             return Some((at, byte));
         }
-        // As it was one byte earlier.
+        // Step the CRC back by one byte.
         left = (left ^ table[usize::from(byte)]) << 8 | u32::from(byte);
     }
     None
 }
 
-/// A file that reads as if its flipped bits were right.
+/// A file whose flipped bits are corrected when it is read.
 #[derive(Debug)]
-pub struct Mended {
-    /// As it is.
+pub struct Repaired {
+    /// The damaged file.
     pub file: Arc<dyn ReadAt>,
-    /// Where it is wrong: the offset of a byte, and the bits that are flipped in it.
+    /// The offset and flipped bits of each wrong byte.
     pub flips: Vec<(u64, u8)>,
 }
 
-impl ReadAt for Mended {
+impl ReadAt for Repaired {
     fn size(&self) -> io::Result<u64> {
         self.file.size()
     }
@@ -78,20 +78,17 @@ impl ReadAt for Mended {
     }
 }
 
-impl Mended {
-    /// Notes how the bytes at an offset differ from what they should be.
-    fn expect(&mut self, offset: u64, right: &[u8]) -> io::Result<()> {
-        let mut found = vec![0; right.len()];
+impl Repaired {
+    /// Records how the bytes at an offset differ from the expected ones.
+    fn expect(&mut self, offset: u64, expected: &[u8]) -> io::Result<()> {
+        let mut found = vec![0; expected.len()];
         self.read_at(&mut found, offset)?;
-        let wrong = found.iter().zip(right).zip(offset..).filter(|((a, b), _)| a != b);
+        let wrong = found.iter().zip(expected).zip(offset..).filter(|((a, b), _)| a != b);
         self.flips.extend(wrong.map(|((a, b), at)| (at, a ^ b)));
         Ok(())
     }
 
-    /// Puts right what one checksum covers, if one flipped bit is to blame.
-    ///
-    /// # Errors
-    /// The file cannot be read.
+    /// Repairs one checksummed range, if one flipped bit explains its mismatch.
     pub fn check(&mut self, offset: u64, len: usize, crc: u32) -> io::Result<()> {
         let mut bytes = vec![0; len];
         self.read_at(&mut bytes, offset)?;
@@ -99,11 +96,8 @@ impl Mended {
         Ok(())
     }
 
-    /// Puts right both ends of a file of blocks, and gives back its directory; `None` if that is beyond help. The last
+    /// Repairs the header, directory and trailer of a file, and returns the directory; `None` if it is beyond repair. The last
     /// `trailer` bytes are the directory's offset (u64) and length (u32), its CRC-32 at `crc_at`, and the magic.
-    ///
-    /// # Errors
-    /// The file cannot be read.
     pub fn ends(
         &mut self,
         magic: [u8; 8],
@@ -122,7 +116,7 @@ impl Mended {
             |at: usize| u32::from_le_bytes([tail[at], tail[at + 1], tail[at + 2], tail[at + 3]]);
         let offset = u64::from(word(0)) | u64::from(word(4)) << 32;
         let (size, crc) = (u64::from(word(8)), word(crc_at));
-        // Each of the two tells what the other has to be.
+        // Offset and length each determine the other.
         for start in [end.checked_sub(size), Some(offset)].into_iter().flatten() {
             if start < 16 || start > end || end - start > u64::from(u32::MAX) {
                 continue;
@@ -146,27 +140,24 @@ impl Mended {
     }
 }
 
-/// A file of rows as it reads once its flipped bits are put right: one under each checksum can be.
-///
-/// # Errors
-/// The file cannot be read.
-pub fn mend(file: Arc<dyn ReadAt>) -> io::Result<Mended> {
-    let mut mended = Mended { file, flips: Vec::new() };
-    let directory = mended.ends(MAGIC, VERSION, TRAILER, 12)?;
+/// Repairs a part file: at most one flipped bit for each checksum.
+pub fn repair(file: Arc<dyn ReadAt>) -> io::Result<Repaired> {
+    let mut repaired = Repaired { file, flips: Vec::new() };
+    let directory = repaired.ends(MAGIC, VERSION, TRAILER_BYTES, 12)?;
     let Some(directory) = directory.and_then(|bytes| Directory::get(&bytes).ok()) else {
-        return Ok(mended);
+        return Ok(repaired);
     };
-    debug_assert_eq!(HEADER, 16);
+    debug_assert_eq!(HEADER_BYTES, 16);
     for block in directory.tables.iter().flat_map(|table| &table.blocks) {
         let mut offset = block.offset;
         for (len, crc) in &block.streams {
-            match mended.check(offset, *len as usize, *crc) {
-                // What is cut off is gone.
-                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(mended),
+            match repaired.check(offset, *len as usize, *crc) {
+                // A truncated file cannot be repaired further.
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(repaired),
                 other => other?,
             }
             offset += u64::from(*len);
         }
     }
-    Ok(mended)
+    Ok(repaired)
 }

@@ -1,4 +1,4 @@
-//! Files that are read in pieces, wherever they are.
+//! Positional reads of local and remote files.
 
 use std::fmt::Debug;
 use std::fs::File;
@@ -8,9 +8,6 @@ use std::os::unix::fs::FileExt;
 /// A file, on this machine or on another one.
 pub trait ReadAt: Debug + Send + Sync {
     /// Its length in bytes.
-    ///
-    /// # Errors
-    /// Nobody can tell.
     fn size(&self) -> io::Result<u64>;
 
     /// Fills `into` with the bytes from an offset on.

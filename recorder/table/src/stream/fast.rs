@@ -1,9 +1,9 @@
-//! Codecs that cost nearly nothing: for the journal, and for what is plain to see.
+//! Fast codecs, for the journal and for trivial columns.
 
-use super::small::{DECIMAL, POWERS, digits};
-use super::{Bad, CONST, PLAIN, Streams, TOO_LONG, ZSTD, put_stream};
+use super::compact::{DECIMAL, POWERS, digits};
+use super::{CONST, DecodeError, PLAIN, Streams, TOO_LONG, ZSTD, put_stream};
 
-/// `base i64 | unit u64 | width u8 | values`: each is the base and so many units.
+/// `base i64 | unit u64 | width u8 | values`: frame of reference, each value as a count of units above the base.
 pub const PACKED: u8 = 5;
 /// The same for floating point numbers without a fraction.
 const WHOLE: u8 = 6;
@@ -14,7 +14,7 @@ const LZ4: u8 = 8;
 /// One bit for each value, the first one lowest.
 const BITS: u8 = 9;
 
-/// Writes integers; `units` are what they may all be multiples of, apart from the first one.
+/// Writes integers. `units` are candidates for a common divisor of their differences.
 pub fn put_quick(out: &mut Vec<u8>, values: &[i64], units: &[i64]) {
     if !put_packed(out, PACKED, values, units) {
         let bytes: Vec<u8> = values.iter().flat_map(|value| value.to_le_bytes()).collect();
@@ -22,9 +22,8 @@ pub fn put_quick(out: &mut Vec<u8>, values: &[i64], units: &[i64]) {
     }
 }
 
-/// Writes floating point numbers.
 pub fn put_quick_floats(out: &mut Vec<u8>, values: &[f64]) {
-    // Most columns that are not whole show it soon.
+    // Most columns with fractions have one among the first values.
     let whole = |value: &f64| (*value as i64 as f64).to_bits() == value.to_bits();
     if values.iter().take(64).all(whole) && values.iter().all(whole) {
         let integers: Vec<i64> = values.iter().map(|value| *value as i64).collect();
@@ -38,7 +37,7 @@ pub fn put_quick_floats(out: &mut Vec<u8>, values: &[f64]) {
     put_stream(out, PLAIN, &bytes);
 }
 
-/// Writes numbers that stand for decimals as integers; `false` if they do not, or if that wins nothing.
+/// Writes short decimals as scaled integers. Returns `false` if they are not, or if that saves nothing.
 fn put_decimals(out: &mut Vec<u8>, values: &[f64]) -> bool {
     let Some(digits) = digits(&values[..values.len().min(64)]) else { return false };
     let scale = POWERS[digits];
@@ -54,7 +53,7 @@ fn put_decimals(out: &mut Vec<u8>, values: &[f64]) -> bool {
     wins
 }
 
-/// `false` if packing wins nothing.
+/// Returns `false` if packing saves nothing.
 fn put_packed(out: &mut Vec<u8>, codec: u8, values: &[i64], units: &[i64]) -> bool {
     let Some(&first) = values.first() else { return false };
     let (mut least, mut most) = (first, first);
@@ -103,7 +102,7 @@ pub fn put_steps(out: &mut Vec<u8>, times: &[i64]) -> bool {
     true
 }
 
-/// Writes truth values.
+/// Writes booleans.
 pub fn put_flags(out: &mut Vec<u8>, flags: &[bool]) {
     if let Some(first) = flags.first().filter(|first| flags.iter().all(|flag| flag == *first)) {
         return put_stream(out, CONST, &[u8::from(*first)]);
@@ -117,7 +116,7 @@ pub fn put_flags(out: &mut Vec<u8>, flags: &[bool]) {
     }
 }
 
-/// Writes texts.
+/// Writes strings.
 pub fn put_quick_texts<'a>(out: &mut Vec<u8>, texts: impl Iterator<Item = &'a str>) {
     let (mut lens, mut bytes) = (Vec::new(), Vec::new());
     for text in texts {
@@ -137,7 +136,7 @@ pub fn put_quick_texts<'a>(out: &mut Vec<u8>, texts: impl Iterator<Item = &'a st
 
 impl Streams<'_> {
     /// What [`put_quick`] and [`put_steps`] wrote, and any other column of `n` integers.
-    pub fn integers(&mut self, n: usize) -> Result<Vec<i64>, Bad> {
+    pub fn integers(&mut self, n: usize) -> Result<Vec<i64>, DecodeError> {
         match self.bytes.first() {
             Some(&PACKED) => self.packed(n, |value| value),
             Some(&STEPS) => {
@@ -153,7 +152,7 @@ impl Streams<'_> {
     }
 
     /// What [`put_quick_floats`] wrote, and any other column of `n` floating point numbers.
-    pub fn floats(&mut self, n: usize) -> Result<Vec<f64>, Bad> {
+    pub fn floats(&mut self, n: usize) -> Result<Vec<f64>, DecodeError> {
         match self.bytes.first() {
             Some(&WHOLE) => self.packed(n, |value| value as f64),
             Some(&DECIMAL) => self.decimals(n),
@@ -161,7 +160,7 @@ impl Streams<'_> {
         }
     }
 
-    fn packed<T>(&mut self, n: usize, make: impl Fn(i64) -> T) -> Result<Vec<T>, Bad> {
+    fn packed<T>(&mut self, n: usize, make: impl Fn(i64) -> T) -> Result<Vec<T>, DecodeError> {
         self.claim(n, 8)?;
         let (_, body) = self.next()?;
         let (head, values) = body.split_at_checked(17).ok_or("a packed column is cut short")?;
@@ -187,7 +186,7 @@ impl Streams<'_> {
     }
 
     /// What [`put_flags`] wrote.
-    pub fn flags(&mut self, n: usize) -> Result<Vec<bool>, Bad> {
+    pub fn flags(&mut self, n: usize) -> Result<Vec<bool>, DecodeError> {
         self.claim(n, 1)?;
         let bytes = match self.bytes.first() {
             Some(&CONST) => match self.next()?.1 {
@@ -203,34 +202,35 @@ impl Streams<'_> {
         Ok((0..n).map(|i| bytes[i / 8] >> (i % 8) & 1 == 1).collect())
     }
 
-    /// What [`put_quick_texts`] wrote: the end of each text, and all of them.
-    pub fn quick_texts(&mut self, n: usize) -> Result<(Vec<u32>, String), Bad> {
+    /// Reads what [`put_quick_texts`] wrote: the end offsets, and the concatenated strings.
+    pub fn quick_texts(&mut self, n: usize) -> Result<(Vec<u32>, String), DecodeError> {
         let lens = self.integers(n)?;
         let (codec, body) = self.next()?;
         let bytes = match codec {
             PLAIN => body.to_vec(),
             LZ4 if body.len() >= 4 => {
                 let size = super::u32_at(body, 0) as usize;
-                // A byte of LZ4 stands for 255 at most.
+                // A byte of LZ4 decodes to at most 255.
                 if size / 255 > body.len() {
                     return Err(TOO_LONG);
                 }
                 self.claim(size, 1)?;
-                lz4_flex::block::decompress(&body[4..], size).map_err(|_| "LZ4 refuses a column")?
+                lz4_flex::block::decompress(&body[4..], size)
+                    .map_err(|_| "LZ4 cannot decompress a column")?
             }
             _ => return Err("a column has an unknown codec"),
         };
-        let text = String::from_utf8(bytes).map_err(|_| "a text is not UTF-8")?;
+        let text = String::from_utf8(bytes).map_err(|_| "a string is not UTF-8")?;
         let (mut ends, mut end) = (Vec::with_capacity(n), 0usize);
         for len in lens {
             end = usize::try_from(len).ok().and_then(|len| end.checked_add(len)).ok_or(TOO_LONG)?;
             if !text.is_char_boundary(end) {
-                return Err("the lengths of a column do not fit its texts");
+                return Err("the lengths of a column do not fit its strings");
             }
             ends.push(end as u32);
         }
         if end != text.len() {
-            return Err("the lengths of a column do not fit its texts");
+            return Err("the lengths of a column do not fit its strings");
         }
         Ok((ends, text))
     }

@@ -1,15 +1,15 @@
-//! Codecs for what is kept: as few bytes as a reader can still take apart quickly.
+//! Compact codecs for part files, which still decode fast.
 
-use super::quick::put_steps;
-use super::{Bad, CONST, Streams, put_numbers, put_pco, put_quick, put_stream};
+use super::fast::put_steps;
+use super::{CONST, DecodeError, Streams, put_numbers, put_pco, put_quick, put_stream};
 
-/// `digits u8 | stream of integers`: floating point numbers that have so many decimals at most.
+/// `digits u8 | stream of integers`: floats with at most `digits` decimals, scaled.
 pub const DECIMAL: u8 = 10;
 
-/// Enough for values of machines: finer levels cost time and win a hundredth.
-const LEVEL: usize = 6;
-/// Up to here pco's own head may outweigh what it saves.
-const FEW: usize = 512;
+/// Enough for sensor data: higher levels cost time and save 1 %.
+const PCO_LEVEL: usize = 6;
+/// Up to this many values, pco's header may outweigh what it saves.
+const MAX_SHORT_COLUMN: usize = 512;
 pub const POWERS: [f64; 9] = [1.0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8];
 
 /// Writes integers or times.
@@ -22,8 +22,8 @@ pub fn put_integers(out: &mut Vec<u8>, values: &[i64]) {
         return;
     }
     let start = out.len();
-    put_pco(out, values, LEVEL);
-    if values.len() <= FEW {
+    put_pco(out, values, PCO_LEVEL);
+    if values.len() <= MAX_SHORT_COLUMN {
         let mut packed = Vec::new();
         put_quick(&mut packed, values, &[1_000_000_000, 1_000_000, 1_000]);
         if packed.len() < out.len() - start {
@@ -33,13 +33,13 @@ pub fn put_integers(out: &mut Vec<u8>, values: &[i64]) {
     }
 }
 
-/// Writes floating point numbers; those that stood for decimals as integers, which are half as long.
+/// Writes floats. Short decimals become scaled integers, which compress to half the size.
 pub fn put_floats(out: &mut Vec<u8>, values: &[f64]) {
     let whole = |value: &f64| (*value as i64 as f64).to_bits() == value.to_bits();
     let (digits, integers) = if values.iter().all(whole) {
         (0, values.iter().map(|value| *value as i64).collect::<Vec<_>>())
     } else {
-        let Some(digits) = digits(values) else { return put_pco(out, values, LEVEL) };
+        let Some(digits) = digits(values) else { return put_pco(out, values, PCO_LEVEL) };
         (digits, values.iter().map(|value| scaled(*value, POWERS[digits])).collect())
     };
     let mut body = vec![digits as u8];
@@ -51,7 +51,7 @@ fn scaled(value: f64, scale: f64) -> i64 {
     (value * scale).round() as i64
 }
 
-/// How many decimals are enough for all values, if so few are.
+/// The fewest decimals that represent all values exactly, if there are at most 8.
 pub fn digits(values: &[f64]) -> Option<usize> {
     let exact = |value: &f64, digits: usize| {
         let scale = POWERS[digits];
@@ -66,12 +66,12 @@ pub fn digits(values: &[f64]) -> Option<usize> {
             }
         }
     }
-    // Values before the one with the most decimals were looked at with fewer.
+    // Earlier values were checked with fewer decimals.
     values.iter().all(|value| exact(value, digits)).then_some(digits)
 }
 
 impl Streams<'_> {
-    pub(super) fn decimals(&mut self, n: usize) -> Result<Vec<f64>, Bad> {
+    pub(super) fn decimals(&mut self, n: usize) -> Result<Vec<f64>, DecodeError> {
         let (_, body) = self.next()?;
         let (digits, rest) = body.split_first().ok_or("a decimal column is cut short")?;
         let scale = POWERS.get(usize::from(*digits)).ok_or("a column has too many decimals")?;
