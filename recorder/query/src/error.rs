@@ -1,23 +1,18 @@
-//! What can go wrong with a query, and what to do about it.
+//! The errors of a query, with remedies.
 
 use std::path::PathBuf;
 
 use tidewire_idl::nearest;
 use tidewire_store::StoreError;
 
-/// Why a query gave no table.
+/// Why a query failed.
 #[derive(Debug, thiserror::Error)]
 pub enum QueryError {
     /// The recording could not be opened or read.
     #[error("recording {dir}: {source}")]
-    Store {
-        /// The recording's directory.
-        dir: PathBuf,
-        /// What the store said.
-        source: StoreError,
-    },
+    Store { dir: PathBuf, source: StoreError },
     /// The text is not SQL.
-    #[error("SQL syntax error{}: {message}{}", place(.line, .column), remedy(.hint))]
+    #[error("SQL syntax error{}: {message}{}", position(.line, .column), hint_line(.hint))]
     Syntax {
         /// What the parser expected and found.
         message: String,
@@ -29,9 +24,8 @@ pub enum QueryError {
         hint: Option<String>,
     },
     /// `FROM` names no recorded topic.
-    #[error("no topic \"{name}\" in this recording{}; it has {}", meant(.nearest), listed(.known))]
+    #[error("no topic \"{name}\" in this recording{}; it has {}", suggestion(.nearest), listed(.known))]
     UnknownTable {
-        /// The name as written.
         name: String,
         /// The closest recorded topic.
         nearest: Option<String>,
@@ -39,63 +33,57 @@ pub enum QueryError {
         known: Vec<String>,
     },
     /// An expression names no column of the tables in use.
-    #[error("no column \"{name}\"{}; there are {}", meant(.nearest), listed(.known))]
-    UnknownColumn {
-        /// The name as written.
-        name: String,
-        /// The closest column.
-        nearest: Option<String>,
-        /// All columns in scope.
-        known: Vec<String>,
-    },
-    /// The statement would change something; a recording is only read here.
+    #[error("no column \"{name}\"{}; there are {}", suggestion(.nearest), listed(.known))]
+    UnknownColumn { name: String, nearest: Option<String>, known: Vec<String> },
+    /// The statement would modify the recording.
     #[error(
         "a recording is only read: SELECT, SHOW TABLES, DESCRIBE and EXPLAIN work, {0} does not"
     )]
     ReadOnly(String),
-    /// The text is not InfluxQL.
     #[error("InfluxQL syntax error at {0}")]
     InfluxQl(tidewire_influxql::ParseError),
     /// The statement is well formed but cannot be planned or run.
     #[error("{0}")]
     Plan(String),
-    /// The query runtime could not start.
     #[error("cannot start the query threads: {0}")]
     Runtime(std::io::Error),
-    /// Writing the result failed.
     #[error("cannot write the result: {0}")]
     Write(#[from] std::io::Error),
 }
 
-fn place(line: &u64, column: &u64) -> String {
+fn position(line: &u64, column: &u64) -> String {
     match (line, column) {
         (0, 0) => String::new(),
         (line, column) => format!(" at line {line}, column {column}"),
     }
 }
 
-fn remedy(hint: &Option<String>) -> String {
+fn hint_line(hint: &Option<String>) -> String {
     hint.as_ref().map(|h| format!("\n  hint: {h}")).unwrap_or_default()
 }
 
-fn meant(nearest: &Option<String>) -> String {
+fn suggestion(nearest: &Option<String>) -> String {
     nearest.as_ref().map(|n| format!(" (did you mean \"{n}\"?)")).unwrap_or_default()
 }
 
 fn listed(names: &[String]) -> String {
-    const SHOWN: usize = 24;
+    const MAX_LISTED_NAMES: usize = 24;
     if names.is_empty() {
         return "none".into();
     }
-    let mut text =
-        names.iter().take(SHOWN).map(|n| format!("\"{n}\"")).collect::<Vec<_>>().join(", ");
-    if names.len() > SHOWN {
-        text.push_str(&format!(" and {} more", names.len() - SHOWN));
+    let mut text = names
+        .iter()
+        .take(MAX_LISTED_NAMES)
+        .map(|n| format!("\"{n}\""))
+        .collect::<Vec<_>>()
+        .join(", ");
+    if names.len() > MAX_LISTED_NAMES {
+        text.push_str(&format!(" and {} more", names.len() - MAX_LISTED_NAMES));
     }
     text
 }
 
-/// What a statement does, by its first word.
+/// The first word of a statement.
 pub(crate) fn verb(statement: &str) -> String {
     statement.split_whitespace().next().unwrap_or("it").to_uppercase()
 }
@@ -106,14 +94,13 @@ impl QueryError {
         Self::Plan("the query stopped without a result; see the log".into())
     }
 
-    /// Some of the answer is missing.
     pub(crate) fn damaged(what: &[String]) -> Self {
         let all = what.join("\n  ");
-        // What other recorders have is not damaged, and each says where it is.
+        // Data on other recorders is not damaged, and its message says where it is.
         Self::Plan(match what.iter().all(|what| what.contains("on other recorders")) {
-            true => format!("missing in the answer: {all}"),
+            true => format!("missing in the result: {all}"),
             false => format!(
-                "damaged, and missing in the answer: {all}\n  hint: `tidewire verify` says what to do"
+                "damaged, and missing in the result: {all}\n  hint: `tidewire verify` says what to do"
             ),
         })
     }
@@ -125,7 +112,7 @@ impl QueryError {
     }
 }
 
-/// The usual slip: a topic such as `plant/vibration` without its double quotes.
+/// A hint for a common error: a name such as `plant/vibration` without double quotes.
 pub(crate) fn quote_hint(sql: &str, topics: &[String]) -> Option<String> {
     let plain = |t: &str| t.chars().all(|c| c.is_alphanumeric() || c == '_');
     topics

@@ -1,11 +1,8 @@
 //! SQL and InfluxQL over a recording, finished or still being written.
 //!
-//! Knows tables, not the bus: a directory in, rows out. Uses `tidewire-store` to find samples,
-//! `tidewire-idl` to read their columns and `tidewire-influxql` for that language; only
-//! [`influx`] changes a recording.
-//! Start at [`Engine`]; `topic` is a topic as a table, `rows` a table of rows, `names` how columns
-//! are spelled in SQL, `idioms` what other databases say, `series` and `asof` what SQL lacks for values over time, `measurement` a topic as InfluxQL sees it, `spread` a statement on several recorders, [`table`] the answer and its text,
-//! CSV and JSON. [`influx`] is for a server that also writes.
+//! Start at [`Engine`], which only reads. [`influxql`] and [`rollup`] are for the process that writes. The modules are layers, lowest
+//! first: `output` formats results; `source` has topics and row tables behind one interface; `sql`, [`rollup`], [`influxql`],
+//! `continuous` and `distributed` build on that; `engine` combines them.
 //!
 //! ```
 //! use std::sync::Arc;

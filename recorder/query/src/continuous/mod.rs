@@ -1,7 +1,7 @@
-//! Statements whose answer goes on: which windows of time they have, and the rows of some of them.
+//! Continuous queries: the time windows of a statement, and the rows of some of them.
 //!
-//! A window is complete once no row of it can come any more. Its rows are then those that the same statement gives over the whole
-//! recording, since it is answered by the same plan, which reads only the time of those windows.
+//! A window is complete once no more rows can arrive for it. Its rows then equal those of the same statement over the whole recording,
+//! because the same plan computes them from the time range of those windows.
 
 mod range;
 mod windows;
@@ -20,36 +20,34 @@ use crate::error::QueryError;
 use crate::output::Table;
 use crate::source::time_type;
 
-/// What is known of a statement before it is answered again and again.
+/// A statement that is evaluated repeatedly, with its time windows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContinuousQuery {
-    /// The statement.
     pub sql: String,
-    /// The topic or table whose time is cut into windows.
+    /// The topic or table whose time is divided into windows.
     pub table: String,
-    /// How long a window is, in ns; 0 if the rows are in none.
+    /// The window length in ns; 0 without windows.
     pub size: i64,
-    /// The window ends with a pause: how long that is, in ns.
+    /// The gap that ends a session window, in ns.
     pub pause: Option<i64>,
-    /// Names of the answer's columns, but for the time.
+    /// The result's column names, except the time.
     pub columns: Vec<String>,
-    /// Which of them tell rows of one time apart.
+    /// Which of the columns identify a row among those of one time.
     pub keys: Vec<bool>,
-    /// The column of the time.
+    /// The index of the time column.
     time: usize,
 }
 
-/// A row of an answer.
+/// A result row of a continuous query.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TimedRow {
-    /// Its time: where its window begins.
+    /// The start of its window.
     pub time: i64,
     /// The other columns, in order; null where there is no value.
     pub values: Vec<Value>,
 }
 
 impl ContinuousQuery {
-    /// What the plan of a statement says of its windows.
     pub(crate) fn of(sql: &str, plan: &LogicalPlan, names: &[String]) -> Result<Self, QueryError> {
         let no = |why: &str| QueryError::Plan(why.to_owned());
         let mut found = PlanWindows::default();
@@ -63,10 +61,10 @@ impl ContinuousQuery {
         let schema = plan.schema();
         let times =
             || (0..schema.fields().len()).filter(|at| is_time(schema.field(*at).data_type()));
-        // The window, not the time of some row in it.
+        // Prefer the window to the time of a row in it.
         let time = times().find(|at| is_key(plan, *at)).or_else(|| times().next());
         let time = time.ok_or_else(|| {
-            no("an answer that goes on needs the time of its rows: select it, too, such as date_bin(INTERVAL '1 minute', time) AS time")
+            no("a continuous query needs the time of its rows: select it, too, such as date_bin(INTERVAL '1 minute', time) AS time")
         })?;
         if !is_own_time(plan, time) {
             return Err(no(
@@ -75,7 +73,7 @@ impl ContinuousQuery {
         }
         if found.groups && found.size.is_none() && found.pause.is_none() {
             return Err(no(
-                "groups that go on for ever have no answer: group by a window of time, too, such as date_bin(INTERVAL '1 minute', time)",
+                "a continuous query cannot have unbounded groups: also group by a time window, such as date_bin(INTERVAL '1 minute', time)",
             ));
         }
         let known = |name: String| found.aliases.get(&name).cloned().unwrap_or(name);
@@ -103,7 +101,7 @@ impl ContinuousQuery {
         })
     }
 
-    /// One with these columns, of which some are keys.
+    /// A query with these columns, each with whether it is a key. For tests.
     #[doc(hidden)]
     pub fn of_columns(columns: &[(&str, bool)]) -> Self {
         Self {
@@ -117,7 +115,7 @@ impl ContinuousQuery {
         }
     }
 
-    /// The rows of an answer, in order of time. Those whose window is not whole have no time.
+    /// The rows of a result in time order. Rows of incomplete windows have no time, and are skipped.
     pub(crate) fn rows(&self, answer: &Table) -> Vec<TimedRow> {
         let times = answer.batches().iter().flat_map(|batch| {
             let times = cast(batch.column(self.time), &time_type()).ok();

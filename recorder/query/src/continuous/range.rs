@@ -10,7 +10,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder};
 use super::windows::{TIME, has_time};
 use crate::source::TimeRange;
 
-/// Has a plan read only a range of time.
+/// Adds a time filter to each table scan.
 pub(crate) fn narrow(plan: LogicalPlan, range: &TimeRange) -> Result<LogicalPlan> {
     let narrowed = plan.transform_up_with_subqueries(|node| {
         let LogicalPlan::TableScan(scan) = &node else { return Ok(Transformed::no(node)) };

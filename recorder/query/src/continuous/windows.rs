@@ -8,22 +8,19 @@ use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
 
 use crate::sql::series::GAPFILL;
-use crate::sql::{HOP, SESSION, interval, unit};
+use crate::sql::{HOP, SECOND, SESSION, interval, unit};
 
 pub(super) const TIME: &str = "time";
 
-const SECOND: i64 = 1_000_000_000;
-
-/// What a plan has.
 #[derive(Default)]
 pub(super) struct PlanWindows {
     pub size: Option<i64>,
     pub pause: Option<i64>,
     pub groups: bool,
-    /// The table of the time that is cut into windows, and the first one.
+    /// The table whose time is divided into windows, and the first table.
     pub of_time: Option<String>,
     pub first: Option<String>,
-    /// Tables by the names that the statement gives them.
+    /// Table names by alias.
     pub aliases: HashMap<String, String>,
     pub unsupported: Option<String>,
 }
@@ -38,13 +35,13 @@ impl PlanWindows {
                 self.groups |= !own.on_expr.iter().any(is_time);
             }
             LogicalPlan::Limit(_) => {
-                self.unsupported = Some("an answer that goes on has no LIMIT".into());
+                self.unsupported = Some("a continuous query can have no LIMIT".into());
             }
             LogicalPlan::Window(window) => {
                 let own = |expr: &Expr| expr.to_string().starts_with(SESSION);
                 if !window.window_expr.iter().all(own) {
                     self.unsupported = Some(
-                        "OVER looks at rows of other windows, which an answer that goes on no longer has: only session(…) OVER works".into(),
+                        "OVER needs rows of other windows, which a continuous query does not have: only session(…) OVER works".into(),
                     );
                 }
             }
@@ -77,14 +74,14 @@ impl PlanWindows {
         let size = match name {
             "date_bin" => span(0),
             "date_trunc" => args.first().and_then(unit).map(|size| {
-                // A day by the clocks of a zone may have an hour more.
+                // In a time zone a day may have 25 hours.
                 let is_plain = matches!(args.get(1), Some(Expr::Column(_)));
                 if is_plain || size < 86_400 * SECOND { size } else { size + 3600 * SECOND }
             }),
             HOP => span(2),
             GAPFILL => {
                 self.unsupported = Some(
-                    "an answer that goes on has no empty buckets: write time_bucket in place of time_bucket_gapfill".into(),
+                    "a continuous query has no empty buckets: write time_bucket in place of time_bucket_gapfill".into(),
                 );
                 return;
             }
@@ -130,7 +127,7 @@ pub(super) fn has_time(node: &LogicalPlan) -> bool {
     field.is_some_and(|field| matches!(field.data_type(), DataType::Timestamp(..)))
 }
 
-/// Whether a column of a plan is one of those that rows were grouped by.
+/// Whether an output column is a grouping key.
 pub(super) fn is_key(plan: &LogicalPlan, column: usize) -> bool {
     let below = |expr: &Expr, input: &LogicalPlan| {
         let mut expr = expr;
@@ -150,7 +147,7 @@ pub(super) fn is_key(plan: &LogicalPlan, column: usize) -> bool {
     }
 }
 
-/// Whether a column of a plan is the time of rows, or where their window begins.
+/// Whether an output column is the time of a row or the start of its window.
 pub(super) fn is_own_time(plan: &LogicalPlan, column: usize) -> bool {
     fn of(expr: &Expr, input: &LogicalPlan) -> bool {
         match expr {
@@ -175,7 +172,7 @@ pub(super) fn is_own_time(plan: &LogicalPlan, column: usize) -> bool {
         LogicalPlan::Filter(own) => is_own_time(&own.input, column),
         LogicalPlan::SubqueryAlias(own) => is_own_time(&own.input, column),
         LogicalPlan::TableScan(_) => plan.schema().field(column).name() == TIME,
-        // Joins and windows of rows have what is below them.
+        // Joins and window functions pass their input through.
         _ => true,
     }
 }

@@ -1,4 +1,4 @@
-//! What another recorder is told of a scan.
+//! The encoding of scans between recorders. Other releases read it, so it must not change.
 
 use std::fmt;
 use std::sync::Arc;
@@ -27,13 +27,13 @@ struct EncodedScan {
     columns: Vec<String>,
     filters: Vec<Vec<u8>>,
     times: Span,
-    /// Only where some recorders do not have everything: then all know it.
+    /// Set only if some recorders lack volumes. All releases with volumes know this field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     more: Vec<Span>,
     partitions: usize,
 }
 
-/// Writes scans for others, and reads those that this one is to make.
+/// Encodes scans on the coordinator, and decodes them on a worker.
 #[derive(Default)]
 pub(super) struct Codec(pub Option<Arc<WorkerSession>>);
 
@@ -46,7 +46,7 @@ impl fmt::Debug for Codec {
 impl PhysicalExtensionCodec for Codec {
     fn try_encode(&self, node: Arc<dyn ExecutionPlan>, out: &mut Vec<u8>) -> Result<()> {
         let Some(RemoteScanExec { remote, .. }) = node.downcast_ref() else {
-            return plan_err!("{} stays here", node.name());
+            return plan_err!("{} cannot be sent to a peer", node.name());
         };
         let RemoteScan { table, columns, filters, times, more, partitions } = remote.clone();
         let filters = filters.iter().map(|filter| Ok(filter.to_bytes()?.to_vec()));
@@ -64,14 +64,16 @@ impl PhysicalExtensionCodec for Codec {
         _: &[Arc<dyn ExecutionPlan>],
         context: &TaskContext,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        let Some(host) = &self.0 else { return plan_err!("this is no recorder") };
+        let Some(worker) = &self.0 else {
+            return plan_err!("only a worker can decode a remote scan");
+        };
         let EncodedScan { table, columns, filters, times, more, partitions } =
             serde_json::from_slice(bytes).map_err(external)?;
         let filters = filters.iter().map(|filter| Expr::from_bytes_with_ctx(filter, context));
         let filters = filters.collect::<Result<_>>()?;
         let remote = RemoteScan { table, columns, filters, times, more, partitions };
-        // It reads files.
-        block_in_place(|| host.scan(&remote))
+        // Planning the scan reads files.
+        block_in_place(|| worker.scan(&remote))
     }
 }
 

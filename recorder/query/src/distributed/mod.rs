@@ -1,8 +1,8 @@
-//! One statement on several recorders that have the same rows.
+//! Distributed queries: one statement on several recorders that replicate the same rows.
 //!
-//! Where a statement groups or counts many rows, each recorder reads a part of the time and sends what it has counted.
-//! `rule` finds such places in a plan, `wire` says what to read, `host` does it for others. The rest is datafusion-distributed.
-//! If a recorder is lost meanwhile, the one that was asked answers alone.
+//! For an aggregate over many rows, each recorder scans a part of the time range and returns partial aggregates. `rule` finds such
+//! aggregates, `codec` encodes the scans and `worker` runs them; datafusion-distributed does the rest. If a peer fails, the coordinator
+//! runs the query alone.
 
 mod assign;
 mod codec;
@@ -46,47 +46,47 @@ use rule::DistributeAggregates;
 
 use crate::sql::buffer_start;
 
-/// Tells another recorder how far it has to be.
+/// The header with the log position that a worker must have reached.
 const POSITION_HEADER: &str = "tidewire-reached";
 
-/// A recorder that says nothing for so long is lost.
+/// A peer that is silent for this long has failed.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Recorders that have the same rows.
+/// The recorders that replicate the same rows.
 pub trait Peers: Debug + Send + Sync {
-    /// Where those are that can answer a part now, this one among them.
+    /// The addresses of those that can take part now, including this one.
     fn places(&self) -> Vec<String>;
 
-    /// Connects to one of them, which hands its end to [`Engine::host`](crate::Engine::host).
+    /// Connects to a peer, which passes its end to [`PeerListener::receive`].
     ///
     /// # Errors
-    /// It does not answer.
+    /// The peer is unreachable.
     fn visit(&self, place: &str) -> io::Result<TcpStream>;
 
-    /// Rows that are worth asking others for: this one reads fewer sooner than it has asked.
+    /// The smallest row count for which a distributed scan is faster than a local one.
     fn worth(&self) -> u64 {
         1 << 20
     }
 
-    /// Who has the rows that only some have.
+    /// The time ranges that only some recorders store.
     fn homes(&self) -> Vec<DataLocation> {
         Vec::new()
     }
 
-    /// How far this one has come in what all have.
+    /// This recorder's position in the replicated log.
     fn reached(&self) -> u64;
 
-    /// Makes everything up to there visible in this one's files; `false` if that takes too long.
+    /// Makes the log up to a position visible in this recorder's files. Returns `false` on timeout.
     fn show(&self, reached: u64) -> bool;
 
-    /// Waits until this one has what any other has now: none may show less than it did before.
+    /// Waits until this recorder has all that any peer has now, so that reads are monotonic.
     fn catch_up(&self);
 
-    /// One of them did not answer: it has to be found out anew who is there.
+    /// Reports a failed peer: the list of live peers must be refreshed.
     fn forget(&self);
 }
 
-/// Has others take part in statements.
+/// Distributes queries among peers.
 pub(crate) struct Coordinator {
     peers: Arc<dyn Peers>,
     connections: Arc<Connections>,
@@ -99,44 +99,44 @@ impl fmt::Debug for Coordinator {
 }
 
 impl Coordinator {
-    /// Connections live on the threads of `runtime`.
+    /// The connections run on `runtime`.
     pub fn new(peers: Arc<dyn Peers>, runtime: Handle) -> Self {
         let connections = Connections { peers: peers.clone(), runtime, channels: Mutex::default() };
         Self { peers, connections: Arc::new(connections) }
     }
 
-    /// Runs a statement, together with others if it is worth it.
+    /// Runs a plan, with peers if it reads enough rows.
     pub async fn run(
         &self,
         context: &SessionContext,
         logical: &LogicalPlan,
     ) -> Result<SendableRecordBatchStream> {
-        let usual = context.state();
+        let local = context.state();
         let rule = Arc::new(DistributeAggregates::new(self.peers.clone()));
-        let mut rules = usual.physical_optimizers().to_vec();
-        // Counting in two steps is undone where both are on one thread.
+        let mut rules = local.physical_optimizers().to_vec();
+        // That rule merges partial and final aggregates, so ours must run first.
         let at = rules.iter().position(|rule| rule.name() == "CombinePartialFinalAggregate");
         rules.insert(at.unwrap_or(rules.len()), rule.clone());
-        let state = SessionStateBuilder::new_from_existing(usual.clone())
+        let state = SessionStateBuilder::new_from_existing(local.clone())
             .with_physical_optimizer_rules(rules)
             .build();
         let plan = state.create_physical_plan(logical).await?;
         if !plan.exists(|node| Ok(node.is::<RecordersExec>()))? {
             return execute_stream(plan, state.task_ctx());
         }
-        match self.together(usual.clone(), logical, plan, rule.places()).await {
-            Ok(answer) => Ok(answer),
+        match self.run_distributed(local.clone(), logical, plan, rule.places()).await {
+            Ok(result) => Ok(result),
             Err(error) => {
-                tracing::info!(error = %root(&error), "not all recorders could answer together: this one answers alone");
+                tracing::info!(error = %root_cause(&error), "a distributed query failed: this recorder runs it alone");
                 self.peers.forget();
-                execute_stream(usual.create_physical_plan(logical).await?, usual.task_ctx())
+                execute_stream(local.create_physical_plan(logical).await?, local.task_ctx())
             }
         }
     }
 
-    async fn together(
+    async fn run_distributed(
         &self,
-        usual: SessionState,
+        local: SessionState,
         logical: &LogicalPlan,
         plan: Arc<dyn ExecutionPlan>,
         places: Vec<String>,
@@ -151,13 +151,13 @@ impl Coordinator {
         let urls = urls.collect::<Result<Vec<_>, _>>().map_err(external)?;
         let peers = self.peers.clone();
         let homes = spawn_blocking(move || peers.homes()).await.map_err(external)?;
-        // Each gets what was dealt out to it.
-        let team = urls.clone();
+        // Each task must run on the recorder that its span was assigned to.
+        let workers = urls.clone();
         let route = move |event: RouteTasksEvent<'_>| {
-            let urls = (team.len() == event.task_count).then(|| team.clone())?;
+            let urls = (workers.len() == event.task_count).then(|| workers.clone())?;
             Some(Ok(RouteTasksEventResponse::new(urls)))
         };
-        let state = SessionStateBuilder::new_from_existing(usual)
+        let state = SessionStateBuilder::new_from_existing(local)
             .with_query_planner(Arc::new(FixedPlanner(plan)))
             .with_distributed_planner()
             .with_distributed_worker_resolver(Workers(urls))
@@ -166,32 +166,31 @@ impl Coordinator {
             )
             .with_distributed_user_codec(Codec::default())
             .with_distributed_scale_up_leaf_node_handler(move |event: ScaleUpLeafNodeEvent<'_>| {
-                rule::share(event, &places, &homes)
+                rule::split_scan(event, &places, &homes)
             })
             .with_distributed_route_tasks_handler(route)
             .with_distributed_passthrough_headers(headers)?
             .build();
         let plan = state.query_planner().create_physical_plan(logical, &state).await?;
-        let answer = buffer_start(execute_stream(plan, state.task_ctx())?).await?;
+        let result = buffer_start(execute_stream(plan, state.task_ctx())?).await?;
         let peers = self.peers.clone();
-        // IMPORTANT: what others had already must be here, too, when this one is asked next.
+        // IMPORTANT: the next query here must see all rows that the peers have contributed to this one.
         let _ = spawn_blocking(move || peers.catch_up()).await;
-        Ok(answer)
+        Ok(result)
     }
 }
 
-/// What an error comes from.
-fn root(error: &dyn std::error::Error) -> String {
+/// The root cause of an error.
+fn root_cause(error: &dyn std::error::Error) -> String {
     let reasons = std::iter::successors(Some(error), |error| error.source());
     reasons.last().map(ToString::to_string).unwrap_or_default()
 }
 
-/// An error of something else than DataFusion.
 fn external(error: impl std::error::Error + Send + Sync + 'static) -> DataFusionError {
     DataFusionError::External(Box::new(error))
 }
 
-/// Has a plan already.
+/// Returns a finished plan.
 #[derive(Debug)]
 struct FixedPlanner(Arc<dyn ExecutionPlan>);
 
@@ -206,7 +205,6 @@ impl QueryPlanner for FixedPlanner {
     }
 }
 
-/// Those that a statement runs on.
 struct Workers(Vec<Url>);
 
 impl WorkerResolver for Workers {
@@ -215,7 +213,7 @@ impl WorkerResolver for Workers {
     }
 }
 
-/// Connections to others, which last.
+/// One persistent channel to each peer.
 struct Connections {
     peers: Arc<dyn Peers>,
     runtime: Handle,
@@ -237,7 +235,7 @@ impl Connections {
                 tokio::net::TcpStream::from_std(stream).map(TokioIo::new)
             }
         };
-        // The threads of a statement end with it.
+        // The channel must outlive the query's own threads.
         let _on = self.runtime.enter();
         let endpoint = Endpoint::from_shared(url.to_string()).map_err(external)?;
         let channel = endpoint

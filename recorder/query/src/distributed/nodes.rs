@@ -1,4 +1,4 @@
-//! Nodes of a plan that stand for work on other recorders.
+//! Plan nodes for work on other recorders.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use super::assign::Span;
 use crate::source::TableId;
 use crate::sql::properties;
 
-/// Says where what is below it runs.
+/// Names the recorders that run its input, for `EXPLAIN`.
 #[derive(Debug)]
 pub struct RecordersExec {
     pub places: Vec<String>,
@@ -46,7 +46,7 @@ impl ExecutionPlan for RecordersExec {
     ) -> Result<Arc<dyn ExecutionPlan>> {
         match (children.pop(), children.pop()) {
             (Some(input), None) => Ok(Arc::new(Self { places: self.places.clone(), input })),
-            _ => plan_err!("it has one child"),
+            _ => plan_err!("RecordersExec needs one child"),
         }
     }
 
@@ -59,21 +59,20 @@ impl ExecutionPlan for RecordersExec {
     }
 }
 
-/// What a scan was asked for.
+/// The part of a scan that one recorder runs.
 #[derive(Clone, Debug)]
 pub(crate) struct RemoteScan {
     pub table: TableId,
-    /// Names of its columns, in order.
     pub columns: Vec<String>,
     pub filters: Vec<Expr>,
     /// First and last time, in ns since the Unix epoch.
     pub times: Span,
-    /// The same of later parts, with gaps in between.
+    /// Further spans, all later and with gaps between them.
     pub more: Vec<Span>,
     pub partitions: usize,
 }
 
-/// A scan that another recorder makes.
+/// The placeholder for a [`RemoteScan`] in the coordinator's plan.
 #[derive(Debug)]
 pub struct RemoteScanExec {
     pub remote: RemoteScan,
@@ -118,6 +117,6 @@ impl ExecutionPlan for RemoteScanExec {
     }
 
     fn execute(&self, _: usize, _: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        internal_err!("it is for another recorder")
+        internal_err!("a remote scan cannot run on the coordinator")
     }
 }

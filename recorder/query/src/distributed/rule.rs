@@ -1,4 +1,4 @@
-//! Which part of a plan other recorders can do.
+//! Finds the parts of a plan that peers can run.
 
 use std::sync::{Arc, OnceLock};
 
@@ -25,7 +25,7 @@ use super::nodes::RemoteScan;
 use super::nodes::{RecordersExec, RemoteScanExec};
 use crate::sql::ScanExec;
 
-/// Has others count rows where there are many.
+/// Distributes partial aggregates over large scans.
 #[derive(Debug)]
 pub struct DistributeAggregates {
     peers: Arc<dyn Peers>,
@@ -37,7 +37,7 @@ impl DistributeAggregates {
         Self { peers, places: OnceLock::new() }
     }
 
-    /// Those that take part, for all of a statement.
+    /// The recorders that take part. The list is fixed for one statement.
     pub fn places(&self) -> Vec<String> {
         self.places.get_or_init(|| self.peers.places()).clone()
     }
@@ -57,15 +57,15 @@ impl PhysicalOptimizerRule for DistributeAggregates {
         plan: Arc<dyn ExecutionPlan>,
         _: &ConfigOptions,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        let spread = |node: Arc<dyn ExecutionPlan>| {
+        let distribute = |node: Arc<dyn ExecutionPlan>| {
             if node.is::<RecordersExec>() {
                 return Ok(Transformed::new(node, false, TreeNodeRecursion::Jump));
             }
             let rows = node
                 .downcast_ref::<AggregateExec>()
-                .filter(|counting| *counting.mode() == AggregateMode::Partial)
-                .filter(|counting| stands_alone(counting))
-                .and_then(|counting| scan(counting.input()))
+                .filter(|aggregate| *aggregate.mode() == AggregateMode::Partial)
+                .filter(|aggregate| is_self_contained(aggregate))
+                .and_then(|aggregate| scan(aggregate.input()))
                 .map(|node| node.scan.estimate().iter().map(|(_, _, rows)| rows).sum::<u64>());
             let places = match rows {
                 Some(rows) if rows >= self.peers.worth() => self.places(),
@@ -77,28 +77,28 @@ impl PhysicalOptimizerRule for DistributeAggregates {
             let is_one = node.output_partitioning().partition_count() == 1;
             let input = Arc::new(NetworkCoalesceExec::try_new(node, places.len(), 1)?);
             let input: Arc<dyn ExecutionPlan> = match is_one {
-                // What is above it expects one.
+                // The parent expects one partition.
                 true => Arc::new(CoalescePartitionsExec::new(input)),
                 false => input,
             };
             let node = Arc::new(RecordersExec { places, input });
             Ok(Transformed::new(node, true, TreeNodeRecursion::Jump))
         };
-        // Each round of a recursion would ask for the same work.
+        // Each iteration of a recursive query would repeat the remote work.
         if plan.exists(|node| Ok(node.is::<RecursiveQueryExec>()))? {
             return Ok(plan);
         }
-        plan.transform_down(spread).map(|plan| plan.data)
+        plan.transform_down(distribute).map(|plan| plan.data)
     }
 }
 
-/// The scan that a chain of simple steps ends in.
+/// The scan below a chain of filters, projections and repartitions.
 fn scan(mut plan: &Arc<dyn ExecutionPlan>) -> Option<&ScanExec> {
     loop {
         let filter = plan.downcast_ref::<FilterExec>();
         let columns = plan.downcast_ref::<ProjectionExec>();
-        if !filter.is_none_or(|filter| is_known(filter.predicate()))
-            || !columns.is_none_or(|it| it.expr().iter().all(|column| is_known(&column.expr)))
+        if !filter.is_none_or(|filter| is_portable(filter.predicate()))
+            || !columns.is_none_or(|it| it.expr().iter().all(|column| is_portable(&column.expr)))
         {
             return None;
         }
@@ -109,16 +109,16 @@ fn scan(mut plan: &Arc<dyn ExecutionPlan>) -> Option<&ScanExec> {
     }
 }
 
-/// Whether what is counted needs nothing but rows.
-fn stands_alone(counting: &AggregateExec) -> bool {
-    let groups = counting.group_expr().expr().iter().map(|(group, _)| group);
-    let filters = counting.filter_expr().iter().flatten();
-    let counted = counting.aggr_expr().iter().flat_map(|it| it.expressions());
-    groups.chain(filters).all(is_known) && counted.into_iter().all(|it| is_known(&it))
+/// Whether an aggregate depends on its input rows alone.
+fn is_self_contained(aggregate: &AggregateExec) -> bool {
+    let groups = aggregate.group_expr().expr().iter().map(|(group, _)| group);
+    let filters = aggregate.filter_expr().iter().flatten();
+    let arguments = aggregate.aggr_expr().iter().flat_map(|it| it.expressions());
+    groups.chain(filters).all(is_portable) && arguments.into_iter().all(|it| is_portable(&it))
 }
 
-/// Whether an expression means the same elsewhere: the answer of another question is known here alone.
-fn is_known(expr: &Arc<dyn PhysicalExpr>) -> bool {
+/// Whether a peer can evaluate an expression: only the coordinator has the results of scalar subqueries.
+fn is_portable(expr: &Arc<dyn PhysicalExpr>) -> bool {
     expr.exists(|expr| Ok(expr.is::<ScalarSubqueryExpr>())).is_ok_and(|depends| !depends)
 }
 
@@ -127,16 +127,16 @@ fn distributable(plan: &Arc<dyn ExecutionPlan>) -> Option<&ScanExec> {
     plan.downcast_ref::<ScanExec>().filter(|scan| scan.request.limit.is_none())
 }
 
-/// Deals a scan out to recorders, each the part that it has.
-pub fn share(
+/// Splits a scan into one [`RemoteScan`] for each recorder.
+pub fn split_scan(
     event: ScaleUpLeafNodeEvent<'_>,
     places: &[String],
-    homes: &[DataLocation],
+    locations: &[DataLocation],
 ) -> Option<Result<ScaleUpLeafNodeEventResponse>> {
-    // What stays here is read as it is.
+    // Local scans stay as they are.
     let scan = distributable(event.plan)
         .filter(|_| event.task_count > 1 && event.task_count == places.len())?;
-    let spans = assign(&scan.scan.estimate(), scan.scan.times(), places, homes);
+    let spans = assign(&scan.scan.estimate(), scan.scan.times(), places, locations);
     let part = |spans: Vec<Span>| {
         let (times, more) =
             spans.split_first().map_or((NEVER, &[][..]), |(one, more)| (*one, more));

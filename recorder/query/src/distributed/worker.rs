@@ -1,4 +1,4 @@
-//! Making a part of a statement that another recorder was asked.
+//! Runs the parts of queries that other recorders coordinate.
 
 use std::net::TcpStream;
 use std::sync::Arc;
@@ -26,19 +26,19 @@ use crate::rollup;
 use crate::source::{Catalog, Diagnostics, ReadScope, ReaderPool, ScanRequest, time_literal};
 use crate::sql::{ScanExec, register_functions, session};
 
-/// Takes connections of other recorders, for as long as the engine is there.
+/// Accepts connections from peers for as long as the engine exists.
 #[derive(Clone, Debug)]
 pub struct PeerListener(UnboundedSender<TcpStream>);
 
 impl PeerListener {
-    /// Answers what comes over a connection.
+    /// Serves the requests on a connection.
     pub fn receive(&self, connection: TcpStream) {
-        // An engine that has ended answers nobody.
+        // After the engine is dropped, the connection is closed.
         let _ = self.0.send(connection);
     }
 }
 
-/// Answers others on the threads of `runtime`.
+/// Serves peers on `runtime`.
 pub fn listen(
     runtime: &Runtime,
     pool: Arc<ReaderPool>,
@@ -52,9 +52,11 @@ pub fn listen(
         async move {
             let reached = context.headers.get(POSITION_HEADER).and_then(|text| text.to_str().ok());
             let reached = reached.and_then(|text| text.parse().ok()).unwrap_or(0);
-            let host = spawn_blocking(move || WorkerSession::new(&pool, memory, &*peers, reached));
-            let host = host.await.map_err(external)??;
-            let builder = context.builder.with_distributed_user_codec(Codec(Some(Arc::new(host))));
+            let worker =
+                spawn_blocking(move || WorkerSession::new(&pool, memory, &*peers, reached));
+            let worker = worker.await.map_err(external)??;
+            let builder =
+                context.builder.with_distributed_user_codec(Codec(Some(Arc::new(worker))));
             let mut state = builder.build();
             register_functions(&mut state, None)?;
             rollup::register(&mut state)?;
@@ -74,13 +76,13 @@ pub fn listen(
             .http2_keepalive_timeout(Some(PEER_TIMEOUT))
             .add_service(worker.with_runtime_env(memory).into_worker_server());
         if let Err(error) = server.serve_with_incoming(connections).await {
-            tracing::warn!(%error, "other recorders get no more answers from this one");
+            tracing::warn!(%error, "this recorder no longer serves distributed queries");
         }
     });
     PeerListener(listener)
 }
 
-/// The recording as it is for one part of a statement.
+/// The snapshot for one part of a distributed query.
 pub(crate) struct WorkerSession {
     catalog: Catalog,
     state: SessionState,
@@ -97,12 +99,11 @@ impl WorkerSession {
             return exec_err!("this recorder is behind");
         }
         let mut snapshot = pool.snapshot(&ReadScope::all()).map_err(external)?;
-        // Another recorder may have what is damaged here.
+        // Fail on damage: another recorder may have an intact copy.
         snapshot.diagnostics = Arc::new(Diagnostics::strict());
         Ok(Self { catalog: Catalog::new(snapshot), state: session(memory, None)?.state() })
     }
 
-    /// Makes a scan that somebody was asked for.
     pub(super) fn scan(&self, remote: &RemoteScan) -> Result<Arc<dyn ExecutionPlan>> {
         if remote.more.is_empty() {
             return self.part(remote, remote.times, remote.partitions);

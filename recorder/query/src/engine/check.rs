@@ -1,4 +1,4 @@
-//! Statements without a recording: whether they keep to their grammar and only read.
+//! Checks without a recording that a statement is well formed and only reads.
 
 use datafusion::execution::context::SessionContext;
 use datafusion::sql::parser::Statement;
@@ -9,8 +9,8 @@ use datafusion::sql::sqlparser::ast::{
 use crate::error::{QueryError, verb};
 use crate::sql::limits;
 
-/// Checks the grammar of one SELECT in SQL. Whether its tables and columns exist, only a recording tells. Gives back the
-/// names of the answer's columns, if the statement says them all.
+/// Checks the syntax of one SQL SELECT, but not whether its tables and columns exist. Returns the result's column names, if the
+/// statement determines them all.
 ///
 /// ```
 /// let columns = tidewire_query::check_sql("SELECT point, max(celsius) AS top FROM temperature")?;
@@ -20,9 +20,6 @@ use crate::sql::limits;
 /// assert!(error.to_string().starts_with("SQL syntax error at line 1, column 20"), "{error}");
 /// # Ok::<(), tidewire_query::QueryError>(())
 /// ```
-///
-/// # Errors
-/// What is wrong, and where.
 pub fn check_sql(sql: &str) -> Result<Option<Vec<String>>, QueryError> {
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().stack_size(limits::STACK_BYTES);
@@ -50,7 +47,7 @@ fn columns(body: &SetExpr) -> Option<Vec<String>> {
         SetExpr::SetOperation { left, .. } => return columns(left),
         _ => return None,
     };
-    // Of names without quotes it is not sure which letters are large in the answer.
+    // The case of an unquoted name depends on the table.
     let name = |ident: &Ident| {
         let sure = ident.quote_style.is_some() || !ident.value.contains(char::is_uppercase);
         sure.then(|| ident.value.clone())
@@ -65,10 +62,7 @@ fn columns(body: &SetExpr) -> Option<Vec<String>> {
     select.projection.iter().map(column).collect()
 }
 
-/// Checks the grammar of one statement in InfluxQL that reads.
-///
-/// # Errors
-/// What is wrong, and where.
+/// Checks the syntax of one InfluxQL statement, and that it only reads.
 pub fn check_influxql(text: &str) -> Result<(), QueryError> {
     let statements = tidewire_influxql::parse(text).map_err(QueryError::InfluxQl)?;
     match &statements[..] {

@@ -62,8 +62,8 @@ impl Shared {
         };
         let schema = running.stream.schema();
         let mut batches = Vec::new();
-        // Rows that are kept count as much as those that are sorted.
-        let kept = self.memory.reserve("the whole answer");
+        // Collected rows count against the memory limit.
+        let kept = self.memory.reserve("collected result");
         loop {
             match running.stream.try_next().await {
                 Ok(Some(batch)) => {
@@ -80,7 +80,7 @@ impl Shared {
             .with_damaged(running.diagnostics.damaged()))
     }
 
-    /// Runs a statement. Where a recorder is lost that has lent files, others have them, too.
+    /// Runs a statement. It retries if a remote file became unavailable, since other recorders have replicas.
     pub(super) async fn run(&self, sql: &str, scope: &ReadScope) -> Result<Outcome, QueryError> {
         for _ in 0..MAX_RETRIES {
             let lost = self.pool.lost_files();

@@ -24,7 +24,7 @@ impl TableHandle {
 
     /// Its name without database and retention policy.
     pub fn measurement(&self) -> String {
-        self.table.id().to_store().0.name
+        self.table.id().location().1.to_owned()
     }
 
     /// What messages call one of its rows: "sample" or "row".
@@ -59,9 +59,9 @@ impl TableHandle {
         deletion: &Deletion,
         reader: &StoreReader,
     ) -> Result<(u64, u64), StoreError> {
-        let ((name, is_topic), rollups) = (self.table.id().to_store(), self.table.rollups()?);
-        let windows = rollups.iter().map(|rollup| deletion.count(reader, (&rollup.table, false)));
-        Ok((deletion.count(reader, (&name, is_topic))?, windows.sum::<Result<_, _>>()?))
+        let rollups = self.table.rollups()?.into_iter().map(|it| self.catalog.rollup(&it.table));
+        let windows = rollups.map(|rollup| rollup.id().count_deleted(deletion, reader));
+        Ok((self.table.id().count_deleted(deletion, reader)?, windows.sum::<Result<_, _>>()?))
     }
 
     /// Deletes all its data, with its rollups. A topic stays registered.

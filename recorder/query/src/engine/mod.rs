@@ -36,17 +36,15 @@ use crate::sql::limits::Cancellation;
 use crate::sql::{MemoryBudget, column_names, default_memory};
 use crate::{distributed, influxql};
 
-/// Answers SQL about one recording.
+/// Runs SQL and InfluxQL queries on one recording.
 ///
-/// Each statement sees one consistent snapshot taken when it starts, so a recording can be asked
-/// while another process writes it.
+/// Each statement sees one consistent snapshot, so a recording can be queried while another process writes it.
 ///
 /// A topic is a table of the same name with `time` (UTC, ns), `point` and one column per member:
 /// `accel.x`, `position[0]`; of an unknown type `size` and `payload` instead. Quote names that are not plain words: `FROM "plant/vibration"`.
 ///
-/// A table of rows has `time`, its tags and its fields: `cpu`, `telegraf.cpu` if it is of the
-/// database `telegraf`, and `telegraf.week.cpu` if its retention policy is not the default one
-/// there. Where a topic has the same name, `tidewire.cpu` is the table.
+/// A row table has `time`, its tags and its fields. It is called `cpu`, `telegraf.cpu` in the database `telegraf`, and
+/// `telegraf.week.cpu` outside the default retention policy. If a topic has the same name, the table is `tidewire.cpu`.
 ///
 /// ```
 /// let dir = tempfile::tempdir()?;
@@ -59,7 +57,7 @@ use crate::{distributed, influxql};
 pub struct Engine {
     shared: Arc<Shared>,
     runtime: OnceLock<Runtime>,
-    /// Threads that work for other recorders.
+    /// The threads that serve peers.
     worker_runtime: Option<Runtime>,
 }
 
@@ -71,9 +69,8 @@ impl Engine {
         Self::open_within(dir, default_memory())
     }
 
-    /// As [`Engine::open`], with this many bytes of memory for sorting, grouping, joining and whole
-    /// answers. Sorting and grouping go on in temporary files beyond that, in `TMPDIR` or `/var/tmp`;
-    /// what cannot do so is refused.
+    /// As [`Engine::open`], with this many bytes for sorts, groups, joins and collected results. Beyond that, sorts and groups spill to
+    /// `TMPDIR` or `/var/tmp`, and other operators fail.
     pub fn open_within(dir: impl AsRef<Path>, memory: usize) -> Result<Self, QueryError> {
         let dir = dir.as_ref().to_owned();
         let pool = Arc::new(ReaderPool::new(dir.clone()));
@@ -83,11 +80,10 @@ impl Engine {
         Ok(Self { shared: Arc::new(shared), runtime: OnceLock::new(), worker_runtime: None })
     }
 
-    /// Has other recorders with the same rows do a part of statements that count or group many, and does a part of
-    /// theirs: who connects by [`Peers::visit`] has to be brought to the [`PeerListener`].
+    /// Shares large aggregate queries with peers, in both directions. Pass the connections of [`Peers::visit`] to the [`PeerListener`].
     ///
     /// # Errors
-    /// The system has no threads left.
+    /// No thread can be started.
     pub fn with_peers(mut self, peers: Arc<dyn Peers>) -> Result<(Self, PeerListener), QueryError> {
         let runtime = new_runtime(Cancellation::default())?;
         let listener = distributed::listen(
@@ -101,21 +97,21 @@ impl Engine {
         Ok((self, listener))
     }
 
-    /// Has it read old rows and samples that this recorder does not keep from those that do.
+    /// Reads the volumes that this recorder does not store from those that do.
     pub fn with_replicator(self, replicator: Arc<dyn Agree>) -> Self {
         self.shared.pool.set_replicator(replicator);
         self
     }
 
-    /// Makes it read whole samples always, also where a part of a block would do: tests compare both.
+    /// Always decodes whole samples, even where single columns would do. Tests compare both paths.
     #[doc(hidden)]
     pub fn by_samples(self) -> Self {
         self.shared.pool.by_samples.store(true, Ordering::Relaxed);
         self
     }
 
-    /// Removes the temporary files of running statements, which then fail: for a program that is
-    /// about to end without dropping the engine, as on a signal.
+    /// Removes the spill files of running queries, which then fail. For a process that exits without dropping the engine, as on a
+    /// signal.
     pub fn abandon(&self) {
         self.shared.memory.remove_files();
     }
@@ -147,9 +143,8 @@ impl Engine {
         }
     }
 
-    /// How many data samples of a topic are recorded as of now, which is how many rows its table
-    /// has; reads no block. Disposes are recorded and replayed, but are no rows. Also counts the
-    /// rows of other tables.
+    /// The current row count of a topic or row table. For a topic it reads no block. Disposes are recorded and replayed, but are no
+    /// rows.
     pub fn count(&self, topic: &str) -> Result<u64, QueryError> {
         let summary = self.table(topic)?.table.summary().map_err(|e| self.shared.failed(e))?;
         summary.rows.map_err(|error| match error.downcast::<StoreError>() {
@@ -161,16 +156,12 @@ impl Engine {
     /// Runs one statement; see also [`Engine::sql_blocking`].
     ///
     /// # Errors
-    /// What is wrong with the statement, and where; or what it reads is damaged in part.
+    /// The statement is invalid, or reads damaged data.
     pub async fn sql(&self, sql: &str) -> Result<Table, QueryError> {
         self.query(sql).await?.whole()
     }
 
-    /// Runs one statement on threads of its own, which end when nobody waits for the answer any more. It comes without what is
-    /// damaged: [`Table::damaged`] names that.
-    ///
-    /// # Errors
-    /// What is wrong with the statement, and where.
+    /// Runs one statement on threads of its own, which stop when the future is dropped. It skips damaged data: see [`Table::damaged`].
     pub async fn query(&self, sql: &str) -> Result<Table, QueryError> {
         let threads = QueryThreads::new()?;
         let (shared, sql) = (self.shared.clone(), sql.to_owned());
@@ -178,36 +169,26 @@ impl Engine {
         result.await.map_err(|_| QueryError::task_died())?
     }
 
-    /// Runs one statement on the engine's own threads and waits for the answer.
-    ///
-    /// # Errors
-    /// As [`Engine::sql`].
+    /// As [`Engine::sql`], but runs on the engine's threads and blocks.
     pub fn sql_blocking(&self, sql: &str) -> Result<Table, QueryError> {
         self.sql_past_damage(sql)?.whole()
     }
 
-    /// The same without what is damaged: [`Table::damaged`] names it.
-    ///
-    /// # Errors
-    /// What is wrong with the statement, and where.
+    /// As [`Engine::sql_blocking`], but skips damaged data: see [`Table::damaged`].
     pub fn sql_past_damage(&self, sql: &str) -> Result<Table, QueryError> {
         self.sql_for(sql, &ReadScope::all())
     }
 
-    /// The same for somebody who may not see everything.
-    ///
-    /// # Errors
-    /// What is wrong with the statement, and where.
+    /// As [`Engine::sql_past_damage`], within a read scope.
     pub fn sql_for(&self, sql: &str, scope: &ReadScope) -> Result<Table, QueryError> {
         let (shared, sql, scope) = (self.shared.clone(), sql.to_owned(), scope.clone());
         self.block_on(async move { shared.collect(&sql, &scope).await })
     }
 
-    /// Answers one statement of InfluxQL, the language of InfluxDB 1, on the caller's thread.
+    /// Runs one InfluxQL statement on the caller's thread.
     ///
-    /// A topic is a measurement. Its tags are `point` and the members that are keys, its fields the
-    /// other columns that SQL shows, but for bytes. Of several samples of one series and instant the
-    /// last one counts. Tags in `GROUP BY` are columns in front of the others.
+    /// A topic is a measurement. Its tags are `point` and its key members, and its fields are the other columns except byte arrays. Of
+    /// samples with equal series and time, the last one counts. Tags in `GROUP BY` are the first columns of the result.
     ///
     /// ```
     /// let dir = tempfile::tempdir()?;
@@ -224,26 +205,17 @@ impl Engine {
         self.influxql_past_damage(text)?.whole()
     }
 
-    /// The same without what is damaged: [`Table::damaged`] names it.
-    ///
-    /// # Errors
-    /// What is wrong with the statement, and where.
+    /// As [`Engine::influxql`], but skips damaged data: see [`Table::damaged`].
     pub fn influxql_past_damage(&self, text: &str) -> Result<Table, QueryError> {
         self.influxql_for(text, &ReadScope::all())
     }
 
-    /// The same for somebody who may not see everything.
-    ///
-    /// # Errors
-    /// What is wrong with the statement, and where.
+    /// As [`Engine::influxql_past_damage`], within a read scope.
     pub fn influxql_for(&self, text: &str, scope: &ReadScope) -> Result<Table, QueryError> {
         self.influxql_until(text, scope, &|| false)
     }
 
-    /// The same until `stop` says that the result is not wanted any more.
-    ///
-    /// # Errors
-    /// What is wrong with the statement, and where; or that it was stopped.
+    /// As [`Engine::influxql_for`], but fails as soon as `stop` returns `true`.
     pub fn influxql_until(
         &self,
         text: &str,
@@ -254,12 +226,11 @@ impl Engine {
         influxql::query(text, catalog, scope.database(), self.shared.memory.bytes, stop)
     }
 
-    /// Runs one statement and writes the rows as they come: CSV and JSON of any length in bounded
-    /// memory; a table of text is aligned, which takes all rows first. Returns the number of rows.
+    /// Runs one statement and writes its rows, and returns their number. CSV and JSON stream in bounded memory; aligned text needs all
+    /// rows first.
     ///
     /// # Errors
-    /// What is wrong with the statement, and where. If what it reads is damaged in part, the error comes after the
-    /// rest.
+    /// The statement is invalid. Damage is reported after the readable rows.
     pub fn write_blocking(
         &self,
         sql: &str,
@@ -272,7 +243,7 @@ impl Engine {
             return table.whole().map(|table| table.len() as u64);
         }
         let encoding = if format == Format::Json { Encoding::Json } else { Encoding::Csv };
-        // Its threads do the work; this one waits, whichever runtime it may belong to.
+        // The query's threads do the work, so this is safe on a worker of any runtime.
         block_on(async {
             let mut running = self.start(sql, &ReadScope::all()).await?;
             // Neither CSV nor JSON has a place for them.
@@ -290,19 +261,15 @@ impl Engine {
         })
     }
 
-    /// Starts a statement on threads of its own, for somebody who sees only a part. Its rows come as they are asked
-    /// for; they stop when what this returns is dropped.
-    ///
-    /// # Errors
-    /// What is wrong with the statement, and where.
+    /// Starts a statement on threads of its own, within a read scope. Rows are computed on demand, until the result is dropped.
     pub async fn start(&self, sql: &str, scope: &ReadScope) -> Result<Running, QueryError> {
         Running::start(self.shared.clone(), sql, scope).await
     }
 
-    /// What it takes to answer a statement again and again as time goes on.
+    /// Prepares a continuous query.
     ///
     /// # Errors
-    /// What is wrong with the statement, or why its answer cannot go on.
+    /// The statement is invalid, or cannot be evaluated window by window.
     pub fn continuous(&self, sql: &str) -> Result<ContinuousQuery, QueryError> {
         let (shared, text) = (self.shared.clone(), sql.to_owned());
         self.block_on(async move {
@@ -319,10 +286,7 @@ impl Engine {
         })
     }
 
-    /// The rows of a statement whose windows lie in a stretch of time, in order of time.
-    ///
-    /// # Errors
-    /// As [`Engine::sql`].
+    /// The rows of a continuous query for one [`TimeRange`], in time order.
     pub fn run_continuous(
         &self,
         query: &ContinuousQuery,
@@ -349,8 +313,8 @@ impl Engine {
         if let Some(runtime) = self.runtime.get() {
             return Ok(runtime);
         }
-        let made = new_runtime(Cancellation::default())?;
-        Ok(self.runtime.get_or_init(|| made))
+        let runtime = new_runtime(Cancellation::default())?;
+        Ok(self.runtime.get_or_init(|| runtime))
     }
 }
 
@@ -362,7 +326,7 @@ impl fmt::Debug for Engine {
 
 impl Drop for Engine {
     fn drop(&mut self) {
-        // Statements that still run hold on to their files, also where the process ends before them.
+        // Running queries keep their spill files, even if the process exits before they end.
         self.abandon();
         self.runtime.take().into_iter().chain(self.worker_runtime.take()).for_each(shut_down);
     }

@@ -82,9 +82,9 @@ impl Shared {
         }
         for reference in state.resolve_table_references(&statement).map_err(failed)? {
             let written = written(&reference);
-            let ours = !written.starts_with("information_schema.")
+            let is_table = !written.starts_with("information_schema.")
                 && !state.table_functions().contains_key(reference.table());
-            if ours && !known.contains(&written) {
+            if is_table && !known.contains(&written) {
                 return Err(QueryError::unknown_table(&written, known));
             }
         }
@@ -100,7 +100,6 @@ impl Shared {
     }
 }
 
-/// A table's name with its dots.
 fn written(reference: &TableReference) -> String {
     let parts = [reference.catalog(), reference.schema(), Some(reference.table())];
     parts.into_iter().flatten().collect::<Vec<_>>().join(".")

@@ -1,4 +1,4 @@
-//! Answers that are handed over while they are made.
+//! Streaming results.
 
 use std::sync::Arc;
 
@@ -14,10 +14,10 @@ use super::shared::Shared;
 use crate::error::QueryError;
 use crate::source::ReadScope;
 
-/// Batches that wait for who asks for them.
+/// Batches that are computed ahead of the consumer.
 const PREFETCH_BATCHES: usize = 2;
 
-/// A statement at work, which stops when this is dropped.
+/// A running query. Dropping it cancels the query.
 ///
 /// ```
 /// # let runtime = tokio::runtime::Runtime::new()?;
@@ -41,24 +41,19 @@ pub struct Running {
     schema: SchemaRef,
     notes: Vec<String>,
     tags: Vec<String>,
-    parts: mpsc::Receiver<Result<Part, QueryError>>,
+    messages: mpsc::Receiver<Result<Message, QueryError>>,
     damaged: Vec<String>,
-    /// The last part has come, or an error.
-    is_over: bool,
+    /// The end or an error was received.
+    is_finished: bool,
     _threads: QueryThreads,
 }
 
-enum Part {
+enum Message {
     Rows(RecordBatch),
-    /// The last one.
-    End {
-        notes: Vec<String>,
-        damaged: Vec<String>,
-    },
+    End { notes: Vec<String>, damaged: Vec<String> },
 }
 
-/// What is known before the first row.
-struct Head {
+struct Header {
     schema: SchemaRef,
     notes: Vec<String>,
     tags: Vec<String>,
@@ -70,42 +65,43 @@ impl Running {
         sql: &str,
         scope: &ReadScope,
     ) -> Result<Self, QueryError> {
-        let (head, started) = oneshot::channel();
-        let (sender, parts) = mpsc::channel(PREFETCH_BATCHES);
+        let (header, started) = oneshot::channel();
+        let (sender, messages) = mpsc::channel(PREFETCH_BATCHES);
         let (sql, scope) = (sql.to_owned(), scope.clone());
         let threads = QueryThreads::new()?;
         threads.spawn(async move {
             let outcome = match shared.run(&sql, &scope).await {
                 Ok(outcome) => outcome,
-                Err(error) => return drop(head.send(Err(error))),
+                Err(error) => return drop(header.send(Err(error))),
             };
             match outcome {
                 Outcome::Table(table) => {
-                    let schema = plain(table.schema(), table.columns());
+                    let schema = public_schema(table.schema(), table.columns());
                     let notes = table.notes().to_vec();
-                    let _ = head.send(Ok(Head { schema: schema.clone(), notes, tags: Vec::new() }));
+                    let _ =
+                        header.send(Ok(Header { schema: schema.clone(), notes, tags: Vec::new() }));
                     for batch in table.batches() {
                         let _ = sender.send(rows(batch, &schema)).await;
                     }
-                    let _ = sender.send(Ok(Part::End { notes: vec![], damaged: vec![] })).await;
+                    let _ = sender.send(Ok(Message::End { notes: vec![], damaged: vec![] })).await;
                 }
                 Outcome::Running(mut execution) => {
-                    let schema = plain(&execution.stream.schema(), &execution.names);
+                    let schema = public_schema(&execution.stream.schema(), &execution.names);
                     let notes = std::mem::take(&mut execution.notes);
                     let tags = execution.tags();
-                    let _ = head.send(Ok(Head { schema: schema.clone(), notes, tags }));
+                    let _ = header.send(Ok(Header { schema: schema.clone(), notes, tags }));
                     loop {
-                        let part = match execution.stream.try_next().await {
+                        let message = match execution.stream.try_next().await {
                             Ok(Some(batch)) => rows(&batch, &schema),
                             Ok(None) => break,
                             Err(error) => Err(execution.error(error, &sql)),
                         };
-                        let last = part.is_err();
-                        if sender.send(part).await.is_err() || last {
+                        let last = message.is_err();
+                        if sender.send(message).await.is_err() || last {
                             return;
                         }
                     }
-                    let end = Part::End {
+                    let end = Message::End {
                         notes: execution.last_notes(),
                         damaged: execution.diagnostics.damaged(),
                     };
@@ -113,25 +109,25 @@ impl Running {
                 }
             }
         });
-        let Head { schema, notes, tags } = started.await.map_err(|_| QueryError::task_died())??;
+        let Header { schema, notes, tags } =
+            started.await.map_err(|_| QueryError::task_died())??;
         Ok(Self {
             schema,
             notes,
             tags,
-            parts,
+            messages,
             damaged: Vec::new(),
-            is_over: false,
+            is_finished: false,
             _threads: threads,
         })
     }
 
-    /// The columns, with the names that a user would say.
+    /// The result's columns, with user-facing names.
     pub fn schema(&self) -> &SchemaRef {
         &self.schema
     }
 
-    /// What a user may want to know beside the rows, such as a name read in another case. After the last row there may be
-    /// more, of samples that did not decode.
+    /// Notes for the user, such as a name matched in another case. Notes on undecodable samples are added after the last row.
     pub fn notes(&self) -> &[String] {
         &self.notes
     }
@@ -144,17 +140,17 @@ impl Running {
     /// The next rows; `None` when there are no more.
     ///
     /// # Errors
-    /// The statement failed on its way, or needs more memory than it may take.
+    /// The query failed, or exceeded its memory limit.
     pub async fn next(&mut self) -> Result<Option<RecordBatch>, QueryError> {
-        if self.is_over {
+        if self.is_finished {
             return Ok(None);
         }
-        // A task that has panicked must not pass for one that is done.
-        let part = self.parts.recv().await.unwrap_or_else(|| Err(QueryError::task_died()));
-        self.is_over = !matches!(part, Ok(Part::Rows(_)));
-        match part? {
-            Part::Rows(batch) => Ok(Some(batch)),
-            Part::End { notes, damaged } => {
+        // A task that has panicked must not look like one that has finished.
+        let message = self.messages.recv().await.unwrap_or_else(|| Err(QueryError::task_died()));
+        self.is_finished = !matches!(message, Ok(Message::Rows(_)));
+        match message? {
+            Message::Rows(batch) => Ok(Some(batch)),
+            Message::End { notes, damaged } => {
                 self.notes.extend(notes);
                 self.damaged = damaged;
                 Ok(None)
@@ -162,14 +158,14 @@ impl Running {
         }
     }
 
-    /// What the rows lack, since it is damaged: each part with its file and place. It is known after the last row.
+    /// The damaged parts that were skipped, each with file and offset. Complete after the last row.
     pub fn damaged(&self) -> &[String] {
         &self.damaged
     }
 }
 
-/// The schema with our names, and with types that every reader of Arrow knows.
-fn plain(schema: &Schema, names: &[String]) -> SchemaRef {
+/// The schema with user-facing names, and without view types, which not all Arrow readers know.
+fn public_schema(schema: &Schema, names: &[String]) -> SchemaRef {
     let fields = schema.fields().iter().zip(names).map(|(field, name)| {
         let ty = match field.data_type() {
             DataType::Utf8View => DataType::Utf8,
@@ -181,7 +177,7 @@ fn plain(schema: &Schema, names: &[String]) -> SchemaRef {
     Arc::new(Schema::new(fields.collect::<Vec<_>>()))
 }
 
-fn rows(batch: &RecordBatch, schema: &SchemaRef) -> Result<Part, QueryError> {
+fn rows(batch: &RecordBatch, schema: &SchemaRef) -> Result<Message, QueryError> {
     let convert = |(column, field): (&ArrayRef, &Arc<Field>)| match column.data_type() {
         same if same == field.data_type() => Ok(column.clone()),
         _ => cast(column, field.data_type()),
@@ -192,5 +188,5 @@ fn rows(batch: &RecordBatch, schema: &SchemaRef) -> Result<Part, QueryError> {
             .with_row_count(Some(batch.num_rows()));
         RecordBatch::try_new_with_options(schema.clone(), columns, &options)
     });
-    batch.map(Part::Rows).map_err(|error| QueryError::Plan(error.to_string()))
+    batch.map(Message::Rows).map_err(|error| QueryError::Plan(error.to_string()))
 }

@@ -7,7 +7,7 @@ use crate::error::QueryError;
 use crate::sql::limits;
 use crate::sql::limits::Cancellation;
 
-/// The threads of a statement. They end when nobody wants it any more.
+/// The threads of one query. Dropping this cancels it.
 ///
 /// IMPORTANT: no other statement may run on them: they are cancelled as a whole.
 #[derive(Debug)]
@@ -19,7 +19,7 @@ impl QueryThreads {
         Ok(Self(Some(new_runtime(cancellation.clone())?), cancellation))
     }
 
-    /// Begins something on them. What they were given ends with them.
+    /// Spawns a task, which ends with the threads.
     pub(super) fn spawn<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
@@ -39,7 +39,6 @@ impl Drop for QueryThreads {
     }
 }
 
-/// Threads for statements.
 pub(super) fn new_runtime(cancellation: Cancellation) -> Result<Runtime, QueryError> {
     tokio::runtime::Builder::new_multi_thread()
         .thread_name("tidewire-query")

@@ -19,7 +19,6 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    /// The recording as it is now.
     pub fn catalog(&self, scope: &ReadScope) -> Result<Catalog, QueryError> {
         self.pool.snapshot(scope).map(Catalog::new).map_err(|error| self.failed(error))
     }

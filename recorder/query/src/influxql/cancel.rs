@@ -1,4 +1,4 @@
-//! A source that stops giving rows when somebody says so.
+//! Cancellation of InfluxQL queries.
 
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -7,12 +7,12 @@ use tidewire_influxql::{
     Field, Piece, Policy, Scan, Source, SourceError, Summary, Table, Take, TakePiece,
 };
 
-/// Whether a question is given up, because it takes too long or nobody waits for the answer.
+/// Returns `true` once a query is cancelled, by a timeout or because its client is gone.
 pub type Stop<'a> = dyn Fn() -> bool + Sync + 'a;
 
-/// A question was given up.
+/// The query was cancelled.
 #[derive(Debug, thiserror::Error)]
-#[error("the question was stopped since it took too long; ask for a shorter time or fewer series")]
+#[error("the query was stopped since it took too long; select a shorter time or fewer series")]
 pub struct Stopped;
 
 pub(crate) struct Cancellable<'s> {
@@ -49,7 +49,6 @@ impl Source for Cancellable<'_> {
 }
 
 impl CancellableTable<'_> {
-    /// Reads with a way out at each piece.
     fn read(
         &self,
         read: impl FnOnce(&dyn Fn() -> bool) -> Result<(), SourceError>,

@@ -1,4 +1,4 @@
-//! Statements that change something.
+//! Statements that modify databases, retention policies or data.
 
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -28,16 +28,18 @@ pub(super) fn apply(
         Statement::AlterPolicy { database, policy } => alter_policy(store, database, policy),
         Statement::CreateDatabase { name, policy } => create(store, name, policy.as_ref()),
         Statement::DropDatabase(name) => {
-            store.drop_database(name).map_err(refused)?;
-            // The default one is always there.
-            if name == DATABASE { store.create_database(name).map_err(refused) } else { Ok(()) }
+            store.drop_database(name).map_err(write_error)?;
+            // The default database always exists.
+            if name == DATABASE { store.create_database(name).map_err(write_error) } else { Ok(()) }
         }
         Statement::CreatePolicy { database, policy } => add_policy(store, database, policy),
         Statement::DropPolicy { database, name } => drop_policy(store, database, name),
         Statement::DropMeasurement(_) if !store.catalog().databases.contains_key(database) => {
             Err(QueryError::NoDatabase(database.to_owned()))
         }
-        Statement::DropMeasurement(name) => open.drop_measurement(database, name).map_err(refused),
+        Statement::DropMeasurement(name) => {
+            open.drop_measurement(database, name).map_err(write_error)
+        }
         Statement::Delete(delete) | Statement::DropSeries(delete) => {
             let catalog =
                 open.synced_catalog(database).map_err(|error| QueryError::Read(error.into()))?;
@@ -47,13 +49,13 @@ pub(super) fn apply(
                 [] => vec![target(None)],
                 all => all.iter().map(Some).map(target).collect(),
             };
-            store.delete_where(&Deletion { now: store.now(), ..deletion }).map_err(refused)
+            store.delete_where(&Deletion { now: store.now(), ..deletion }).map_err(write_error)
         }
         _ => Err(QueryError::new("this statement changes nothing", "run it as a query")),
     }
 }
 
-/// The times and the condition of a statement that deletes, without targets.
+/// The time range and condition of a `DELETE`, without targets.
 fn deletion(
     catalog: Catalog,
     database: &str,
@@ -95,25 +97,21 @@ pub(crate) fn deletion_in(
     id: &TableId,
     statement: &Statement,
 ) -> Result<Deletion, QueryError> {
-    let ((table, is_topic), mut statement) = (id.to_store(), statement.clone());
+    let ((database, name, policy), mut statement) = (id.location(), statement.clone());
     if let Statement::Delete(delete) | Statement::DropSeries(delete) = &mut statement {
         for from in &mut delete.from {
-            (from.which, from.policy) =
-                (Which::Name(table.name.clone()), (!is_topic).then(|| table.policy.clone()));
+            (from.which, from.policy) = (Which::Name(name.to_owned()), policy.map(str::to_owned));
         }
     }
-    let found = deletion(catalog.unshadowed(id), &table.database, &statement, &Options::default())?;
-    Ok(Deletion {
-        condition: found.condition,
-        ..Deletion::of(&table, is_topic, &(found.first..=found.last))
-    })
+    let found = deletion(catalog.unshadowed(id), database, &statement, &Options::default())?;
+    Ok(Deletion { condition: found.condition, ..id.deletion(&(found.first..=found.last)) })
 }
 
-/// Writes a condition on tags with each operator after its operands.
+/// Converts a condition on tags to postfix terms.
 fn terms(expr: &Expr, out: &mut Vec<Term>) -> Result<(), QueryError> {
-    let wrong = || {
+    let unsupported = || {
         QueryError::new(
-            "series are deleted by comparisons of tags with texts",
+            "series are deleted by comparisons of tags with strings",
             "write host = 'a', host != 'a' or host =~ /a/",
         )
     };
@@ -123,7 +121,7 @@ fn terms(expr: &Expr, out: &mut Vec<Term>) -> Result<(), QueryError> {
             return Ok(());
         }
         Expr::Binary(op, left, right) => (*op, &**left, &**right),
-        _ => return Err(wrong()),
+        _ => return Err(unsupported()),
     };
     if let Op::And | Op::Or = op {
         terms(left, out).and_then(|()| terms(right, out))?;
@@ -131,7 +129,7 @@ fn terms(expr: &Expr, out: &mut Vec<Term>) -> Result<(), QueryError> {
         return Ok(());
     }
     let ((Expr::Name(tag), with) | (with, Expr::Name(tag))) = (left, right) else {
-        return Err(wrong());
+        return Err(unsupported());
     };
     let tag = tag.name.clone();
     out.push(match (op, with) {
@@ -142,12 +140,12 @@ fn terms(expr: &Expr, out: &mut Vec<Term>) -> Result<(), QueryError> {
         (Op::Matches | Op::NotMatches, Expr::Pattern(pattern)) => {
             Term::Tag(tag, Text::Matches(pattern.regex().into()))
         }
-        // A text is neither equal to a number, nor less or greater than anything.
+        // A tag is never equal to a number, and has no order.
         (_, Expr::Literal(_)) => {
             out.push(Term::Constant(false));
             return Ok(());
         }
-        _ => return Err(wrong()),
+        _ => return Err(unsupported()),
     });
     out.extend(matches!(op, Op::NotEqual | Op::NotMatches).then_some(Term::Not));
     Ok(())
@@ -156,18 +154,16 @@ fn terms(expr: &Expr, out: &mut Vec<Term>) -> Result<(), QueryError> {
 /// Rows of a table that a statement deletes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeletedRows {
-    /// The table.
     pub table: TableName,
-    /// Numbers of its series, as these tables have them.
+    /// Series numbers, valid for the `Tables` that were passed.
     pub series: Vec<u32>,
-    /// The first and the last time.
     pub times: RangeInclusive<i64>,
 }
 
 /// What a `DELETE` or `DROP SERIES` statement deletes of the tables of a database.
 ///
 /// # Errors
-/// If it names fields: series are chosen by their tags and by time.
+/// The statement names a field.
 pub fn deleted_rows(
     tables: Tables,
     database: &str,
@@ -183,12 +179,12 @@ pub fn deleted_rows(
     Ok(found.collect())
 }
 
-fn refused(error: StoreError) -> QueryError {
+fn write_error(error: StoreError) -> QueryError {
     QueryError::Write(Box::new(error))
 }
 
 fn create(store: &Store, name: &str, policy: Option<&NewPolicy>) -> Result<(), QueryError> {
-    let Some(policy) = policy else { return store.create_database(name).map_err(refused) };
+    let Some(policy) = policy else { return store.create_database(name).map_err(write_error) };
     let own = if policy.name.is_empty() { POLICY } else { &policy.name };
     if let Some(known) = store.catalog().databases.get(name) {
         let described = Policy { duration: policy.duration.unwrap_or(0) };
@@ -204,8 +200,8 @@ fn create(store: &Store, name: &str, policy: Option<&NewPolicy>) -> Result<(), Q
         ));
     }
     set_policy(store, name, own, policy, true)?;
-    // The policy that is described is the only one.
-    if own != POLICY { store.drop_policy(name, POLICY).map_err(refused) } else { Ok(()) }
+    // The new database has the described policy alone.
+    if own != POLICY { store.drop_policy(name, POLICY).map_err(write_error) } else { Ok(()) }
 }
 
 fn add_policy(store: &Store, database: &str, policy: &NewPolicy) -> Result<(), QueryError> {
@@ -254,7 +250,7 @@ fn set_policy(
         ));
     }
     let policy = Policy { duration: policy.duration.unwrap_or(0) };
-    store.set_policy(database, name, policy, default).map_err(refused)
+    store.set_policy(database, name, policy, default).map_err(write_error)
 }
 
 fn drop_policy(store: &Store, database: &str, name: &str) -> Result<(), QueryError> {
@@ -268,5 +264,5 @@ fn drop_policy(store: &Store, database: &str, name: &str) -> Result<(), QueryErr
             "make another one the default first: ALTER RETENTION POLICY … DEFAULT",
         ));
     }
-    store.drop_policy(database, name).map_err(refused)
+    store.drop_policy(database, name).map_err(write_error)
 }

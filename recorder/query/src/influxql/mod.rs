@@ -1,4 +1,4 @@
-//! InfluxQL over the tables of an open recording, for a server: questions and changes.
+//! InfluxQL over a recording. [`Influx`] is for the process that writes it, and also runs statements that modify it.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -57,25 +57,23 @@ use ros_names::resolve_ros_names;
 
 use crate::source::{FieldTypeChanged, OpenStore, ReadScope};
 
-/// What a warning begins with if rows are missing because of damage.
-pub const DAMAGE: &str = "the answer lacks what is damaged: ";
+/// The prefix of a warning about damaged data that was skipped.
+pub const DAMAGE: &str = "the result lacks what is damaged: ";
 
-/// Answers InfluxQL about a store's tables and carries out what changes them.
+/// Runs InfluxQL on a store that this process has open.
 #[derive(Clone, Debug)]
 pub struct Influx {
     open: OpenStore,
 }
 
 impl Influx {
-    /// For the tables of this store.
     pub fn new(store: Arc<Store>) -> Self {
         Self { open: OpenStore::new(store) }
     }
 
-    /// Answers one statement, or carries it out: then the answer is empty. A question sees all rows
-    /// that were written before.
+    /// Runs one statement. A query sees all earlier writes. A modification returns an empty result.
     ///
-    /// `database` is the one of statements that name none; without it that is [`DATABASE`].
+    /// `database` applies unless the statement names one. Its default is [`DATABASE`].
     ///
     /// # Errors
     /// [`QueryError::NoDatabase`] if there is no such database, [`QueryError::Write`] if the disk
@@ -89,7 +87,7 @@ impl Influx {
         self.run_for(statement, database, options, &ReadScope::all(), &|| false)
     }
 
-    /// The same for somebody who may not see everything, until `stop` says that the answer is not wanted any more.
+    /// As [`Influx::run`], within a read scope, until `stop` returns `true`.
     ///
     /// # Errors
     /// As [`Influx::run`], and [`QueryError::Read`] with [`Stopped`].

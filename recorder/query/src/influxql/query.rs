@@ -14,11 +14,11 @@ use crate::error::{QueryError, quote_hint, verb};
 use crate::output::Table;
 use crate::source::Catalog;
 
-/// Bytes that a row of a function's values may take on its way.
+/// The memory that one row of an aggregate may need.
 const ROW_BYTES: usize = 200;
 
-/// How often the values of an answer are in memory: as read, as answered and as a table.
-const COPIES: usize = 3;
+/// The copies of a result in memory: as read, as series and as a table.
+const RESULT_COPIES: usize = 3;
 
 /// Runs one statement within `memory` bytes. `database` applies unless the statement names one.
 pub(crate) fn query(
@@ -35,7 +35,7 @@ pub(crate) fn query(
     })?;
     let [statement] = &statements[..] else {
         return Err(QueryError::Plan(format!(
-            "these are {} statements\n  hint: ask them one by one",
+            "these are {} statements\n  hint: run them one by one",
             statements.len()
         )));
     };
@@ -62,8 +62,8 @@ pub(crate) fn query(
     }
     let mut options = Options { strict: true, ..Options::default() };
     options.most_rows = options.most_rows.min(memory / ROW_BYTES);
-    options.most_bytes = memory / COPIES;
-    // Else the windows after the end of an old recording would be many, and empty.
+    options.most_bytes = memory / RESULT_COPIES;
+    // Otherwise an old recording would have countless empty windows after its end.
     if let Statement::Select(select) = statement {
         options.end = database.end_time(select, options.now);
     }
@@ -74,11 +74,11 @@ pub(crate) fn query(
     Ok(table(&answer, notes)?.with_damaged(catalog.diagnostics.damaged()))
 }
 
-/// The error of this crate, if there is one inside.
+/// Unwraps this crate's error, and adds hints on memory.
 fn convert_error(error: InfluxError, memory: usize) -> QueryError {
     match error {
         InfluxError::TooLong { .. } => QueryError::Plan(format!(
-            "the answer needs more than the {} MiB of memory it may take\n  hint: ask for fewer \
+            "the result needs more than the {} MiB of memory it may take\n  hint: select fewer \
              columns or a shorter time, set a LIMIT, or allow more (`--memory`)",
             memory >> 20
         )),

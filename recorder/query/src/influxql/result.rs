@@ -1,4 +1,4 @@
-//! Answers as tables.
+//! InfluxQL results as tables.
 
 use std::sync::Arc;
 
@@ -18,8 +18,7 @@ pub(super) fn database_list(catalog: &tidewire_store::tables::Catalog) -> Answer
     Series::list("databases", "name", catalog.databases.keys().cloned()).into()
 }
 
-/// One table of all series, with their tags in front. The measurement comes before these where there
-/// are several.
+/// All series in one table, with their tags first. With several measurements, a column for these precedes the tags.
 pub(super) fn table(answer: &Answer, notes: Vec<String>) -> Result<Table, QueryError> {
     let series = &answer.series;
     let zone = answer.zone.as_ref().and_then(|zone| zone.iana_name()).unwrap_or("UTC");
@@ -39,7 +38,7 @@ pub(super) fn table(answer: &Answer, notes: Vec<String>) -> Result<Table, QueryE
                 columns.push((name.clone(), array(&values, zone)));
             }
         }
-        // Where nothing was found, nobody knows the columns.
+        // An empty result has no known columns.
         None => columns.push(("time".into(), array(&[], zone))),
     }
     let (names, arrays): (Vec<String>, Vec<ArrayRef>) = columns.into_iter().unzip();
@@ -51,13 +50,13 @@ pub(super) fn table(answer: &Answer, notes: Vec<String>) -> Result<Table, QueryE
     Ok(Table::new(schema, vec![batch], names, notes))
 }
 
-/// A text for each row of each series.
+/// One string for each series, repeated for its rows.
 fn repeated(series: &[Series], text: impl Fn(&Series) -> String) -> ArrayRef {
     let texts = series.iter().flat_map(|one| std::iter::repeat_n(text(one), one.rows().len()));
     Arc::new(texts.map(Some).collect::<StringArray>())
 }
 
-/// A column in the type that has room for all its values.
+/// A column of the narrowest type that holds all values.
 fn array(values: &[&Value], zone: &str) -> ArrayRef {
     let all = |is: fn(&Value) -> bool| values.iter().all(|value| value.is_null() || is(value));
     let whole = |value: &&Value| match value {

@@ -1,4 +1,4 @@
-//! `"/scan"` in a statement means the topic `rt/scan`, unless something has that very name.
+//! ROS 2 names: `"/scan"` means the topic `rt/scan`, unless a table has that very name.
 
 use std::borrow::Cow;
 

@@ -15,7 +15,6 @@ use serde_json::Value;
 
 use super::time::rfc3339;
 
-/// A value as the renderers need it.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Cell<'a> {
     Null,
@@ -65,7 +64,7 @@ impl Cell<'_> {
         }
     }
 
-    /// Numbers are set flush right.
+    /// Numbers are right-aligned.
     pub(crate) fn is_number(&self) -> bool {
         matches!(self, Cell::Int(_) | Cell::UInt(_) | Cell::F32(_) | Cell::F64(_))
     }
@@ -83,7 +82,6 @@ fn float_text(v: f64) -> String {
 /// Field metadata key that marks a text column as JSON.
 pub(crate) const JSON_MARK: &str = "tidewire.json";
 
-/// Reads column `column` of row `row`.
 pub(crate) fn cell(batch: &RecordBatch, column: usize, row: usize) -> Cell<'_> {
     let schema = batch.schema_ref();
     let field = schema.field(column);

@@ -1,8 +1,6 @@
-//! Comma-separated values as RFC 4180 has them, but for the line ends: they are those of Unix, which
-//! `tail`, `read` and `$(…)` of a shell expect.
+//! CSV as in RFC 4180, but with Unix line ends, which `tail`, `read` and a shell's `$(…)` expect.
 //!
-//! A spreadsheet takes a text that begins with `=`, `+`, `-` or `@` for a formula, and runs it. Such a text gets an
-//! apostrophe in front, which is how people write it into a cell themselves.
+//! A spreadsheet runs a string that begins with `=`, `+`, `-` or `@` as a formula. Such a string gets a leading apostrophe.
 
 use std::io::{self, Write};
 
@@ -44,7 +42,7 @@ impl<W: Write> CsvWriter<W> {
     }
 }
 
-/// What users have written.
+/// Writes untrusted text.
 fn text(out: &mut impl Write, text: &str) -> io::Result<()> {
     if is_formula(text) { field(out, &format!("'{text}")) } else { field(out, text) }
 }

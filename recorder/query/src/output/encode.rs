@@ -1,4 +1,4 @@
-//! Rows as bytes for other programs: JSON, CSV, Arrow and Parquet, piece by piece.
+//! Streaming encoders: JSON, CSV, Arrow and Parquet.
 
 use std::str::FromStr;
 
@@ -13,10 +13,10 @@ use super::csv::CsvWriter;
 use super::json::JsonWriter;
 use crate::error::QueryError;
 
-/// Rows that a Parquet file has in one group, and that are in memory before the group is written.
-const GROUP: usize = 256 << 10;
+/// The rows of a Parquet row group, which is buffered in memory.
+const ROW_GROUP_ROWS: usize = 256 << 10;
 
-/// A form in which rows leave.
+/// A format for streamed results.
 ///
 /// ```
 /// use tidewire_query::Encoding;
@@ -40,7 +40,7 @@ pub enum Encoding {
     Parquet,
 }
 
-const ALL: [(Encoding, &str, &str); 5] = [
+const ENCODINGS: [(Encoding, &str, &str); 5] = [
     (Encoding::Json, "json", "application/json"),
     (Encoding::Lines, "jsonl", "application/x-ndjson"),
     (Encoding::Csv, "csv", "text/csv; charset=utf-8"),
@@ -49,19 +49,19 @@ const ALL: [(Encoding, &str, &str); 5] = [
 ];
 
 impl Encoding {
-    /// What a header `Content-Type` calls it.
+    /// Its `Content-Type`.
     pub fn media_type(self) -> &'static str {
-        ALL[self as usize].2
+        ENCODINGS[self as usize].2
     }
 
-    /// The first of a header `Accept` that there is.
+    /// The first supported encoding in an `Accept` header.
     pub fn accepted(header: &str) -> Option<Self> {
         header.split(',').find_map(|wanted| {
             let wanted = wanted.split(';').next().unwrap_or_default().trim();
             let same = |(_, _, media): &&(Self, &str, &str)| {
                 media.split(';').next().is_some_and(|media| media.eq_ignore_ascii_case(wanted))
             };
-            ALL.iter().find(same).map(|(encoding, ..)| *encoding)
+            ENCODINGS.iter().find(same).map(|(encoding, ..)| *encoding)
         })
     }
 }
@@ -70,14 +70,15 @@ impl FromStr for Encoding {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let found = ALL.iter().find(|(_, name, _)| *name == text).map(|(encoding, ..)| *encoding);
+        let found =
+            ENCODINGS.iter().find(|(_, name, _)| *name == text).map(|(encoding, ..)| *encoding);
         found.ok_or_else(|| {
             format!("there is no format {text:?}: write json, jsonl, csv, arrow or parquet")
         })
     }
 }
 
-/// Makes bytes of rows.
+/// Encodes record batches incrementally.
 #[derive(Debug)]
 pub struct Encoder(Kind);
 
@@ -96,10 +97,7 @@ impl std::fmt::Debug for Kind {
 }
 
 impl Encoder {
-    /// For rows of these columns.
-    ///
-    /// # Errors
-    /// The format has no place for one of the columns.
+    /// Fails if the format does not support a column's type.
     pub fn new(encoding: Encoding, schema: &SchemaRef) -> Result<Self, QueryError> {
         let names: Vec<String> = schema.fields().iter().map(|field| field.name().clone()).collect();
         let failed = |error: &dyn std::fmt::Display| QueryError::Plan(error.to_string());
@@ -113,7 +111,7 @@ impl Encoder {
             Encoding::Parquet => {
                 let properties = WriterProperties::builder()
                     .set_compression(Compression::ZSTD(Default::default()))
-                    .set_max_row_group_row_count(Some(GROUP))
+                    .set_max_row_group_row_count(Some(ROW_GROUP_ROWS))
                     .build();
                 let writer = ArrowWriter::try_new(Vec::new(), schema.clone(), Some(properties));
                 Kind::Parquet(Box::new(writer.map_err(|error| failed(&error))?))
@@ -121,10 +119,7 @@ impl Encoder {
         }))
     }
 
-    /// Takes rows in, and gives the bytes that are ready.
-    ///
-    /// # Errors
-    /// The format has no place for a value.
+    /// Encodes a batch, and returns the bytes that are ready. Fails if the format does not support a value.
     pub fn put(&mut self, batch: &RecordBatch) -> Result<Vec<u8>, QueryError> {
         let failed = |error: &dyn std::fmt::Display| QueryError::Plan(error.to_string());
         Ok(std::mem::take(match &mut self.0 {
@@ -146,16 +141,13 @@ impl Encoder {
             }
             Kind::Parquet(writer) => {
                 writer.write(batch).map_err(|error| failed(&error))?;
-                // It counts what it has written, and does not look at it again.
+                // The writer counts its bytes, and never reads them back.
                 writer.inner_mut()
             }
         }))
     }
 
-    /// The last bytes.
-    ///
-    /// # Errors
-    /// As [`Encoder::put`].
+    /// Finishes the output, and returns the remaining bytes.
     pub fn end(self) -> Result<Vec<u8>, QueryError> {
         let failed = |error: &dyn std::fmt::Display| QueryError::Plan(error.to_string());
         match self.0 {

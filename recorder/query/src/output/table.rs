@@ -1,4 +1,4 @@
-//! The answer to a query, and its text, CSV and JSON forms.
+//! The result of a query, and its text, CSV and JSON forms.
 //!
 //! ```
 //! use std::str::FromStr;
@@ -29,7 +29,6 @@ use super::json::JsonWriter;
 use super::text;
 use crate::error::QueryError;
 
-/// How a result is printed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Format {
     /// Aligned columns for people.
@@ -74,37 +73,34 @@ impl Table {
         Self { schema, batches, names, notes, damaged: Vec::new() }
     }
 
-    /// Column names in order.
     pub fn columns(&self) -> &[String] {
         &self.names
     }
 
-    /// Rows.
     pub fn len(&self) -> usize {
         self.batches.iter().map(RecordBatch::num_rows).sum()
     }
 
-    /// Whether there is no row.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// What a user may want to know beside the rows, such as a name read in another case.
+    /// Notes for the user, such as a name matched in another case.
     pub fn notes(&self) -> &[String] {
         &self.notes
     }
 
-    /// What the rows lack, since it is damaged: each part with its file and place.
+    /// The damaged parts that were skipped, each with file and offset.
     pub fn damaged(&self) -> &[String] {
         &self.damaged
     }
 
-    /// Reads an answer that came as a stream of Arrow IPC messages, with what is to be known beside its rows.
+    /// Reads a result from an Arrow IPC stream.
     ///
     /// # Errors
-    /// It breaks off, or is no such stream.
+    /// The stream is truncated or invalid.
     pub fn read(stream: impl io::Read, notes: Vec<String>) -> Result<Self, QueryError> {
-        let broken = |error| QueryError::Plan(format!("the answer cannot be read: {error}"));
+        let broken = |error| QueryError::Plan(format!("the result cannot be read: {error}"));
         let stream = StreamReader::try_new(stream, None).map_err(broken)?;
         let schema = stream.schema();
         let names = schema.fields().iter().map(|field| field.name().clone()).collect();
@@ -112,26 +108,22 @@ impl Table {
         Ok(Self::new(schema, batches, names, notes))
     }
 
-    /// The same with what it lacks.
     pub(crate) fn with_damaged(self, damaged: Vec<String>) -> Self {
         Self { damaged, ..self }
     }
 
-    /// The table, or an error if it lacks something.
-    ///
-    /// # Errors
-    /// All that is in [`Table::damaged`].
+    /// The table, or an error that lists [`Table::damaged`] if that is not empty.
     pub fn whole(self) -> Result<Self, QueryError> {
         if self.damaged.is_empty() { Ok(self) } else { Err(QueryError::damaged(&self.damaged)) }
     }
 
-    /// The same with some of its rows: `keep` gets the values of each, as [`Table::rows`] has them.
+    /// Keeps the rows for which `keep` is true. It gets the values of [`Table::rows`].
     pub fn only(mut self, keep: impl Fn(&[Value]) -> bool) -> Self {
         let all: Vec<bool> = self.rows().map(|row| keep(&row)).collect();
         let mut rest = &all[..];
         for batch in &mut self.batches {
             let (own, others) = rest.split_at(batch.num_rows());
-            // There is one for each row.
+            // The mask has the batch's length, so this cannot fail.
             if let Ok(kept) = filter_record_batch(batch, &BooleanArray::from(own.to_vec())) {
                 *batch = kept;
             }
@@ -145,7 +137,6 @@ impl Table {
         &self.batches
     }
 
-    /// The Arrow schema of [`Table::batches`].
     pub fn schema(&self) -> &SchemaRef {
         &self.schema
     }
@@ -178,8 +169,7 @@ impl Table {
         None
     }
 
-    /// Aligned text of at most `max_rows` rows (all when `None`), with a line that says how many
-    /// there are.
+    /// Aligned text of at most `max_rows` rows, followed by the row count.
     pub fn to_text(&self, max_rows: Option<usize>) -> String {
         let mut out = Vec::new();
         // Writing to memory cannot fail, and every cell's text is UTF-8.
@@ -187,7 +177,6 @@ impl Table {
         String::from_utf8_lossy(&out).into_owned()
     }
 
-    /// Comma-separated values with a header line.
     pub fn to_csv(&self) -> String {
         let mut out = Vec::new();
         // Writing to memory cannot fail, and every cell's text is UTF-8.
@@ -195,7 +184,6 @@ impl Table {
         String::from_utf8_lossy(&out).into_owned()
     }
 
-    /// Array of objects.
     pub fn to_json(&self) -> Value {
         let object = |row: Vec<Value>| Value::Object(self.names.iter().cloned().zip(row).collect());
         Value::Array(self.rows().map(object).collect())

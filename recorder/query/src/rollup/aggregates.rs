@@ -1,4 +1,4 @@
-//! Functions that rollups can answer, and what they need.
+//! The SQL aggregates that rollups can compute, and the columns that they need.
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -9,10 +9,9 @@ use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::{Expr, cast, col, lit, when};
 use tidewire_store::rollups::ROWS;
 
-use super::percentile::sketched;
+use super::percentile::rollup_percentile;
 use crate::source::time_type;
 
-/// What a function needs of a row, or of a window.
 #[derive(Clone, Copy, PartialEq)]
 enum Function {
     Count,
@@ -20,35 +19,33 @@ enum Function {
     Min,
     Max,
     Mean,
-    /// Counts rows, whatever they hold.
+    /// `count(*)`.
     Rows,
     First,
     Last,
-    /// The first time and the last one.
+    /// `min(time)`; the next is `max(time)`.
     Earliest,
     Latest,
-    /// What this part of all values lies below.
+    /// An approximate percentile, from 0 to 1.
     Percentile(f64),
-    /// The same, as long as there are rows to tell it exactly.
+    /// A percentile that is exact as long as the raw rows exist.
     Exact(f64),
 }
 
-/// Where a column comes from.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Input {
-    /// Rows that no window stands for.
+    /// Raw rows outside the chosen windows.
     Rows,
     Windows,
-    /// Rows that are left of those windows.
+    /// Raw rows that remain within the chosen windows.
     Left,
 }
 
-/// A function of a field, and the type of its answer.
+/// An aggregate of one field, with its result type.
 pub(super) struct RollupAggregate {
     function: Function,
     field: Column,
     kind: DataType,
-    /// As it was asked.
     call: AggregateFunction,
 }
 
@@ -68,7 +65,7 @@ impl RollupAggregate {
             ("max", [], []) => Function::Max,
             ("avg", [], []) => Function::Mean,
             (name @ ("first_value" | "last_value"), [], [order]) if is_time(&order.expr) => {
-                // Backwards the first one is the last.
+                // In descending order the first value is the last.
                 if (name == "first_value") == order.asc { Function::First } else { Function::Last }
             }
             ("approx_median", [], []) => Function::Percentile(0.5),
@@ -83,7 +80,7 @@ impl RollupAggregate {
             }
             _ => return None,
         };
-        // What is made wider stays the same number.
+        // Widening does not change a number.
         while let Expr::Cast(cast) = of
             && *cast.field.data_type() == DataType::Float64
         {
@@ -105,32 +102,29 @@ impl RollupAggregate {
             (function, Expr::Column(field)) => (function, field.clone()),
             _ => return None,
         };
-        let wanted = Self { function, field, kind, call: call.clone() };
-        // Tags have no rollups, and of texts only the first and the last are known.
-        (wanted.kind.is_numeric() || wanted.prefers_raw_rows()).then_some(wanted)
+        let aggregate = Self { function, field, kind, call: call.clone() };
+        // Tags have no aggregates, and strings have only the first and last value.
+        (aggregate.kind.is_numeric() || aggregate.prefers_raw_rows()).then_some(aggregate)
     }
 
-    /// The column that it reads.
     pub(super) fn field(&self) -> &str {
         &self.field.name
     }
 
-    /// Whether it counts rows.
     pub(super) fn counts_rows(&self) -> bool {
         self.function == Function::Rows
     }
 
-    /// Whether a table tells it of its rows.
+    /// Whether a table's statistics have it.
     pub(super) fn is_in_statistics(&self) -> bool {
         self.is_time() || self.counts_rows()
     }
 
-    /// Whether it is the time of a row.
     pub(super) fn is_time(&self) -> bool {
         matches!(self.function, Function::Earliest | Function::Latest)
     }
 
-    /// Whether rows say it better, as long as they are there.
+    /// Whether raw rows give a better result, as long as they exist.
     pub(super) fn prefers_raw_rows(&self) -> bool {
         let is_end = matches!(self.function, Function::First | Function::Last);
         is_end || self.is_in_statistics() || self.is_exact()
@@ -141,12 +135,11 @@ impl RollupAggregate {
         matches!(self.function, Function::Exact(_))
     }
 
-    /// Whether it is a percentile.
     pub(super) fn is_sketched(&self) -> bool {
         matches!(self.function, Function::Percentile(_) | Function::Exact(_))
     }
 
-    /// The columns that it is made of. Those of a rollup are called so, with the field's name behind.
+    /// The partial aggregates that it needs. A rollup's columns have these prefixes.
     pub(super) fn parts(&self) -> &'static [&'static str] {
         match self.function {
             Function::Count => &["count"],
@@ -163,7 +156,7 @@ impl RollupAggregate {
         }
     }
 
-    /// Whether a rollup has what it needs, by the names of its columns.
+    /// Whether a rollup has the columns that it needs.
     pub(super) fn is_in(&self, has: &dyn Fn(&str) -> bool) -> bool {
         self.parts().iter().all(|part| match *part {
             "rows" | "time" | "value" => true,
@@ -172,7 +165,7 @@ impl RollupAggregate {
         })
     }
 
-    /// One of the parts. `all` are the names of a rollup's columns, and `column` gives a column by its name.
+    /// The expression for one partial aggregate. `all` are a rollup's column names, and `column` looks one up.
     pub(super) fn part(
         &self,
         part: &str,
@@ -182,23 +175,23 @@ impl RollupAggregate {
     ) -> Expr {
         let field = column(&self.field.name);
         let own = |part: &str| column(&format!("{part}_{}", self.field.name));
-        let nothing = lit(ScalarValue::Null);
+        let null = lit(ScalarValue::Null);
         let value = match (part, from) {
-            ("value", Input::Windows) => nothing,
+            ("value", Input::Windows) => null,
             ("value", _) => field,
-            // Less than 0 in all means that some rows have gone.
+            // A negative total means that rows have expired.
             ("left", Input::Rows) => lit(0_i64),
             ("left", Input::Windows) => lit(0_i64) - cast(own("count"), DataType::Int64),
             ("left", Input::Left) => {
                 let number = isnan(cast(field.clone(), DataType::Float64)).is_false();
                 cast(field.is_not_null().and(number), DataType::Int64)
             }
-            (_, Input::Left) | ("sketch", Input::Rows) => nothing,
-            // The sum of infinite values is none, and then they do not count for the mean.
+            (_, Input::Left) | ("sketch", Input::Rows) => null,
+            // The sum of infinite values is NULL, and then they do not count for the mean.
             ("count", Input::Windows) if self.function == Function::Mean => {
                 cast(own("sum").is_not_null(), DataType::Int64) * own(part)
             }
-            // Earlier releases did not count them: there were at least as many as values of any field.
+            // Earlier releases did not store the row count. It is at least the count of any field.
             ("rows", Input::Windows) => {
                 let counts = all.iter().filter(|name| name.starts_with("count_"));
                 greatest(counts.map(|name| column(name)).chain([column(ROWS)]).collect())
@@ -219,11 +212,11 @@ impl RollupAggregate {
         cast(value, kind)
     }
 
-    /// Functions of the parts over a group. `column` gives a part.
+    /// The aggregates over the partial ones. `column` looks up a partial aggregate.
     pub(super) fn totals(&self, column: &dyn Fn(&str) -> Expr) -> Result<Vec<Expr>> {
         let percentile = |part: f64| {
             let args = ["min", "max", "sketch"].map(column).into_iter().chain([lit(part)]);
-            sketched().call(args.collect())
+            rollup_percentile().call(args.collect())
         };
         Ok(match self.function {
             Function::Count => vec![sum(column("count"))],
@@ -232,22 +225,22 @@ impl RollupAggregate {
             Function::Max => vec![max(column("max"))],
             Function::Mean => vec![sum(column("sum")), sum(column("count"))],
             Function::Rows => vec![sum(column("rows"))],
-            Function::First => vec![self.called("first", column)?],
-            Function::Last => vec![self.called("last", column)?],
+            Function::First => vec![self.original_call("first", column)?],
+            Function::Last => vec![self.original_call("last", column)?],
             Function::Earliest => vec![min(column("time"))],
             Function::Latest => vec![max(column("time"))],
             Function::Percentile(part) => vec![percentile(part)],
             Function::Exact(part) => {
-                vec![percentile(part), self.called("value", column)?, sum(column("left"))]
+                vec![percentile(part), self.original_call("value", column)?, sum(column("left"))]
             }
         })
     }
 
-    /// The function as it was asked, of one of the parts.
-    fn called(&self, part: &str, column: &dyn Fn(&str) -> Expr) -> Result<Expr> {
+    /// The original call, applied to one partial aggregate.
+    fn original_call(&self, part: &str, column: &dyn Fn(&str) -> Expr) -> Result<Expr> {
         let mut call = self.call.clone();
         if self.parts().contains(&"time") {
-            // Rows that are left of a window are in it already.
+            // The remaining rows of a window are already counted in it.
             call.params.filter = Some(Box::new(col("time").is_not_null()));
         }
         let own = Expr::AggregateFunction(call).transform(|expr| {
@@ -260,8 +253,8 @@ impl RollupAggregate {
         Ok(own.data)
     }
 
-    /// The answer, of what the totals gave.
-    pub(super) fn answer(&self, totals: &[Expr]) -> Result<Expr> {
+    /// The final value, from the results of [`Self::totals`].
+    pub(super) fn result(&self, totals: &[Expr]) -> Result<Expr> {
         let value = match (self.function, totals) {
             (Function::Count | Function::Rows, [count]) => {
                 coalesce(vec![count.clone(), lit(0_i64)])

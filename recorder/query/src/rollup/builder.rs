@@ -1,4 +1,4 @@
-//! Building rollups: finds the dirty windows, has them computed, and clears their marks.
+//! Builds rollups: finds the dirty windows, computes them, and clears their marks.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
@@ -17,39 +17,36 @@ use super::diff::{DiffResult, Flush, RollupDiff};
 use crate::error::QueryError;
 use crate::source::{LazyCatalog, OpenStore, TableId};
 
-/// Pause between two looks at what is new.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Pause before windows are tried again that could not be built.
+/// The delay before failed windows are retried.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Earlier than this, ns since the Unix epoch, this machine's clock has not been set.
+/// A clock before this time, in ns since the Unix epoch, has not been set.
 const MIN_VALID_CLOCK: i64 = 1_600_000_000_000_000_000;
 
-/// Windows that are read at once.
 const MAX_WINDOWS: usize = 120;
 
-/// Rows that are written together.
 const BATCH_ROWS: usize = 1 << 14;
 
-/// Attempts in a row that a deletion or another recorder may void.
+/// Consecutive attempts that a deletion or another recorder may invalidate.
 const MAX_ATTEMPTS: usize = 20;
 
-/// Bytes of decoded samples that may wait for their series' turn.
+/// The memory for prefetched samples.
 const PREFETCH_BYTES: usize = 64 << 20;
 
-/// A rollup as it is configured.
+/// The configuration of a rollup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Spec {
     /// Names of topics and tables, as a shell pattern.
     pub tables: String,
-    /// How long a window is.
+    /// The window length.
     pub every: Duration,
-    /// How long rollups are kept; `None` is for ever.
+    /// The retention of its windows; `None` is unlimited.
     pub keep: Option<Duration>,
 }
 
-/// Makes the rollups of a recording that this program writes.
+/// Builds the rollups of a store that this process writes.
 ///
 /// ```
 /// use std::sync::Arc;
@@ -78,19 +75,17 @@ pub struct Spec {
 pub struct Builder {
     open: OpenStore,
     specs: Vec<Spec>,
-    /// The tables, and how many topics there were, when they were last given marks.
+    /// The catalog and topic count when the sources were last marked.
     marked: Option<(Arc<tables::Catalog>, usize)>,
     /// When windows of a table last failed.
     failed: HashMap<TableName, Instant>,
-    /// The first failure of this turn.
+    /// The first failure of this run.
     failure: Option<String>,
-    /// Set to end it.
     stopping: Arc<AtomicBool>,
 }
 
-/// Some windows of one table or topic.
 struct Job {
-    /// Its place among those that are built.
+    /// Its index among the tables that are built.
     source: usize,
     table: TableId,
     times: Range<i64>,
@@ -105,16 +100,15 @@ fn patterns(specs: &[Spec]) -> Vec<(String, i64)> {
 }
 
 impl Builder {
-    /// Makes them of what this store has.
     pub fn new(store: Arc<Store>, specs: Vec<Spec>) -> Self {
         let (failed, stopping) = Default::default();
         Self { open: OpenStore::new(store), specs, marked: None, failed, failure: None, stopping }
     }
 
-    /// Brings all rollups up to now. Returns how many rows they got, those included that were there with other values.
+    /// Updates all rollups. Returns how many rows were written or overwritten.
     ///
     /// # Errors
-    /// The disk refuses, or something cannot be read. All other windows are built all the same.
+    /// A read or write failed. All other windows are still built.
     pub fn run_once(&mut self) -> Result<u64, QueryError> {
         let dir = self.open.store.dir().to_owned();
         let count = self.advance_all().map_err(|source| QueryError::Store { dir, source })?;
@@ -130,7 +124,7 @@ impl Builder {
         if now < MIN_VALID_CLOCK {
             return Ok(0);
         }
-        // Everything up to this is in whatever is read from now on.
+        // Every later read sees the journal up to here.
         let through = store.sync()?;
         let (catalog, topics) = (store.catalog(), store.topic_count());
         if !self.marked.as_ref().is_some_and(|it| Arc::ptr_eq(&it.0, &catalog) && it.1 == topics) {
@@ -145,7 +139,7 @@ impl Builder {
             let from = spec.keep.map_or(i64::MIN, |_| {
                 rollup.window(now.saturating_sub(keep)).saturating_add(rollup.every)
             });
-            // Those that an earlier release has made have no sketches.
+            // Windows built by an earlier release have no sketches.
             let sketched = rollup.sketched.min(rollup.until);
             let next = Rollup {
                 through,
@@ -252,7 +246,7 @@ impl Builder {
         self.open.store.finish_rollups(&built).map(|()| count)
     }
 
-    /// Rollups are kept as long as their retention policy says. This sets it where it is needed or exists.
+    /// Creates or updates the retention policies of a rollup, which decide how long it is kept.
     fn set_policies(
         &self,
         rollup: &Rollup,
@@ -274,7 +268,7 @@ impl Builder {
         Ok(())
     }
 
-    /// Does the first jobs, as many as fill a batch, and returns their number. `None` if they have to be done again.
+    /// Runs jobs until a batch is full, and returns their number. `None` if they must be repeated.
     fn attempt(
         &mut self,
         rollup: &Rollup,
@@ -337,7 +331,7 @@ impl Builder {
             return Ok(Some(DiffResult::default()));
         };
         let mut gone = rolled.gone().union(&(i64::MIN..rollup.fixed).into());
-        // Another recorder may have removed rows for lack of room.
+        // Another recorder may have evicted rows for lack of space.
         if self.open.store.is_agreed() && tables.is_away(&job.times) {
             gone = Ranges::all();
         }
@@ -353,7 +347,7 @@ impl Builder {
         Ok(found)
     }
 
-    /// Deletes windows of a rollup that have values which their rows lack.
+    /// Deletes rollup windows that have values which their rows lack.
     fn remove_stale(&self, target: &TableName, found: DiffResult) -> Result<(), StoreError> {
         let tables = self.open.store.tables();
         let mut windows: BTreeMap<i64, Vec<u32>> = BTreeMap::new();
@@ -369,42 +363,42 @@ impl Builder {
 
     fn fail(&mut self, source: &TableName, why: &str) {
         self.failed.insert(source.clone(), Instant::now());
-        self.failure.get_or_insert_with(|| format!("those of {:?}: {why}", source.name));
+        self.failure
+            .get_or_insert_with(|| format!("cannot build the rollups of {:?}: {why}", source.name));
     }
 }
 
-/// Rollups that are made in the background until this is dropped.
+/// Builds rollups on a thread of its own until it is dropped.
 #[derive(Debug)]
 pub struct BackgroundBuilder {
-    /// Set, and then dropped, to end it.
+    /// To stop the thread, this is set and then `stop` is dropped.
     stopping: Arc<AtomicBool>,
     stop: Option<Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl BackgroundBuilder {
-    /// Begins to make them.
+    /// Starts the thread.
     ///
     /// # Errors
-    /// The system has no threads left.
+    /// No thread can be started.
     pub fn start(store: Arc<Store>, specs: Vec<Spec>) -> std::io::Result<Self> {
         Self::start_and(store, specs, |_| {})
     }
 
-    /// Begins to make them, and sets what the store keeps: no row expires before it is in its rollups.
+    /// Starts the thread, and sets the store's retention so that no row expires before it is in its rollups.
     ///
     /// # Errors
-    /// The disk refuses, or the system has no threads left.
+    /// A write failed, or no thread can be started.
     pub fn start_keeping(store: Arc<Store>, specs: Vec<Spec>, keep: Keep) -> std::io::Result<Self> {
         store.configure_rollups(&patterns(&specs), Some(keep)).map_err(std::io::Error::other)?;
         Self::start(store, specs)
     }
 
-    /// Begins to make them, and calls `then` once they have what the recording has now. Where that takes
-    /// little time, it is done when this returns.
+    /// Starts the thread, which calls `then` after its first run. If that run is short, it has finished when this returns.
     ///
     /// # Errors
-    /// The system has no threads left.
+    /// No thread can be started.
     pub fn start_and(
         store: Arc<Store>,
         specs: Vec<Spec>,
@@ -418,7 +412,7 @@ impl BackgroundBuilder {
             let mut run_once = |builder: &mut Builder| {
                 let failure = builder.run_once().err().map(|error| error.to_string());
                 if let Some(why) = failure.filter(|why| *why != last_logged) {
-                    tracing::warn!("rollups wait: {why}");
+                    tracing::warn!("rollups are delayed: {why}");
                     last_logged = why;
                 }
             };
@@ -442,7 +436,7 @@ impl Drop for BackgroundBuilder {
     fn drop(&mut self) {
         self.stopping.store(true, Ordering::Relaxed);
         drop(self.stop.take());
-        // It only ends early by a panic, which was told.
+        // An error is a panic, which was already logged.
         self.thread.take().map(JoinHandle::join);
     }
 }

@@ -1,4 +1,4 @@
-//! Which rollup stands for which time of a query. SQL, InfluxQL and Flux all choose here.
+//! Chooses the rollup for each part of a query's time range, for SQL, InfluxQL and Flux.
 
 use std::ops::RangeInclusive;
 
@@ -8,7 +8,7 @@ use tidewire_store::rollups::{Coverage, Ranges};
 use super::warnings::{cut, missing, partial, pending};
 use crate::source::{Catalog, Diagnostics, Extent, TableSource};
 
-/// Ranges of clean windows that a query reads. The rows of shorter ones are read.
+/// How many ranges of clean windows a query reads. For shorter ones it reads raw rows.
 const MAX_CLEAN_RANGES: usize = 4;
 
 /// The rollups of a table, without the time that expired before the first window of any of them.
@@ -29,21 +29,21 @@ pub(super) fn coverage(
 }
 
 /// Where rows of a query may have expired.
-pub(super) fn gone(all: &[&Coverage], times: &RangeInclusive<i64>) -> Ranges {
-    let gone: Ranges = all.iter().flat_map(|one| one.gone.iter()).collect();
-    gone.within(&times.clone().into())
+pub(super) fn expired(all: &[&Coverage], times: &RangeInclusive<i64>) -> Ranges {
+    let expired: Ranges = all.iter().flat_map(|one| one.gone.iter()).collect();
+    expired.within(&times.clone().into())
 }
 
-/// For each rollup the windows that stand for expired rows. A window counts where it begins. The longest windows that fit the query's
-/// groups go first, then the shortest of the others, and last those that may lack rows.
+/// For each rollup, the windows that replace expired rows. A window counts at its start. The longest windows that fit the query's
+/// groups are preferred, then the shortest of the others, and last those that may lack rows.
 pub(super) fn for_expired(
     all: &[&Coverage],
     fits: &[bool],
     times: &RangeInclusive<i64>,
     diagnostics: &Diagnostics,
 ) -> Vec<Ranges> {
-    let (gone, mut chosen) = (gone(all, times), vec![Ranges::default(); all.len()]);
-    let Some(until) = gone.hull().map(|hull| hull.end) else { return chosen };
+    let (expired, mut chosen) = (expired(all, times), vec![Ranges::default(); all.len()]);
+    let Some(until) = expired.hull().map(|hull| hull.end) else { return chosen };
     let mut order: Vec<usize> = (0..all.len()).collect();
     order.sort_by_key(|at| if fits[*at] { -all[*at].every } else { all[*at].every });
     let taken = |chosen: &[Ranges]| chosen.iter().flat_map(Ranges::iter).collect::<Ranges>();
@@ -53,9 +53,9 @@ pub(super) fn for_expired(
     };
     for &at in &order {
         let (every, has) = (all[at].every, all[at].kept.within(&beginning(all[at].every)));
-        let mut claim = gone.minus(&taken(&chosen)).outward(every).within(&has);
+        let mut claim = expired.minus(&taken(&chosen)).outward(every).within(&has);
         for (other, theirs) in all.iter().zip(&mut chosen) {
-            // Both end where a window of each does.
+            // The border between two rollups must be a window border of both.
             let common = (every / gcd(every, other.every)).saturating_mul(other.every);
             let shared = claim.within(theirs).outward(common).within(theirs);
             claim = claim.union(&shared.outward(every).within(&has));
@@ -68,7 +68,7 @@ pub(super) fn for_expired(
     for &at in &shortest_first {
         let (one, taken) = (all[at], taken(&chosen));
         let has = one.partial.within(&beginning(one.every)).minus(&taken.outward(one.every));
-        let last_resort = gone.outward(one.every).within(&has);
+        let last_resort = expired.outward(one.every).within(&has);
         if !last_resort.is_empty() {
             diagnostics.warn(partial(until));
         }
@@ -77,20 +77,20 @@ pub(super) fn for_expired(
             diagnostics.warn(pending(until));
         }
     }
-    let asked = Ranges::from(times.clone());
-    let whole = order.first().map_or(asked.clone(), |at| asked.inward(all[*at].every));
+    let requested = Ranges::from(times.clone());
+    let whole = order.first().map_or(requested.clone(), |at| requested.inward(all[*at].every));
     let from = all.iter().map(|one| one.from).min().unwrap_or(i64::MAX);
-    let uncovered = gone.minus(&taken(&chosen)).within(&(from..i64::MAX).into());
+    let uncovered = expired.minus(&taken(&chosen)).within(&(from..i64::MAX).into());
     if !uncovered.within(&whole).is_empty() {
         diagnostics.warn(missing(until));
     }
-    if !uncovered.minus(&whole).is_empty() || !taken(&chosen).minus(&asked).is_empty() {
+    if !uncovered.minus(&whole).is_empty() || !taken(&chosen).minus(&requested).is_empty() {
         diagnostics.warn(cut(until));
     }
     chosen
 }
 
-/// Adds the clean windows of the first rollup that fits and has some: they spare reading the rows.
+/// Adds the clean windows of the first fitting rollup that has some, to save reading raw rows.
 pub(super) fn add_clean(
     all: &[&Coverage],
     fits: &[bool],
@@ -98,7 +98,7 @@ pub(super) fn add_clean(
     chosen: &mut [Ranges],
 ) {
     let taken: Ranges = chosen.iter().flat_map(Ranges::iter).collect();
-    let free = Ranges::from(times.clone()).minus(&taken).minus(&gone(all, times));
+    let free = Ranges::from(times.clone()).minus(&taken).minus(&expired(all, times));
     for ((one, _), chosen) in all.iter().zip(fits).zip(chosen).filter(|((_, fits), _)| **fits) {
         let mut clean: Vec<_> = free.within(&one.clean).inward(one.every).iter().collect();
         clean.sort_by_key(|range| std::cmp::Reverse(range.start.abs_diff(range.end)));

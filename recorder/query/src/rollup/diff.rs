@@ -1,4 +1,4 @@
-//! Building some windows of one rollup of one table: what differs from the rollup as it is goes into a batch.
+//! Recomputes some windows of one rollup, and writes those that differ from the stored ones.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::{ControlFlow, Range};
@@ -11,32 +11,31 @@ use super::series::{tagged, value};
 use super::window::{Row, Window, columns, is_same};
 use crate::source::Catalog;
 
-/// What is compared, all of one snapshot.
+/// The inputs, all from one snapshot.
 pub(super) struct RollupDiff<'a> {
     pub(super) rows: &'a dyn Table,
     pub(super) catalog: &'a Catalog,
     pub(super) target: &'a TableName,
     pub(super) every: i64,
     pub(super) times: Range<i64>,
-    /// Windows whose rows may have expired: late rows are added to them, and nothing is taken out.
+    /// Windows whose rows may have expired: late rows are added to them, and nothing is removed.
     pub(super) gone: Ranges,
 }
 
-/// What was found.
 #[derive(Default)]
 pub(super) struct DiffResult {
     /// Rows of each window, by its start.
     pub(super) counts: BTreeMap<i64, u64>,
     pub(super) inexact: Vec<Range<i64>>,
-    /// Windows of the rollup with values that their rows lack, each with its series' tags. Overwriting does not clear these.
+    /// Stored windows with values that their rows lack, each with its series' tags. Overwriting does not clear these.
     pub(super) stale: Vec<(i64, Vec<(String, String)>)>,
 }
 
-/// Takes the batch after each series. `false` ends the work.
+/// Receives the batch after each series. Returns `false` to abort.
 pub(super) type Flush<'a> = dyn FnMut(&mut Batch) -> Result<bool, SourceError> + 'a;
 
 impl RollupDiff<'_> {
-    /// `None` if `flush` has ended it.
+    /// `None` if `flush` has aborted.
     pub(super) fn build(
         &self,
         batch: &mut Batch,
@@ -92,7 +91,7 @@ impl RollupDiff<'_> {
                 }
             }
             let stale =
-                stale.into_iter().chain(old.into_keys()).filter(|start| !self.is_gone(*start));
+                stale.into_iter().chain(old.into_keys()).filter(|start| !self.is_expired(*start));
             let owned =
                 || tags.clone().map(|(tag, value)| (tag.to_owned(), value.to_owned())).collect();
             found.stale.extend(stale.map(|start| (start, owned())));
@@ -103,7 +102,7 @@ impl RollupDiff<'_> {
         Ok(Some(found))
     }
 
-    fn is_gone(&self, start: i64) -> bool {
+    fn is_expired(&self, start: i64) -> bool {
         self.gone.overlaps(&(start..start.saturating_add(self.every)))
     }
 
@@ -112,7 +111,7 @@ impl RollupDiff<'_> {
         Scan { series, fields, times, newest_first: false, enough: None, sketches: false }
     }
 
-    /// The rows that the rollup has of a series. `places` pairs its fields with the columns of a [`Row`].
+    /// The stored windows of a series. `places` maps the rollup's fields to the columns of a [`Row`].
     fn stored(
         &self,
         rollup: &dyn Table,
@@ -135,7 +134,7 @@ impl RollupDiff<'_> {
         Ok(all)
     }
 
-    /// The rows that the rollup should have of a series, for the windows in which that has rows.
+    /// The windows of a series as computed from its raw rows.
     fn computed(
         &self,
         series: usize,
@@ -143,14 +142,14 @@ impl RollupDiff<'_> {
         found: &mut DiffResult,
     ) -> Result<Vec<(i64, Row)>, SourceError> {
         let fields: Vec<usize> = (0..self.rows.fields().len()).collect();
-        // Each with its start, what the rollup has of expired rows, and the rows at those times and at others.
+        // For each window: its start, the stored aggregates if rows have expired, and the raw rows at known and at new times.
         let mut windows: Vec<(i64, Option<Window>, [Window; 2])> = Vec::new();
         self.rows.scan(&self.scan(&[series], &fields), &mut |_, chunk| {
             let mut from = 0;
             while let Some(time) = chunk.times.get(from) {
                 let start = time.div_euclid(self.every).saturating_mul(self.every);
                 if windows.last().is_none_or(|last| last.0 != start) {
-                    let kept = old.get(&start).filter(|_| self.is_gone(start));
+                    let kept = old.get(&start).filter(|_| self.is_expired(start));
                     let known = Window::new(if kept.is_some() { fields.len() } else { 0 });
                     let kept = kept.map(|row| Window::of(start, row));
                     windows.push((start, kept, [known, Window::new(fields.len())]));

@@ -1,4 +1,4 @@
-//! Rows that have gone, where a question needs them one by one: what is known of their windows stands in their place.
+//! Queries that need single rows where those have expired: the summaries of the finest rollup replace them.
 
 use std::collections::BTreeSet;
 use std::ops::{ControlFlow, Range, RangeInclusive};
@@ -6,11 +6,11 @@ use std::ops::{ControlFlow, Range, RangeInclusive};
 use tidewire_influxql::{Piece, Scan, SourceError, Summary, TakePiece};
 use tidewire_store::rollups::Coverage;
 
-use super::choice::{for_expired, gone};
+use super::choice::{expired, for_expired};
 use super::series::{PARTS, WithRollups, extremes};
 use super::warnings::{approximate, missing, unknown};
 
-/// A window of a series that has lost rows, and what is known of it.
+/// A window of a series with expired rows, and its summaries.
 pub(super) struct ExpiredWindow<'t> {
     pub(super) window: Range<i64>,
     known: Vec<Summary>,
@@ -18,8 +18,8 @@ pub(super) struct ExpiredWindow<'t> {
 }
 
 impl WithRollups<'_> {
-    /// Reads the rows of some series, and what is known of those that have gone. A window of a rollup counts where it begins.
-    pub(super) fn scan_left(
+    /// Reads the remaining rows of some series, and the summaries of expired ones. A window counts at its start.
+    pub(super) fn scan_remaining(
         &self,
         scan: &Scan<'_>,
         together: &dyn Fn(&RangeInclusive<i64>) -> bool,
@@ -27,10 +27,10 @@ impl WithRollups<'_> {
     ) -> Result<(), SourceError> {
         let rest = self.scan_latest(scan, together, take)?;
         let scan = &Scan { series: &rest, ..scan.clone() };
-        let (mut whole, until) = (Vec::new(), self.gone_until());
-        let stretches = if rest.is_empty() { Vec::new() } else { self.finest(scan) };
+        let (mut whole, until) = (Vec::new(), self.expired_until());
+        let ranges = if rest.is_empty() { Vec::new() } else { self.finest(scan) };
         for series in scan.series {
-            let lost = self.lost(*series, scan, &stretches)?;
+            let lost = self.lost(*series, scan, &ranges)?;
             if scan.sketches {
                 for ExpiredWindow { window, rollup, .. } in &lost {
                     let is_known = window.start >= rollup.sketched;
@@ -50,7 +50,7 @@ impl WithRollups<'_> {
         self.rows.scan_summed(&Scan { series: &whole, ..scan.clone() }, together, take)
     }
 
-    /// Where the last rows are wanted alone, they are mostly still there: then this gives those series that need more.
+    /// For a newest-first scan, reads the time in which nothing has expired. Returns the series that need more.
     fn scan_latest(
         &self,
         scan: &Scan<'_>,
@@ -58,7 +58,7 @@ impl WithRollups<'_> {
         take: &mut TakePiece<'_>,
     ) -> Result<Vec<usize>, SourceError> {
         let mut rest: BTreeSet<usize> = scan.series.iter().copied().collect();
-        let times = self.gone_until().max(*scan.times.start())..=*scan.times.end();
+        let times = self.expired_until().max(*scan.times.start())..=*scan.times.end();
         if !scan.newest_first || times.is_empty() || times == scan.times {
             return Ok(scan.series.to_vec());
         }
@@ -74,7 +74,7 @@ impl WithRollups<'_> {
         Ok(rest.into_iter().collect())
     }
 
-    /// The same for one of them, of which it is known what it has lost. `Break` means that no more is wanted.
+    /// Reads one series, with summaries in place of its expired windows. `Break` means that the consumer is done.
     pub(super) fn scan_around(
         &self,
         series: usize,
@@ -96,7 +96,7 @@ impl WithRollups<'_> {
         for (times, known) in parts {
             if let Some(known) = known {
                 if take(series, Piece::Summaries(&known)).is_break() {
-                    // There are no rows to ask for.
+                    // The raw rows have expired.
                     let _ = extremes(series, *times.start(), &known, take);
                 }
             } else if self.scan_rows(series, times, scan, together, take)?.is_break() {
@@ -106,7 +106,7 @@ impl WithRollups<'_> {
         Ok(ControlFlow::Continue(()))
     }
 
-    /// Reads the rows of one series between two times, if it still has some. `Break` means that no more are wanted.
+    /// Reads the remaining rows of one series in a time range. `Break` means that the consumer is done.
     pub(super) fn scan_rows(
         &self,
         series: usize,
@@ -130,12 +130,12 @@ impl WithRollups<'_> {
         Ok(last)
     }
 
-    /// Tells that a function lacks rows, if it does.
-    pub(super) fn tell_lost(&self, scan: &Scan<'_>) -> Result<(), SourceError> {
-        let stretches = self.finest(scan);
+    /// Warns if rows of the scan have expired.
+    pub(super) fn warn_of_expired(&self, scan: &Scan<'_>) -> Result<(), SourceError> {
+        let ranges = self.finest(scan);
         for series in scan.series {
-            if !self.lost(*series, scan, &stretches)?.is_empty() {
-                self.diagnostics.warn(missing(self.gone_until()));
+            if !self.lost(*series, scan, &ranges)?.is_empty() {
+                self.diagnostics.warn(missing(self.expired_until()));
                 break;
             }
         }
@@ -143,11 +143,11 @@ impl WithRollups<'_> {
     }
 
     /// No row has expired from this time on.
-    fn gone_until(&self) -> i64 {
-        gone(&self.coverage(), &(i64::MIN..=i64::MAX)).hull().map_or(i64::MIN, |hull| hull.end)
+    fn expired_until(&self) -> i64 {
+        expired(&self.coverage(), &(i64::MIN..=i64::MAX)).hull().map_or(i64::MIN, |hull| hull.end)
     }
 
-    /// The rollups with the shortest windows that stand for expired rows, and for which times, ascending.
+    /// The time ranges of expired rows, ascending, each with the finest rollup that covers it.
     fn finest(&self, scan: &Scan<'_>) -> Vec<(usize, Range<i64>)> {
         let chosen = for_expired(
             &self.coverage(),
@@ -161,20 +161,19 @@ impl WithRollups<'_> {
         all
     }
 
-    /// The windows of a series that have lost rows, ascending, in some stretches of some rollups.
+    /// The windows of a series that have lost rows, ascending, within some ranges of some rollups.
     pub(super) fn lost(
         &self,
         series: usize,
         scan: &Scan<'_>,
-        stretches: &[(usize, Range<i64>)],
+        ranges: &[(usize, Range<i64>)],
     ) -> Result<Vec<ExpiredWindow<'_>>, SourceError> {
         let parts = PARTS.len() - usize::from(!scan.sketches);
         let mut lost: Vec<ExpiredWindow<'_>> = Vec::new();
-        for (at, stretch) in stretches {
+        for (at, range) in ranges {
             let (one, own) = (&self.rollups[*at], self.known().own.get(*at));
             let Some(number) = own.and_then(|own| own.get(&series)) else { continue };
-            let known =
-                one.summaries(*number, scan.fields, stretch.start..=stretch.end - 1, parts)?;
+            let known = one.summaries(*number, scan.fields, range.start..=range.end - 1, parts)?;
             lost.extend(known.into_iter().map(|(time, known)| ExpiredWindow {
                 window: time..time.saturating_add(one.coverage.every),
                 known,
@@ -191,7 +190,7 @@ impl WithRollups<'_> {
         Ok(lost)
     }
 
-    /// How many values of each field are still there in some windows.
+    /// How many values of each field remain in each window.
     fn left(
         &self,
         series: usize,

@@ -1,4 +1,4 @@
-//! Percentiles in SQL from what rollups know of their windows.
+//! Percentiles in SQL from the sketches of rollups.
 
 use std::sync::Arc;
 
@@ -14,27 +14,26 @@ use datafusion::logical_expr::{
 use datafusion::physical_expr::expressions::Literal;
 use tidewire_influxql::Sketch;
 
-/// `approx_percentile_of_rollup(min_x, max_x, sketch_x, 0.95)`. A row without a sketch is one value, which is both its least and its
-/// greatest one; if these differ, nobody knows more of it, and it does not count.
+/// `approx_percentile_of_rollup(min_x, max_x, sketch_x, 0.95)`. A row without a sketch counts as one value if its minimum and maximum
+/// are equal, and is ignored otherwise.
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct Sketched {
+struct RollupPercentile {
     signature: Signature,
 }
 
-/// The function.
-pub(super) fn sketched() -> Arc<AggregateUDF> {
+pub(super) fn rollup_percentile() -> Arc<AggregateUDF> {
     let (number, text) = (DataType::Float64, DataType::Utf8);
     let types = vec![number.clone(), number.clone(), text, number];
     let signature = Signature::exact(types, Volatility::Immutable);
-    Arc::new(Sketched { signature }.into())
+    Arc::new(RollupPercentile { signature }.into())
 }
 
-/// Makes it known, also to people who ask a rollup's own table.
+/// Registers the function. Users may also call it on a rollup's table.
 pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
-    registry.register_udaf(sketched()).map(drop)
+    registry.register_udaf(rollup_percentile()).map(drop)
 }
 
-impl AggregateUDFImpl for Sketched {
+impl AggregateUDFImpl for RollupPercentile {
     fn name(&self) -> &str {
         "approx_percentile_of_rollup"
     }
@@ -58,20 +57,23 @@ impl AggregateUDFImpl for Sketched {
         let part = own.exprs.get(3).and_then(|part| part.downcast_ref::<Literal>());
         match part.map(|part| part.value()) {
             Some(ScalarValue::Float64(Some(part))) if (0.0..=1.0).contains(part) => {
-                Ok(Box::new(Seen { part: *part, sketch: Sketch::default() }))
+                Ok(Box::new(SketchAccumulator { part: *part, sketch: Sketch::default() }))
             }
-            _ => plan_err!("{} wants a number from 0 to 1 at its end, such as 0.95", self.name()),
+            _ => plan_err!(
+                "{} needs a number from 0 to 1 as its last argument, such as 0.95",
+                self.name()
+            ),
         }
     }
 }
 
 #[derive(Debug)]
-struct Seen {
+struct SketchAccumulator {
     part: f64,
     sketch: Sketch,
 }
 
-impl Accumulator for Seen {
+impl Accumulator for SketchAccumulator {
     fn update_batch(&mut self, columns: &[ArrayRef]) -> Result<()> {
         let [min, max] = [0, 1].map(|at| columns[at].as_primitive::<Float64Type>());
         let texts = columns[2].as_string::<i32>();
@@ -81,10 +83,7 @@ impl Accumulator for Seen {
             if texts.is_null(row) {
                 numbers.extend((min == max).then_some(min));
             } else if !self.sketch.merge_text(texts.value(row), min, max) {
-                return exec_err!(
-                    "a rollup has a sketch that nobody can read: {}",
-                    texts.value(row)
-                );
+                return exec_err!("a rollup has an invalid sketch: {}", texts.value(row));
             }
         }
         self.sketch.extend(numbers);

@@ -1,4 +1,4 @@
-//! Plans that read rollups in the place of rows that have gone or are many.
+//! Rewrites SQL aggregates to read rollups in place of rows that have expired or are many.
 
 use std::collections::HashMap;
 use std::ops::{Range, RangeInclusive};
@@ -19,17 +19,17 @@ use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
 use tidewire_store::rollups::{Coverage, Ranges};
 
 use super::aggregates::{Input, RollupAggregate};
-use super::choice::{add_clean, coverage, for_expired, gone};
+use super::choice::{add_clean, coverage, expired, for_expired};
 use super::warnings::{approximate, beginnings, cut, missing, uncounted, unknown};
 use crate::source::{Catalog, Filter, Role, TableSource, depends_only_on, time_literal, time_type};
-use crate::sql::{Provider, interval, unit};
+use crate::sql::{Provider, SECOND, interval, unit};
 
-const DAY: i64 = 86_400_000_000_000;
+const DAY: i64 = 86_400 * SECOND;
 
-/// Takes the time before which rows may have expired.
+/// Formats a warning, given the time before which rows may have expired.
 type Note = fn(i64) -> String;
 
-/// Puts rollups into plans that group rows by windows of time and by tags.
+/// The optimiser rule, for aggregates that group by time windows and tags.
 pub(crate) struct UseRollups(pub Arc<Catalog>);
 
 impl std::fmt::Debug for UseRollups {
@@ -53,12 +53,12 @@ impl OptimizerRule for UseRollups {
         _: &dyn OptimizerConfig,
     ) -> Result<Transformed<LogicalPlan>> {
         let LogicalPlan::Aggregate(groups) = &plan else { return Ok(Transformed::no(plan)) };
-        let whole = unshared(groups)?;
+        let whole = inline_common(groups)?;
         let groups = whole.as_ref().unwrap_or(groups);
-        Ok(match self.rolled(groups)? {
-            Some(rolled) => Transformed::yes(rolled),
+        Ok(match self.rewritten(groups)? {
+            Some(rewritten) => Transformed::yes(rewritten),
             None => {
-                self.tell_lost(groups)?;
+                self.warn_of_expired(groups)?;
                 Transformed::no(plan)
             }
         })
@@ -66,9 +66,11 @@ impl OptimizerRule for UseRollups {
 }
 
 impl UseRollups {
-    /// The same groups, made of rollups as far as there are some.
-    fn rolled(&self, groups: &Aggregate) -> Result<Option<LogicalPlan>> {
-        let Some((scan, called, residual)) = direct_scan(&groups.input) else { return Ok(None) };
+    /// The same aggregate over rollups, if any apply.
+    fn rewritten(&self, groups: &Aggregate) -> Result<Option<LogicalPlan>> {
+        let Some((scan, alias_name, residual)) = direct_scan(&groups.input) else {
+            return Ok(None);
+        };
         let functions = groups
             .aggr_expr
             .iter()
@@ -76,9 +78,9 @@ impl UseRollups {
         let functions =
             functions.map(|(expr, field)| RollupAggregate::of(expr, field.data_type().clone()));
         let Some(functions) = functions.collect::<Option<Vec<_>>>() else { return Ok(None) };
-        // How many rows there are, and when, is known without reading them.
-        let all_told = functions.iter().all(RollupAggregate::is_in_statistics);
-        if all_told
+        // The statistics have the row count and the time range.
+        let in_statistics = functions.iter().all(RollupAggregate::is_in_statistics);
+        if in_statistics
             && groups.group_expr.is_empty()
             && scan.filters.is_empty()
             && residual.is_empty()
@@ -93,11 +95,13 @@ impl UseRollups {
         }
         let filters =
             scan.filters.iter().chain(residual.into_iter().filter(|it| !scan.filters.contains(it)));
-        let Some((times, others)) = conditions(filters, &is_source_tag) else { return Ok(None) };
-        let keys = groups.group_expr.iter().chain(&others).flat_map(Expr::column_refs);
+        let Some((times, tag_filters)) = conditions(filters, &is_source_tag) else {
+            return Ok(None);
+        };
+        let keys = groups.group_expr.iter().chain(&tag_filters).flat_map(Expr::column_refs);
         let tags: Vec<&str> = keys.map(|it| &*it.name).filter(|name| *name != "time").collect();
         if !tags.iter().all(|tag| is_source_tag(tag))
-            || functions.iter().any(|wanted| is_source_tag(wanted.field()))
+            || functions.iter().any(|aggregate| is_source_tag(aggregate.field()))
             || groups.group_expr.iter().any(|expr| matches!(expr, Expr::GroupingSet(_)))
         {
             return Ok(None);
@@ -111,7 +115,9 @@ impl UseRollups {
         for one in &coverage {
             let rollup = self.0.rollup(&one.table);
             let has = |name: &str| rollup.role(name).is_some();
-            if functions.iter().all(|wanted| wanted.is_in(&has) || is_number(wanted.field()))
+            if functions
+                .iter()
+                .all(|aggregate| aggregate.is_in(&has) || is_number(aggregate.field()))
                 && tags.iter().all(|tag| rollup.role(tag) == Some(Role::Tag))
                 && rollup.columns_with(Role::Derived).is_empty()
             {
@@ -126,17 +132,18 @@ impl UseRollups {
         let chosen =
             self.choose(&all, &all.iter().map(fit).collect::<Vec<_>>(), &times, &functions);
         let rollups = all.iter().zip(tables).zip(chosen).filter(|(_, times)| !times.is_empty());
-        let rollups: Vec<_> =
-            rollups.map(|((one, table), times)| Part { every: one.every, table, times }).collect();
+        let rollups: Vec<_> = rollups
+            .map(|((one, table), times)| RollupPart { every: one.every, table, times })
+            .collect();
         if rollups.is_empty() {
             return Ok(None);
         }
-        Rewrite { groups, scan, source: &*source, called, functions, others, rollups }
+        Rewrite { groups, scan, source: &*source, alias_name, functions, tag_filters, rollups }
             .plan(times)
             .map(Some)
     }
 
-    /// The windows that each rollup stands for, with the notes that this takes.
+    /// Chooses the windows to read of each rollup, and emits the warnings that follow from it.
     fn choose(
         &self,
         all: &[&Coverage],
@@ -146,11 +153,11 @@ impl UseRollups {
     ) -> Vec<Ranges> {
         let (diagnostics, any) =
             (&*self.0.diagnostics, |test: fn(&RollupAggregate) -> bool| functions.iter().any(test));
-        // Short windows tell times best.
+        // Short windows give the most precise times.
         let preferred: Vec<bool> =
             fits.iter().map(|fits| *fits && !any(RollupAggregate::is_time)).collect();
         let mut chosen = for_expired(all, &preferred, times, diagnostics);
-        let until = gone(all, times).hull().map_or(i64::MIN, |hull| hull.end);
+        let until = expired(all, times).hull().map_or(i64::MIN, |hull| hull.end);
         for ((one, chosen), fits) in all.iter().zip(&chosen).zip(fits) {
             let has = |times: Range<i64>| chosen.overlaps(&times);
             let notes: [(bool, Note); 5] = [
@@ -182,14 +189,14 @@ impl UseRollups {
         coverage(table, &self.0).map_err(|error| DataFusionError::External(Box::new(error)))
     }
 
-    /// Adds a note where only rollups still know of some rows, and cannot answer.
-    fn tell_lost(&self, groups: &Aggregate) -> Result<()> {
+    /// Warns if rows have expired and no rollup can replace them.
+    fn warn_of_expired(&self, groups: &Aggregate) -> Result<()> {
         let Some(scan) = scanned(&groups.input) else { return Ok(()) };
         let Some(source) = source_of(scan) else { return Ok(()) };
         let (times, coverage) =
             (Filter::all_exact(&scan.filters).times(), self.coverage(&*source)?);
-        if let Some(gone) = gone(&coverage.iter().collect::<Vec<_>>(), &times).hull() {
-            self.0.diagnostics.warn(missing(gone.end));
+        if let Some(expired) = expired(&coverage.iter().collect::<Vec<_>>(), &times).hull() {
+            self.0.diagnostics.warn(missing(expired.end));
         }
         Ok(())
     }
@@ -217,7 +224,7 @@ fn source_of(scan: &TableScan) -> Option<Arc<dyn TableSource>> {
     Some(source_as_provider(&scan.source).ok()?.downcast_ref::<Provider>()?.0.clone())
 }
 
-/// The table that is read for some groups.
+/// The scan below an aggregate.
 fn scanned(mut plan: &LogicalPlan) -> Option<&TableScan> {
     loop {
         plan = match plan {
@@ -230,8 +237,8 @@ fn scanned(mut plan: &LogicalPlan) -> Option<&TableScan> {
     }
 }
 
-/// The same groups straight from their table, if what several functions share is worked out in between, as a cast is.
-fn unshared(groups: &Aggregate) -> Result<Option<Aggregate>> {
+/// Inlines the common subexpressions, such as casts, that the optimiser has moved into a projection below an aggregate.
+fn inline_common(groups: &Aggregate) -> Result<Option<Aggregate>> {
     let LogicalPlan::Projection(between) = &*groups.input else { return Ok(None) };
     let mut shared = HashMap::new();
     for expr in &between.expr {
@@ -277,7 +284,7 @@ fn is_window(expr: &Expr, every: i64, is_tag: &dyn Fn(&str) -> bool) -> bool {
                 "date_trunc" => unit(length).map(|unit| unit.min(DAY)).or_else(|| {
                     let Expr::Literal(value, _) = length else { return None };
                     let name = value.try_as_str()??.to_lowercase();
-                    // They begin at midnight, too.
+                    // These begin at midnight, too.
                     ["month", "quarter", "year"].contains(&&*name).then_some(DAY)
                 }),
                 _ => None,
@@ -293,39 +300,37 @@ fn is_window(expr: &Expr, every: i64, is_tag: &dyn Fn(&str) -> bool) -> bool {
     }
 }
 
-/// The times that a scan reads, and its other conditions, if these are about tags alone.
+/// Splits filters into a time range and conditions on tags. `None` if there are others.
 fn conditions<'e>(
     filters: impl Iterator<Item = &'e Expr>,
     is_tag: &dyn Fn(&str) -> bool,
 ) -> Option<(Filter, Vec<Expr>)> {
-    let (mut times, mut others) = (Filter::default(), Vec::new());
+    let (mut times, mut tag_filters) = (Filter::default(), Vec::new());
     for expr in filters {
         match Filter::exact(expr) {
             Some(filter) if filter.points.is_none() => times = times.and(filter),
             _ if expr.column_refs().iter().all(|column| is_tag(&column.name)) => {
-                others.push(expr.clone());
+                tag_filters.push(expr.clone());
             }
             _ => return None,
         }
     }
-    Some((times, others))
+    Some((times, tag_filters))
 }
 
 struct Rewrite<'a> {
     groups: &'a Aggregate,
     scan: &'a TableScan,
     source: &'a dyn TableSource,
-    /// What the statement calls the table.
-    called: TableReference,
+    /// The table's name or alias in the query.
+    alias_name: TableReference,
     functions: Vec<RollupAggregate>,
-    /// Conditions about tags.
-    others: Vec<Expr>,
-    rollups: Vec<Part>,
+    tag_filters: Vec<Expr>,
+    rollups: Vec<RollupPart>,
 }
 
-/// The windows that are read of one rollup.
-struct Part {
-    /// How long a window is, in ns.
+struct RollupPart {
+    /// The window length in ns.
     every: i64,
     table: Arc<dyn TableSource>,
     times: Ranges,
@@ -367,22 +372,22 @@ impl Rewrite<'_> {
         for part in parts {
             all = all.union(part.build()?)?;
         }
-        let all = all.alias(self.called.clone())?;
+        let all = all.alias(self.alias_name.clone())?;
         let own = |at: usize, part: &str| {
-            Expr::Column(Column::new(Some(self.called.clone()), name(at, part)))
+            Expr::Column(Column::new(Some(self.alias_name.clone()), name(at, part)))
         };
         let totals = self.functions.iter().enumerate();
-        let totals = totals.map(|(at, wanted)| wanted.totals(&|part| own(at, part)));
+        let totals = totals.map(|(at, aggregate)| aggregate.totals(&|part| own(at, part)));
         let totals = totals.collect::<Result<Vec<_>>>()?;
         let made = all.aggregate(self.groups.group_expr.clone(), totals.concat())?;
         let columns: Vec<Expr> = made.schema().columns().into_iter().map(Expr::Column).collect();
         let (keys, mut rest) = columns.split_at(self.groups.group_expr.len());
         let mut out = keys.to_vec();
         let names = self.groups.schema.fields().iter().skip(keys.len());
-        for ((wanted, totals), field) in self.functions.iter().zip(&totals).zip(names) {
-            let (own, others) = rest.split_at(totals.len());
-            out.push(wanted.answer(own)?.alias(field.name()));
-            rest = others;
+        for ((aggregate, totals), field) in self.functions.iter().zip(&totals).zip(names) {
+            let (own, tag_filters) = rest.split_at(totals.len());
+            out.push(aggregate.result(own)?.alias(field.name()));
+            rest = tag_filters;
         }
         made.project(out)?.build()
     }
@@ -409,23 +414,23 @@ impl Rewrite<'_> {
         restored.map(|it| it.data)
     }
 
-    /// Rows or windows between two times, with what the groups and the functions need.
+    /// One branch of the union: rows or windows in a time range, projected to the keys and partial aggregates.
     fn part(
         &self,
         from: LogicalPlanBuilder,
         times: &Range<i64>,
         kind: Input,
-        rollup: &Part,
+        rollup: &RollupPart,
     ) -> Result<LogicalPlanBuilder> {
         let at = |time| lit(time_literal(time));
         let time = self.column("time");
         let within = time.clone().gt_eq(at(times.start)).and(time.clone().lt(at(times.end)));
         let restored =
             |expr: Expr| if kind == Input::Windows { self.restore_keys(expr) } else { Ok(expr) };
-        let condition = restored(self.others.iter().cloned().fold(within, Expr::and))?;
+        let condition = restored(self.tag_filters.iter().cloned().fold(within, Expr::and))?;
         let mut time = cast(time, time_type());
         if kind == Input::Left {
-            // They count where their window does.
+            // These rows count at the start of their window.
             let every = ScalarValue::new_interval_mdn(0, 0, rollup.every);
             time = date_bin().call(vec![lit(every), time]);
         }
@@ -444,9 +449,9 @@ impl Rewrite<'_> {
             true => lit(ScalarValue::Int64(None)),
             false => self.column(name),
         };
-        for (at, wanted) in self.functions.iter().enumerate() {
-            for part in wanted.parts() {
-                let value = wanted.part(part, kind, &all, &column);
+        for (at, aggregate) in self.functions.iter().enumerate() {
+            for part in aggregate.parts() {
+                let value = aggregate.part(part, kind, &all, &column);
                 columns.push(value.alias(name(at, part)));
             }
         }
@@ -454,7 +459,7 @@ impl Rewrite<'_> {
     }
 }
 
-/// What a column is called that a function needs.
+/// The column name of a partial aggregate.
 fn name(function: usize, part: &str) -> String {
     format!("{part} {function}")
 }

@@ -1,4 +1,4 @@
-//! A topic or table for InfluxQL, with its rollups in the place of rows that have gone or are many.
+//! Reads a table by series, with rollups in place of rows that have expired or are many.
 
 use std::collections::HashMap;
 use std::ops::{ControlFlow, Range, RangeInclusive};
@@ -13,40 +13,37 @@ use tidewire_store::rollups::{Coverage, Ranges};
 use super::choice::{add_clean, coverage, for_expired};
 use crate::source::{Catalog, Diagnostics, TableSource};
 
-/// What summaries are made of, in this order. Only where rows have gone the last three are wanted.
+/// The parts of a summary, in order. The last three are needed only for expired rows.
 pub(super) const PARTS: [&str; 7] = ["count", "sum", "min", "max", "first", "last", "sketch"];
 
 /// Parts without the last three.
-const FEW: usize = 4;
+const BASIC_PARTS: usize = 4;
 
-/// The places of a field's [`PARTS`] in a rollup.
 type Parts = [Option<usize>; PARTS.len()];
 
-/// So many windows tell whether most of them fit.
-const SOME: i64 = 16;
+/// How many windows are sampled to decide whether a rollup fits.
+const SAMPLED_WINDOWS: i64 = 16;
 
-/// Rows, and rollups of them.
 pub(crate) struct WithRollups<'t> {
     pub(super) rows: Box<dyn Table>,
-    /// Those with the longest windows first.
+    /// Longest windows first.
     pub(super) rollups: Vec<RollupReader>,
     series: OnceLock<SeriesIndex>,
     pub(super) diagnostics: &'t Diagnostics,
 }
 
-/// The rollups of one length.
 pub(super) struct RollupReader {
     pub(super) coverage: Coverage,
     table: Box<dyn Table>,
     parts: Vec<Parts>,
 }
 
-/// Which series there are.
+/// Maps the series of the raw rows to those of the rollups.
 #[derive(Default)]
 pub(super) struct SeriesIndex {
-    /// The tags of those that only rollups still have: they are numbered behind the others.
-    gone: Vec<Vec<String>>,
-    /// For each of the rollups their own numbers.
+    /// The tags of series that only rollups still have. They are numbered after the others.
+    expired: Vec<Vec<String>>,
+    /// For each rollup, its numbers of the series.
     pub(super) own: Vec<HashMap<usize, usize>>,
 }
 
@@ -89,11 +86,12 @@ impl<'t> WithRollups<'t> {
     ) -> Vec<bool> {
         let fits = |Coverage { every, clean, kept, .. }: &Coverage| {
             let has = clean.union(kept).within(&Ranges::from(times.clone()).outward(*every));
-            let Some(stretch) = has.hull() else { return false };
-            // An open end is no start of a window.
-            let first = stretch.start.max(i64::MIN / 2).div_euclid(*every) * every;
-            let windows = (0..SOME).map(|at| first.saturating_add(at.saturating_mul(*every)));
-            let windows = windows.take_while(|start| *start < stretch.end);
+            let Some(range) = has.hull() else { return false };
+            // An unbounded range has no first window.
+            let first = range.start.max(i64::MIN / 2).div_euclid(*every) * every;
+            let windows =
+                (0..SAMPLED_WINDOWS).map(|at| first.saturating_add(at.saturating_mul(*every)));
+            let windows = windows.take_while(|start| *start < range.end);
             let fits = windows.map(|start| together(&(start..=start.saturating_add(every - 1))));
             let fits: Vec<bool> = fits.collect();
             2 * fits.iter().filter(|fits| **fits).count() > fits.len()
@@ -101,10 +99,10 @@ impl<'t> WithRollups<'t> {
         self.coverage().into_iter().map(fits).collect()
     }
 
-    /// Reads some windows of a series from a rollup that fits. `Break` means that no more is wanted.
+    /// Reads the windows of a series from a rollup that fits. `Break` means that the consumer is done.
     fn scan_windows(
         &self,
-        (at, stretch): (usize, Range<i64>),
+        (at, range): (usize, Range<i64>),
         series: usize,
         scan: &Scan<'_>,
         together: &dyn Fn(&RangeInclusive<i64>) -> bool,
@@ -115,15 +113,15 @@ impl<'t> WithRollups<'t> {
         };
         let one = &self.rollups[at];
         for (time, known) in
-            one.summaries(*number, scan.fields, stretch.start..=stretch.end - 1, FEW)?
+            one.summaries(*number, scan.fields, range.start..=range.end - 1, BASIC_PARTS)?
         {
             let end = time.saturating_add(one.coverage.every);
-            // It may reach into the next group.
+            // The window may straddle two groups.
             let fits = together(&(time..=end - 1));
             if fits && take(series, Piece::Summaries(&known)).is_continue() {
                 continue;
             }
-            // Then the rows are wanted, if they are still there.
+            // The consumer needs the raw rows, if they still exist.
             if one.coverage.clean.overlaps(&(time..end)) {
                 if self.scan_rows(series, time..=end - 1, scan, together, take)?.is_break() {
                     return Ok(ControlFlow::Break(()));
@@ -137,7 +135,7 @@ impl<'t> WithRollups<'t> {
 }
 
 impl RollupReader {
-    /// What is known of each window of a series, with its beginning: the first so many of the [`PARTS`].
+    /// The start and summaries of each window of a series, with the first `wanted` [`PARTS`].
     pub(super) fn summaries(
         &self,
         series: usize,
@@ -207,7 +205,7 @@ pub(super) fn value(column: &Column<'_>, row: usize) -> Value {
     }
 }
 
-/// Two rows in the place of those that a window had: the least and the greatest values.
+/// Emits two rows in place of a window's: its minimum and its maximum.
 pub(super) fn extremes(
     series: usize,
     time: i64,
@@ -277,8 +275,8 @@ impl Table for WithRollups<'_> {
             let mut own = HashMap::new();
             for (tags, series) in tagged(&*one.table, one.table.alive(), names) {
                 let number = *numbers.entry(tags).or_insert_with_key(|tags| {
-                    known.gone.push(tags.clone());
-                    all + known.gone.len() - 1
+                    known.expired.push(tags.clone());
+                    all + known.expired.len() - 1
                 });
                 own.insert(number, series);
             }
@@ -289,7 +287,7 @@ impl Table for WithRollups<'_> {
     }
 
     fn series(&self) -> usize {
-        self.rows.series() + self.known().gone.len()
+        self.rows.series() + self.known().expired.len()
     }
 
     fn alive(&self) -> Vec<usize> {
@@ -302,15 +300,15 @@ impl Table for WithRollups<'_> {
 
     fn tag(&self, series: usize, tag: usize) -> &str {
         match series.checked_sub(self.rows.series()) {
-            Some(gone) => &self.known().gone[gone][tag],
+            Some(expired) => &self.known().expired[expired][tag],
             None => self.rows.tag(series, tag),
         }
     }
 
     fn series_with(&self, tag: usize, value: &str) -> Option<Vec<usize>> {
-        let gone = &self.known().gone;
+        let expired = &self.known().expired;
         let mut found = self.rows.series_with(tag, value)?;
-        let others = gone.iter().enumerate().filter(|(_, tags)| tags[tag] == value);
+        let others = expired.iter().enumerate().filter(|(_, tags)| tags[tag] == value);
         found.extend(others.map(|(at, _)| self.rows.series() + at));
         Some(found)
     }
@@ -321,7 +319,7 @@ impl Table for WithRollups<'_> {
     }
 
     fn miss(&self, scan: &Scan<'_>) -> Result<(), SourceError> {
-        self.tell_lost(scan)
+        self.warn_of_expired(scan)
     }
 
     fn scan_summed(
@@ -332,7 +330,7 @@ impl Table for WithRollups<'_> {
     ) -> Result<(), SourceError> {
         let (all, fits) = (self.coverage(), self.fitting(&scan.times, together));
         if !fits.contains(&true) {
-            return self.scan_left(scan, together, take);
+            return self.scan_remaining(scan, together, take);
         }
         let mut chosen = for_expired(&all, &fits, &scan.times, self.diagnostics);
         add_clean(&all, &fits, &scan.times, &mut chosen);
@@ -343,17 +341,17 @@ impl Table for WithRollups<'_> {
         let mut parts: Vec<_> = rows.iter().map(|times| (None, times)).chain(rollups).collect();
         parts.sort_by_key(|(_, times)| times.start);
         for &series in scan.series {
-            for (rollup, stretch) in &parts {
-                let last = if stretch.end == i64::MAX { stretch.end } else { stretch.end - 1 };
-                let times = stretch.start..=last.min(*scan.times.end());
+            for (rollup, range) in &parts {
+                let last = if range.end == i64::MAX { range.end } else { range.end - 1 };
+                let times = range.start..=last.min(*scan.times.end());
                 let flow = match *rollup {
                     None => self.scan_rows(series, times, scan, together, take)?,
                     Some(at) if fits[at] => {
-                        self.scan_windows((at, stretch.clone()), series, scan, together, take)?
+                        self.scan_windows((at, range.clone()), series, scan, together, take)?
                     }
                     Some(at) => {
                         let scan = Scan { times, ..scan.clone() };
-                        let lost = self.lost(series, &scan, &[(at, stretch.clone())])?;
+                        let lost = self.lost(series, &scan, &[(at, range.clone())])?;
                         self.scan_around(series, lost, &scan, together, take)?
                     }
                 };

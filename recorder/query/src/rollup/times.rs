@@ -1,17 +1,17 @@
-//! At which times a window had rows. Once these have expired, it tells a late row from one that is sent again.
+//! The times of a window's rows. After these have expired, they distinguish a late row from a duplicate.
 
 use std::fmt;
 
 use super::choice::gcd;
 
-/// More runs are joined into one, which also has times without a row.
+/// More runs are merged into one, which then also covers times without a row.
 const MAX_RUNS: usize = 8;
 
-/// Runs of times at equal distances, in ns from the start of the window.
+/// Runs of evenly spaced times, in ns from the start of the window.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Times(Vec<Run>, IsJoined);
 
-/// Whether its runs were joined into one.
+/// Whether the runs were merged.
 type IsJoined = bool;
 
 #[derive(Clone, Copy, Debug)]
@@ -38,12 +38,11 @@ impl Times {
         })
     }
 
-    /// The first time and the last one.
     pub(super) fn ends(&self) -> Option<(i64, i64)> {
         self.0.iter().map(|run| (run.first, run.last)).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
     }
 
-    /// Adds ascending times after all others, in a window that begins at `start`.
+    /// Appends ascending times, in a window that begins at `start`.
     pub(super) fn extend(&mut self, start: i64, times: &[i64]) {
         // Every time between the ends of such a run is in it.
         let is_dense = |all: &Self| matches!(all.0[..], [Run { step: 1, .. }]) && all.1;

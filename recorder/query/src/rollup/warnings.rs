@@ -1,74 +1,53 @@
-//! The notes of a result for which rows have expired. Each takes the time before which they may have.
+//! The warnings about expired rows. Each takes the time before which they may have.
 
 use tidewire_influxql::ERROR;
 
 use crate::output::rfc3339;
 
-/// Where no rollup has an answer.
+/// No rollup can compute the query.
 pub(super) fn missing(until: i64) -> String {
-    format!(
-        "rows before {} may have gone: a rollup still knows of them, but cannot answer this",
-        date(until)
-    )
+    maybe_expired(until, "a rollup covers them, but cannot answer this query")
 }
 
-/// Where the only rollup that has some time was not always updated, or a deletion has cut its window.
+/// The only rollup of some time was not always updated, or a deletion has cut its window.
 pub(super) fn partial(until: i64) -> String {
-    format!(
-        "rows before {} may have gone: the rollup that stands for them may lack some, or count deleted ones",
-        date(until)
-    )
+    maybe_expired(until, "the rollup that replaces them may lack some, or count deleted ones")
 }
 
-/// Where times are asked for.
 pub(super) fn beginnings(until: i64) -> String {
-    format!(
-        "rows before {} may have gone: their times are those at which the windows of a rollup begin",
-        date(until)
-    )
+    maybe_expired(until, "their times are those at which the windows of a rollup begin")
 }
 
-/// Where the query's range or groups cut windows.
+/// The query's range or groups cut windows.
 pub(super) fn cut(until: i64) -> String {
-    format!(
-        "rows before {} may have gone: a window of a rollup counts as a whole, at its start",
-        date(until)
-    )
+    maybe_expired(until, "a window of a rollup counts as a whole, at its start")
 }
 
-/// Where windows with expired rows are dirty.
 pub(super) fn pending(until: i64) -> String {
-    format!(
-        "rows before {} may have gone: the latest changes of that time may not be in the rollups yet",
-        date(until)
-    )
+    maybe_expired(until, "the latest changes of that time may not be in the rollups yet")
 }
 
-/// Where rows are counted that an earlier release rolled up.
+/// The query counts rows that an earlier release rolled up.
 pub(super) fn uncounted(until: i64) -> String {
-    format!(
-        "where rows before {} have gone, count(*) is that of the field with the most values",
-        date(until)
-    )
+    where_expired(until, "count(*) is that of the field with the most values")
 }
 
-/// Where exact percentiles are asked for.
 pub(super) fn approximate(until: i64) -> String {
-    format!(
-        "where rows before {} have gone, percentiles come from a rollup, within {} %",
-        date(until),
-        ERROR * 100.0
-    )
+    where_expired(until, &format!("percentiles come from a rollup, within {} %", ERROR * 100.0))
 }
 
-/// Where percentiles are asked for that no rollup knows.
+/// The rollups have no sketches.
 pub(super) fn unknown(until: i64) -> String {
-    format!(
-        "where rows before {} have gone, percentiles do not count them: the rollups of that time were made without",
-        date(until)
+    where_expired(
+        until,
+        "percentiles do not count them: the rollups of that time were made without",
     )
 }
 
-fn date(time: i64) -> String {
-    rfc3339(time.into(), Some("UTC"))
+fn maybe_expired(until: i64, effect: &str) -> String {
+    format!("rows before {} may have expired: {effect}", rfc3339(until.into(), Some("UTC")))
+}
+
+fn where_expired(until: i64, effect: &str) -> String {
+    format!("where rows before {} have expired, {effect}", rfc3339(until.into(), Some("UTC")))
 }

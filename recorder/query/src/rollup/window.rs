@@ -1,4 +1,4 @@
-//! One window of one series: from its rows to a row of the rollup, and back.
+//! The aggregates of one window of one series, to and from a row of the rollup.
 
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -10,37 +10,35 @@ use super::series::sketch_of;
 use super::times::Times;
 
 /// The aggregates that a rollup stores for each field, in columns such as `min_celsius`.
-const KEPT: [&str; 8] = ["count", "min", "max", "mean", "sum", "first", "last", "sketch"];
+const AGGREGATES: [&str; 8] = ["count", "min", "max", "mean", "sum", "first", "last", "sketch"];
 
 /// The column with the [`Times`] of a window's rows.
-const TIMES: &str = "_times";
+const TIMES_COLUMN: &str = "_times";
 
-/// The values of [`columns`].
 pub(super) type Row = Vec<Value>;
 
-/// The columns of the rollup of some fields.
 pub(super) fn columns(fields: &[Field]) -> Vec<String> {
     let of_fields =
-        fields.iter().flat_map(|field| KEPT.map(|part| format!("{part}_{}", field.name)));
-    [ROWS, TIMES].map(str::to_owned).into_iter().chain(of_fields).collect()
+        fields.iter().flat_map(|field| AGGREGATES.map(|part| format!("{part}_{}", field.name)));
+    [ROWS, TIMES_COLUMN].map(str::to_owned).into_iter().chain(of_fields).collect()
 }
 
 #[derive(Clone, Default)]
 pub(super) struct Window {
     /// 0 also if an earlier release did not count them.
     pub(super) rows: u64,
-    /// `None` if an earlier release did not note them.
+    /// `None` if an earlier release did not store them.
     times: Option<Times>,
     fields: Vec<Totals>,
 }
 
-/// Whether a stored cell is this one. Its column may have become floats since.
+/// Whether two cells are equal. The stored column may have been widened to floats.
 pub(super) fn is_same(a: &Value, b: &Value) -> bool {
     a == b || Totals::order(a, b) == Some(Ordering::Equal)
 }
 
-/// In the order of [`KEPT`], and whether they are exact.
-fn cells(totals: Totals) -> ([Value; KEPT.len()], bool) {
+/// In the order of [`AGGREGATES`], and whether they are exact.
+fn cells(totals: Totals) -> ([Value; AGGREGATES.len()], bool) {
     if totals.count == 0 {
         return (Default::default(), !totals.has_nan);
     }
@@ -59,7 +57,7 @@ fn cells(totals: Totals) -> ([Value; KEPT.len()], bool) {
         true => (float(total / totals.count as f64), whole.unwrap_or(float(total))),
         false => Default::default(),
     };
-    // One that lacks values would give wrong percentiles.
+    // An incomplete sketch would give wrong percentiles.
     let sketch = (totals.sketch.count() == totals.count)
         .then(|| Value::Text(totals.sketch.to_string().into()));
     let count = Value::Integer(totals.count as i64);
@@ -87,12 +85,12 @@ impl Window {
         }
     }
 
-    /// What a row of the rollup says.
+    /// Reads a row of the rollup.
     pub(super) fn of(start: i64, row: &Row) -> Self {
         let count = |value: &Value| value.as_f64().unwrap_or_default() as u64;
         let times = if let Value::Text(text) = &row[1] { Times::parse(text) } else { None };
         let (from, to) = times.as_ref().and_then(Times::ends).unwrap_or_default();
-        let summary = |cells: &[Value; KEPT.len()]| {
+        let summary = |cells: &[Value; AGGREGATES.len()]| {
             let [values, min, max, _, sum, first, last, sketch] = cells.clone();
             let mut totals = Totals::default();
             totals.sketch = sketch_of(&sketch, &min, &max).unwrap_or_default();
@@ -115,7 +113,7 @@ impl Window {
         self.times.as_ref().is_none_or(|times| times.contains(time))
     }
 
-    /// Adds rows after all others. The window begins at `start`.
+    /// Appends rows. The window begins at `start`.
     pub(super) fn push(&mut self, start: i64, chunk: &Chunk<'_>, rows: Range<usize>) {
         self.rows += rows.len() as u64;
         if let Some(times) = &mut self.times {
@@ -126,8 +124,8 @@ impl Window {
         }
     }
 
-    /// A window whose rows may have expired, with those that exist: `known` at its own times, and `late` at others. The known ones
-    /// replace it only if they are all there.
+    /// Updates a window whose rows may have expired from the remaining rows: `known` at its own times, and `late` at others. The known
+    /// rows replace it only if they are complete.
     pub(super) fn updated(mut self, known: Self, late: Self) -> Self {
         let has_all = known.rows >= self.rows
             && self.fields.iter().zip(&known.fields).all(|(old, new)| new.count >= old.count);

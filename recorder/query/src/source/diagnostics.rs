@@ -1,4 +1,4 @@
-//! What a statement met that cannot be read: it is left out of the answer, and told.
+//! What a query reports beside its rows: the damaged data that it skipped, and warnings.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -10,32 +10,29 @@ use datafusion::error::DataFusionError;
 use tidewire_store::StoreError;
 use tidewire_table::TableError;
 
-/// The damage that one statement met, each part once.
 #[derive(Debug, Default)]
 pub(crate) struct Diagnostics {
     damaged: Mutex<BTreeSet<String>>,
     /// What is no damage, and worth knowing.
     warnings: Mutex<BTreeSet<String>>,
-    /// Nothing may be left out.
+    /// Damage is an error.
     strict: bool,
-    /// Why the answer has to be made anew.
+    /// An error after which the query must be retried.
     fatal: OnceLock<String>,
-    /// Counts files that have moved since the statement began.
+    /// Counts files that were moved while queries read them.
     moved: Arc<AtomicU64>,
 }
 
 impl Diagnostics {
-    /// For answers that have to be whole.
     pub(crate) fn strict() -> Self {
         Self { strict: true, ..Self::default() }
     }
 
-    /// For a statement that is begun anew if a file has moved.
     pub(crate) fn counting(moved: Arc<AtomicU64>) -> Self {
         Self { moved, ..Self::default() }
     }
 
-    /// Tells of rows that could not be read. Where a recorder is lost that has lent them, others have them, too.
+    /// Reports rows that could not be read. If their recorder is unreachable, the query is retried on a replica.
     pub(crate) fn report_read_error(&self, error: TableError) {
         match &error {
             TableError::Io { source, .. } if source.kind() == io::ErrorKind::NotConnected => {
@@ -49,7 +46,6 @@ impl Diagnostics {
         self.damaged.lock().unwrap_or_else(PoisonError::into_inner).insert(what.to_string());
     }
 
-    /// The same for what is damage only where the answer has to be whole.
     pub(crate) fn report_if_strict(&self, what: impl Display) {
         if self.strict {
             self.report(what);
@@ -60,7 +56,6 @@ impl Diagnostics {
         self.damaged.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
     }
 
-    /// Tells what whoever asked should know of an answer that lacks nothing.
     pub(crate) fn warn(&self, what: String) {
         self.warnings.lock().unwrap_or_else(PoisonError::into_inner).insert(what);
     }
@@ -69,7 +64,7 @@ impl Diagnostics {
         self.warnings.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
     }
 
-    /// Whether an answer without what was met so far will do.
+    /// Fails if the result so far is not acceptable.
     pub(crate) fn check(&self) -> Result<(), DataFusionError> {
         let first = self.fatal.get().cloned();
         match first.or_else(|| self.damaged().into_iter().next().filter(|_| self.strict)) {
@@ -78,7 +73,7 @@ impl Diagnostics {
         }
     }
 
-    /// What was read, or `None` if it is damaged. Other errors stay errors.
+    /// Reports damage and returns `None` for it. Other errors stay errors.
     pub(crate) fn skip_damaged<T>(
         &self,
         read: Result<T, StoreError>,

@@ -1,5 +1,4 @@
-//! The part of a WHERE clause that the store's index answers: times and points exactly, numbers by
-//! the range of values that a block has.
+//! Filter push-down: the parts of a WHERE clause that the index and the block statistics can evaluate.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -12,7 +11,7 @@ use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::InList;
 use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
 
-/// Half of every scan: which times (inclusive, ns since the Unix epoch) and which points.
+/// A time range (inclusive, ns since the Unix epoch) and a set of collection points.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Filter {
     pub(crate) start: Option<i64>,
@@ -21,7 +20,7 @@ pub(crate) struct Filter {
 }
 
 impl Filter {
-    /// `Some` when the filter says exactly what `expr` says, so that nobody need check again.
+    /// `Some` if a filter is equivalent to `expr`, so that rows need no second check.
     pub(crate) fn exact(expr: &Expr) -> Option<Self> {
         match expr {
             Expr::BinaryExpr(BinaryExpr { left, op, right }) if *op == Operator::And => {
@@ -90,7 +89,6 @@ impl Filter {
         }
     }
 
-    /// Both at once.
     pub(crate) fn and(self, other: Self) -> Self {
         let both = |a: Option<i64>, b: Option<i64>, pick: fn(i64, i64) -> i64| match (a, b) {
             (Some(a), Some(b)) => Some(pick(a, b)),
@@ -107,7 +105,7 @@ impl Filter {
         }
     }
 
-    /// Either; only lists of points can be joined without saying more than was said.
+    /// The disjunction. Only that of two sets of points is exact.
     fn or(self, other: Self) -> Option<Self> {
         let timeless = |f: &Self| f.start.is_none() && f.end.is_none();
         if !timeless(&self) || !timeless(&other) {
@@ -135,13 +133,12 @@ impl Filter {
         bounds.iter().try_for_each(|it| write!(f, " {} in [{}, {}]", it.column, it.low, it.high))
     }
 
-    /// Whether nothing is left out.
     pub(crate) fn is_everything(&self) -> bool {
         *self == Self::default()
     }
 }
 
-/// A range that a numeric column must touch for any row of a block to pass.
+/// A range that a numeric column must overlap for any row of a block to pass.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Bound {
     pub(crate) column: String,
@@ -150,7 +147,7 @@ pub(crate) struct Bound {
 }
 
 impl Bound {
-    /// What `expr` demands of single columns; rows that pass must still be checked.
+    /// The bounds that `expr` implies. Rows within them must still be checked.
     pub(crate) fn of(expr: &Expr) -> Vec<Self> {
         match expr {
             Expr::BinaryExpr(BinaryExpr { left, op, right }) if *op == Operator::And => {
@@ -189,8 +186,7 @@ impl Bound {
         Some(Self { column: column.to_owned(), low, high })
     }
 
-    /// Whether a block with values from `min` to `max` may have a row that passes. Comparisons with
-    /// NaN pass: nothing is known then.
+    /// Whether a block with values from `min` to `max` may have a row that passes. With NaN it may.
     pub(crate) fn may_hold(&self, min: f64, max: f64) -> bool {
         !(max < self.low || min > self.high)
     }
@@ -220,7 +216,7 @@ pub(crate) fn matching_rows(
     Ok((0..passes.len()).filter(|row| passes.is_valid(*row) && passes.value(*row)).collect())
 }
 
-/// Whether an expression needs more than the row it looks at.
+/// Whether an expression has subqueries, outer references or placeholders.
 pub(crate) fn needs_outer_context(expr: &Expr) -> bool {
     let more = |expr: &Expr| {
         Ok(matches!(
@@ -232,7 +228,7 @@ pub(crate) fn needs_outer_context(expr: &Expr) -> bool {
                 | Expr::Placeholder(_)
         ))
     };
-    // What cannot be told stays with the planner.
+    // If in doubt, it is not pushed down.
     expr.exists(more).unwrap_or(true)
 }
 

@@ -1,10 +1,11 @@
 //! The identity of a table, independent of snapshots and of what a query calls it.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 use tidewire_store::deletion::Deletion;
-use tidewire_store::{Store, StoreError, TableName, Tables};
+use tidewire_store::{DATABASE, Store, StoreError, StoreReader, TableName, Tables};
 
 /// A topic or row table. Its serialised form is part of the protocol between recorders.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,11 +28,31 @@ impl TableId {
         if is_topic { Self::Topic(name.name.clone()) } else { Self::Rows(name.clone()) }
     }
 
-    /// The inverse of [`Self::from_store`].
-    pub fn to_store(&self) -> (TableName, bool) {
+    /// Its database and stored name, and its retention policy if it has one.
+    pub fn location(&self) -> (&str, &str, Option<&str>) {
         match self {
-            Self::Topic(name) => (TableName::new(name), true),
-            Self::Rows(name) => (name.clone(), false),
+            Self::Topic(name) => (DATABASE, name, None),
+            Self::Rows(table) => (&table.database, &table.name, Some(&table.policy)),
+        }
+    }
+
+    /// A deletion of all its series in a time range.
+    pub fn deletion(&self, times: &RangeInclusive<i64>) -> Deletion {
+        match self {
+            Self::Topic(name) => Deletion::of(&TableName::new(name), true, times),
+            Self::Rows(name) => Deletion::of(name, false, times),
+        }
+    }
+
+    /// How many of its rows a deletion would remove.
+    pub fn count_deleted(
+        &self,
+        deletion: &Deletion,
+        reader: &StoreReader,
+    ) -> Result<u64, StoreError> {
+        match self {
+            Self::Topic(name) => deletion.count(reader, (&TableName::new(name), true)),
+            Self::Rows(name) => deletion.count(reader, (name, false)),
         }
     }
 
@@ -54,11 +75,7 @@ impl TableId {
     /// Deletes all its data, with its rollups. A topic stays registered.
     pub fn drop_from(&self, store: &Store) -> Result<(), StoreError> {
         match self {
-            Self::Topic(name) => store.delete_where(&Deletion::of(
-                &TableName::new(name),
-                true,
-                &(i64::MIN..=i64::MAX),
-            )),
+            Self::Topic(_) => store.delete_where(&self.deletion(&(i64::MIN..=i64::MAX))),
             Self::Rows(name) => store.drop_table(name),
         }
     }

@@ -1,4 +1,4 @@
-//! What comes in as tables, with the columns that SQL shows.
+//! Newly written rows and samples as record batches, with the columns that SQL shows.
 
 use std::collections::HashMap;
 use std::ops::ControlFlow;
@@ -14,7 +14,7 @@ use tidewire_table::{Layer, Run, Table};
 use super::rows::{RowBatchBuilder, RowSchema};
 use super::topic::{BatchBuilder, TopicSchema};
 
-/// Makes tables of what a store hands to its followers.
+/// Converts the events of a store's feed to record batches.
 ///
 /// ```
 /// use std::time::Duration;
@@ -39,16 +39,15 @@ use super::topic::{BatchBuilder, TopicSchema};
 /// ```
 #[derive(Default)]
 pub struct Live {
-    /// The columns of each topic, by where its description lies.
+    /// The schema of each topic, by the address of its description.
     shapes: HashMap<usize, (Arc<TopicMeta>, Arc<TopicSchema>)>,
-    /// Counts the calls.
     turn: usize,
 }
 
 /// New rows of a topic or table.
 #[derive(Debug)]
 pub struct LiveRows {
-    /// What SQL calls it.
+    /// Its name in SQL.
     pub name: String,
     pub rows: RecordBatch,
     /// Rows that were left out.
@@ -56,9 +55,8 @@ pub struct LiveRows {
 }
 
 impl Live {
-    /// The rows of all topics and tables that are wanted. Rows of a topic come in the order of their samples, others
-    /// by series. Of those that were written together about `most` come: the newest of each series. If there are
-    /// more series than that, they take turns from call to call.
+    /// The new rows of the wanted tables: of a topic in arrival order, of a row table by series. Of each write about `most` rows are
+    /// kept, the newest of each series. If there are more series than that, they rotate from call to call.
     pub fn tables(
         &mut self,
         news: &[News],
@@ -107,7 +105,7 @@ impl Live {
 
     fn layout(&mut self, meta: &Arc<TopicMeta>) -> Arc<TopicSchema> {
         let place = Arc::as_ptr(meta) as usize;
-        // The description is kept with it, so that no other one gets its place.
+        // Keeping the description alive keeps its address unique.
         let new = || (meta.clone(), Arc::new(TopicSchema::new(std::slice::from_ref(meta))));
         self.shapes.entry(place).or_insert_with(new).1.clone()
     }
@@ -144,7 +142,7 @@ fn rows(
         let mut from = piece.times.len().saturating_sub(each);
         while from < piece.times.len() {
             match batch.push(&view, series, piece, from, usize::MAX) {
-                // Very long texts: the others are in the recording.
+                // The batch is full of long strings. The other rows are in the recording.
                 0 => return ControlFlow::Break(()),
                 rows => from += rows,
             }

@@ -1,4 +1,4 @@
-//! What somebody may see of a recording.
+//! Read scopes: the part of a recording that a client may query.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tidewire_store::tables::{Catalog, Named, fits, names_database};
 use tidewire_store::{DATABASE, TableName, Tables, TopicSummary};
 
-/// Which topics and tables a question sees. For it there are no others.
+/// The topics and tables that a query may read. All others appear not to exist.
 ///
 /// ```
 /// use tidewire_query::ReadScope;
@@ -23,36 +23,35 @@ pub struct ReadScope {
     time_range: Option<Arc<TimeRange>>,
 }
 
-/// The part of a recording that a statement reads.
+/// The time range that one evaluation of a continuous query reads.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TimeRange {
     /// First time, in ns since the Unix epoch.
     pub from: i64,
-    /// The time after the last.
+    /// The exclusive end.
     pub until: i64,
-    /// How much earlier rows of other tables may be than those of this one.
+    /// How far before `from` the other tables are read, in ns.
     pub back: i64,
-    /// The table whose time is meant.
+    /// The table that `from` applies to.
     pub table: String,
 }
 
 impl ReadScope {
-    /// Everything.
     pub fn all() -> Self {
         Self::default()
     }
 
-    /// Those whose names fit a pattern, in which `*` stands for anything.
+    /// The tables whose names match a pattern, in which `*` matches anything.
     pub fn only(patterns: impl IntoIterator<Item = String>) -> Self {
         Self { only: Some(patterns.into_iter().collect()), ..Self::default() }
     }
 
-    /// The same from within a database: there its tables have their short names, before all others.
+    /// Sets the current database. Its tables have short names, which hide all others.
     pub fn within(self, database: &str) -> Self {
         Self { database: Some(database.into()), ..self }
     }
 
-    /// The same where a `DELETE` that names no retention policy means this one.
+    /// Sets the retention policy for a `DELETE` that names none.
     pub fn deleting_in(self, policy: Option<&str>) -> Self {
         Self { policy: policy.map(Arc::from), ..self }
     }
@@ -61,7 +60,7 @@ impl ReadScope {
         self.policy.as_deref()
     }
 
-    /// The same of a stretch of time alone, in SQL.
+    /// Restricts SQL queries to a time range.
     pub fn during(self, time_range: TimeRange) -> Self {
         Self { time_range: Some(time_range.into()), ..self }
     }
@@ -70,12 +69,12 @@ impl ReadScope {
         self.time_range.as_deref()
     }
 
-    /// Whether it sees a topic or table of this name.
+    /// Whether a topic or table of this name is visible.
     pub fn sees(&self, name: &str) -> bool {
         self.only.as_ref().is_none_or(|all| all.iter().any(|pattern| fits(pattern, name)))
     }
 
-    /// Whether it sees a database: the default one, one that a pattern names, or one with a table that it sees.
+    /// Whether a database is visible: the default one, one that a pattern names, or one with a visible table.
     pub fn sees_database(&self, catalog: &Catalog, name: &str) -> bool {
         let has_table = || catalog.tables_of(name).any(|table| self.sees(&catalog.title(table)));
         catalog.databases.contains_key(name) && (self.names_database(name) || has_table())
@@ -104,7 +103,7 @@ impl ReadScope {
         }
     }
 
-    /// Gives the tables of the database that it is within their short names.
+    /// Gives the tables of the current database their short names.
     pub(crate) fn rename(&self, topics: &mut Vec<TopicSummary>, named: &mut Vec<Named>) {
         let Some(database) = self.database.as_deref().filter(|name| *name != DATABASE) else {
             return;

@@ -1,4 +1,4 @@
-//! Readers at work and at rest.
+//! A pool of store readers, and the snapshot that a query borrows from it.
 
 use std::ops::Deref;
 use std::path::PathBuf;
@@ -10,20 +10,19 @@ use tidewire_store::{Chunk, Leaves, StoreError, StoreReader, Tables, TopicSummar
 
 use crate::source::{Diagnostics, ReadScope};
 
-/// Readers kept at rest, with what they have read of the journal.
+/// Idle readers keep what they have read of the journal.
 const MAX_IDLE_READERS: usize = 4;
 
-/// Each query has a reader of its own for as long as it runs, so that its snapshot stands still;
-/// readers are used again because catching up is cheaper than opening.
+/// Each query has a reader of its own, so that its snapshot is stable. Readers are reused because catching up is cheaper than opening.
 #[derive(Debug)]
 pub(crate) struct ReaderPool {
     dir: PathBuf,
     idle: Mutex<Vec<StoreReader>>,
-    /// Who has what this recorder does not keep.
+    /// Reads the volumes that this recorder does not store.
     replicator: OnceLock<Arc<dyn Agree>>,
-    /// Counts files that were gone when a statement came to them.
+    /// Counts files that were gone when a query opened them.
     moved: Arc<AtomicU64>,
-    /// Whether samples are made also where their leaves would do.
+    /// Always decode whole samples, for tests.
     pub(crate) by_samples: AtomicBool,
 }
 
@@ -38,20 +37,18 @@ impl ReaderPool {
         }
     }
 
-    /// From now on it also reads what others lend.
     pub(crate) fn set_replicator(&self, replicator: Arc<dyn Agree>) {
         self.replicator.get_or_init(|| replicator);
         self.idle().clear();
     }
 
-    /// Changes when a file could not be read any more, since it has moved or who lent it is gone. A statement that met
-    /// one is worth another attempt.
+    /// Increases when a file becomes unreadable because it has moved or its recorder has failed. A query that failed meanwhile is
+    /// retried.
     pub(crate) fn lost_files(&self) -> u64 {
         let remote = self.replicator.get().map_or(0, |replicator| replicator.lost());
         remote + self.moved.load(Ordering::Acquire)
     }
 
-    /// The recording as it is now.
     pub(crate) fn snapshot(self: &Arc<Self>, scope: &ReadScope) -> Result<Snapshot, StoreError> {
         let idle = self.idle().pop();
         let reader = match idle {
@@ -67,26 +64,23 @@ impl ReaderPool {
     }
 
     fn idle(&self) -> std::sync::MutexGuard<'_, Vec<StoreReader>> {
-        // A list of readers is whole whenever the lock is free.
+        // The list is consistent whenever the lock is free.
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// A reader on loan.
+/// A reader that returns to its pool when it is dropped.
 pub(crate) struct Snapshot {
     /// `None` only while it is dropped.
     reader: Option<StoreReader>,
     pool: Arc<ReaderPool>,
-    /// What the statement sees of it.
     pub(super) scope: ReadScope,
     topics: OnceLock<Vec<TopicSummary>>,
-    /// Met by the statement that it is for.
     pub(crate) diagnostics: Arc<Diagnostics>,
 }
 
 impl Snapshot {
-    /// What [`Chunk::leaves`] has, where payloads have less than `max_bytes` bytes on average. `None`: samples
-    /// have to be read, which also tells of damage.
+    /// [`Chunk::leaves`], if payloads average less than `max_bytes`. `None` means that samples must be read, which also reports damage.
     pub(crate) fn leaves(&self, chunk: &Chunk, names: &[&str], max_bytes: usize) -> Option<Leaves> {
         let header = chunk.header();
         let is_small = header.payload_bytes / u64::from(header.count.max(1)) < max_bytes as u64;
@@ -94,7 +88,7 @@ impl Snapshot {
         may.then(|| chunk.leaves(names))?
     }
 
-    /// The topics that are seen.
+    /// The topics within the read scope.
     pub(super) fn topics(&self) -> &[TopicSummary] {
         self.topics.get_or_init(|| self.scope.topics(self.deref().topics()))
     }
@@ -103,7 +97,7 @@ impl Snapshot {
         self.topics().iter().filter_map(|topic| topic.last).max()
     }
 
-    /// The tables that are seen.
+    /// The row tables within the read scope.
     pub(crate) fn tables(&self) -> Tables {
         self.scope.tables(self.deref().tables())
     }

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{DataType, SchemaRef, TimeUnit};
@@ -99,6 +99,9 @@ impl dyn TableSource + '_ {
         all.filter(|(at, _)| self.role_at(*at) == role).map(|(_, name)| name).collect()
     }
 }
+
+/// Whether a time range lies within one window of a query.
+pub(super) type Together<'a> = dyn Fn(&RangeInclusive<i64>) -> bool + 'a;
 
 /// What a column holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! Answers that can be made anew as long as nobody has seen anything of them.
+//! Buffers the first 16 MiB of a result, so that a failed query can be retried before the client has seen a row.
 
 use datafusion::arrow::array::{Array, RecordBatch};
 use datafusion::error::Result;
@@ -6,28 +6,24 @@ use datafusion::execution::SendableRecordBatchStream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::{StreamExt, stream};
 
-/// Bytes of an answer that wait until all of it is there.
-const HELD: usize = 16 << 20;
+const MAX_BUFFERED_BYTES: usize = 16 << 20;
 
-/// Returns once an answer is there, or has begun to be long.
-///
-/// # Errors
-/// What went wrong before that.
+/// Returns once the result is complete or the buffer is full, or with the first error before that.
 pub(crate) async fn buffer_start(
-    mut answer: SendableRecordBatchStream,
+    mut result: SendableRecordBatchStream,
 ) -> Result<SendableRecordBatchStream> {
-    let (mut held, mut bytes) = (Vec::new(), 0);
-    while bytes < HELD {
-        let Some(batch) = answer.next().await.transpose()? else { break };
+    let (mut buffered, mut bytes) = (Vec::new(), 0);
+    while bytes < MAX_BUFFERED_BYTES {
+        let Some(batch) = result.next().await.transpose()? else { break };
         bytes += batch_bytes(&batch);
-        held.push(Ok(batch));
+        buffered.push(Ok(batch));
     }
-    let schema = answer.schema();
-    let all = stream::iter(held).chain(answer.fuse());
+    let schema = result.schema();
+    let all = stream::iter(buffered).chain(result.fuse());
     Ok(Box::pin(RecordBatchStreamAdapter::new(schema, all)))
 }
 
-/// Bytes of a batch's rows, which may be a slice of something larger.
+/// The bytes of a batch's rows. It may be a slice of a larger one.
 pub(crate) fn batch_bytes(batch: &RecordBatch) -> usize {
     let columns = batch.columns().iter();
     columns.map(|column| column.to_data().get_slice_memory_size().unwrap_or(0)).sum()

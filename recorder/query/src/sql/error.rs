@@ -12,7 +12,6 @@ use super::{asof, functions, memory, series};
 use crate::error::{QueryError, quote_hint};
 
 impl QueryError {
-    /// Turns what DataFusion says into what a user can act on.
     pub(crate) fn from_datafusion(
         error: DataFusionError,
         sql: &str,
@@ -20,7 +19,7 @@ impl QueryError {
         memory: usize,
     ) -> Self {
         match unwrap(error) {
-            // Of memory, unless it is the limit of what temporary files may hold.
+            // The exhausted resource is memory, unless it is the limit on spill files.
             DataFusionError::ResourcesExhausted(what) if what.contains("disk space") => {
                 Self::Plan(no_disk(&what))
             }
@@ -33,7 +32,7 @@ impl QueryError {
             DataFusionError::External(error) => match error.downcast::<QueryError>() {
                 Ok(error) => *error,
                 Err(error) => match error.downcast::<StoreError>() {
-                    // It is there again later.
+                    // This is temporary.
                     Ok(source) if matches!(*source, StoreError::Unlent { .. }) => {
                         Self::Store { dir: "of the cluster".into(), source: *source }
                     }
@@ -60,7 +59,7 @@ impl QueryError {
 
 fn no_memory(limit: usize) -> String {
     format!(
-        "the statement needs more than the {} MiB of memory it may take\n  hint: ask for fewer \
+        "the statement needs more than the {} MiB of memory it may take\n  hint: select fewer \
          columns or a shorter time, group in SQL, or allow more (`--memory`); rows that need no \
          sorting or joining take little memory with `--format csv` or json",
         limit >> 20
@@ -69,13 +68,13 @@ fn no_memory(limit: usize) -> String {
 
 fn no_disk(what: &str) -> String {
     format!(
-        "no room for the statement's temporary files in {}: {what}\n  hint: free some space there \
+        "no space for the statement's temporary files in {}: {what}\n  hint: free some space there \
          or set TMPDIR to a folder on a larger disk",
         memory::spill_directory().display()
     )
 }
 
-/// Peels context and diagnostics off down to the error that has a meaning.
+/// Strips context and diagnostics from an error.
 fn unwrap(error: DataFusionError) -> DataFusionError {
     match error {
         DataFusionError::Context(_, inner) | DataFusionError::Diagnostic(_, inner) => {
@@ -110,16 +109,16 @@ fn plain(message: &str) -> String {
     let prefixes =
         ["Error during planning: ", "Execution error: ", "This feature is not implemented: "];
     let message = prefixes.iter().find_map(|p| message.strip_prefix(p)).unwrap_or(message);
-    // What a function itself says stands within words about its signature.
+    // DataFusion wraps a function's own message in one about its signature.
     if let Some((_, why)) = message.split_once("user-defined coercion failed with: ") {
         return plain(why.split(". No function matches").next().unwrap_or(why));
     }
     if let Some(what) = message.strip_prefix("Internal error: ") {
-        // What follows asks for a report to others.
+        // The rest asks for a bug report to DataFusion.
         let what = what.split("\nThis issue was likely caused").next().unwrap_or(what);
         return match what.contains("Utf8") {
-            true => "sum, avg and their like take numbers, and a column here has texts\n  hint: DESCRIBE shows what \
-                     each column holds; CAST(column AS DOUBLE) makes numbers of texts"
+            true => "sum, avg and their like take numbers, and a column here has strings\n  hint: DESCRIBE shows what \
+                     each column holds; CAST(column AS DOUBLE) converts strings to numbers"
                 .to_owned(),
             false => what.to_owned(),
         };
@@ -128,7 +127,7 @@ fn plain(message: &str) -> String {
         return format!("{message}\n  hint: write a time as '2026-01-31T12:00:00Z'");
     }
     if message.contains("error parsing time") || message.contains("Error parsing timestamp") {
-        return format!("{message}\n  hint: write a time whole: '2026-01-31 12:00:00'");
+        return format!("{message}\n  hint: write a complete time: '2026-01-31 12:00:00'");
     }
     message.to_owned()
 }
@@ -148,7 +147,7 @@ fn syntax(error: &ParserError, sql: &str, topics: &[String]) -> QueryError {
         }
         None => (text.clone(), 0, 0),
     };
-    let asof = || message.contains("MATCH_CONDITION").then(|| asof::HOW.to_owned());
+    let asof = || message.contains("MATCH_CONDITION").then(|| asof::USAGE.to_owned());
     let hint = quote_hint(sql, topics).or_else(asof);
     QueryError::Syntax { message, line, column, hint }
 }

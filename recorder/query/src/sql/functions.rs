@@ -1,6 +1,6 @@
-//! Functions of ours in SQL: what is unusual, what comes next, and those of [`series`].
+//! Our SQL functions: anomaly scores, forecasts, hopping and session windows, and those of [`series`].
 //!
-//! All of them look at rows in an order, so that they stand before `OVER (… ORDER BY time)`.
+//! Most need ordered rows, and are written with `OVER (… ORDER BY time)`.
 
 use std::sync::Arc;
 
@@ -25,42 +25,39 @@ use tidewire_novelty::{Field, FieldOptions};
 use crate::source::{TimeRange, time_type};
 use crate::sql::{asof, length, series};
 
-/// The windows that a time is in, and the one that ends with a pause.
 pub(crate) const HOP: &str = "hop";
 pub(crate) const SESSION: &str = "session";
 
-/// Those that need OVER.
+/// The functions that need OVER.
 pub(crate) const OVER: [&str; 5] =
     ["anomaly_score", "forecast", "forecast_low", "forecast_high", SESSION];
 
-/// Windows that a time may be in.
-const WINDOWS: i64 = 1000;
+/// The most hopping windows that one time may be in.
+const MAX_HOP_WINDOWS: i64 = 1000;
 
-/// Rows ahead, unless told.
-const STEPS: i64 = 24;
+/// The forecast horizon in rows: the default, and below the limit.
+const DEFAULT_HORIZON: i64 = 24;
 
-/// The most that may be foretold.
-const MOST: i64 = 1000;
+const MAX_HORIZON: i64 = 1000;
 
-/// What is asked of a series of values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Asked {
-    /// How unlike all before it a value is; 1 is the limit.
+enum Output {
+    /// The anomaly score; 1 is the threshold.
     Score,
-    /// The value that is expected some rows later.
+    /// The forecast.
     Next,
-    /// The ends of its band.
+    /// The ends of the forecast's band.
     Low,
     High,
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Function {
-    asked: Asked,
+    output: Output,
     signature: Signature,
 }
 
-/// Makes them known. Only a stretch of time may be read.
+/// Registers the functions. `range` is that of a continuous query.
 pub fn register(registry: &mut dyn FunctionRegistry, range: Option<&TimeRange>) -> Result<()> {
     series::register(registry)?;
     asof::register(registry)?;
@@ -70,23 +67,23 @@ pub fn register(registry: &mut dyn FunctionRegistry, range: Option<&TimeRange>) 
     let signature = Signature::any(2, Volatility::Immutable);
     let ends = range.map(|range| (range.from, range.until));
     registry.register_udwf(Arc::new(Session { signature, ends }.into()))?;
-    for asked in [Asked::Score, Asked::Next, Asked::Low, Asked::High] {
+    for output in [Output::Score, Output::Next, Output::Low, Output::High] {
         let alone = TypeSignature::Exact(vec![DataType::Float64]);
         let ahead = TypeSignature::Exact(vec![DataType::Float64, DataType::Int64]);
-        let ways = if asked == Asked::Score { vec![alone] } else { vec![alone, ahead] };
-        let signature = Signature::one_of(ways, Volatility::Immutable);
-        registry.register_udwf(Arc::new(Function { asked, signature }.into()))?;
+        let forms = if output == Output::Score { vec![alone] } else { vec![alone, ahead] };
+        let signature = Signature::one_of(forms, Volatility::Immutable);
+        registry.register_udwf(Arc::new(Function { output, signature }.into()))?;
     }
     Ok(())
 }
 
 impl WindowUDFImpl for Function {
     fn name(&self) -> &str {
-        match self.asked {
-            Asked::Score => "anomaly_score",
-            Asked::Next => "forecast",
-            Asked::Low => "forecast_low",
-            Asked::High => "forecast_high",
+        match self.output {
+            Output::Score => "anomaly_score",
+            Output::Next => "forecast",
+            Output::Low => "forecast_low",
+            Output::High => "forecast_high",
         }
     }
 
@@ -98,7 +95,7 @@ impl WindowUDFImpl for Function {
         &self,
         _: PartitionEvaluatorArgs<'_>,
     ) -> Result<Box<dyn PartitionEvaluator>> {
-        Ok(Box::new(Work(self.asked)))
+        Ok(Box::new(Evaluator(self.output)))
     }
 
     fn field(&self, own: WindowUDFFieldArgs<'_>) -> Result<FieldRef> {
@@ -107,36 +104,41 @@ impl WindowUDFImpl for Function {
 }
 
 #[derive(Debug)]
-struct Work(Asked);
+struct Evaluator(Output);
 
-impl PartitionEvaluator for Work {
+impl PartitionEvaluator for Evaluator {
     fn evaluate_all(&mut self, columns: &[ArrayRef], _: usize) -> Result<ArrayRef> {
         let values = columns[0].as_primitive::<Float64Type>();
         let values = values.iter().map(|value| value.unwrap_or(f64::NAN));
         let found: Float64Array = match self.0 {
-            Asked::Score => {
+            Output::Score => {
                 let mut field = Field::new(FieldOptions::default());
                 let limit = field.threshold();
                 values
                     .map(|value| value.is_finite().then(|| field.push(value).score / limit))
                     .collect()
             }
-            asked => {
+            output => {
                 let steps = columns.get(1).map(|steps| steps.as_primitive::<Int64Type>());
-                let steps =
-                    steps.filter(|steps| !steps.is_empty()).map_or(STEPS, |steps| steps.value(0));
-                let steps =
-                    (1..=MOST).contains(&steps).then_some(steps as usize).ok_or_else(|| {
-                        plan_datafusion_err!("forecast looks 1 to {MOST} rows ahead, not {steps}")
+                let steps = steps
+                    .filter(|steps| !steps.is_empty())
+                    .map_or(DEFAULT_HORIZON, |steps| steps.value(0));
+                let steps = (1..=MAX_HORIZON)
+                    .contains(&steps)
+                    .then_some(steps as usize)
+                    .ok_or_else(|| {
+                        plan_datafusion_err!(
+                            "forecast looks 1 to {MAX_HORIZON} rows ahead, not {steps}"
+                        )
                     })?;
                 let mut forecaster =
                     Forecaster::new(ForecastOptions { steps, ..ForecastOptions::default() });
                 let next = values.map(|value| {
                     forecaster.push(value);
                     let (value, width) = forecaster.farthest();
-                    match asked {
-                        Asked::Low => width.map(|width| value - width),
-                        Asked::High => width.map(|width| value + width),
+                    match output {
+                        Output::Low => width.map(|width| value - width),
+                        Output::High => width.map(|width| value + width),
                         _ => Some(value),
                     }
                 });
@@ -147,7 +149,7 @@ impl PartitionEvaluator for Work {
     }
 }
 
-/// `hop(time, step, size)`: where the windows begin that a time is in. One begins after each step, and all are equally long.
+/// `hop(time, step, size)`: the starts of the hopping windows that contain a time.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Hop {
     signature: Signature,
@@ -173,18 +175,18 @@ impl ScalarUDFImpl for Hop {
         };
         let (Some(step), Some(size)) = (span(1), span(2)) else {
             return plan_err!(
-                "hop wants two intervals behind the time, such as hop(time, INTERVAL '10 seconds', INTERVAL '1 minute')"
+                "hop needs two intervals after the time, such as hop(time, INTERVAL '10 seconds', INTERVAL '1 minute')"
             );
         };
-        if size / step > WINDOWS {
+        if size / step > MAX_HOP_WINDOWS {
             return plan_err!(
-                "a time may be in {WINDOWS} windows of hop at most, not in {}",
+                "a time may be in {MAX_HOP_WINDOWS} windows of hop at most, not in {}",
                 size / step
             );
         }
         if !matches!(own.args[0].data_type(), DataType::Timestamp(..)) {
             return plan_err!(
-                "hop wants a time first, such as hop(time, INTERVAL '10 seconds', INTERVAL '1 minute')"
+                "hop needs a time first, such as hop(time, INTERVAL '10 seconds', INTERVAL '1 minute')"
             );
         }
         let times = cast(&own.args[0].to_array(own.number_rows)?, &time_type())?;
@@ -193,7 +195,7 @@ impl ScalarUDFImpl for Hop {
             ListBuilder::new(TimestampNanosecondBuilder::new().with_data_type(time_type()));
         for at in times {
             if let Some(at) = at {
-                // Where a window would begin before all times or after them, there is none.
+                // Windows whose start would overflow are skipped.
                 let last = at.div_euclid(step);
                 let first = at.saturating_sub(size).div_euclid(step) + 1;
                 for start in (first..=last).filter_map(|window| window.checked_mul(step)) {
@@ -206,11 +208,11 @@ impl ScalarUDFImpl for Hop {
     }
 }
 
-/// `session(time, pause) OVER (… ORDER BY time)`: the first time since there was a pause.
+/// `session(time, gap) OVER (… ORDER BY time)`: the start of a row's session window.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Session {
     signature: Signature,
-    /// What is read of the time. Sessions that may have begun before or go on behind have none.
+    /// The time range that is read. Sessions that may extend beyond it get NULL.
     ends: Option<(i64, i64)>,
 }
 
@@ -230,7 +232,7 @@ impl WindowUDFImpl for Session {
         let kind = own.input_fields().first().map(|field| field.data_type());
         if !matches!(kind, Some(DataType::Timestamp(..))) {
             return plan_err!(
-                "session wants a time first, such as session(time, INTERVAL '30 seconds')"
+                "session needs a time first, such as session(time, INTERVAL '30 seconds')"
             );
         }
         let pause = own.input_exprs().get(1).and_then(|expr| expr.downcast_ref::<Literal>());
@@ -238,7 +240,7 @@ impl WindowUDFImpl for Session {
         match pause {
             Some(pause) => Ok(Box::new(Sessions { pause, ends: self.ends })),
             None => plan_err!(
-                "session wants an interval behind the time, such as session(time, INTERVAL '30 seconds')"
+                "session needs an interval after the time, such as session(time, INTERVAL '30 seconds')"
             ),
         }
     }

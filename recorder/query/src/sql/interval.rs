@@ -3,9 +3,9 @@
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Expr;
 
-const SECOND: i64 = 1_000_000_000;
+pub(crate) const SECOND: i64 = 1_000_000_000;
 
-/// A literal interval in ns, if all such intervals are equally long.
+/// The length of a literal interval in ns. Months have no constant length.
 pub(crate) fn interval(expr: &Expr) -> Option<i64> {
     match expr {
         Expr::Literal(value, _) => length(value),
@@ -15,7 +15,6 @@ pub(crate) fn interval(expr: &Expr) -> Option<i64> {
     }
 }
 
-/// The length of an interval in ns.
 pub(crate) fn length(value: &ScalarValue) -> Option<i64> {
     match value {
         ScalarValue::IntervalMonthDayNano(Some(it)) if it.months == 0 => {
@@ -28,7 +27,7 @@ pub(crate) fn length(value: &ScalarValue) -> Option<i64> {
     }
 }
 
-/// The length in ns of what `date_trunc` cuts to, if all are equally long.
+/// The length in ns of a unit of `date_trunc`, if it is constant.
 pub(crate) fn unit(expr: &Expr) -> Option<i64> {
     let Expr::Literal(value, _) = expr else { return None };
     let seconds = match value.try_as_str()??.to_lowercase().as_str() {

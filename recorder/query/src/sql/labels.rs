@@ -4,8 +4,7 @@ use std::collections::HashMap;
 
 use datafusion::common::DFSchema;
 
-/// Column names as a user would say them: `avg(x)` for the planner's `avg(plant/vibration.x)`, and
-/// with the table in front only where two columns would be called the same.
+/// User-facing column names: `avg(x)` for the planner's `avg(plant/vibration.x)`. Only ambiguous names keep their table.
 pub(crate) fn column_names(schema: &DFSchema, topics: &[String]) -> Vec<String> {
     let short: Vec<String> = schema
         .iter()

@@ -1,4 +1,4 @@
-//! How much memory statements may take, and where they put what does not fit.
+//! The memory limit of queries, and the directory that they spill to.
 
 use std::fs::{self, DirEntry, File};
 use std::io;
@@ -16,19 +16,18 @@ use crate::error::QueryError;
 /// Enough for every statement on a short recording.
 const MIN_MEMORY_BYTES: usize = 64 << 20;
 
-/// Name of a folder of temporary files, before what makes it unique.
-const PREFIX: &str = "tidewire-query-";
+/// The prefix of a spill directory's name.
+const SPILL_PREFIX: &str = "tidewire-query-";
 
-/// What the statements of one engine share.
+/// The memory pool and spill directory that the queries of one engine share.
 pub(crate) struct MemoryBudget {
     pub(crate) bytes: usize,
     pub(crate) runtime: Arc<RuntimeEnv>,
-    /// `None` where no folder takes temporary files: then what does not fit is refused.
+    /// `None` if no directory is writable. Then a query that needs to spill fails.
     files: Option<SpillDirectory>,
 }
 
-/// A folder of temporary files. It is locked as long as its process lives, so that the next one can
-/// tell which folders a killed process left.
+/// The directory is locked as long as its process lives, so that the next process can recognise orphans.
 struct SpillDirectory {
     dir: TempDir,
     _lock: File,
@@ -49,7 +48,7 @@ impl MemoryBudget {
         Ok(Self { bytes, runtime, files })
     }
 
-    /// Memory for something that only grows.
+    /// A reservation that cannot spill.
     pub(crate) fn reserve(&self, what: &str) -> MemoryReservation {
         MemoryConsumer::new(what).register(&self.runtime.memory_pool)
     }
@@ -65,9 +64,9 @@ impl MemoryBudget {
 impl SpillDirectory {
     fn new(parent: &Path) -> Option<Self> {
         remove_orphans(parent);
-        // Between its making and its locking another process may take the folder for one that was left.
+        // Before the new directory is locked, another process may remove it as an orphan.
         (0..10).find_map(|_| {
-            let dir = tempfile::Builder::new().prefix(PREFIX).tempdir_in(parent).ok()?;
+            let dir = tempfile::Builder::new().prefix(SPILL_PREFIX).tempdir_in(parent).ok()?;
             let lock = File::open(dir.path()).ok()?;
             flock(&lock, FlockOperation::NonBlockingLockExclusive).ok()?;
             dir.path().exists().then_some(Self { dir, _lock: lock })
@@ -75,10 +74,10 @@ impl SpillDirectory {
     }
 }
 
-/// Removes the folders of processes that were killed.
+/// Removes the spill directories of killed processes.
 fn remove_orphans(parent: &Path) {
     for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
-        if !begins(&entry, PREFIX) || !is_ours(&entry.path()) {
+        if !begins(&entry, SPILL_PREFIX) || !is_ours(&entry.path()) {
             continue;
         }
         // Those of other users cannot be opened.
@@ -89,7 +88,7 @@ fn remove_orphans(parent: &Path) {
     }
 }
 
-/// Whether a folder has nothing but DataFusion's in it. Any other is a user's own.
+/// Whether a directory has only DataFusion's files. Any other belongs to a user.
 fn is_ours(dir: &Path) -> bool {
     let ours = |entry: io::Result<DirEntry>| entry.is_ok_and(|e| begins(&e, "datafusion-"));
     fs::read_dir(dir).is_ok_and(|mut inside| inside.all(ours))
@@ -99,7 +98,7 @@ fn begins(entry: &DirEntry, with: &str) -> bool {
     entry.file_name().to_string_lossy().starts_with(with)
 }
 
-/// `TMPDIR`, or the system's folder for large temporary files: `/tmp` is memory on many systems.
+/// `TMPDIR`, or else `/var/tmp`: `/tmp` is in memory on many systems.
 pub(crate) fn spill_directory() -> PathBuf {
     let large = PathBuf::from("/var/tmp");
     if std::env::var_os("TMPDIR").is_none() && large.is_dir() {
@@ -109,7 +108,7 @@ pub(crate) fn spill_directory() -> PathBuf {
     }
 }
 
-/// Half of the memory that is free, in this control group, too.
+/// Half of the available memory, within the limits of the cgroup.
 pub(crate) fn default_memory() -> usize {
     let read = |path: &Path| fs::read_to_string(path).unwrap_or_default();
     let free = available(&read(Path::new("/proc/meminfo")));
@@ -138,12 +137,12 @@ mod tests {
     #[test]
     fn folders_of_killed_processes_are_removed_and_those_in_use_stay() {
         let parent = tempfile::tempdir().unwrap();
-        let left = parent.path().join(format!("{PREFIX}left"));
+        let left = parent.path().join(format!("{SPILL_PREFIX}left"));
         fs::create_dir_all(left.join("datafusion-x")).unwrap();
         fs::write(left.join("datafusion-x/rows"), "much").unwrap();
         let other = parent.path().join("other");
         fs::create_dir(&other).unwrap();
-        let results = parent.path().join(format!("{PREFIX}results"));
+        let results = parent.path().join(format!("{SPILL_PREFIX}results"));
         fs::create_dir(&results).unwrap();
         fs::write(results.join("june.csv"), "a user's").unwrap();
         let first = SpillDirectory::new(parent.path()).unwrap();

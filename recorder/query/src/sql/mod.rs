@@ -19,7 +19,7 @@ pub(crate) mod zone;
 
 pub(crate) use buffer::{batch_bytes, buffer_start};
 pub(crate) use functions::{HOP, SESSION, register as register_functions};
-pub(crate) use interval::{interval, length, unit};
+pub(crate) use interval::{SECOND, interval, length, unit};
 pub(crate) use labels::column_names;
 pub(crate) use memory::{MemoryBudget, default_memory};
 pub(crate) use provider::Provider;

@@ -1,6 +1,5 @@
-//! Names as users write them: topics and members are case-sensitive and full of dots and brackets,
-//! SQL folds case and reads dots as qualification. This pass over the syntax tree settles which is
-//! meant, so that `SELECT accel.x, position[0] FROM Pump` works unquoted.
+//! Resolves names in the syntax tree. Topics and members are case-sensitive and contain dots and brackets, while SQL folds case and
+//! reads dots as qualification. This pass makes `SELECT accel.x, position[0] FROM Pump` work unquoted.
 
 use std::collections::HashSet;
 use std::ops::ControlFlow;
@@ -14,7 +13,7 @@ use tidewire_qos::names::is_called;
 
 /// Rewrites `statement` in place; what it resolves becomes quoted, the rest stays as it is.
 ///
-/// `columns_of` gives a topic's columns. Returns the topics in use and notes for the user.
+/// `columns_of` returns a table's columns. Returns the tables in use and notes for the user.
 pub(crate) fn resolve(
     statement: &mut Statement,
     topics: &[String],

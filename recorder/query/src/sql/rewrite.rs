@@ -1,4 +1,4 @@
-//! What people know from other databases, said in the planner's words: `ASOF JOIN`, and `locf` without OVER.
+//! Rewrites syntax that DataFusion lacks: `ASOF JOIN`, and `locf` without OVER.
 
 use std::ops::ControlFlow;
 
@@ -10,22 +10,19 @@ use datafusion::sql::sqlparser::ast::{
 
 use crate::error::QueryError;
 use crate::sql::asof::ASOF;
-use crate::sql::series::CARRIED;
+use crate::sql::series::FILL_FUNCTIONS;
 
-/// Rewrites a statement in place.
-///
-/// # Errors
-/// An `ASOF JOIN` that does not say how rows belong together.
+/// Rewrites a statement in place. Fails for an `ASOF JOIN` without a valid condition.
 pub(crate) fn translate(statement: &mut Statement) -> Result<(), QueryError> {
-    match statement.visit(&mut Idioms) {
+    match statement.visit(&mut Rewriter) {
         ControlFlow::Break(why) => Err(QueryError::Plan(why)),
         ControlFlow::Continue(()) => Ok(()),
     }
 }
 
-struct Idioms;
+struct Rewriter;
 
-impl VisitorMut for Idioms {
+impl VisitorMut for Rewriter {
     type Break = String;
 
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<String> {
@@ -34,9 +31,9 @@ impl VisitorMut for Idioms {
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<String> {
         if let Expr::Function(call) = expr
-            && is_carried(call)
+            && is_fill_call(call)
         {
-            // `series::fill` says along what.
+            // `series::fill` adds the order.
             call.over = Some(WindowType::WindowSpec(WindowSpec {
                 window_name: None,
                 partition_by: Vec::new(),
@@ -48,9 +45,9 @@ impl VisitorMut for Idioms {
     }
 }
 
-/// Whether it goes along the buckets of the statement.
-fn is_carried(call: &Function) -> bool {
-    call.over.is_none() && CARRIED.iter().any(|name| is_called(call, name))
+/// Whether a call fills gaps between the query's buckets.
+fn is_fill_call(call: &Function) -> bool {
+    call.over.is_none() && FILL_FUNCTIONS.iter().any(|name| is_called(call, name))
 }
 
 fn is_called(call: &Function, name: &str) -> bool {
@@ -71,11 +68,11 @@ fn joins(body: &mut SetExpr) -> ControlFlow<String> {
     }
 }
 
-/// Such a column is called as it was written, without OVER.
+/// Names such a column as it was written, without OVER.
 fn named(item: &mut SelectItem) {
     if let SelectItem::UnnamedExpr(expr) = item
         && let Expr::Function(call) = &*expr
-        && is_carried(call)
+        && is_fill_call(call)
     {
         let alias = Ident::with_quote('"', expr.to_string());
         *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias };

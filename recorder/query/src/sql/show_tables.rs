@@ -1,4 +1,4 @@
-//! `SHOW TABLES`: the topics of a recording, then its tables of rows.
+//! `SHOW TABLES`.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Time zones as statements name them.
+//! Validates time zones.
 
 use std::ops::ControlFlow;
 
@@ -7,7 +7,7 @@ use datafusion::sql::sqlparser::ast::{Expr, Statement, Value, visit_expressions}
 
 use crate::error::QueryError;
 
-/// Refuses a zone that does not exist: the planner would take it and go on in UTC.
+/// Rejects an unknown zone, for which the planner would silently use UTC.
 pub(crate) fn check(statement: &Statement) -> Result<(), QueryError> {
     let unknown = visit_expressions(statement, |expr| match named(expr) {
         Some(zone) if zone.parse::<Tz>().is_err() => ControlFlow::Break(zone.to_owned()),

@@ -1,4 +1,4 @@
-//! Questions of InfluxQL about the tables of a real store are answered as InfluxDB 1.6 does it.
+//! InfluxQL queries on a real store return the results of InfluxDB 1.6.
 
 #[path = "../../../influxql/tests/support/mod.rs"]
 mod support;
@@ -22,7 +22,7 @@ struct Stored {
     store: Arc<Store>,
     influx: Influx,
     database: String,
-    /// Rows are in files before they are asked for.
+    /// Rows are in files before they are queried.
     sealed: bool,
 }
 
@@ -86,7 +86,7 @@ fn check_all(sealed: bool) {
 }
 
 #[test]
-fn answers_are_those_of_influxdb() {
+fn results_equal_those_of_influxdb() {
     check_all(false);
 }
 
@@ -144,7 +144,7 @@ fn a_field_of_several_types_is_seen_whole() {
 
 /// Columns are found again although their places and types change between planning and reading.
 #[test]
-fn answers_are_right_while_fields_are_added() {
+fn results_are_right_while_fields_are_added() {
     let dir = tempfile::tempdir().unwrap();
     let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
     let influx = Influx::new(store.clone());
@@ -174,7 +174,7 @@ fn databases_come_and_go() {
     let dir = tempfile::tempdir().unwrap();
     let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
     let influx = Influx::new(store);
-    let ask = |text: &str, database: Option<&str>| {
+    let query = |text: &str, database: Option<&str>| {
         let statements = influxql::parse(text).unwrap();
         match influx.run(&statements[0], database, &Options::default()) {
             Ok(answer) => {
@@ -187,29 +187,32 @@ fn databases_come_and_go() {
     };
     let missing = r#"database not found: "plant""#;
     for text in ["SELECT v FROM plant..m", "SHOW MEASUREMENTS ON plant", "SHOW TAG KEYS ON plant"] {
-        assert_eq!(ask(text, None), missing, "{text}");
+        assert_eq!(query(text, None), missing, "{text}");
     }
     for text in ["SELECT v FROM m", "DELETE FROM m", "DROP MEASUREMENT m", "DROP SERIES FROM m"] {
-        assert_eq!(ask(text, Some("plant")), missing, "{text}");
+        assert_eq!(query(text, Some("plant")), missing, "{text}");
     }
-    assert_eq!(ask("CREATE RETENTION POLICY w ON plant DURATION 1w REPLICATION 1", None), missing);
-    assert_eq!(ask("CREATE DATABASE plant WITH DURATION 30d NAME month", None), "null");
-    assert_eq!(ask("CREATE DATABASE plant", None), "null");
-    assert_eq!(ask("SHOW DATABASES", None), r#"[["plant"],["tidewire"]]"#);
     assert_eq!(
-        ask("SHOW RETENTION POLICIES ON plant", None),
+        query("CREATE RETENTION POLICY w ON plant DURATION 1w REPLICATION 1", None),
+        missing
+    );
+    assert_eq!(query("CREATE DATABASE plant WITH DURATION 30d NAME month", None), "null");
+    assert_eq!(query("CREATE DATABASE plant", None), "null");
+    assert_eq!(query("SHOW DATABASES", None), r#"[["plant"],["tidewire"]]"#);
+    assert_eq!(
+        query("SHOW RETENTION POLICIES ON plant", None),
         r#"[["month","720h0m0s","168h0m0s",1,true]]"#
     );
-    assert!(ask("DROP RETENTION POLICY month ON plant", None).contains("is the default"));
+    assert!(query("DROP RETENTION POLICY month ON plant", None).contains("is the default"));
     let week = "CREATE RETENTION POLICY week ON plant DURATION 1w REPLICATION 1 DEFAULT";
-    assert_eq!(ask(week, None), "null");
-    assert!(ask(&week.replace("1w", "2w"), None).contains("already exists"));
-    assert_eq!(ask("DROP RETENTION POLICY month ON plant", None), "null");
+    assert_eq!(query(week, None), "null");
+    assert!(query(&week.replace("1w", "2w"), None).contains("already exists"));
+    assert_eq!(query("DROP RETENTION POLICY month ON plant", None), "null");
     assert_eq!(
-        ask("SHOW RETENTION POLICIES ON plant", None),
+        query("SHOW RETENTION POLICIES ON plant", None),
         r#"[["week","168h0m0s","168h0m0s",1,true]]"#
     );
-    assert_eq!(ask("DROP DATABASE plant", None), "null");
-    assert_eq!(ask("DROP DATABASE tidewire", None), "null");
-    assert_eq!(ask("SHOW DATABASES", None), r#"[["tidewire"]]"#);
+    assert_eq!(query("DROP DATABASE plant", None), "null");
+    assert_eq!(query("DROP DATABASE tidewire", None), "null");
+    assert_eq!(query("SHOW DATABASES", None), r#"[["tidewire"]]"#);
 }

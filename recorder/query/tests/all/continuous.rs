@@ -1,4 +1,4 @@
-//! Statements whose answer goes on: stretch by stretch they give what they give at once.
+//! Continuous queries: range by range they return the same rows as in one run.
 
 use std::collections::BTreeSet;
 
@@ -39,10 +39,10 @@ fn pumps() -> (tempfile::TempDir, Store) {
 
 /// All rows at once, and those of many short stretches that overlap.
 fn both(engine: &Engine, sql: &str) -> (BTreeSet<String>, BTreeSet<String>) {
-    let standing = engine.continuous(sql).unwrap_or_else(|error| panic!("{sql}\n{error}"));
+    let continuous = engine.continuous(sql).unwrap_or_else(|error| panic!("{sql}\n{error}"));
     let text = |rows: Vec<TimedRow>| rows.into_iter().map(|row| format!("{row:?}"));
-    let window = standing.size + standing.pause.unwrap_or(0);
-    let whole = engine.run_continuous(&standing, i64::MIN, START + 3600 * SECOND, 0).unwrap();
+    let window = continuous.size + continuous.pause.unwrap_or(0);
+    let whole = engine.run_continuous(&continuous, i64::MIN, START + 3600 * SECOND, 0).unwrap();
     let whole: BTreeSet<String> = text(whole).collect();
     let mut parts = BTreeSet::new();
     for at in -20..100 {
@@ -50,8 +50,8 @@ fn both(engine: &Engine, sql: &str) -> (BTreeSet<String>, BTreeSet<String>) {
         // Sessions take up to two minutes.
         let until = from + 150 * SECOND + 2 * window;
         let rows =
-            engine.run_continuous(&standing, from, until, 3600 * SECOND).unwrap().into_iter();
-        let is_whole = |row: &TimedRow| row.time >= from && row.time + standing.size <= until;
+            engine.run_continuous(&continuous, from, until, 3600 * SECOND).unwrap().into_iter();
+        let is_whole = |row: &TimedRow| row.time >= from && row.time + continuous.size <= until;
         parts.extend(text(rows.filter(is_whole).collect()));
     }
     (whole, parts)
@@ -71,7 +71,7 @@ fn parts_are_the_whole() {
         "SELECT DISTINCT ON (visit.time) visit.time, who, celsius FROM visit JOIN pump ON pump.time <= visit.time AND name = 'a' ORDER BY visit.time, pump.time DESC",
     ] {
         let (whole, parts) = both(&engine, sql);
-        // What anybody gets who asks afterwards.
+        // The result of an ordinary query.
         assert_eq!(whole.len(), engine.sql_blocking(sql).unwrap().len(), "{sql}");
         let differ: Vec<&String> = whole.symmetric_difference(&parts).collect();
         assert!(whole.len() > 1 && differ.is_empty(), "{sql}\n{differ:#?}");
@@ -79,21 +79,21 @@ fn parts_are_the_whole() {
 }
 
 #[test]
-fn columns_that_rows_are_grouped_by_tell_them_apart() {
+fn grouping_columns_are_keys() {
     let (dir, _store) = pumps();
     let engine = Engine::open(dir.path()).unwrap();
     let sql = "SELECT date_bin(INTERVAL '2 minutes', time) AS t, valve AS v, name, avg(celsius) AS mean FROM pump GROUP BY t, v, name";
-    let standing = engine.continuous(sql).unwrap();
-    assert_eq!((standing.table.as_str(), standing.size), ("pump", 120 * SECOND));
-    assert_eq!(standing.columns, ["v", "name", "mean"]);
-    assert_eq!(standing.keys, [true, true, false]);
+    let continuous = engine.continuous(sql).unwrap();
+    assert_eq!((continuous.table.as_str(), continuous.size), ("pump", 120 * SECOND));
+    assert_eq!(continuous.columns, ["v", "name", "mean"]);
+    assert_eq!(continuous.keys, [true, true, false]);
     let sql = "SELECT max(name) AS last, date_bin(INTERVAL '1 minute', p.time) AS t FROM pump AS p GROUP BY t";
-    let standing = engine.continuous(sql).unwrap();
-    assert_eq!((standing.table.as_str(), &standing.keys[..]), ("pump", &[false][..]));
+    let continuous = engine.continuous(sql).unwrap();
+    assert_eq!((continuous.table.as_str(), &continuous.keys[..]), ("pump", &[false][..]));
 }
 
 #[test]
-fn what_has_no_answer_that_goes_on_is_told() {
+fn unsupported_queries_are_rejected() {
     let (dir, _store) = pumps();
     let engine = Engine::open(dir.path()).unwrap();
     for (sql, why) in [

@@ -1,4 +1,4 @@
-//! Statements that several engines answer together, beside one that answers alone.
+//! Distributed queries, compared with local ones.
 
 use std::io;
 use std::net::{TcpListener, TcpStream};
@@ -103,7 +103,7 @@ fn plant() -> (tempfile::TempDir, Store) {
     (dir, store)
 }
 
-fn ask(engine: &Engine, sql: &str) -> Table {
+fn query(engine: &Engine, sql: &str) -> Table {
     engine.sql_blocking(sql).unwrap_or_else(|error| panic!("{sql}\n{error}"))
 }
 
@@ -114,7 +114,7 @@ fn sorted(table: &Table) -> Vec<String> {
     lines
 }
 
-const QUESTIONS: [&str; 20] = [
+const QUERIES: [&str; 20] = [
     "SELECT count(*) AS n, sum(idle) AS s, min(time) AS t FROM cpu WHERE idle > -1",
     "SELECT host, count(note) AS n, max(note) AS m FROM cpu GROUP BY host ORDER BY host",
     "SELECT count(*) AS n FROM cpu WHERE host LIKE '%c%' AND idle > 50",
@@ -138,7 +138,7 @@ const QUESTIONS: [&str; 20] = [
 ];
 
 #[test]
-fn together_they_say_what_one_says() {
+fn distributed_results_equal_local_ones() {
     compare();
 }
 
@@ -158,12 +158,12 @@ fn what_is_damaged_elsewhere_is_read_here() {
     let broken = copy.path().join("r");
     let engines = [dir.path(), &broken, &broken].map(|dir| cluster.join(dir));
     let sql = "SELECT count(idle) AS n FROM cpu WHERE idle > -1";
-    assert_eq!(ask(&engines[0], sql).to_csv(), "n\n9000\n");
+    assert_eq!(query(&engines[0], sql).to_csv(), "n\n9000\n");
     assert!(engines[1].sql_blocking(sql).is_err(), "its own files are damaged");
 }
 
 #[test]
-fn on_one_processor_they_do_so_too() {
+fn results_are_equal_on_one_cpu() {
     // The threads that it starts keep to it.
     let all = sched_getaffinity(None).unwrap();
     let mut one = CpuSet::new();
@@ -177,32 +177,32 @@ fn compare() {
     let alone = Engine::open(dir.path()).unwrap();
     let cluster = Arc::new(Cluster::default());
     let engines: Vec<Engine> = (0..3).map(|_| cluster.join(dir.path())).collect();
-    for sql in QUESTIONS {
-        let (one, all) = (ask(&alone, sql), ask(&engines[0], sql));
+    for sql in QUERIES {
+        let (one, all) = (query(&alone, sql), query(&engines[0], sql));
         assert_eq!(sorted(&all), sorted(&one), "{sql}");
         assert_eq!(cluster.failures(), 0, "{sql}");
         assert!(!one.to_csv().trim_end().ends_with(",0"), "{sql} counts nothing");
     }
-    // Each second is on two of them, so that everybody reads several parts of the time.
+    // Each second is on two of them, so that each reads several parts of the time.
     let home = |second: i64| DataLocation {
         last: NOON + second * 1000 * MS - 1,
         places: [second, second + 1].map(|at| format!("recorder{}:1", at % 3)).into(),
     };
     *cluster.homes.lock().unwrap() = (1..20).map(home).collect();
-    for sql in QUESTIONS {
-        assert_eq!(sorted(&ask(&engines[0], sql)), sorted(&ask(&alone, sql)), "{sql}");
+    for sql in QUERIES {
+        assert_eq!(sorted(&query(&engines[0], sql)), sorted(&query(&alone, sql)), "{sql}");
         assert_eq!(cluster.failures(), 0, "{sql}");
     }
     assert_eq!(cluster.visits.load(Ordering::Relaxed), 3, "connections are used again");
-    let plan = ask(&engines[1], &format!("EXPLAIN {}", QUESTIONS[1])).to_csv();
+    let plan = query(&engines[1], &format!("EXPLAIN {}", QUERIES[1])).to_csv();
     assert!(plan.contains("Recorders: recorder0:1, recorder1:1, recorder2:1"), "{plan}");
-    let plan = ask(&engines[1], "EXPLAIN SELECT * FROM cpu ORDER BY time LIMIT 3").to_csv();
+    let plan = query(&engines[1], "EXPLAIN SELECT * FROM cpu ORDER BY time LIMIT 3").to_csv();
     assert!(!plan.contains("Recorders"), "there is nothing to count: {plan}");
-    // One is gone, and those who come find nobody.
+    // One has stopped, and connections to it are refused.
     drop(engines.into_iter().nth(2));
     let (engine, _) = Engine::open(dir.path()).unwrap().with_peers(cluster.clone()).unwrap();
     cluster.listeners.lock().unwrap().truncate(1);
-    for sql in QUESTIONS {
-        assert_eq!(sorted(&ask(&engine, sql)), sorted(&ask(&alone, sql)), "{sql}");
+    for sql in QUERIES {
+        assert_eq!(sorted(&query(&engine, sql)), sorted(&query(&alone, sql)), "{sql}");
     }
 }

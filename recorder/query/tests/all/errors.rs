@@ -104,7 +104,7 @@ fn a_folder_that_is_no_recording_is_refused() {
 }
 
 #[test]
-fn names_in_another_case_are_found_and_told() {
+fn names_in_another_case_are_found_with_a_note() {
     let dir = pumps();
     let engine = Engine::open(dir.path()).unwrap();
     let table = engine.sql_blocking(r#"SELECT TIME FROM "Plant/Pumps" LIMIT 1"#).unwrap();

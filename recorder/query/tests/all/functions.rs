@@ -25,7 +25,7 @@ fn tanks() -> (tempfile::TempDir, Store) {
     (dir, store)
 }
 
-fn ask(engine: &Engine, sql: &str) -> Table {
+fn query(engine: &Engine, sql: &str) -> Table {
     engine.sql_blocking(sql).unwrap_or_else(|error| panic!("{sql}\n{error}"))
 }
 
@@ -33,14 +33,14 @@ fn ask(engine: &Engine, sql: &str) -> Table {
 fn what_is_unusual_and_what_comes_next_are_columns() {
     let (dir, _store) = tanks();
     let engine = Engine::open(dir.path()).unwrap();
-    let found = ask(
+    let found = query(
         &engine,
         "SELECT name, level FROM (SELECT *, anomaly_score(level) OVER (PARTITION BY name ORDER BY time) AS score FROM tank) \
          WHERE score > 2 ORDER BY time LIMIT 1",
     );
     assert_eq!(found.to_json(), serde_json::json!([{ "name": "b", "level": 90.0 }]));
     // Row 799 has 7; 5 rows later it is 12.
-    let next = ask(
+    let next = query(
         &engine,
         "SELECT forecast(level, 5) OVER w AS next, forecast_low(level, 5) OVER w AS low, forecast_high(level, 5) OVER w AS high \
          FROM tank WHERE name = 'a' WINDOW w AS (ORDER BY time) ORDER BY time DESC LIMIT 1",
@@ -55,5 +55,5 @@ fn what_is_unusual_and_what_comes_next_are_columns() {
 
     // At the end of all times there are no windows, and no endless search for them.
     let sql = "SELECT hop(to_timestamp_nanos(9223372036854775806), INTERVAL '1 day', INTERVAL '2 days') AS starts FROM tank LIMIT 1";
-    assert_eq!(ask(&engine, sql).len(), 1);
+    assert_eq!(query(&engine, sql).len(), 1);
 }

@@ -63,13 +63,13 @@ fn machines() -> tempfile::TempDir {
     dir
 }
 
-fn ask(dir: &Path, text: &str) -> Table {
+fn query(dir: &Path, text: &str) -> Table {
     Engine::open(dir).unwrap().influxql(text).unwrap_or_else(|e| panic!("{text}\n{e}"))
 }
 
 /// Rows of the same names and values; numbers may differ by what adding in another order does.
 fn same(dir: &Path, influxql: &str, sql: &str) {
-    let found = ask(dir, influxql).to_json();
+    let found = query(dir, influxql).to_json();
     let wanted = Engine::open(dir).unwrap().sql_blocking(sql).unwrap().to_json();
     let (found, wanted) = (found.as_array().unwrap(), wanted.as_array().unwrap());
     assert_eq!(found.len(), wanted.len(), "{influxql}\n{found:?}\n{wanted:?}");
@@ -131,7 +131,7 @@ fn rows_and_functions_agree_with_sql() {
 #[test]
 fn keys_are_tags() {
     let dir = machines();
-    let list = |text: &str| ask(dir.path(), text).to_csv();
+    let list = |text: &str| query(dir.path(), text).to_csv();
     assert_eq!(list("SHOW MEASUREMENTS"), "name\nmotors\n");
     assert_eq!(list("SHOW TAG KEYS FROM motors"), "tagKey\naxis\npoint\n");
     assert_eq!(list("SHOW FIELD KEYS"), "fieldKey,fieldType\nheat,float\nload,float\n");
@@ -163,7 +163,7 @@ fn keys_are_tags() {
     );
 }
 
-/// Where memory has no room for all series of a point, they are read one after the other.
+/// If the series of a point do not fit into memory, they are read one after the other.
 #[test]
 fn little_memory_is_enough_for_functions() {
     let dir = machines();
@@ -175,7 +175,7 @@ fn little_memory_is_enough_for_functions() {
     ] {
         let found = engine.influxql(text).unwrap_or_else(|error| panic!("{text}\n{error}"));
         assert!(!found.is_empty());
-        assert_eq!(found.to_csv(), ask(dir.path(), text).to_csv(), "{text}");
+        assert_eq!(found.to_csv(), query(dir.path(), text).to_csv(), "{text}");
     }
     let error = engine.influxql("SELECT * FROM motors").unwrap_err().to_string();
     assert!(error.contains("`--memory`"), "{error}");
@@ -192,7 +192,7 @@ fn the_latest_of_many_rows_come_first() {
     }
     store.sync().unwrap();
     store.abandon();
-    let loads = |text: &str| ask(dir.path(), text).to_csv();
+    let loads = |text: &str| query(dir.path(), text).to_csv();
     assert_eq!(
         loads("SELECT load FROM motors ORDER BY time DESC LIMIT 2"),
         "time,load\n2026-01-31T12:01:09.999000000Z,69999\n2026-01-31T12:01:09.998000000Z,69998\n"
@@ -224,7 +224,7 @@ fn late_and_repeated_samples_are_put_right() {
     store.abandon();
     for order in ["ASC", "DESC"] {
         let text = format!("SELECT load FROM motors WHERE axis = '2' ORDER BY time {order}");
-        let table = ask(dir.path(), &text);
+        let table = query(dir.path(), &text);
         assert_eq!(table.len(), 300);
         for (row, found) in table.to_json().as_array().unwrap().iter().enumerate() {
             let at = if order == "ASC" { row } else { 299 - row };
@@ -237,20 +237,20 @@ fn late_and_repeated_samples_are_put_right() {
             assert_eq!(found["load"].as_f64(), Some(round), "at {at}");
         }
     }
-    let total = ask(dir.path(), "SELECT count(load) AS n, sum(load) AS sum FROM motors");
+    let total = query(dir.path(), "SELECT count(load) AS n, sum(load) AS sum FROM motors");
     assert_eq!(
         (total.value(0, "n"), total.value(0, "sum")),
         (Some(json!(600)), Some(json!(420.0)))
     );
-    let total = ask(dir.path(), "SELECT count(motorCurrent) AS n FROM pumps");
+    let total = query(dir.path(), "SELECT count(motorCurrent) AS n FROM pumps");
     assert_eq!(total.value(0, "n"), Some(json!(50)));
 }
 
 #[test]
-fn mistakes_are_told_with_a_remedy() {
+fn errors_have_a_remedy() {
     let dir = pumps();
     let engine = Engine::open(dir.path()).unwrap();
-    for (text, told) in [
+    for (text, message) in [
         (
             r#"SELECT note FROM "plant/pump""#,
             r#"no topic "plant/pump" in this recording (did you mean "plant/pumps"?); it has "plant/pumps""#,
@@ -284,20 +284,20 @@ fn mistakes_are_told_with_a_remedy() {
             r#"DELETE FROM "plant/pumps""#,
             "a recording is only read: SELECT and SHOW work, DELETE does not",
         ),
-        ("SHOW MEASUREMENTS; SHOW SERIES", "these are 2 statements\n  hint: ask them one by one"),
+        ("SHOW MEASUREMENTS; SHOW SERIES", "these are 2 statements\n  hint: run them one by one"),
     ] {
         let error = engine.influxql(text).expect_err(text).to_string();
-        assert!(error.starts_with(told), "{text}\n{error}");
+        assert!(error.starts_with(message), "{text}\n{error}");
     }
-    assert_eq!(ask(dir.path(), "SHOW DATABASES").to_csv(), "name\ntidewire\n");
+    assert_eq!(query(dir.path(), "SHOW DATABASES").to_csv(), "name\ntidewire\n");
     let error = engine.influxql("SELECT note FROM plant/pumps").unwrap_err().to_string();
     assert!(error.ends_with("quote the topic's name: \"plant/pumps\""), "{error}");
 }
 
 #[test]
-fn an_empty_answer_says_when_there_are_samples() {
+fn an_empty_result_says_when_there_are_samples() {
     let dir = pumps();
-    let table = ask(dir.path(), r#"SELECT note FROM "plant/pumps" WHERE time > now() - 1m"#);
+    let table = query(dir.path(), r#"SELECT note FROM "plant/pumps" WHERE time > now() - 1m"#);
     assert!(table.is_empty());
     assert_eq!(
         table.notes(),
@@ -308,18 +308,18 @@ fn an_empty_answer_says_when_there_are_samples() {
     // Windows end with the recording, not now.
     let text =
         r#"SELECT count(note) FROM "plant/pumps" WHERE time >= '2026-01-31' GROUP BY time(12h)"#;
-    assert_eq!(ask(dir.path(), text).len(), 2);
+    assert_eq!(query(dir.path(), text).len(), 2);
 }
 
 #[test]
 fn times_are_those_of_the_zone_asked_for() {
     let dir = pumps();
     let text = r#"SELECT note FROM "plant/pumps" LIMIT 1 tz('America/New_York')"#;
-    let time = ask(dir.path(), text).value(0, "time");
+    let time = query(dir.path(), text).value(0, "time");
     assert_eq!(time, Some(json!("2026-01-31T07:00:00.000000000-05:00")));
 }
 
-/// Only the files with the times that are asked for are read.
+/// Only the files with the queried times are read.
 #[test]
 fn a_damaged_file_does_not_hinder_others() {
     let dir = common::broken();
@@ -360,7 +360,7 @@ fn a_recording_of_format_1_is_read() {
     tar.stdin.take().unwrap().write_all(&zstd::decode_all(&packed[..]).unwrap()).unwrap();
     assert!(tar.wait().unwrap().success());
     let dir = scratch.path().join("format-1/mixed");
-    assert_eq!(ask(&dir, "SHOW MEASUREMENTS").to_csv(), "name\ndepot/wagon\nmill\nseal\n");
+    assert_eq!(query(&dir, "SHOW MEASUREMENTS").to_csv(), "name\ndepot/wagon\nmill\nseal\n");
     same(
         &dir,
         r#"SELECT count(trips) AS n, max(trips) AS most FROM "depot/wagon" GROUP BY plate"#,

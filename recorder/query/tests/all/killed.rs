@@ -103,7 +103,7 @@ fn kill(dir: &Path, from: [i64; 2], life: Duration) -> [i64; 2] {
     said
 }
 
-/// How many numbers there are: each once, from the first one on. Nothing here can be answered by a rollup.
+/// How many numbers there are: each once, from the first one on. No rollup can compute this.
 fn count(engine: &Engine, sql: &str) -> i64 {
     let rows: Vec<Vec<Json>> = engine.sql_blocking(sql).unwrap().rows().collect();
     let row: Vec<i64> = rows[0].iter().map(|cell| cell.as_f64().unwrap_or(0.0) as i64).collect();
@@ -147,16 +147,16 @@ fn rollups_and_joined_files_survive_kills_at_random_moments() {
     let mut builder = builder(&store);
     while builder.run_once().unwrap() > 0 {}
     let engine = Engine::open(dir.path()).unwrap();
-    let ask = |text: &str| -> Vec<Vec<Json>> { engine.influxql(text).unwrap().rows().collect() };
+    let query = |text: &str| -> Vec<Vec<Json>> { engine.influxql(text).unwrap().rows().collect() };
     for (table, field, tag) in [("plant/pumps", "motorCurrent", "point"), ("numbers", "x", "site")]
     {
         let functions = ["count", "min", "max", "sum", "first", "last", "sketch"];
         let all = |join: &dyn Fn(&str) -> String| functions.map(join).join(", ");
         let made = all(&|function| format!("\"{function}_{field}\""));
-        let rolled = ask(&format!("SELECT {made} FROM \"rollup_1s\".\"{table}\" GROUP BY {tag}"));
+        let rolled = query(&format!("SELECT {made} FROM \"rollup_1s\".\"{table}\" GROUP BY {tag}"));
         let made = all(&|function| format!("{function}(\"{field}\")"));
         let rows =
-            ask(&format!("SELECT {made} FROM \"{table}\" GROUP BY time(1s), {tag} fill(none)"));
+            query(&format!("SELECT {made} FROM \"{table}\" GROUP BY time(1s), {tag} fill(none)"));
         assert!(rolled.len() > 40, "{table}: {rolled:?}");
         assert_eq!(rolled, rows, "{table}");
     }

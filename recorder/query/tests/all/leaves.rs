@@ -1,4 +1,4 @@
-//! Questions are answered alike, whether blocks are read as columns or sample by sample.
+//! Results are equal, whether blocks are read as columns or sample by sample.
 
 use std::path::Path;
 
@@ -110,7 +110,7 @@ fn machines(store: &Store) {
                     300 => {
                         writer.put_bytes(point, at + 1, vec![0, 1, 0, 0, 9], InstanceState::Alive)
                     }
-                    // Tells of padding that is not there.
+                    // Claims padding that is not there.
                     350 => {
                         payload[3] = 3;
                         writer.put_bytes(point, at + 1, payload, InstanceState::Alive);
@@ -198,9 +198,9 @@ fn damage(dir: &Path) {
     }
 }
 
-/// Everything that somebody is told.
-fn told(answer: Result<Table, QueryError>) -> String {
-    match answer {
+/// All that a client gets.
+fn outcome(result: Result<Table, QueryError>) -> String {
+    match result {
         Ok(table) => {
             let csv = table.to_csv();
             format!("{csv}{:?}\n{:?}\n{:?}", table.to_json(), table.notes(), table.damaged())
@@ -212,20 +212,20 @@ fn told(answer: Result<Table, QueryError>) -> String {
 fn compare(dir: &Path) {
     let by_leaves = Engine::open(dir).unwrap();
     let by_samples = Engine::open(dir).unwrap().by_samples();
-    let mut answered = 0;
+    let mut succeeded = 0;
     let mut same = |language: &str, text: &str| {
-        let ask = |engine: &Engine| match language {
-            // Whether damage behind the limit was met before the answer was whole is left to chance.
+        let query = |engine: &Engine| match language {
+            // Whether damage behind the limit was met before the result was complete is left to chance.
             "sql" if text.contains(" LIMIT ") => {
-                let answer = engine.sql_past_damage(text);
-                answer.map_or_else(|error| error.to_string(), |table| table.to_csv())
+                let result = engine.sql_past_damage(text);
+                result.map_or_else(|error| error.to_string(), |table| table.to_csv())
             }
-            "sql" => told(engine.sql_past_damage(text)),
-            _ => told(engine.influxql_past_damage(text)),
+            "sql" => outcome(engine.sql_past_damage(text)),
+            _ => outcome(engine.influxql_past_damage(text)),
         };
-        let (found, wanted) = (ask(&by_leaves), ask(&by_samples));
+        let (found, wanted) = (query(&by_leaves), query(&by_samples));
         assert!(found == wanted, "{text}\n{}", first_difference(&found, &wanted));
-        answered += usize::from(wanted.lines().count() > 4);
+        succeeded += usize::from(wanted.lines().count() > 4);
     };
     let ranges = [
         "",
@@ -288,7 +288,7 @@ fn compare(dir: &Path) {
             same("sql", &format!("SELECT time, {numbers} {from} LIMIT 333"));
         }
     }
-    assert!(answered > 150, "only {answered} questions had an answer");
+    assert!(succeeded > 150, "only {succeeded} queries succeeded");
 }
 
 fn first_difference(found: &str, wanted: &str) -> String {
@@ -297,7 +297,7 @@ fn first_difference(found: &str, wanted: &str) -> String {
 }
 
 #[test]
-fn leaves_and_samples_give_the_same_answers() {
+fn leaves_and_samples_give_the_same_results() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
     machines(&store);

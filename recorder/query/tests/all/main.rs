@@ -1,4 +1,4 @@
-//! Questions and their answers. One program, since each would be linked with all that answers SQL.
+//! All integration tests in one binary, since each binary would link DataFusion.
 
 mod common;
 

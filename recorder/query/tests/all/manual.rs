@@ -1,4 +1,4 @@
-//! The questions of `docs/query.md` have the answers that the page gives.
+//! The queries of `docs/query.md` have the results that the page gives.
 
 use std::path::Path;
 
@@ -61,13 +61,13 @@ fn nanoseconds(text: &str) -> i64 {
     (JUNE + minutes * 60) * 1_000_000_000
 }
 
-/// An answer as the page shows it: times without what is 0 at their end.
-fn shown(answer: &Table) -> Vec<Vec<String>> {
+/// A result as the page shows it: times without what is 0 at their end.
+fn shown(result: &Table) -> Vec<Vec<String>> {
     let cell = |text: &str| {
         let Some((time, zone)) = text.split_once(":00.000000000") else { return text.to_owned() };
         format!("{}{}", time.replace('T', " "), zone.trim_end_matches('Z'))
     };
-    let csv = answer.to_csv();
+    let csv = result.to_csv();
     csv.lines().map(|line| split(line).iter().map(|text| cell(text)).collect()).collect()
 }
 
@@ -85,7 +85,7 @@ fn split(line: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_page_tells_the_truth() {
+fn the_examples_have_the_results_shown() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), StoreOptions::default()).unwrap();
     let page = page();
@@ -96,30 +96,30 @@ fn the_page_tells_the_truth() {
     store.sync().unwrap();
 
     let engine = Engine::open(dir.path()).unwrap();
-    let (mut questions, mut wrong) = (0, Vec::new());
-    for question in page.split("\n### ").skip(1) {
-        let question = question.split("\n## ").next().unwrap();
-        questions += 1;
-        assert!(question.starts_with(&format!("{questions}. ")), "{question}");
-        let blocks: Vec<&str> = question.split("```").collect();
-        assert!(blocks.len() > 2, "no statement: {question}");
+    let (mut examples, mut wrong) = (0, Vec::new());
+    for example in page.split("\n### ").skip(1) {
+        let example = example.split("\n## ").next().unwrap();
+        examples += 1;
+        assert!(example.starts_with(&format!("{examples}. ")), "{example}");
+        let blocks: Vec<&str> = example.split("```").collect();
+        assert!(blocks.len() > 2, "no statement: {example}");
         for block in blocks[1..].chunks_exact(2) {
             let (language, statement) = block[0].split_once('\n').unwrap();
-            let answer = match language {
+            let result = match language {
                 "sql" => engine.sql_blocking(statement),
                 "influxql" => engine.influxql(statement),
-                other => panic!("{other} in {question}"),
+                other => panic!("{other} in {example}"),
             };
-            let answer = answer.unwrap_or_else(|error| panic!("{statement}\n{error}"));
-            let answer = shown(&answer);
-            if answer != table(block[1]) {
+            let result = result.unwrap_or_else(|error| panic!("{statement}\n{error}"));
+            let result = shown(&result);
+            if result != table(block[1]) {
                 let lines: Vec<String> =
-                    answer.iter().map(|row| format!("| {} |", row.join(" | "))).collect();
+                    result.iter().map(|row| format!("| {} |", row.join(" | "))).collect();
                 wrong.push(format!("{statement}{}", lines.join("\n")));
             }
         }
     }
-    assert_eq!(questions, 20);
+    assert_eq!(examples, 20);
     // What functions over time give stands in a table of its own, a list for all rows.
     let (_, section) = page.split_once("\n## Values over time").unwrap();
     let statement = section.split("```").nth(1).unwrap().trim_start_matches("sql");
@@ -127,11 +127,11 @@ fn the_page_tells_the_truth() {
     assert!(functions.len() > 9, "{functions:?}");
     for row in &functions[1..] {
         let statement = statement.replace('…', row[0].trim_matches('`'));
-        let answer =
+        let result =
             engine.sql_blocking(&statement).unwrap_or_else(|error| panic!("{statement}\n{error}"));
         let text =
             |row: &Vec<String>| if row[0].is_empty() { "–".to_owned() } else { row[0].clone() };
-        let found: Vec<String> = shown(&answer)[1..].iter().map(text).collect();
+        let found: Vec<String> = shown(&result)[1..].iter().map(text).collect();
         if found.join(", ") != row[2] {
             wrong.push(format!("{}: {}", row[0], found.join(", ")));
         }

@@ -349,3 +349,31 @@ fn intended_differences() {
         both.iter().for_each(|it| _ = it.build_rollups());
     }
 }
+
+/// Tags are strings, so a rollup must give other keys their type back.
+#[test]
+fn rollups_restore_keys_of_other_types() {
+    let Fixture { engine, store, dir: _dir, .. } = &Fixture::new(true);
+    let mut types = TypeRegistry::new();
+    types
+        .add_str("t.idl", "struct T { @key long line; @key boolean spare; double bar; };")
+        .unwrap();
+    let ty = types.get("T").unwrap();
+    let meta = TopicMeta { descriptor: Some((*ty).clone()), ..TopicMeta::raw("lines", "T") };
+    let topic = store.register_topic(&meta).unwrap();
+    for at in 0..200 {
+        let values = json!({"line": at % 12 - 1, "spare": at % 5 == 0, "bar": at});
+        let value = tidewire_idl::Value::from_json(&ty, &values).unwrap();
+        let payload = encode(&ty, &value, Encoding::default()).unwrap();
+        store
+            .append(topic, &sample(["p1", ""][at as usize % 2], NOON + at * SECOND, payload))
+            .unwrap();
+    }
+    store.sync().unwrap();
+    let sql = "SELECT point, line + 1, spare, n FROM (SELECT point, line, spare, sum(bar) AS n FROM lines WHERE line < 9 AND point <> 'p2' GROUP BY 1, 2, 3) ORDER BY 2, 3";
+    let raw = engine.sql_blocking(sql).unwrap().to_json();
+    let spec = Spec { tables: "lines".into(), every: Duration::from_secs(60), keep: None };
+    Builder::new(store.clone(), vec![spec]).run_once().unwrap();
+    assert!(csv(sql, engine.sql_blocking(&format!("EXPLAIN {sql}"))).contains("rollup_1m.lines"));
+    assert_eq!(engine.sql_blocking(sql).unwrap().to_json(), raw);
+}

@@ -33,7 +33,7 @@ fn an_unknown_type_is_a_table_of_bytes() {
 }
 
 #[test]
-fn a_sample_that_does_not_decode_is_a_row_of_nulls_and_is_told() {
+fn an_undecodable_sample_is_a_row_of_nulls_with_a_note() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
     let topic = register(&store, "pumps", true);
@@ -140,7 +140,7 @@ fn a_topic_shows_every_column_there_ever_was() {
         store.append(topic, &sample("pump1", NOON + at * MS, bytes)).unwrap();
         store.seal().unwrap();
     }
-    // A recorder that was not told of the type adds nothing, and takes nothing away.
+    // A recorder that does not know the type adds nothing, and takes nothing away.
     store.register_topic(&TopicMeta::raw("flow", "Flow")).unwrap();
     store.close().unwrap();
     let engine = Engine::open(dir.path()).unwrap();
@@ -182,7 +182,7 @@ fn a_topic_shows_every_column_there_ever_was() {
 #[test]
 fn each_statement_sees_one_snapshot_of_a_recording_being_written() {
     while_written(|engine| {
-        // The index, the chunks' headers and the decoded rows must tell of the same snapshot.
+        // The index, the chunks' headers and the decoded rows must show the same snapshot.
         let table = engine
             .sql_blocking(
                 "SELECT (SELECT count(*) FROM pumps) AS indexed, count(note) AS decoded,

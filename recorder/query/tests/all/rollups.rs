@@ -1,4 +1,4 @@
-//! Rollups give the answers that the rows gave, also after these have gone.
+//! Rollups give the results of the raw rows, also after these have expired.
 
 use crate::common;
 
@@ -44,7 +44,7 @@ fn wanted(every: u64) -> Spec {
     Spec { tables: "pu*".into(), every: Duration::from_secs(every), keep: None }
 }
 
-fn ask(engine: &Engine, sql: &str) -> Vec<Vec<Json>> {
+fn query(engine: &Engine, sql: &str) -> Vec<Vec<Json>> {
     let table = engine.sql_blocking(sql).unwrap_or_else(|error| panic!("{sql}: {error}"));
     table.rows().collect()
 }
@@ -60,14 +60,14 @@ fn same(one: &[Vec<Json>], other: &[Vec<Json>]) -> bool {
 }
 
 #[test]
-fn answers_are_those_of_the_rows() {
+fn results_equal_those_of_the_raw_rows() {
     let dir = tempfile::tempdir().unwrap();
     let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
     let begin = begin();
     write(&store, begin, begin + 120 * MINUTE, 0.0);
     let engine = Engine::open(dir.path()).unwrap();
     let at = |minute: i64| format!("to_timestamp_nanos({})", begin + minute * MINUTE + 11);
-    let questions = [
+    let queries = [
         "SELECT date_bin(INTERVAL '10 minutes', time) AS t, site, avg(celsius), count(bar), max(bar) FROM pump GROUP BY t, site ORDER BY t, site".to_owned(),
         "SELECT count(celsius) AS n, sum(bar), min(celsius), avg(bar) FROM pump".to_owned(),
         format!("SELECT site, sum(celsius) FROM pump AS p WHERE time > {} AND time < {} GROUP BY site ORDER BY site", at(13), at(71)),
@@ -79,7 +79,7 @@ fn answers_are_those_of_the_rows() {
         "SELECT sum(bar), min(celsius) FROM pump WHERE site = 'oslo' GROUP BY time(1h) fill(none)",
     ];
     let all = |engine: &Engine| -> Vec<Vec<Vec<Json>>> {
-        let sql = questions.iter().map(|sql| ask(engine, sql));
+        let sql = queries.iter().map(|sql| query(engine, sql));
         let influx = influx.iter().map(|text| engine.influxql(text).unwrap().rows().collect());
         sql.chain(influx).collect()
     };
@@ -88,13 +88,13 @@ fn answers_are_those_of_the_rows() {
     assert_eq!(builder.run_once().unwrap(), 2 * 120 + 2 * 24);
     assert_eq!(builder.run_once().unwrap(), 0);
     let explain = |sql: &str| {
-        ask(&engine, &format!("EXPLAIN {sql}"))
+        query(&engine, &format!("EXPLAIN {sql}"))
             .concat()
             .iter()
             .map(Json::to_string)
             .collect::<String>()
     };
-    for sql in &questions {
+    for sql in &queries {
         assert!(explain(sql).contains("rollup_5m.pump"), "{sql}\n{}", explain(sql));
     }
     for (with, without) in all(&engine).iter().zip(&plain) {
@@ -118,10 +118,10 @@ fn answers_are_those_of_the_rows() {
         assert!(same(with, without), "{with:?}\n{without:?}");
     }
 
-    // The rows go, and the answers stay.
+    // The rows expire, and the results stay.
     drop(builder);
-    let told = store.rollups();
-    let fixed = told.iter().map(|own| Rollup { fixed: begin + 120 * MINUTE, ..own.clone() });
+    let earlier = store.rollups();
+    let fixed = earlier.iter().map(|own| Rollup { fixed: begin + 120 * MINUTE, ..own.clone() });
     store.set_rollups(fixed.collect()).unwrap();
     let view =
         store.tables().view(&TableName::new("pump"), &(i64::MIN..=i64::MAX)).unwrap().unwrap();
@@ -135,7 +135,7 @@ fn answers_are_those_of_the_rows() {
     assert_eq!(now[5][0][1], late[5][0][1]);
 }
 
-/// Within one percent, as rollups tell percentiles.
+/// Within one percent, the accuracy of percentiles from rollups.
 fn near(one: &[Vec<Json>], other: &[Vec<Json>]) -> bool {
     let near = |(a, b): (&Json, &Json)| match (a.as_f64(), b.as_f64()) {
         (Some(a), Some(b)) => (a - b).abs() <= 0.010_001 * b.abs(),
@@ -181,17 +181,17 @@ fn percentiles_stay_exact_until_the_rows_go() {
         let table = engine.influxql(text).unwrap();
         (table.rows().collect::<Vec<_>>(), table.notes().join("; "))
     };
-    let explain = |sql: &str| format!("{:?}", ask(&engine, &format!("EXPLAIN {sql}")));
-    let plain: Vec<_> = exact.iter().map(|sql| ask(&engine, sql)).collect();
+    let explain = |sql: &str| format!("{:?}", query(&engine, &format!("EXPLAIN {sql}")));
+    let plain: Vec<_> = exact.iter().map(|sql| query(&engine, sql)).collect();
     let beside = "SELECT date_trunc('hour', time AT TIME ZONE 'Asia/Kolkata') AS t, site, median(celsius), first_value(celsius ORDER BY time),
         last_value(celsius ORDER BY time), count(*) FROM pump GROUP BY t, site ORDER BY t, site";
-    let plain_beside = ask(&engine, beside);
-    let told: Vec<_> = influx.iter().map(|text| influxql(text)).collect();
-    assert!(told.iter().all(|(_, notes)| notes.is_empty()), "{told:?}");
+    let plain_beside = query(&engine, beside);
+    let earlier: Vec<_> = influx.iter().map(|text| influxql(text)).collect();
+    assert!(earlier.iter().all(|(_, notes)| notes.is_empty()), "{earlier:?}");
     for ((exact, approximate), plain) in exact.iter().zip(&approximate).zip(&plain) {
         assert!(!explain(exact).contains("rollup"), "{}", explain(exact));
         assert!(explain(approximate).contains("approx_percentile_of_rollup"), "{approximate}");
-        let found = ask(&engine, approximate);
+        let found = query(&engine, approximate);
         assert!(near(&found, plain), "{found:?}\n{plain:?}");
     }
 
@@ -213,9 +213,9 @@ fn percentiles_stay_exact_until_the_rows_go() {
             assert!(same(&found[12..], &plain[12..]), "{found:?}\n{plain:?}");
         }
     }
-    let found = ask(&engine, beside);
+    let found = query(&engine, beside);
     assert!(near(&found, &plain_beside), "{found:?}\n{plain_beside:?}");
-    for (text, (plain, _)) in influx.iter().zip(&told) {
+    for (text, (plain, _)) in influx.iter().zip(&earlier) {
         let (found, notes) = influxql(text);
         assert!(notes.contains("within 1 %"), "{notes}");
         let values = |rows: &[Vec<Json>]| -> Vec<Vec<Json>> {
@@ -229,7 +229,7 @@ fn percentiles_stay_exact_until_the_rows_go() {
         }
     }
 
-    // Older programs made rollups without. That is told, and other functions go on.
+    // Earlier releases built rollups without sketches. That gives a warning, and other functions still work.
     let old =
         store.rollups().into_iter().map(|own| Rollup { sketched: begin + 120 * MINUTE, ..own });
     store.set_rollups(old.collect()).unwrap();
@@ -238,13 +238,13 @@ fn percentiles_stay_exact_until_the_rows_go() {
     let found: Vec<Vec<Json>> = table.rows().collect();
     assert!(near(&found, &plain[0]), "{found:?}");
     let without = "SELECT approx_percentile_of_rollup(min_celsius, max_celsius, NULL, 0.5) FROM tidewire.rollup_1m.pump";
-    assert_eq!(ask(&engine, without), [[Json::Null]]);
+    assert_eq!(query(&engine, without), [[Json::Null]]);
     let (found, notes) = influxql(influx[0]);
     assert!(notes.contains("made without"), "{notes}");
     let greatest = |rows: &[Vec<Json>]| -> Vec<Json> {
         rows.iter().filter_map(|row| row.last().filter(|max| !max.is_null())).cloned().collect()
     };
-    assert_eq!(greatest(&found), greatest(&told[0].0));
+    assert_eq!(greatest(&found), greatest(&earlier[0].0));
 }
 
 #[test]
@@ -261,12 +261,12 @@ fn topics_have_rollups_of_each_instance() {
     let sql = r#"SELECT date_bin(INTERVAL '2 seconds', time) AS t, point, avg("motorCurrent"), max("accel.x"), count("position[1]")
         FROM "plant/pumps" GROUP BY t, point ORDER BY t, point"#;
     let influx = r#"SELECT mean("motorCurrent"), min("accel.x") FROM "plant/pumps" GROUP BY time(2s), point fill(none)"#;
-    let all = || (ask(&engine, sql), engine.influxql(influx).unwrap().rows().collect::<Vec<_>>());
+    let all = || (query(&engine, sql), engine.influxql(influx).unwrap().rows().collect::<Vec<_>>());
     let plain = all();
     let wanted = Spec { tables: "plant/*".into(), ..wanted(1) };
     let mut builder = Builder::new(store.clone(), vec![wanted]);
     assert_eq!(builder.run_once().unwrap(), 2 * 4);
-    let plan = format!("{:?}", ask(&engine, &format!("EXPLAIN {sql}")));
+    let plan = format!("{:?}", query(&engine, &format!("EXPLAIN {sql}")));
     assert!(plan.contains("rollup_1s.plant/pumps"), "{plan}");
     let rolled = all();
     assert!(same(&rolled.0, &plain.0), "{rolled:?}\n{plain:?}");
@@ -350,7 +350,7 @@ fn one_more_column_changes_no_other() {
         "SELECT date_trunc('hour', time AT TIME ZONE 'Europe/Berlin') AS t, site, count(*), max(bar) FROM pump GROUP BY t, site ORDER BY t, site",
         "SELECT sum(n), min(t) FROM (SELECT date_bin(INTERVAL '150 seconds', time) AS t, count(celsius) AS n FROM pump GROUP BY t)",
     ];
-    let plain = all.map(|sql| ask(&engine, sql));
+    let plain = all.map(|sql| query(&engine, sql));
     lose(&store, begin);
     for (sql, plain) in all.iter().zip(&plain) {
         let table = engine.sql_blocking(sql).unwrap();
@@ -366,7 +366,7 @@ fn one_more_column_changes_no_other() {
         "SELECT avg(celsius) FROM pump WHERE bar > 3",
         "SELECT count(*) FROM pump",
     ] {
-        assert!(notes(sql).contains("a rollup still knows of them"), "{sql}: {}", notes(sql));
+        assert!(notes(sql).contains("a rollup covers them"), "{sql}: {}", notes(sql));
     }
     let recent = format!(
         "SELECT stddev(celsius) FROM pump WHERE time > to_timestamp_nanos({})",
@@ -380,7 +380,7 @@ fn one_more_column_changes_no_other() {
 #[test]
 fn windows_of_any_length_reach_back_as_far_as_rollups() {
     let (_dir, store, engine, begin) = pumps();
-    let ask = |seconds: i64, from: i64| {
+    let query = |seconds: i64, from: i64| {
         let text = format!(
             "SELECT min(celsius), max(celsius), count(celsius) FROM pump WHERE time >= {from} AND time < {} GROUP BY time({seconds}s), * fill(none)",
             begin + 120 * MINUTE
@@ -391,13 +391,13 @@ fn windows_of_any_length_reach_back_as_far_as_rollups() {
         let count: f64 = of(4).sum();
         (of(2).fold(f64::MAX, f64::min), of(3).fold(f64::MIN, f64::max), count)
     };
-    let plain = ask(600, begin);
+    let plain = query(600, begin);
     lose(&store, begin);
     for seconds in [20, 60, 97, 299, 301, 450, 600, 1111, 3700, 7000] {
-        assert_eq!(ask(seconds, begin), plain, "{seconds} s");
-        // Minutes later less is asked for, but never half of it.
+        assert_eq!(query(seconds, begin), plain, "{seconds} s");
+        // Minutes later less is requested, but never half of it.
         for minute in [3, 7, 11] {
-            let (.., count) = ask(seconds, begin + minute * MINUTE);
+            let (.., count) = query(seconds, begin + minute * MINUTE);
             assert!(count > plain.2 * 0.85, "{seconds} s from minute {minute}: {count}");
         }
     }
@@ -423,5 +423,5 @@ fn windows_of_any_length_reach_back_as_far_as_rollups() {
     store.delete(&pump, &series[..1], &all).unwrap();
     assert_eq!(last(), plain);
     let gone = one("SELECT stddev(celsius) FROM pump");
-    assert!(gone.notes().join("; ").contains("a rollup still knows of them"), "{gone}");
+    assert!(gone.notes().join("; ").contains("a rollup covers them"), "{gone}");
 }

@@ -48,7 +48,7 @@ fn machines() -> (tempfile::TempDir, Store) {
     (dir, store)
 }
 
-fn ask(dir: &Path, sql: &str) -> Table {
+fn query(dir: &Path, sql: &str) -> Table {
     let engine = Engine::open(dir).unwrap();
     engine.sql_blocking(sql).unwrap_or_else(|error| panic!("{sql}\n{error}"))
 }
@@ -56,7 +56,7 @@ fn ask(dir: &Path, sql: &str) -> Table {
 #[test]
 fn tags_and_fields_are_columns() {
     let (dir, _store) = machines();
-    let table = ask(dir.path(), "SELECT * FROM cpu WHERE n IN (0, 199) ORDER BY time, host");
+    let table = query(dir.path(), "SELECT * FROM cpu WHERE n IN (0, 199) ORDER BY time, host");
     assert_eq!(
         table.to_csv(),
         "time,host,site,idle,n,note,up\n\
@@ -67,7 +67,7 @@ fn tags_and_fields_are_columns() {
          2026-01-31T12:00:01.990000000Z,b,oslo,-99,199,,\n\
          2026-01-31T12:00:01.990000000Z,c,,-99,199,,\n"
     );
-    let joined = ask(
+    let joined = query(
         dir.path(),
         "SELECT p.motorCurrent AS c, cpu.idle FROM pumps p JOIN cpu ON cpu.time = p.time
          WHERE host = 'a'",
@@ -132,7 +132,7 @@ fn rows_with_one_time_and_series_count_once() {
             store.seal().unwrap();
         }
     }
-    let last = ask(dir.path(), "SELECT min(time) AS a, max(time) AS z FROM cpu");
+    let last = query(dir.path(), "SELECT min(time) AS a, max(time) AS z FROM cpu");
     assert_eq!(
         last.to_csv(),
         "a,z\n2026-01-31T12:00:00.000000000Z,2026-01-31T12:00:01.990000000Z\n"
@@ -192,24 +192,24 @@ fn a_row_beside_a_topic_hides_nothing_and_each_is_deleted_by_its_name() {
     row(&store, "tidewire.autogen.pumps", &[("host", "a")], 5, &[("v", Value::Float(1.0))]);
     store.sync().unwrap();
     let influx = tidewire_query::influxql::Influx::new(store);
-    let ask = |text: &str| {
-        let answer = influx.run(&parse(text).unwrap()[0], None, &Options::default());
-        answer.map(|answer| format!("{answer:?}")).map_err(|error| error.to_string())
+    let query = |text: &str| {
+        let result = influx.run(&parse(text).unwrap()[0], None, &Options::default());
+        result.map(|result| format!("{result:?}")).map_err(|error| error.to_string())
     };
-    let count = ask("SELECT count(motorCurrent) FROM pumps").unwrap();
+    let count = query("SELECT count(motorCurrent) FROM pumps").unwrap();
     assert!(count.contains("Integer(3)"), "{count}");
     for (text, left) in [
         ("DELETE FROM pumps WHERE point = 'pump2'", "Integer(2)"),
         ("DROP SERIES FROM pumps WHERE point !~ /1/", "Integer(1)"),
         ("DROP MEASUREMENT pumps", "series: []"),
     ] {
-        ask(text).unwrap();
-        let count = ask("SELECT count(motorCurrent) FROM pumps").unwrap();
+        query(text).unwrap();
+        let count = query("SELECT count(motorCurrent) FROM pumps").unwrap();
         assert!(count.contains(left), "{text}: {count}");
     }
-    assert!(ask("SHOW MEASUREMENTS").unwrap().contains("tidewire.pumps"));
-    ask("DELETE FROM \"tidewire.pumps\"").unwrap();
-    assert!(!ask("SHOW MEASUREMENTS").unwrap().contains("tidewire.pumps"));
+    assert!(query("SHOW MEASUREMENTS").unwrap().contains("tidewire.pumps"));
+    query("DELETE FROM \"tidewire.pumps\"").unwrap();
+    assert!(!query("SHOW MEASUREMENTS").unwrap().contains("tidewire.pumps"));
 }
 
 #[test]
@@ -232,9 +232,12 @@ fn only_alter_changes_how_long_a_database_keeps_its_rows() {
         ("ALTER RETENTION POLICY autogen ON d DEFAULT REPLICATION 1", "", 3600),
         ("ALTER RETENTION POLICY autogen ON d DEFAULT DURATION 2h", "", 7200),
     ] {
-        let answer = influx.run(&parse(text).unwrap()[0], None, &Options::default());
-        let told = answer.err().map(|error| error.to_string()).unwrap_or_default();
-        assert!(told.contains(error) && told.is_empty() == error.is_empty(), "{text}: {told}");
+        let result = influx.run(&parse(text).unwrap()[0], None, &Options::default());
+        let message = result.err().map(|error| error.to_string()).unwrap_or_default();
+        assert!(
+            message.contains(error) && message.is_empty() == error.is_empty(),
+            "{text}: {message}"
+        );
         assert_eq!(
             store.catalog().databases["d"].policies["autogen"].duration,
             seconds * 1_000_000_000
@@ -249,39 +252,41 @@ fn influxql_reads_tables_and_topics() {
     row(&store, "tidewire.autogen.pumps", &[("host", "y")], 0, &[("v", Value::Unsigned(3))]);
     store.sync().unwrap();
     let engine = Engine::open(dir.path()).unwrap();
-    let ask = |text: &str| {
+    let query = |text: &str| {
         engine.influxql(text).unwrap_or_else(|error| panic!("{text}\n{error}")).to_csv()
     };
-    assert_eq!(ask("SHOW MEASUREMENTS"), "name\ncpu\npumps\ntidewire.pumps\n");
-    assert_eq!(ask("SHOW MEASUREMENTS ON telegraf"), "name\ndisk\n");
-    assert_eq!(ask("SHOW DATABASES"), "name\ntelegraf\ntidewire\n");
+    assert_eq!(query("SHOW MEASUREMENTS"), "name\ncpu\npumps\ntidewire.pumps\n");
+    assert_eq!(query("SHOW MEASUREMENTS ON telegraf"), "name\ndisk\n");
+    assert_eq!(query("SHOW DATABASES"), "name\ntelegraf\ntidewire\n");
     assert_eq!(
-        ask("SHOW TAG VALUES FROM cpu WITH KEY = host"),
+        query("SHOW TAG VALUES FROM cpu WITH KEY = host"),
         "key,value\nhost,a\nhost,b\nhost,c\n"
     );
     assert_eq!(
-        ask("SELECT mean(idle), max(n), count(note) FROM cpu WHERE time >= '2026-01-31T12:00:00Z'
-             GROUP BY time(1s), site"),
+        query(
+            "SELECT mean(idle), max(n), count(note) FROM cpu WHERE time >= '2026-01-31T12:00:00Z'
+             GROUP BY time(1s), site"
+        ),
         "site,time,mean,max,count\n\
          ,2026-01-31T12:00:00.000000000Z,50.5,99,2\n\
          ,2026-01-31T12:00:01.000000000Z,-49.5,199,2\n\
          oslo,2026-01-31T12:00:00.000000000Z,50.5,99,4\n\
          oslo,2026-01-31T12:00:01.000000000Z,-49.5,199,4\n"
     );
-    assert_eq!(ask("SELECT last(motorCurrent) FROM pumps").lines().count(), 2);
+    assert_eq!(query("SELECT last(motorCurrent) FROM pumps").lines().count(), 2);
     for (text, value) in [
         ("SELECT free FROM telegraf..disk", "1.5"),
         ("SELECT v FROM \"tidewire.pumps\"", "3"),
         ("SELECT v FROM tidewire.autogen.\"tidewire.pumps\"", "3"),
     ] {
-        assert_eq!(ask(text).lines().last().unwrap().rsplit(',').next(), Some(value), "{text}");
+        assert_eq!(query(text).lines().last().unwrap().rsplit(',').next(), Some(value), "{text}");
     }
     let nothing = engine.influxql("SELECT idle FROM cpu WHERE time > now() - 1s").unwrap();
     assert_eq!(
         nothing.notes(),
         ["\"cpu\" has rows from 2026-01-31T12:00:00.000000000Z to 2026-01-31T12:00:01.990000000Z"]
     );
-    for (text, told) in [
+    for (text, message) in [
         ("SELECT idle FROM cpus", "no topic \"cpus\" in this recording (did you mean \"cpu\"?)"),
         ("SELECT free FROM telegraf..cpu", "no topic \"cpu\" in this recording; it has \"disk\""),
         (
@@ -291,6 +296,6 @@ fn influxql_reads_tables_and_topics() {
         ("SELECT idel FROM cpu", "there is no field or tag `idel`; did you mean `idle`?"),
     ] {
         let error = engine.influxql(text).expect_err(text).to_string();
-        assert!(error.starts_with(told), "{text}\n{error}");
+        assert!(error.starts_with(message), "{text}\n{error}");
     }
 }

@@ -1,4 +1,4 @@
-//! Values over time in SQL: rates, means, gaps and the last row before, each beside answers that were worked out elsewhere.
+//! Values over time in SQL: rates, means, gaps and the last row before, each compared with independently computed results.
 
 use std::collections::BTreeMap;
 
@@ -66,8 +66,8 @@ fn recording() -> (tempfile::TempDir, Store, Engine) {
     (dir, store, engine)
 }
 
-/// The rows of an answer, without their names.
-fn ask(engine: &Engine, sql: &str) -> Json {
+/// The rows of a result, without their names.
+fn query(engine: &Engine, sql: &str) -> Json {
     let answer = engine.sql_blocking(sql).unwrap_or_else(|error| panic!("{sql}\n{error}"));
     answer.rows().map(Json::from).collect()
 }
@@ -105,14 +105,14 @@ fn from_row_to_row() {
             "SELECT {call} FROM net WHERE k = 'a' WINDOW w AS (PARTITION BY k ORDER BY time) ORDER BY time"
         );
         let all: Vec<Json> = all.as_array().unwrap().iter().map(|one| json!([one])).collect();
-        assert_eq!(ask(&engine, &sql), json!(all), "{call}");
+        assert_eq!(query(&engine, &sql), json!(all), "{call}");
     }
     // One row has no rate, and nothing is between rows of the same time.
     let sql = "SELECT rate(v) OVER (PARTITION BY k ORDER BY time) FROM net WHERE k = 'b'";
-    assert_eq!(ask(&engine, sql), json!([[null]]));
+    assert_eq!(query(&engine, sql), json!([[null]]));
     let sql = "SELECT derivative(x) OVER (ORDER BY t), ewma(x, INTERVAL '1 second') OVER (ORDER BY t) FROM (VALUES \
                (to_timestamp(1), 1.0), (to_timestamp(1), 3.0), (to_timestamp(2), 3.0)) AS a(t, x)";
-    let same = ask(&engine, sql);
+    let same = query(&engine, sql);
     assert_eq!((&same[1], &same[2][0]), (&json!([null, 2.0]), &json!(0.0)), "{same}");
 }
 
@@ -133,7 +133,7 @@ fn rows_that_come_fast_have_exact_rates() {
         let sql = format!(
             "SELECT rate(x, t, {unit}), derivative(x, t, {unit}), integral(x, t, {unit}), round(rate(x, t) * {step} / 1e9, 12) {from}"
         );
-        assert_eq!(ask(&engine, &sql), json!([[1.0, 1.0, 8.0, 1.0]]), "{step}");
+        assert_eq!(query(&engine, &sql), json!([[1.0, 1.0, 8.0, 1.0]]), "{step}");
         let sql = format!(
             "SELECT rate(x, {unit}) OVER w, interpolate(x) OVER w, round(ewma(x, {unit}) OVER w, 6) {from} WINDOW w AS (ORDER BY t) ORDER BY t"
         );
@@ -144,7 +144,7 @@ fn rows_that_come_fast_have_exact_rates() {
             [1.0, 3.0, 2.363636],
             [1.0, 4.0, 3.333333]
         ]);
-        assert_eq!(ask(&engine, &sql), all, "{step}");
+        assert_eq!(query(&engine, &sql), all, "{step}");
     }
 }
 
@@ -154,12 +154,12 @@ fn many_rows_together() {
     let sql = "SELECT k, round(rate(v, time) * 70, 9), round(derivative(v, time, INTERVAL '70 seconds'), 9), integral(v, time) \
                FROM net GROUP BY k ORDER BY k";
     let all = json!([["a", 75.0, 15.0, 2175.0], ["b", null, null, 0.0]]);
-    assert_eq!(ask(&engine, sql), all);
+    assert_eq!(query(&engine, sql), all);
     // As `rate(v[30s])` of Prometheus counts what began anew.
     let sql = "SELECT round(rate(v) OVER (ORDER BY time RANGE INTERVAL '30 seconds' PRECEDING), 4) FROM net WHERE k = 'a' ORDER BY time";
-    assert_eq!(ask(&engine, sql), json!([[null], [2.0], [2.0], [1.0], [0.5], [0.8333]]));
+    assert_eq!(query(&engine, sql), json!([[null], [2.0], [2.0], [1.0], [0.5], [0.8333]]));
     let bucket = "SELECT to_unixtime(time_bucket('1 minute', time)) AS t, count(*) FROM net GROUP BY t ORDER BY t";
-    assert_eq!(ask(&engine, bucket), json!([[0, 6], [60, 1]]));
+    assert_eq!(query(&engine, bucket), json!([[0, 6], [60, 1]]));
     let standing = "SELECT date_bin(INTERVAL '1 minute', time) AS time, k, rate(v, time) AS rate FROM net GROUP BY 1, 2";
     let standing = engine.continuous(standing).unwrap();
     let rows = engine.run_continuous(&standing, 0, 60 * SECOND, 0).unwrap();
@@ -184,7 +184,7 @@ fn buckets_without_rows_appear() {
         json!(["b", 40, null, null, 7.0, null]),
         json!(["b", 60, null, null, 7.0, null]),
     ];
-    assert_eq!(ask(&engine, sql), json!([&a[..], &b[..]].concat()));
+    assert_eq!(query(&engine, sql), json!([&a[..], &b[..]].concat()));
     let sql = "SELECT time_bucket_gapfill('1 minute', time) AS t, locf(max(v)) FROM net GROUP BY t";
     assert_eq!(engine.sql_blocking(sql).unwrap().columns(), ["t", "locf(max(v))"]);
     // WHERE says from when to when, also by names and numbers of columns.
@@ -199,7 +199,7 @@ fn buckets_without_rows_appear() {
         );
         let sql = format!("SELECT to_unixtime(t) FROM ({sql})");
         let times: Vec<Json> = times.step_by(20).map(|time| json!([time])).collect();
-        assert_eq!(ask(&engine, &sql), json!(times), "{bounds}");
+        assert_eq!(query(&engine, &sql), json!(times), "{bounds}");
     }
     let sql = "SELECT time_bucket_gapfill(INTERVAL '1 millisecond', time) AS t, count(*) FROM net WHERE time >= '1969-01-01' GROUP BY t";
     let error = fails(&engine, sql);
@@ -221,7 +221,7 @@ fn the_last_row_before() {
         json!([7, null, null]),
     ];
     let ask_of = |join: &str| {
-        ask(
+        query(
             &engine,
             &format!("SELECT l.n, to_unixtime(r.time), r.v FROM l ASOF JOIN r {join} ORDER BY l.n"),
         )
@@ -247,11 +247,11 @@ fn the_last_row_before() {
             "SELECT l.n, l.k, r.v FROM l ASOF JOIN r MATCH_CONDITION (l.time >= r.time) {on} WHERE {more} ORDER BY 1"
         )
     };
-    let found = ask(&engine, &sql("l.k = 'a' AND l.time < '1970-01-01T00:00:36Z'"));
+    let found = query(&engine, &sql("l.k = 'a' AND l.time < '1970-01-01T00:00:36Z'"));
     assert_eq!(found, json!([[0, "a", 1.0], [1, "a", 2.0], [3, "a", 3.0]]));
-    assert_eq!(ask(&engine, &sql("r.v = 2")), json!([[1, "a", 2.0]]));
+    assert_eq!(query(&engine, &sql("r.v = 2")), json!([[1, "a", 2.0]]));
     let late = "l.time > (SELECT max(time) FROM r) AND l.k = 'a'";
-    assert_eq!(ask(&engine, &sql(late)), json!([[6, "a", 3.0]]));
+    assert_eq!(query(&engine, &sql(late)), json!([[6, "a", 3.0]]));
     let plan = engine.sql_blocking(&format!("EXPLAIN {}", sql("l.k = 'a'"))).unwrap().to_csv();
     assert!(plan.contains("AsOfJoin"), "{plan}");
     let standing = "SELECT l.time, l.n, r.v FROM l ASOF JOIN r MATCH_CONDITION (l.time >= r.time) ON l.k = r.k";
@@ -261,7 +261,7 @@ fn the_last_row_before() {
 }
 
 #[test]
-fn mistakes_say_how_to_write_it() {
+fn errors_show_the_usage() {
     let (_dir, _store, engine) = recording();
     for (sql, way) in [
         ("SELECT rate(v) FROM net", "rate(value, time)"),
@@ -343,7 +343,7 @@ fn many_rows_are_as_a_plain_loop_says() {
     let sql = "SELECT to_unixtime(time) AS t, k, r FROM (SELECT time, k, rate(v) OVER (PARTITION BY k ORDER BY time) AS r FROM many) \
                WHERE r IS NOT NULL ORDER BY time, k";
     rates.sort_by_key(|row| (row[0].as_i64(), row[1].to_string()));
-    assert_eq!(ask(&engine, sql), json!(rates));
+    assert_eq!(query(&engine, sql), json!(rates));
 
     let last = |time: i64, key: &str| {
         let own = right.iter().enumerate().filter(|(_, row)| row.1 == key && row.0 <= time);
@@ -355,7 +355,7 @@ fn many_rows_are_as_a_plain_loop_says() {
     });
     let sql = "SELECT few.n, many.n FROM few ASOF JOIN many \
                MATCH_CONDITION (few.time >= many.time AND few.time - many.time <= INTERVAL '20 seconds') USING (k) ORDER BY few.n";
-    assert_eq!(ask(&engine, sql), joined.collect::<Json>());
+    assert_eq!(query(&engine, sql), joined.collect::<Json>());
 
     let mut counts: BTreeMap<(&str, i64), u64> = BTreeMap::new();
     let ends = |it: Option<&Row>| it.unwrap().0 / 10;
@@ -366,5 +366,5 @@ fn many_rows_are_as_a_plain_loop_says() {
     let counts = counts.into_iter().map(|((key, bucket), n)| json!([key, bucket * 10, n]));
     let sql = "SELECT k, to_unixtime(t), coalesce(n, 0) FROM (SELECT time_bucket_gapfill(INTERVAL '10 seconds', time) AS t, k, count(*) AS n \
                FROM few GROUP BY t, k) ORDER BY k, t";
-    assert_eq!(ask(&engine, sql), counts.collect::<Json>());
+    assert_eq!(query(&engine, sql), counts.collect::<Json>());
 }

@@ -6,18 +6,18 @@ use tidewire_idl::Definition;
 use tidewire_query::{Engine, Table};
 use tidewire_store::TopicMeta;
 
-fn ask(sql: &str) -> Table {
+fn query(sql: &str) -> Table {
     let dir = pumps();
     Engine::open(dir.path()).unwrap().sql_blocking(sql).unwrap_or_else(|e| panic!("{sql}\n{e}"))
 }
 
 fn rows(sql: &str) -> Value {
-    ask(sql).to_json()
+    query(sql).to_json()
 }
 
 #[test]
 fn every_column_of_every_row_is_as_written() {
-    let table = ask(r#"SELECT * FROM "plant/pumps" ORDER BY time, point"#);
+    let table = query(r#"SELECT * FROM "plant/pumps" ORDER BY time, point"#);
     assert_eq!(
         table.columns(),
         [
@@ -85,7 +85,7 @@ fn time_ranges_and_points_select_exactly() {
     ] {
         let count = rows(&format!(r#"SELECT count(*) AS n FROM "plant/pumps" WHERE {filter}"#));
         assert_eq!(count, json!([{ "n": expected }]), "{filter}");
-        let table = ask(&format!(r#"SELECT time, note FROM "plant/pumps" WHERE {filter}"#));
+        let table = query(&format!(r#"SELECT time, note FROM "plant/pumps" WHERE {filter}"#));
         assert_eq!(table.len(), expected, "{filter}");
     }
     let first = rows(&format!(
@@ -101,7 +101,7 @@ fn times_are_printed_in_the_zone_asked_for() {
                         time AT TIME ZONE '+05:30' AS offset, to_local_time(time AT TIME ZONE 'Asia/Tokyo') AS wall,
                         time, [time AT TIME ZONE 'Asia/Tokyo'] AS list
                  FROM "plant/pumps" WHERE time > '2026-01-31T12:00:00.098Z' LIMIT 1"#;
-    let table = ask(sql);
+    let table = query(sql);
     let times = [
         ("winter", "2026-01-31T07:00:00.099000000-05:00"),
         ("summer", "2026-06-30T08:00:00.099000000-04:00"),
@@ -167,7 +167,7 @@ fn time_bins_windows_and_joins_work() {
 #[test]
 fn counting_and_extreme_times_are_read_from_the_index() {
     let plan =
-        ask(r#"EXPLAIN SELECT count(*), min(time), max(time) FROM "plant/pumps""#).to_text(None);
+        query(r#"EXPLAIN SELECT count(*), min(time), max(time) FROM "plant/pumps""#).to_text(None);
     assert!(!plan.contains("TopicScan"), "{plan}");
     let table = rows(r#"SELECT count(*) AS n, min(time) AS a, max(time) AS b FROM "plant/pumps""#);
     assert_eq!(
@@ -178,18 +178,20 @@ fn counting_and_extreme_times_are_read_from_the_index() {
             "b": "2026-01-31T12:00:00.099000000Z",
         }])
     );
-    let plan = ask(r#"EXPLAIN SELECT count(*) FROM "plant/pumps"
-           WHERE time > '2026-01-31T12:00:00Z' AND point = 'pump1'"#);
+    let plan = query(
+        r#"EXPLAIN SELECT count(*) FROM "plant/pumps"
+           WHERE time > '2026-01-31T12:00:00Z' AND point = 'pump1'"#,
+    );
     let plan = plan.to_text(None);
     assert!(plan.contains("columns=[]") && !plan.contains("FilterExec"), "{plan}");
 }
 
 #[test]
 fn a_limit_reads_no_more_than_it_needs() {
-    let plan = ask(r#"EXPLAIN SELECT time FROM "plant/pumps" LIMIT 5"#).to_text(None);
+    let plan = query(r#"EXPLAIN SELECT time FROM "plant/pumps" LIMIT 5"#).to_text(None);
     assert!(plan.contains("limit=5"), "{plan}");
-    assert_eq!(ask(r#"SELECT * FROM "plant/pumps" LIMIT 5"#).len(), 5);
-    assert_eq!(ask(r#"SELECT * FROM "plant/pumps" LIMIT 0"#).len(), 0);
+    assert_eq!(query(r#"SELECT * FROM "plant/pumps" LIMIT 5"#).len(), 5);
+    assert_eq!(query(r#"SELECT * FROM "plant/pumps" LIMIT 0"#).len(), 0);
 }
 
 #[test]

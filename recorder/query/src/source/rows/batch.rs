@@ -1,4 +1,4 @@
-//! Rows on their way into an Arrow batch: whole slices where there are any.
+//! Copies the columns of a row table into Arrow batches, by slices where possible.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,23 +14,22 @@ use tidewire_store::{Cells, Kind, Piece, TableView, Value, Values};
 use super::schema::{ColumnSource, data_type};
 use crate::error::QueryError;
 
-/// A batch is cut when its texts pass this, whatever their number.
-const BATCH_BYTES: usize = 8 << 20;
+/// A batch ends when its strings exceed this size.
+const MAX_BATCH_BYTES: usize = 8 << 20;
 
-/// The columns of a batch that is being filled.
 pub(crate) struct RowBatchBuilder {
     schema: SchemaRef,
     columns: Vec<Column>,
-    most: usize,
+    max_rows: usize,
     rows: usize,
     bytes: usize,
 }
 
 enum Column {
     Time(TimestampNanosecondBuilder),
-    /// The place of a tag in the series, if one has it.
+    /// The tag's index in the series, if any series has it.
     Tag(Option<usize>, StringBuilder),
-    /// The place of a field among those that are read.
+    /// The field's index among those that are read.
     Field(usize, Builder),
 }
 
@@ -43,13 +42,13 @@ enum Builder {
 }
 
 impl RowBatchBuilder {
-    /// Batches of at most so many rows. Adds the fields to read, as places in the view.
+    /// A builder for batches of at most `max_rows` rows. Appends the view's indices of the fields to read to `fields`.
     pub(crate) fn new(
         view: &TableView,
         schema: SchemaRef,
         sources: &[ColumnSource],
         fields: &mut Vec<usize>,
-        most: usize,
+        max_rows: usize,
     ) -> Result<Self> {
         let mut columns = Vec::with_capacity(sources.len());
         for (source, column) in sources.iter().zip(schema.fields()) {
@@ -65,17 +64,17 @@ impl RowBatchBuilder {
                     let kind = place.map(|place| view.fields()[place].kind);
                     let same = kind.filter(|kind| data_type(*kind) == *column.data_type());
                     let (Some(place), Some(kind)) = (place, same) else {
-                        return Err(changed(name));
+                        return Err(type_changed(name));
                     };
                     fields.push(place);
                     Column::Field(fields.len() - 1, Builder::new(kind))
                 }
             });
         }
-        Ok(Self { schema, columns, most, rows: 0, bytes: 0 })
+        Ok(Self { schema, columns, max_rows, rows: 0, bytes: 0 })
     }
 
-    /// Adds rows of a piece, as many as are wanted and there is room for, and gives back how many.
+    /// Appends at most `wanted` rows of a piece, as far as they fit, and returns their number.
     pub(crate) fn push(
         &mut self,
         view: &TableView,
@@ -104,9 +103,9 @@ impl RowBatchBuilder {
         count
     }
 
-    /// How many rows may be added, one at least if the batch is empty.
+    /// How many rows fit: at least one if the batch is empty.
     fn fitting(&mut self, piece: &Piece<'_>, from: usize, wanted: usize) -> usize {
-        let rows = (piece.times.len() - from).min(self.most - self.rows).min(wanted);
+        let rows = (piece.times.len() - from).min(self.max_rows - self.rows).min(wanted);
         let texts = self.columns.iter().filter_map(|column| match column {
             Column::Field(place, Builder::Text(_)) => piece.cells[*place],
             _ => None,
@@ -121,7 +120,7 @@ impl RowBatchBuilder {
                 _ => 0,
             };
             let bytes: usize = texts.iter().map(text).sum();
-            if self.rows + row > 0 && self.bytes + bytes > BATCH_BYTES {
+            if self.rows + row > 0 && self.bytes + bytes > MAX_BATCH_BYTES {
                 return row;
             }
             self.bytes += bytes;
@@ -130,14 +129,13 @@ impl RowBatchBuilder {
     }
 
     pub(crate) fn is_full(&self) -> bool {
-        self.rows == self.most
+        self.rows == self.max_rows
     }
 
     pub(crate) fn is_empty(&self) -> bool {
         self.rows == 0
     }
 
-    /// The rows so far.
     pub(crate) fn finish(&mut self) -> Result<RecordBatch> {
         let finish = |column: &mut Column| -> ArrayRef {
             match column {
@@ -170,7 +168,7 @@ impl Builder {
         }
     }
 
-    /// Appends some cells; without any, the rows have no value.
+    /// Appends cells, or NULLs if there are none.
     fn append(&mut self, cells: Option<&Cells>, rows: Range<usize>) {
         let valid = cells.and_then(|cells| cells.valid.as_ref()).map(|valid| &valid[rows.clone()]);
         macro_rules! numbers {
@@ -208,8 +206,8 @@ impl Builder {
     }
 }
 
-/// The field got another type between planning and reading.
-fn changed(field: &str) -> datafusion::error::DataFusionError {
-    let why = format!("column \"{field}\" has just got another type; ask again");
+/// The field's type changed between planning and reading.
+fn type_changed(field: &str) -> datafusion::error::DataFusionError {
+    let why = format!("column \"{field}\" has just changed its type; run the query again");
     datafusion::error::DataFusionError::External(Box::new(QueryError::Plan(why)))
 }

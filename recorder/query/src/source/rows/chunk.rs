@@ -1,16 +1,15 @@
-//! Rows as they lie in a table, handed over as InfluxQL takes them.
+//! Converts pieces of a row table to InfluxQL's chunks and summaries.
 
 use std::ops::{ControlFlow, Range};
 
 use tidewire_influxql as influxql;
 use tidewire_influxql::{Chunk, Column, Summary, TakePiece};
 use tidewire_store::{Cells, Piece, Value, Values};
-use tidewire_table::part::Known;
+use tidewire_table::part::ColumnStats;
 
-/// Whole numbers up to this are exact in a sum of floating point numbers.
-const EXACT: f64 = 9_007_199_254_740_992.0;
+/// Integers up to this are exact as floats.
+const MAX_EXACT_INTEGER: f64 = 9_007_199_254_740_992.0;
 
-/// Hands over some rows of a series, or what is known of them.
 pub(super) fn emit(series: usize, piece: &Piece<'_>, take: &mut TakePiece<'_>) -> ControlFlow<()> {
     if let Some(known) = piece.known {
         let summaries = known.iter().map(|known| summary(piece.times[0], known));
@@ -53,8 +52,8 @@ fn texts<'a>(cells: Option<&'a Cells>, rows: &Range<usize>) -> Vec<&'a str> {
     }
 }
 
-/// What a block knows of a column, if it is exact.
-fn summary(time: i64, known: &Known<'_>) -> Option<Summary> {
+/// A block's statistics of a column, if they are exact.
+fn summary(time: i64, known: &ColumnStats<'_>) -> Option<Summary> {
     let value = |value: Option<Value<'_>>| match value {
         Some(Value::Float(value)) => influxql::Value::Float(value),
         Some(Value::Integer(value)) => influxql::Value::Integer(value),
@@ -63,7 +62,7 @@ fn summary(time: i64, known: &Known<'_>) -> Option<Summary> {
     };
     let (least, most) = (value(known.least), value(known.most));
     let ends = [&least, &most].map(|value| value.as_f64().unwrap_or(0.0).abs());
-    let is_exact = ends[0].max(ends[1]) * known.count as f64 <= EXACT;
+    let is_exact = ends[0].max(ends[1]) * known.count as f64 <= MAX_EXACT_INTEGER;
     let sum = match least {
         influxql::Value::Float(_) if known.sum.is_finite() => influxql::Value::Float(known.sum),
         influxql::Value::Integer(_) if is_exact => influxql::Value::Integer(known.sum as i64),

@@ -1,4 +1,4 @@
-//! Reading a table of rows: series by series into Arrow batches.
+//! Scans a row table into Arrow batches, series by series.
 
 use std::fmt;
 use std::ops::{ControlFlow, RangeInclusive};
@@ -9,7 +9,7 @@ use datafusion::catalog::Session;
 use datafusion::error::Result;
 use datafusion::logical_expr::Expr;
 use tidewire_store::{Piece, TableView, Value, Want};
-use tidewire_table::part::Known;
+use tidewire_table::part::ColumnStats;
 
 use super::batch::RowBatchBuilder;
 use super::schema::{ColumnSource, RowSchema};
@@ -150,7 +150,7 @@ impl BatchScan for RowScan {
             let rows = (rows * self.series.len() as u64 / all) as f64 * share;
             (from <= to).then_some((from, to, rows as u64))
         };
-        Extent::places(&self.view).into_iter().filter_map(selected).collect()
+        self.view.layer_extents().into_iter().filter_map(selected).collect()
     }
 
     fn read(&self, partition: usize, sink: &BatchSink) -> Result<()> {
@@ -166,7 +166,7 @@ impl BatchScan for RowScan {
         )?;
         let bounds = self.bounds(&fields);
         let mut left = self.limit.unwrap_or(usize::MAX);
-        // After a limit no other series is opened: so there are few at first.
+        // Start with few series, so that a limit opens no more than it needs.
         let (mut at, mut some) = (0, 1);
         while at < series.len() && left > 0 {
             let end = series.len().min(at + some);
@@ -178,7 +178,7 @@ impl BatchScan for RowScan {
             let mut failure = None;
             let mut take = |series: u32, piece: &Piece<'_>| {
                 if let Some(known) = piece.known {
-                    // Without the rows if none can pass.
+                    // `Break` requests the rows; `Continue` skips the block.
                     return match bounds.iter().all(|(at, bound)| may_hold(bound, &known[*at])) {
                         true => ControlFlow::Break(()),
                         false => ControlFlow::Continue(()),
@@ -213,8 +213,7 @@ impl BatchScan for RowScan {
     }
 }
 
-/// Whether a row of a block may pass.
-fn may_hold(bound: &Bound, known: &Known<'_>) -> bool {
+fn may_hold(bound: &Bound, known: &ColumnStats<'_>) -> bool {
     let number = |value: Option<Value<'_>>| match value {
         Some(Value::Float(value)) => Some(value),
         Some(Value::Integer(value)) => Some(value as f64),

@@ -1,4 +1,4 @@
-//! Which columns a table of rows has in SQL.
+//! The SQL columns of a row table.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -8,17 +8,14 @@ use tidewire_store::{Kind, TableView};
 
 use crate::source::{Role, time_type};
 
-/// Where a column comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ColumnSource {
     Time,
-    /// A tag by its name.
     Tag(Arc<str>),
-    /// A field by its name.
     Field(Arc<str>),
 }
 
-/// The time, then the tags, then the fields, each by name.
+/// The time, then the tags, then the fields, each sorted by name.
 #[derive(Debug)]
 pub(crate) struct RowSchema {
     pub(crate) schema: SchemaRef,
@@ -63,7 +60,7 @@ impl RowSchema {
     }
 }
 
-/// A name that a tag has already gets a number, as in InfluxDB's answers: `host_1`
+/// Appends a number to a name that is taken, as InfluxDB does: `host_1`.
 fn free(name: &str, taken: &mut HashSet<String>) -> String {
     let numbered = (1..).map(|number| format!("{name}_{number}"));
     let mut names = std::iter::once(name.to_owned()).chain(numbered);

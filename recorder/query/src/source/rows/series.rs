@@ -1,4 +1,4 @@
-//! A table as InfluxQL reads it.
+//! Reads a row table by series.
 
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::{Arc, OnceLock};
@@ -8,14 +8,11 @@ use tidewire_store::{Kind, Piece as Rows, StoreError, TableName, TableView, Tabl
 
 use super::chunk::emit;
 use crate::source::Diagnostics;
+use crate::source::table::Together;
 
-/// So many series are worth an order of their own.
-const MANY: usize = 100;
+/// More series than this are read in file order.
+const MAX_UNSORTED_SERIES: usize = 100;
 
-/// Whether times lie in one window.
-type Together<'a> = dyn Fn(&RangeInclusive<i64>) -> bool + 'a;
-
-/// A table of one snapshot.
 pub(crate) struct RowSeries {
     tables: Arc<Tables>,
     diagnostics: Arc<Diagnostics>,
@@ -23,27 +20,27 @@ pub(crate) struct RowSeries {
     /// Ascending.
     tags: Vec<String>,
     fields: Vec<Field>,
-    /// The rows in the range that the statement reads.
-    opened: OnceLock<Opened>,
+    /// The view of the time range that the query reads.
+    opened: OnceLock<OpenView>,
 }
 
-struct Opened {
+struct OpenView {
     view: TableView,
-    /// Where each tag stands in the series, if one has it.
+    /// Each tag's index in the series, if any series has it.
     tags: Vec<Option<usize>>,
-    /// The place of each field in the view: others may have come since the statement was planned.
+    /// Each field's index in the view, which may have gained fields since planning.
     fields: Vec<usize>,
     times: RangeInclusive<i64>,
-    /// The place of each series in the order of the files.
+    /// Each series' rank in file order.
     places: OnceLock<Vec<u32>>,
 }
 
-/// A field got another type while a statement was planned. The next attempt sees the new one.
+/// A field's type changed while a query was planned. The next attempt sees the new type.
 #[derive(Debug, thiserror::Error)]
-#[error("field `{0}` has just got another type; ask again")]
+#[error("field `{0}` has just changed its type; run the query again")]
 pub(crate) struct FieldTypeChanged(String);
 
-impl Opened {
+impl OpenView {
     fn places(&self) -> &[u32] {
         self.places.get_or_init(|| {
             let series = self.view.all_series();
@@ -71,7 +68,7 @@ impl RowSeries {
         Self { tables, diagnostics, name, tags, fields, opened: OnceLock::new() }
     }
 
-    /// Its rows in a range of time, as far as they can be read.
+    /// A view of a time range, without what is damaged.
     fn view(&self, times: &RangeInclusive<i64>) -> Result<Option<TableView>, StoreError> {
         self.tables.view_past_damage(&self.name, times, &mut |error| self.diagnostics.report(error))
     }
@@ -84,8 +81,8 @@ impl RowSeries {
     ) -> Result<(), SourceError> {
         let Some(opened) = self.opened.get() else { return Ok(()) };
         let mut series: Vec<u32> = scan.series.iter().map(|series| *series as u32).collect();
-        // Many share a block, which is opened once in this order.
-        if series.len() > MANY {
+        // Many series share a block, which is opened only once in this order.
+        if series.len() > MAX_UNSORTED_SERIES {
             series.sort_unstable_by_key(|series| opened.places()[*series as usize]);
         }
         let fields: Vec<usize> = scan.fields.iter().map(|field| opened.fields[*field]).collect();
@@ -137,7 +134,7 @@ impl Table for RowSeries {
             };
             let fields = self.fields.iter().map(place).collect::<Result<_, _>>()?;
             let (times, places) = (times.clone(), OnceLock::new());
-            self.opened.get_or_init(|| Opened { view, tags, fields, times, places });
+            self.opened.get_or_init(|| OpenView { view, tags, fields, times, places });
         }
         Ok(())
     }
@@ -147,7 +144,7 @@ impl Table for RowSeries {
     }
 
     fn alive(&self) -> Vec<usize> {
-        let Some(Opened { view, times, .. }) = self.opened.get() else { return Vec::new() };
+        let Some(OpenView { view, times, .. }) = self.opened.get() else { return Vec::new() };
         view.series_in(times).into_iter().map(|series| series as usize).collect()
     }
 
@@ -157,7 +154,7 @@ impl Table for RowSeries {
     }
 
     fn series_with(&self, tag: usize, value: &str) -> Option<Vec<usize>> {
-        let Opened { view, tags, .. } = self.opened.get()?;
+        let OpenView { view, tags, .. } = self.opened.get()?;
         let found = view.all_series().with(tags[tag]?, value);
         Some(found.into_iter().map(|series| series as usize).collect())
     }

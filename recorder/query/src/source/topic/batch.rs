@@ -1,4 +1,4 @@
-//! Rows on their way into an Arrow batch: no dynamic value in between.
+//! Decodes samples straight into Arrow batches, without dynamic values.
 
 mod fill;
 
@@ -19,7 +19,7 @@ use tidewire_idl::cdr::{ColumnSink, ColumnType};
 
 use super::schema::{ColumnSource, TopicSchema, Variant};
 
-pub(crate) use fill::Pick;
+pub(crate) use fill::Selection;
 
 /// Collects the projected columns of samples until a batch is full.
 pub(crate) struct BatchBuilder {
@@ -27,7 +27,7 @@ pub(crate) struct BatchBuilder {
     schema: SchemaRef,
     sources: Vec<ColumnSource>,
     columns: Vec<ColumnBuffer>,
-    /// Projected column of each value column; what is not wanted is decoded past.
+    /// The projected column of each value column; the decoder skips the others.
     wanted: Vec<Option<usize>>,
     decodes: bool,
     rows: usize,
@@ -35,14 +35,14 @@ pub(crate) struct BatchBuilder {
 }
 
 impl BatchBuilder {
-    /// For these columns of the shape's schema.
+    /// For these columns of the topic's schema.
     pub(crate) fn of(layout: &Arc<TopicSchema>, projection: &[usize]) -> Self {
         let fields = projection.iter().map(|at| layout.schema.fields()[*at].clone());
         let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
         Self::new(layout.clone(), schema, projection)
     }
 
-    /// `projection` indexes the shape's schema; `schema` is the projected one.
+    /// `projection` indexes the topic's schema; `schema` is the projected one.
     pub(crate) fn new(layout: Arc<TopicSchema>, schema: SchemaRef, projection: &[usize]) -> Self {
         let sources: Vec<ColumnSource> = projection.iter().map(|i| layout.sources[*i]).collect();
         let values = &layout.values;
@@ -73,7 +73,7 @@ impl BatchBuilder {
         self.undecodable
     }
 
-    /// Whether a row needs more than its number: else chunk headers can be counted.
+    /// Whether any column is projected. Otherwise the counts in chunk headers suffice.
     pub(crate) fn needs_samples(&self) -> bool {
         !self.sources.is_empty()
     }
@@ -122,7 +122,6 @@ impl BatchBuilder {
         }
     }
 
-    /// Takes the rows so far as one batch.
     pub(crate) fn finish(&mut self) -> Result<RecordBatch> {
         let options = RecordBatchOptions::new().with_row_count(Some(self.rows));
         let arrays = self.columns.iter_mut().map(ColumnBuffer::finish).collect();
@@ -215,7 +214,7 @@ enum Data {
     U64(Vec<u64>),
     F32(Vec<f32>),
     F64(Vec<f64>),
-    /// Never cut back. Arrow does not check the texts of its own builder once more.
+    /// Never truncated. Arrow does not validate the strings of its own builder again.
     Point(StringBuilder),
     Text(Bytes),
     Bytes(Bytes),
@@ -235,8 +234,7 @@ impl Data {
     }
 }
 
-/// One column under construction. Unlike Arrow's builders it can be cut back, which a sample that
-/// fails half-way needs.
+/// A column under construction. Unlike Arrow's builders it can be truncated, for a sample that fails half-way.
 struct ColumnBuffer {
     data: Data,
     valid: Vec<bool>,
@@ -262,7 +260,7 @@ impl ColumnBuffer {
         }
     }
 
-    // Where the type of a member changed, a column has other numbers than the sample.
+    // If a member's type changed, the column's numeric type differs from the sample's.
 
     fn i64(&mut self, v: i64) {
         match (&mut self.data, u64::try_from(v)) {
@@ -322,7 +320,6 @@ impl ColumnBuffer {
         self.nulls = true;
     }
 
-    /// Forgets rows from `rows` on.
     fn truncate(&mut self, rows: usize) {
         self.valid.truncate(rows);
         match &mut self.data {

@@ -1,4 +1,4 @@
-//! Reading a topic: chunk by chunk from the store into Arrow batches.
+//! Scans a topic into Arrow batches, chunk by chunk.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,15 +12,14 @@ use tidewire_idl::InstanceState;
 use tidewire_store::{Chunk, Leaves, Scan};
 
 use super::Topic;
-use super::batch::{BatchBuilder, Pick};
+use super::batch::{BatchBuilder, Selection};
 use super::schema::Variants;
 use crate::source::{
     BatchScan, BatchSink, Bound, Extent, Filter, ScanRequest, depends_only_on, matching_rows,
 };
 
-/// A batch is cut when its samples' payloads pass this, whatever their number: large images must
-/// not fill memory.
-pub(crate) const BATCH_BYTES: usize = 32 << 20;
+/// A batch ends when its payloads exceed this size, so that large images do not fill memory.
+pub(crate) const MAX_BATCH_BYTES: usize = 32 << 20;
 
 /// Applies filters on time and point exactly, and skips blocks by their statistics.
 pub(super) struct TopicScan {
@@ -133,13 +132,12 @@ impl BatchScan for TopicScan {
     }
 }
 
-/// One partition's work on a blocking thread.
 struct Job {
     topic: Arc<Topic>,
     scan: Scan,
     bounds: Vec<Bound>,
     left: usize,
-    /// Of payload in the rows of the present batch.
+    /// Payload bytes in the current batch.
     bytes: usize,
     batch_rows: usize,
     rows: BatchBuilder,
@@ -151,8 +149,8 @@ impl Job {
         let topic = self.topic.clone();
         let mut variants = Variants::default();
         let names = self.rows.leaves(&topic.layout);
-        // The number of rows decides where a batch of them ends.
-        let small = (BATCH_BYTES - 1) / self.batch_rows;
+        // With payloads below this size, the row count alone ends a batch.
+        let small = (MAX_BATCH_BYTES - 1) / self.batch_rows;
         'chunks: for chunk in topic.snapshot.scan(&self.scan).map_err(failed)? {
             let diagnostics = &topic.snapshot.diagnostics;
             let Some(chunk) = diagnostics.skip_damaged(chunk).map_err(failed)? else { continue };
@@ -198,26 +196,26 @@ impl Job {
         let undecodable = self.rows.undecodable();
         self.topic.undecodable.fetch_add(undecodable, Ordering::Relaxed);
         if undecodable > 0 {
-            // Only who was asked can tell.
+            // A worker cannot return warnings, so the coordinator must run the query itself.
             topic.snapshot.diagnostics.report_if_strict("some samples did not decode");
         }
         topic.snapshot.diagnostics.check()
     }
 
-    /// Sends the rows so far if they are enough for a batch. `false`: nobody wants more.
+    /// Returns `false` if the consumer wants no more.
     fn send_if_full(&mut self, sink: &BatchSink) -> Result<bool> {
-        if self.rows.rows() < self.batch_rows && self.bytes < BATCH_BYTES {
+        if self.rows.rows() < self.batch_rows && self.bytes < MAX_BATCH_BYTES {
             return Ok(true);
         }
         self.bytes = 0;
         Ok(sink.send(self.rows.finish()?))
     }
 
-    /// Takes a chunk's rows from its leaves. `false`: no more are wanted.
+    /// Appends a chunk's rows from its leaves. Returns `false` if no more are wanted.
     fn fill(&mut self, chunk: &Chunk, leaves: &Leaves, sink: &BatchSink) -> Result<bool> {
         let header = chunk.header();
         let size = header.payload_bytes as usize / header.count.max(1) as usize;
-        let mut rows = Pick::Range(0..leaves.times.len());
+        let mut rows = Selection::Range(0..leaves.times.len());
         while rows.len() > 0 {
             let free = self.batch_rows.saturating_sub(self.rows.rows()).max(1);
             let some = rows.take(free.min(self.left));
@@ -231,7 +229,7 @@ impl Job {
         Ok(true)
     }
 
-    /// Whether the chunk's statistics leave room for a row that passes.
+    /// Whether a row may pass, by the chunk's statistics.
     fn may_hold(&self, chunk: &Chunk) -> bool {
         if self.bounds.is_empty() {
             return true;

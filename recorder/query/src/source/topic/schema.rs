@@ -1,4 +1,4 @@
-//! Which columns a topic's table has.
+//! The SQL columns of a topic.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -11,12 +11,9 @@ use tidewire_store::TopicMeta;
 use crate::output::JSON_MARK;
 use crate::source::{Role, time_type};
 
-/// Where a table column comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ColumnSource {
-    /// The sample's source time.
     Time,
-    /// The sample's collection point.
     Point,
     /// Bytes of the payload with its encapsulation header (unknown types).
     Size,
@@ -29,7 +26,7 @@ pub(crate) enum ColumnSource {
 /// The columns of one topic: those of its present type, then what only earlier types had.
 pub(crate) struct TopicSchema {
     pub(crate) topic: String,
-    /// Its present type as far as it is known: a recorder that was told less changes nothing.
+    /// The latest description of its present type that has a descriptor, if any has.
     pub(crate) meta: Arc<TopicMeta>,
     pub(crate) schema: SchemaRef,
     /// One per field of the schema.
@@ -46,12 +43,11 @@ pub(crate) struct TopicSchema {
 pub(crate) struct Variant {
     /// `None` where it is not known: nothing can be read then.
     pub(crate) columns: Option<Columns>,
-    /// Value column of the shape for each of them.
+    /// The schema's value column for each of them.
     pub(crate) index: Vec<Option<usize>>,
 }
 
 impl Variant {
-    /// Samples of a type that is not known.
     pub(crate) fn unknown() -> Self {
         Self { columns: None, index: Vec::new() }
     }
@@ -107,7 +103,7 @@ impl TopicSchema {
         let is_restorable = |it: &Column| {
             it.key
                 && self.has_one_type
-                && (is_whole(it.ty) || matches!(it.ty, ColumnType::Text | ColumnType::Bool))
+                && (is_integer(it.ty) || matches!(it.ty, ColumnType::Text | ColumnType::Bool))
         };
         match self.sources[column] {
             ColumnSource::Time => Role::Time,
@@ -126,14 +122,13 @@ impl TopicSchema {
     }
 }
 
-/// Adds what an earlier type had. Whole numbers stay what they are now, and lack values that do not fit. Where some
-/// are no whole numbers, all become floating point numbers, as in tables of rows. Texts and truth values cannot join
-/// them.
+/// Adds the columns of an earlier type. Integers keep their present type, and values that do not fit are NULL. Integers and floats
+/// together become floats, as in row tables. Strings and booleans get columns of their own.
 fn widen(values: &mut Vec<Column>, earlier: &[Column]) {
     for theirs in earlier {
         match place(values, theirs) {
             Some(at) if values[at].ty == theirs.ty => {}
-            Some(at) if is_whole(values[at].ty) && is_whole(theirs.ty) => {}
+            Some(at) if is_integer(values[at].ty) && is_integer(theirs.ty) => {}
             Some(at) => values[at].ty = ColumnType::F64,
             None => values.push(theirs.clone()),
         }
@@ -146,15 +141,15 @@ fn place(values: &[Column], theirs: &Column) -> Option<usize> {
 }
 
 fn is_number(ty: ColumnType) -> bool {
-    is_whole(ty) || matches!(ty, ColumnType::F32 | ColumnType::F64)
+    is_integer(ty) || matches!(ty, ColumnType::F32 | ColumnType::F64)
 }
 
-fn is_whole(ty: ColumnType) -> bool {
+fn is_integer(ty: ColumnType) -> bool {
     matches!(ty, ColumnType::I64 | ColumnType::U64)
 }
 
-/// A member called as one of our own columns gets an underscore: `time_`. What a member was before its type
-/// `changed` altogether is called `level_string`, as in tables of rows.
+/// A member with the name of one of our columns gets an underscore: `time_`. The earlier values of a member whose type `changed`
+/// altogether are in `level_string`, as in row tables.
 fn field(column: &Column, changed: bool, taken: &mut HashSet<String>) -> Field {
     let mut name = column.name.clone();
     if changed {
@@ -194,8 +189,7 @@ fn field(column: &Column, changed: bool, taken: &mut HashSet<String>) -> Field {
 pub(crate) struct Variants(Vec<(Arc<TopicMeta>, Option<Variant>)>);
 
 impl Variants {
-    /// `None` reads as the topic is described now, which also serves samples of the same type that
-    /// were recorded before it was known.
+    /// `None` means the present type. That also reads samples recorded before their type was known.
     pub(crate) fn of(
         &mut self,
         layout: &TopicSchema,
@@ -209,7 +203,7 @@ impl Variants {
             let same = match (&recorded.descriptor, &layout.meta.descriptor) {
                 (Some(recorded), Some(now)) => recorded.is_same(now),
                 (Some(_), None) => false,
-                // Without a name the type was lost with the catalog.
+                // An empty name means that the type was lost with the catalog.
                 (None, _) => ["", &*layout.meta.type_name].contains(&&*recorded.type_name),
             };
             let variant = match &recorded.descriptor {

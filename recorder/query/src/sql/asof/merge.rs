@@ -1,4 +1,4 @@
-//! Going along two sorted sides at once.
+//! The merge join that executes `ASOF JOIN`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -25,7 +25,6 @@ use futures::{StreamExt, TryStreamExt};
 
 use crate::sql::properties;
 
-/// Where a column comes from.
 #[derive(Clone, Copy, Debug)]
 pub enum Side {
     Left(usize),
@@ -34,31 +33,30 @@ pub enum Side {
 
 /// Joins two sides, whose last columns are their keys and their time.
 #[derive(Debug)]
-pub struct Merge {
+pub struct AsOfJoinExec {
     sides: [Arc<dyn ExecutionPlan>; 2],
     keys: usize,
     columns: Vec<Side>,
     schema: SchemaRef,
     strict: bool,
-    most: Option<i64>,
+    max_gap: Option<i64>,
     properties: Arc<PlanProperties>,
 }
 
-impl Merge {
+impl AsOfJoinExec {
     pub fn new(
         sides: [Arc<dyn ExecutionPlan>; 2],
         keys: usize,
         columns: Vec<Side>,
         schema: SchemaRef,
         strict: bool,
-        most: Option<i64>,
+        max_gap: Option<i64>,
     ) -> Self {
         let partitions = sides[0].output_partitioning().partition_count();
         let properties = properties(&schema, partitions);
-        Self { sides, keys, columns, schema, strict, most, properties }
+        Self { sides, keys, columns, schema, strict, max_gap, properties }
     }
 
-    /// The last columns of a side.
     fn order(&self, side: &Arc<dyn ExecutionPlan>) -> Vec<Arc<dyn PhysicalExpr>> {
         let schema = side.schema();
         let places = schema.fields().len() - self.keys - 1..schema.fields().len();
@@ -66,13 +64,13 @@ impl Merge {
     }
 }
 
-impl DisplayAs for Merge {
+impl DisplayAs for AsOfJoinExec {
     fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "AsOfJoin: keys={}", self.keys)
     }
 }
 
-impl ExecutionPlan for Merge {
+impl ExecutionPlan for AsOfJoinExec {
     fn name(&self) -> &str {
         "AsOfJoin"
     }
@@ -105,9 +103,11 @@ impl ExecutionPlan for Merge {
         self: Arc<Self>,
         children: Vec<Arc<dyn ExecutionPlan>>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        let Ok(sides) = children.try_into() else { return plan_err!("it has two children") };
+        let Ok(sides) = children.try_into() else {
+            return plan_err!("AsOfJoin needs two children");
+        };
         let (columns, schema) = (self.columns.clone(), self.schema.clone());
-        Ok(Arc::new(Self::new(sides, self.keys, columns, schema, self.strict, self.most)))
+        Ok(Arc::new(Self::new(sides, self.keys, columns, schema, self.strict, self.max_gap)))
     }
 
     fn execute(
@@ -120,37 +120,37 @@ impl ExecutionPlan for Merge {
         let end = own.fields().len() - 1;
         let keys = own.fields()[end - self.keys..end].iter();
         let keys = keys.map(|key| SortField::new(key.data_type().clone()));
-        let work = Work {
+        let state = JoinState {
             left: left.execute(partition, context.clone())?,
             right: right.execute(partition, context)?.fuse(),
             order: Order { keys: self.keys, converter: RowConverter::new(keys.collect())? },
             columns: self.columns.clone(),
             schema: self.schema.clone(),
             strict: self.strict,
-            most: self.most.unwrap_or(i64::MAX),
+            max_gap: self.max_gap.unwrap_or(i64::MAX),
             ahead: None,
             last: None,
         };
-        let joined = stream::try_unfold(work, async |mut work| {
-            let Some(batch) = work.left.try_next().await? else { return Ok(None) };
-            let joined = work.join(batch).await?;
-            Ok(Some((joined, work)))
+        let joined = stream::try_unfold(state, async |mut state| {
+            let Some(batch) = state.left.try_next().await? else { return Ok(None) };
+            let joined = state.join(batch).await?;
+            Ok(Some((joined, state)))
         });
         Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema.clone(), joined.boxed())))
     }
 }
 
-/// Reads the order of rows.
+/// Converts keys to a comparable form.
 struct Order {
     keys: usize,
     converter: RowConverter,
 }
 
-/// Rows of a side that can be compared with those of the other.
+/// A batch whose rows can be compared with those of the other side.
 struct Sorted {
     batch: RecordBatch,
     keys: Option<Rows>,
-    /// Those behind the columns that are wanted.
+    /// The key and time columns.
     order: Vec<ArrayRef>,
 }
 
@@ -166,7 +166,7 @@ impl Order {
 }
 
 impl Sorted {
-    /// `None` comes first, as where it is sorted.
+    /// `None` sorts first, as in the input.
     fn time(&self, row: usize) -> Option<i64> {
         let times = self.order[self.order.len() - 1].as_primitive::<TimestampNanosecondType>();
         times.is_valid(row).then(|| times.value(row))
@@ -176,31 +176,31 @@ impl Sorted {
         self.keys.as_ref().map(|keys| keys.row(row).data())
     }
 
-    /// Whether it has all keys and a time: nothing equals NULL.
+    /// Whether no key and no time is NULL: NULL equals nothing.
     fn is_whole(&self, row: usize) -> bool {
         self.order.iter().all(|column| column.is_valid(row))
     }
 }
 
-struct Work {
+struct JoinState {
     left: SendableRecordBatchStream,
     right: Fuse<SendableRecordBatchStream>,
     order: Order,
     columns: Vec<Side>,
     schema: SchemaRef,
     strict: bool,
-    most: i64,
+    max_gap: i64,
     /// The next row of the right side.
     ahead: Option<(Arc<Sorted>, usize)>,
     /// The one before it.
     last: Option<(Arc<Sorted>, usize)>,
 }
 
-impl Work {
+impl JoinState {
     async fn join(&mut self, batch: RecordBatch) -> Result<RecordBatch> {
         let own = self.order.read(batch)?;
         let rows = own.batch.num_rows();
-        // Rows of the batch that the last one is in, for those on the left that are not in `pieces` yet.
+        // The matches in the current right batch, for the left rows that are not in `pieces` yet.
         let (mut found, mut pieces) = (Vec::with_capacity(rows), Vec::new());
         for row in 0..rows {
             loop {
@@ -228,7 +228,7 @@ impl Work {
                 let passed = own.time(row).zip(last.time(*at));
                 own.is_whole(row)
                     && last.key(*at) == own.key(row)
-                    && passed.is_some_and(|(now, then)| now.saturating_sub(then) <= self.most)
+                    && passed.is_some_and(|(now, then)| now.saturating_sub(then) <= self.max_gap)
             });
             found.push(fits.map(|(_, at)| *at as u32));
         }

@@ -1,7 +1,7 @@
-//! `ASOF JOIN`: beside each row of a table the last row of another one at its time or before it.
+//! `ASOF JOIN`: joins each row with the last row of another table at or before its time.
 //!
-//! `idioms` makes it a LEFT JOIN whose condition calls [`ASOF`]. Here such joins become a table of their own, so that the planner
-//! tells it which columns and rows are needed. `merge` reads both sides in order, each once.
+//! `rewrite` turns it into a LEFT JOIN whose condition calls [`ASOF`]. Here such a join becomes a table provider, so that the planner
+//! pushes columns and filters into it. `merge` reads both sides once, in order.
 
 mod merge;
 
@@ -24,7 +24,7 @@ use datafusion::logical_expr::{
 };
 use datafusion::physical_plan::ExecutionPlan;
 
-use merge::{Merge, Side};
+use merge::{AsOfJoinExec, Side};
 
 use crate::source::{needs_outer_context, time_type};
 use crate::sql::interval;
@@ -32,8 +32,7 @@ use crate::sql::interval;
 /// The function that marks the condition on times.
 pub(crate) const ASOF: &str = "asof";
 
-/// How such a join is written.
-pub(crate) const HOW: &str = "write ASOF JOIN b MATCH_CONDITION (a.time >= b.time) ON a.pump = b.pump; rows that are too old are left out \
+pub(crate) const USAGE: &str = "write ASOF JOIN b MATCH_CONDITION (a.time >= b.time) ON a.pump = b.pump; rows that are too old are left out \
                    with AND a.time - b.time <= INTERVAL '10 minutes' in MATCH_CONDITION";
 
 pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
@@ -41,7 +40,7 @@ pub(crate) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     registry.register_udf(Arc::new(Mark { signature }.into())).map(drop)
 }
 
-/// Stands around the condition on times until the join is made.
+/// Wraps the time condition until the join is planned.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Mark {
     signature: Signature,
@@ -61,11 +60,11 @@ impl ScalarUDFImpl for Mark {
     }
 
     fn invoke_with_args(&self, _: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        plan_err!("{ASOF} is no function to call: {HOW}")
+        plan_err!("{ASOF} is no function to call: {USAGE}")
     }
 }
 
-/// Makes the joins of a plan.
+/// Replaces the marked joins of a plan.
 pub(crate) fn join(plan: LogicalPlan) -> Result<LogicalPlan> {
     let joined = plan.transform_up_with_subqueries(|node| match node {
         LogicalPlan::Join(own) if own.filter.as_ref().is_some_and(has_mark) => {
@@ -87,19 +86,17 @@ fn marked(condition: &Expr) -> Option<&Expr> {
     }
 }
 
-/// Rows of one plan beside those of another.
 #[derive(Debug)]
 struct AsOf {
     left: LogicalPlan,
     right: LogicalPlan,
-    /// What is equal on both sides.
     keys: Vec<(Expr, Expr)>,
     times: (Expr, Expr),
     /// Whether the right time must be less.
     strict: bool,
-    /// In ns, how much less it may be.
-    most: Option<i64>,
-    /// The columns of both, called by their places.
+    /// The largest time difference, in ns.
+    max_gap: Option<i64>,
+    /// The columns of both sides, named by index.
     schema: SchemaRef,
 }
 
@@ -114,7 +111,7 @@ impl AsOf {
                 () => None,
             }
         };
-        let (mut keys, mut times, mut strict, mut most) = (own.on.clone(), None, false, None);
+        let (mut keys, mut times, mut strict, mut max_gap) = (own.on.clone(), None, false, None);
         for condition in own.filter.iter().flat_map(split_conjunction) {
             let Some(condition) = marked(condition) else {
                 let pair = match condition {
@@ -135,7 +132,7 @@ impl AsOf {
             };
             for part in split_conjunction(condition) {
                 let Expr::BinaryExpr(BinaryExpr { left: one, op, right: other }) = part else {
-                    return plan_err!("{part} is no condition on times: {HOW}");
+                    return plan_err!("{part} is no condition on times: {USAGE}");
                 };
                 let span = match (&**one, op, interval(other)) {
                     (Expr::BinaryExpr(it), Operator::LtEq, Some(span))
@@ -151,30 +148,30 @@ impl AsOf {
                     _ => None,
                 };
                 match (span, found) {
-                    (Some((Some(_), span)), _) => most = Some(span),
+                    (Some((Some(_), span)), _) => max_gap = Some(span),
                     (None, Some(found)) if times.is_none() => {
                         times = Some(found);
                         strict = matches!(op, Operator::Gt | Operator::Lt);
                     }
                     _ => {
                         return plan_err!(
-                            "{part} does not say which row is the last one before: {HOW}"
+                            "{part} does not say which row is the last one before: {USAGE}"
                         );
                     }
                 }
             }
         }
-        let Some(times) = times else { return plan_err!("ASOF JOIN needs both times: {HOW}") };
+        let Some(times) = times else { return plan_err!("ASOF JOIN needs both times: {USAGE}") };
         for (time, plan) in [(&times.0, &left), (&times.1, &right)] {
             if !matches!(time.get_type(plan.schema())?, DataType::Timestamp(..)) {
-                return plan_err!("{time} is no time: {HOW}");
+                return plan_err!("{time} is no time: {USAGE}");
             }
         }
         let fields = own.schema.fields().iter().enumerate();
         let fields =
             fields.map(|(at, it)| Field::new(at.to_string(), it.data_type().clone(), true));
         let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
-        let table = Self { left, right, keys, times, strict, most, schema };
+        let table = Self { left, right, keys, times, strict, max_gap, schema };
         let names = own.schema.iter().enumerate().map(|(at, (table, field))| {
             Expr::Column(Column::new(Some(ASOF), at.to_string()))
                 .alias_qualified(table.cloned(), field.name())
@@ -184,7 +181,7 @@ impl AsOf {
             .build()
     }
 
-    /// A condition on this table as one on the left side, if it is that.
+    /// Translates a filter on the join to one on its left side, if possible.
     fn own(&self, filter: &Expr) -> Option<Expr> {
         let columns = self.left.schema().columns();
         let own = filter.clone().transform(|expr| match &expr {
@@ -192,7 +189,7 @@ impl AsOf {
                 let own = column.name.parse().ok().and_then(|at: usize| columns.get(at));
                 match own {
                     Some(own) => Ok(Transformed::yes(Expr::Column(own.clone()))),
-                    None => plan_err!("it is on the right"),
+                    None => plan_err!("the column is on the right side"),
                 }
             }
             _ => Ok(Transformed::no(expr)),
@@ -200,7 +197,7 @@ impl AsOf {
         own.ok().map(|own| own.data)
     }
 
-    /// What a condition on the left side says of the right one.
+    /// The filter on the right side that a filter on the left implies.
     fn across(&self, own: &Expr) -> Option<Expr> {
         let columns = own.column_refs();
         let key = |column: &Column| {
@@ -221,18 +218,18 @@ impl AsOf {
             return None;
         }
         let time = || self.times.1.clone();
-        match (op, self.most) {
+        match (op, self.max_gap) {
             (Operator::Lt | Operator::LtEq, _) => Some(binary_expr(time(), *op, (**right).clone())),
-            (Operator::Gt | Operator::GtEq, Some(most)) => {
-                let most = lit(ScalarValue::new_interval_mdn(0, 0, most));
-                Some(time().gt_eq(binary_expr((**right).clone(), Operator::Minus, most)))
+            (Operator::Gt | Operator::GtEq, Some(max_gap)) => {
+                let max_gap = lit(ScalarValue::new_interval_mdn(0, 0, max_gap));
+                Some(time().gt_eq(binary_expr((**right).clone(), Operator::Minus, max_gap)))
             }
             _ => None,
         }
     }
 }
 
-/// Whether an expression is about rows of a plan.
+/// Whether an expression refers to the columns of this plan alone.
 fn is_of(expr: &Expr, plan: &LogicalPlan) -> bool {
     let columns = expr.column_refs();
     !columns.is_empty() && columns.into_iter().all(|column| plan.schema().has_column(column))
@@ -281,7 +278,7 @@ impl TableProvider for AsOf {
             columns.push(side(place.0.len()));
             place.0.push(place.1);
         }
-        // Keys have one type on both sides, times are ours.
+        // Keys need one type on both sides, and times need ours.
         let (mut left_keys, mut right_keys) = (Vec::new(), Vec::new());
         for (one, other) in &self.keys {
             let own = one.get_type(self.left.schema())?;
@@ -303,11 +300,11 @@ impl TableProvider for AsOf {
         let left = state.create_physical_plan(&left).await?;
         let right = state.create_physical_plan(&right).await?;
         let (keys, strict) = (self.keys.len(), self.strict);
-        Ok(Arc::new(Merge::new([left, right], keys, columns, schema, strict, self.most)))
+        Ok(Arc::new(AsOfJoinExec::new([left, right], keys, columns, schema, strict, self.max_gap)))
     }
 }
 
-/// The columns of one side that are needed, with its keys and its time behind them.
+/// The needed columns of one side, followed by its keys and its time.
 fn side(
     plan: &LogicalPlan,
     filters: Vec<Expr>,

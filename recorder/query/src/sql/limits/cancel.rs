@@ -1,4 +1,4 @@
-//! Ending a join in the middle.
+//! Cancels a join while it runs.
 //!
 //! A join compares a batch with all rows of its other side before it looks for input again. That can take minutes, during which its
 //! thread would not notice that the runtime has shut down.
@@ -26,12 +26,12 @@ thread_local! {
     static CURRENT: OnceCell<Cancellation> = const { OnceCell::new() };
 }
 
-/// Whether the statement of some threads is still wanted.
+/// The cancellation flag of one query's threads.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Cancellation(Arc<AtomicBool>);
 
 impl Cancellation {
-    /// This thread works for the statement from now on.
+    /// Binds the current thread to this flag.
     pub fn adopt_thread(&self) {
         CURRENT.with(|current| drop(current.set(self.clone())));
     }
@@ -40,13 +40,12 @@ impl Cancellation {
         self.0.store(true, Ordering::Relaxed);
     }
 
-    /// Whether the statement of this thread was cancelled.
     pub fn is_requested() -> bool {
         CURRENT.with(|current| current.get().is_some_and(|it| it.0.load(Ordering::Relaxed)))
     }
 }
 
-/// Has joins yield between the batches that they emit, and look for a cancellation whenever they evaluate their filter.
+/// Makes joins yield between output batches, and check for cancellation whenever they evaluate their filter.
 #[derive(Debug)]
 pub(crate) struct CancellableJoins;
 

@@ -1,4 +1,4 @@
-//! Starting a statement again with smaller batches, when a join meets wide rows before the first output.
+//! Restarts a query with smaller batches if a join meets wide rows before the first output.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,19 +14,18 @@ use futures::{StreamExt, TryStreamExt, stream};
 const OPEN: usize = 0;
 const CLOSED: usize = usize::MAX;
 
-/// The batch size that an execution has asked for.
+/// The batch size that an execution has requested.
 #[derive(Debug)]
 pub(crate) struct Restart(AtomicUsize);
 
 impl Restart {
-    /// Lets the next execution in this context ask for one.
+    /// Lets the next execution in this context request a restart.
     pub fn allow(context: &SessionContext) -> Arc<Self> {
         let restart = Arc::new(Self(OPEN.into()));
         context.state_ref().write().config_mut().set_extension(restart.clone());
         restart
     }
 
-    /// Whether the statement will start again.
     pub(super) fn request(&self, batch_size: usize) -> bool {
         self.0.compare_exchange(OPEN, batch_size, Ordering::AcqRel, Ordering::Acquire)
             != Err(CLOSED)
@@ -59,7 +58,6 @@ impl Restart {
     }
 }
 
-/// Starts a plan on this node.
 pub(crate) async fn execute(
     context: &SessionContext,
     plan: &LogicalPlan,

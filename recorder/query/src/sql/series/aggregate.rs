@@ -1,4 +1,4 @@
-//! Functions that take many rows together: with GROUP BY, or over a frame such as the last five minutes.
+//! Time-series aggregates, for GROUP BY or for a frame such as the last five minutes.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -15,14 +15,13 @@ use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, Signature, Volatility,
 };
 
-use super::sliding_sum::Sums;
+use super::sliding_sum::SlidingSum;
 use super::window::{Row, growth};
 use super::{coerce, parameter, passed, unit};
 use crate::source::time_type;
 
-/// What is asked of rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Asked {
+enum Kind {
     /// How fast a counter has grown.
     Rate,
     /// How fast a value has changed from the first row to the last.
@@ -31,28 +30,28 @@ enum Asked {
     Integral,
 }
 
-const ALL: [Asked; 3] = [Asked::Rate, Asked::Derivative, Asked::Integral];
+const ALL: [Kind; 3] = [Kind::Rate, Kind::Derivative, Kind::Integral];
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-pub struct Total {
-    asked: Asked,
+pub struct SeriesAggregate {
+    function: Kind,
     signature: Signature,
 }
 
-impl Total {
+impl SeriesAggregate {
     pub fn all() -> impl Iterator<Item = Arc<AggregateUDF>> {
-        ALL.into_iter().map(|asked| {
+        ALL.into_iter().map(|function| {
             let signature = Signature::user_defined(Volatility::Immutable);
-            Arc::new(AggregateUDF::from(Self { asked, signature }))
+            Arc::new(AggregateUDF::from(Self { function, signature }))
         })
     }
 
     pub fn is_one(name: &str) -> bool {
-        ALL.iter().any(|asked| asked.name() == name)
+        ALL.iter().any(|function| function.name() == name)
     }
 }
 
-impl Asked {
+impl Kind {
     const fn name(self) -> &'static str {
         match self {
             Self::Rate => "rate",
@@ -62,9 +61,9 @@ impl Asked {
     }
 }
 
-impl AggregateUDFImpl for Total {
+impl AggregateUDFImpl for SeriesAggregate {
     fn name(&self) -> &str {
-        self.asked.name()
+        self.function.name()
     }
 
     fn signature(&self) -> &Signature {
@@ -89,31 +88,30 @@ impl AggregateUDFImpl for Total {
 
     fn accumulator(&self, own: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
         let unit = unit(self.name(), parameter(own.exprs)?)?;
-        let asked = self.asked;
-        Ok(Box::new(Line {
-            asked,
+        let function = self.function;
+        Ok(Box::new(SeriesAccumulator {
+            function,
             unit,
             rows: VecDeque::new(),
-            steps: Sums::default(),
+            steps: SlidingSum::default(),
             sorted: true,
         }))
     }
 }
 
-/// Values in order of time, and what lies between them.
+/// The values in time order.
 #[derive(Debug)]
-struct Line {
-    asked: Asked,
+struct SeriesAccumulator {
+    function: Kind,
     /// In ns.
     unit: f64,
     rows: VecDeque<Row>,
-    /// One for each two neighbours.
-    steps: Sums,
-    /// Whether all came in order so far.
+    /// The contribution of each pair of neighbours.
+    steps: SlidingSum,
     sorted: bool,
 }
 
-impl Line {
+impl SeriesAccumulator {
     fn push(&mut self, row: Row) {
         if let Some(before) = self.rows.back() {
             self.sorted &= before.0 <= row.0;
@@ -133,27 +131,27 @@ impl Line {
     }
 
     fn step(&self, before: Row, now: Row) -> f64 {
-        match self.asked {
-            Asked::Rate => growth(before.1, now.1, true),
-            Asked::Derivative => growth(before.1, now.1, false),
-            Asked::Integral => {
+        match self.function {
+            Kind::Rate => growth(before.1, now.1, true),
+            Kind::Derivative => growth(before.1, now.1, false),
+            Kind::Integral => {
                 (before.1 / 2.0 + now.1 / 2.0) * (passed(before.0, now.0) / self.unit)
             }
         }
     }
 
-    /// Where rows came from several threads, they are put in order only now.
+    /// Rows from several partitions arrive out of order.
     fn sort(&mut self) {
         if !self.sorted {
             let mut rows = std::mem::take(&mut self.rows);
             rows.make_contiguous().sort_by_key(|row| row.0);
-            (self.sorted, self.steps) = (true, Sums::default());
+            (self.sorted, self.steps) = (true, SlidingSum::default());
             rows.into_iter().for_each(|row| self.push(row));
         }
     }
 }
 
-impl Accumulator for Line {
+impl Accumulator for SeriesAccumulator {
     fn update_batch(&mut self, columns: &[ArrayRef]) -> Result<()> {
         self.extend(columns[1].as_primitive(), columns[0].as_primitive());
         Ok(())
@@ -165,8 +163,8 @@ impl Accumulator for Line {
             return Ok(ScalarValue::Float64(None));
         };
         let passed = passed(first.0, last.0) / self.unit;
-        Ok(ScalarValue::Float64(match self.asked {
-            Asked::Integral => Some(self.steps.sum()),
+        Ok(ScalarValue::Float64(match self.function {
+            Kind::Integral => Some(self.steps.sum()),
             _ => (passed > 0.0).then(|| self.steps.sum() / passed),
         }))
     }

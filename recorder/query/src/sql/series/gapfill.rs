@@ -1,7 +1,6 @@
-//! Buckets of time without rows: `GROUP BY time_bucket_gapfill(…)` has them, too, and `locf` and `interpolate` give
-//! them values.
+//! Gap filling: `GROUP BY time_bucket_gapfill(…)` also returns empty buckets, and `locf` and `interpolate` give them values.
 //!
-//! Behind each group's row come the empty buckets up to its next one. So the plan gets a list of times for each row, which is unnested.
+//! The plan computes for each row the list of empty buckets up to its group's next row, and unnests it.
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -25,17 +24,16 @@ use datafusion::logical_expr::{
     WindowFunctionDefinition, binary_expr, cast as cast_to, col, when,
 };
 
-use super::{CARRIED, how};
+use super::{FILL_FUNCTIONS, usage_error};
 use crate::source::time_type;
 use crate::sql::length;
 
-/// The function that rows are grouped by.
 pub(crate) const GAPFILL: &str = "time_bucket_gapfill";
 
-/// Buckets that a statement may add.
-const MOST: i64 = 1_000_000;
+/// The most empty buckets that a query may add.
+const MAX_EMPTY_BUCKETS: i64 = 1_000_000;
 
-/// Columns between the steps of a plan.
+/// The names of intermediate columns.
 const NEXT: &str = "next bucket";
 const BEFORE: &str = "bucket before";
 const FIRST: &str = "first bucket";
@@ -50,13 +48,13 @@ pub(super) fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     Ok(())
 }
 
-/// What `locf` and `interpolate` go along.
+/// The order and partitioning for `locf` and `interpolate`.
 struct Filled {
     bucket: Expr,
     groups: Vec<Expr>,
 }
 
-/// Has a plan fill its gaps.
+/// Rewrites the gap-filling aggregates of a plan.
 pub(crate) fn fill(plan: LogicalPlan) -> Result<LogicalPlan> {
     let (mut latest, mut is_new) = (None, false);
     let plan = plan.transform_up_with_subqueries(|node| {
@@ -82,7 +80,7 @@ pub(crate) fn fill(plan: LogicalPlan) -> Result<LogicalPlan> {
         if stray {
             return plan_err!("{GAPFILL} has to stand in GROUP BY, too");
         }
-        // Columns may be NULL now that never were.
+        // More columns are nullable now.
         if is_new {
             node.recompute_schema().map(Transformed::yes)
         } else {
@@ -99,10 +97,10 @@ fn call(expr: &Expr) -> Option<&ScalarFunction> {
     }
 }
 
-/// Whether it is a function that goes along the buckets of the statement.
+/// Whether it is `locf` or `interpolate` without an order of its own.
 fn is_open(expr: &Expr) -> bool {
     let Expr::WindowFunction(call) = expr else { return false };
-    CARRIED.contains(&call.fun.name()) && call.params.order_by.is_empty()
+    FILL_FUNCTIONS.contains(&call.fun.name()) && call.params.order_by.is_empty()
 }
 
 fn carry(own: Window, filled: Option<Filled>) -> Result<LogicalPlan> {
@@ -112,7 +110,11 @@ fn carry(own: Window, filled: Option<Filled>) -> Result<LogicalPlan> {
         columns.all(|column| own.input.schema().has_column(column))
     };
     let Some(Filled { bucket, groups }) = filled.filter(knows) else {
-        return how(if open[0].to_string().starts_with("locf") { "locf" } else { "interpolate" });
+        return usage_error(if open[0].to_string().starts_with("locf") {
+            "locf"
+        } else {
+            "interpolate"
+        });
     };
     let complete = |expr: Expr| {
         let name = expr.schema_name().to_string();
@@ -132,7 +134,7 @@ fn carry(own: Window, filled: Option<Filled>) -> Result<LogicalPlan> {
     plan.window(open.into_iter().map(complete))?.build()
 }
 
-/// Groups with the empty buckets between them.
+/// Adds the empty buckets to an aggregate.
 fn gaps(own: &Aggregate) -> Result<(LogicalPlan, Filled)> {
     let is_bucket = |expr: &Expr| call(expr).is_some();
     let at = own.group_expr.iter().position(is_bucket).unwrap_or_default();
@@ -192,7 +194,7 @@ fn gaps(own: &Aggregate) -> Result<(LogicalPlan, Filled)> {
     Ok((plan, Filled { bucket, groups }))
 }
 
-/// The times that WHERE allows: the first ones, and the last ones with whether they are meant themselves no more.
+/// The lower and upper time bounds in WHERE. Each upper bound has whether it is exclusive.
 fn bounds(mut plan: &LogicalPlan, time: &Expr) -> (Vec<Expr>, Vec<(Expr, bool)>) {
     let (mut from, mut until) = (Vec::new(), Vec::new());
     while let LogicalPlan::Filter(filter) = plan {
@@ -211,7 +213,7 @@ fn bounds(mut plan: &LogicalPlan, time: &Expr) -> (Vec<Expr>, Vec<(Expr, bool)>)
                 Some(op) if **other == *time => (op, one),
                 _ => continue,
             };
-            // What another question answers is not known here.
+            // A bound that depends on rows or on an outer query is not known here.
             if !bound.column_refs().is_empty() || bound.contains_outer() {
                 continue;
             }
@@ -228,7 +230,7 @@ fn bounds(mut plan: &LogicalPlan, time: &Expr) -> (Vec<Expr>, Vec<(Expr, bool)>)
     (from, until)
 }
 
-/// How long a bucket is, in ns.
+/// The bucket length in ns.
 fn stride(expr: Option<&Expr>) -> Result<i64> {
     let interval = DataType::Interval(IntervalUnit::MonthDayNano);
     let value = match expr {
@@ -238,12 +240,12 @@ fn stride(expr: Option<&Expr>) -> Result<i64> {
     match value.as_ref().and_then(length).filter(|stride| *stride > 0) {
         Some(stride) => Ok(stride),
         None => plan_err!(
-            "{GAPFILL} wants the length of a bucket first, in weeks, days, hours, minutes or seconds: {GAPFILL}(INTERVAL '5 minutes', time)"
+            "{GAPFILL} needs the length of a bucket first, in weeks, days, hours, minutes or seconds: {GAPFILL}(INTERVAL '5 minutes', time)"
         ),
     }
 }
 
-/// `time_bucket_gapfill(stride, time)`: where the bucket begins that a time is in.
+/// `time_bucket_gapfill(stride, time)`: the start of a time's bucket.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Bucket {
     signature: Signature,
@@ -272,7 +274,7 @@ impl ScalarUDFImpl for Bucket {
                 Ok(std::iter::once(interval).chain(times).collect())
             }
             _ => plan_err!(
-                "{GAPFILL} is written {GAPFILL}(INTERVAL '5 minutes', time); the first and the last time may stand behind that"
+                "{GAPFILL} is written {GAPFILL}(INTERVAL '5 minutes', time); the first and the last time may follow"
             ),
         }
     }
@@ -294,11 +296,10 @@ impl ScalarUDFImpl for Bucket {
     }
 }
 
-/// Counts the buckets that a statement has added.
 #[derive(Debug, Default)]
 struct Added(AtomicI64);
 
-/// Each is that of its own statement.
+/// Each query has a counter of its own.
 impl PartialEq for Added {
     fn eq(&self, other: &Self) -> bool {
         std::ptr::eq(self, other)
@@ -311,13 +312,13 @@ impl Hash for Added {
     fn hash<H: Hasher>(&self, _: &mut H) {}
 }
 
-/// A bucket with the empty ones behind it, and for the first of a group those before it. Its arguments are the bucket, the next
-/// one and the one before, then the first and the last times of all.
+/// Lists a bucket with the empty ones after it, and for a group's first bucket those before it. The arguments are the bucket, the next
+/// one, the previous one, the lower bounds and the upper bounds.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Buckets {
     signature: Signature,
     stride: i64,
-    /// For each last time whether it is the first that is too late.
+    /// Whether each upper bound is exclusive.
     open: Vec<bool>,
     added: Added,
 }
@@ -362,9 +363,11 @@ impl ScalarUDFImpl for Buckets {
             let from = if at(2, row).is_none() { first.min(own) } else { own };
             let until = at(1, row).map_or(last.max(own), |next| number(next) - 1);
             let added = until - from;
-            if self.added.0.fetch_add(added, Ordering::Relaxed).saturating_add(added) > MOST {
+            if self.added.0.fetch_add(added, Ordering::Relaxed).saturating_add(added)
+                > MAX_EMPTY_BUCKETS
+            {
                 return plan_err!(
-                    "more than {MOST} buckets would have no rows\n  hint: take longer buckets, or a shorter time in WHERE"
+                    "more than {MAX_EMPTY_BUCKETS} buckets would have no rows\n  hint: take longer buckets, or a shorter time in WHERE"
                 );
             }
             for bucket in from..=until {

@@ -1,22 +1,21 @@
-//! The sum of the newest of many numbers.
+//! A sliding sum.
 
-/// The sum of a queue. Nothing is subtracted, so that a large number leaves no error behind when it goes.
+/// The sum of a queue. It never subtracts, so that a large number leaves no rounding error when it is popped.
 #[derive(Debug, Default)]
-pub struct Sums {
-    /// The older half: each is the sum of a number and of those behind it, the oldest last.
+pub struct SlidingSum {
+    /// The suffix sums of the older numbers, the oldest last.
     old: Vec<f64>,
     new: Vec<f64>,
-    /// That of the new ones.
+    /// The sum of `new`.
     sum: f64,
 }
 
-impl Sums {
+impl SlidingSum {
     pub fn push(&mut self, number: f64) {
         self.new.push(number);
         self.sum += number;
     }
 
-    /// Forgets the oldest.
     pub fn pop(&mut self) {
         if self.old.is_empty() {
             let mut sum = 0.0;
@@ -37,7 +36,6 @@ impl Sums {
         self.old.last().copied().unwrap_or(0.0) + self.sum
     }
 
-    /// Bytes that it takes.
     pub fn size(&self) -> usize {
         (self.old.capacity() + self.new.capacity()) * size_of::<f64>()
     }
@@ -49,7 +47,7 @@ mod tests {
 
     #[test]
     fn a_large_number_leaves_nothing_behind() {
-        let mut sums = Sums::default();
+        let mut sums = SlidingSum::default();
         for (at, number) in [1e17, 1.0, 2.0, 3.0, 4.0, 5.0].into_iter().enumerate() {
             sums.push(number);
             if at > 1 {

@@ -1,4 +1,4 @@
-//! Functions that give each row a value, from the rows before it.
+//! Time-series window functions, which compute each row's value from its neighbours.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,42 +14,40 @@ use datafusion::logical_expr::{
     PartitionEvaluator, Signature, Volatility, WindowUDF, WindowUDFImpl,
 };
 
-use super::sliding_sum::Sums;
+use super::sliding_sum::SlidingSum;
 use super::{coerce, parameter, passed, unit};
 use crate::sql::length;
 
-/// What is asked of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Asked {
-    /// How fast a counter has grown since the row before.
+enum Kind {
+    /// The per-time increase of a counter since the previous row.
     Rate,
-    /// How fast a value has changed since then.
+    /// The per-time change of a value since the previous row.
     Derivative,
-    /// The mean of the newest.
     MovingAverage,
-    /// A mean in which older ones weigh less.
+    /// The exponentially weighted moving average.
     Ewma,
-    /// The last value that there was.
+    /// Last observation carried forward.
     Locf,
-    /// A value on the straight line between its neighbours.
+    /// Linear interpolation.
     Interpolate,
 }
 
-use Asked::{Derivative, Ewma, Interpolate, Locf, MovingAverage, Rate};
+use Kind::{Derivative, Ewma, Interpolate, Locf, MovingAverage, Rate};
 
-const ALL: [Asked; 6] = [Rate, Derivative, MovingAverage, Ewma, Locf, Interpolate];
+const ALL: [Kind; 6] = [Rate, Derivative, MovingAverage, Ewma, Locf, Interpolate];
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-pub struct Step {
-    asked: Asked,
+pub struct SeriesWindow {
+    function: Kind,
     signature: Signature,
 }
 
-impl Step {
+impl SeriesWindow {
     pub fn all() -> impl Iterator<Item = Arc<WindowUDF>> {
-        ALL.into_iter().map(|asked| {
+        ALL.into_iter().map(|function| {
             let signature = Signature::user_defined(Volatility::Immutable);
-            Arc::new(WindowUDF::from(Self { asked, signature }))
+            Arc::new(WindowUDF::from(Self { function, signature }))
         })
     }
 
@@ -58,9 +56,9 @@ impl Step {
     }
 }
 
-impl WindowUDFImpl for Step {
+impl WindowUDFImpl for SeriesWindow {
     fn name(&self) -> &str {
-        match self.asked {
+        match self.function {
             Rate => "rate",
             Derivative => "derivative",
             MovingAverage => "moving_average",
@@ -75,7 +73,7 @@ impl WindowUDFImpl for Step {
     }
 
     fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
-        coerce(self.name(), self.asked == Locf, types)
+        coerce(self.name(), self.function == Locf, types)
     }
 
     fn partition_evaluator(
@@ -83,81 +81,80 @@ impl WindowUDFImpl for Step {
         own: PartitionEvaluatorArgs<'_>,
     ) -> Result<Box<dyn PartitionEvaluator>> {
         let parameter = parameter(own.input_exprs())?;
-        Ok(Box::new(match self.asked {
-            Rate => Work::Change { unit: unit(self.name(), parameter)?, counts: true },
-            Derivative => Work::Change { unit: unit(self.name(), parameter)?, counts: false },
-            MovingAverage => Work::Mean(newest(parameter)?),
-            Ewma => Work::Fading(fading(parameter)?),
-            Locf => Work::Last,
-            Interpolate => Work::Between,
+        Ok(Box::new(match self.function {
+            Rate => Evaluator::Change { unit: unit(self.name(), parameter)?, counts: true },
+            Derivative => Evaluator::Change { unit: unit(self.name(), parameter)?, counts: false },
+            MovingAverage => Evaluator::Mean(newest(parameter)?),
+            Ewma => Evaluator::Decay(fading(parameter)?),
+            Locf => Evaluator::Last,
+            Interpolate => Evaluator::Between,
         }))
     }
 
     fn field(&self, own: WindowUDFFieldArgs<'_>) -> Result<FieldRef> {
         let kind = match own.get_input_field(0) {
-            Some(value) if self.asked == Locf => value.data_type().clone(),
+            Some(value) if self.function == Locf => value.data_type().clone(),
             _ => DataType::Float64,
         };
         Ok(Field::new(own.name(), kind, true).into())
     }
 }
 
-/// Values that a mean is taken of.
+/// The frame of a moving average.
 #[derive(Clone, Copy, Debug)]
-enum Newest {
+enum Frame {
     Rows(usize),
-    /// Those of so many ns.
+    /// In ns.
     Time(i64),
 }
 
-fn newest(parameter: Option<ScalarValue>) -> Result<Newest> {
+fn newest(parameter: Option<ScalarValue>) -> Result<Frame> {
     let rows = parameter.as_ref().and_then(|parameter| match parameter {
         ScalarValue::Int64(rows) => *rows,
         _ => None,
     });
     match (rows, parameter.as_ref().and_then(length)) {
-        (Some(rows), _) if rows > 0 => Ok(Newest::Rows(rows as usize)),
-        (_, Some(time)) if time > 0 => Ok(Newest::Time(time)),
+        (Some(rows), _) if rows > 0 => Ok(Frame::Rows(rows as usize)),
+        (_, Some(time)) if time > 0 => Ok(Frame::Time(time)),
         _ => plan_err!(
-            "moving_average wants to know of how many rows or how much time, such as moving_average(value, 5) or moving_average(value, INTERVAL '10 minutes')"
+            "moving_average needs a row count or an interval, such as moving_average(value, 5) or moving_average(value, INTERVAL '10 minutes')"
         ),
     }
 }
 
-/// How older values weigh less.
 #[derive(Clone, Copy, Debug)]
-enum Fading {
-    /// The newest has this share, all before it have the rest.
+enum Decay {
+    /// The weight of the newest value.
     Share(f64),
-    /// After so many ns a value weighs half.
-    Half(f64),
+    /// The half-life in ns.
+    HalfLife(f64),
 }
 
-fn fading(parameter: Option<ScalarValue>) -> Result<Fading> {
+fn fading(parameter: Option<ScalarValue>) -> Result<Decay> {
     let share =
         parameter.as_ref().and_then(|parameter| match parameter.cast_to(&DataType::Float64) {
             Ok(ScalarValue::Float64(share)) => share,
             _ => None,
         });
     match (parameter.as_ref().and_then(length), share) {
-        (Some(half), _) if half > 0 => Ok(Fading::Half(half as f64)),
-        (None, Some(share)) if share > 0.0 && share <= 1.0 => Ok(Fading::Share(share)),
+        (Some(half), _) if half > 0 => Ok(Decay::HalfLife(half as f64)),
+        (None, Some(share)) if share > 0.0 && share <= 1.0 => Ok(Decay::Share(share)),
         _ => plan_err!(
-            "ewma wants the share of the newest value, from 0 to 1, or the time after which one weighs half: ewma(value, 0.2) or ewma(value, INTERVAL '1 minute')"
+            "ewma needs the weight of the newest value, from 0 to 1, or a half-life: ewma(value, 0.2) or ewma(value, INTERVAL '1 minute')"
         ),
     }
 }
 
 #[derive(Debug)]
-enum Work {
+enum Evaluator {
     Change { unit: f64, counts: bool },
-    Mean(Newest),
-    Fading(Fading),
+    Mean(Frame),
+    Decay(Decay),
     Last,
     Between,
 }
 
-impl PartitionEvaluator for Work {
+impl PartitionEvaluator for Evaluator {
     fn evaluate_all(&mut self, columns: &[ArrayRef], _: usize) -> Result<ArrayRef> {
         if let Self::Last = self {
             let mut last = None;
@@ -170,7 +167,7 @@ impl PartitionEvaluator for Work {
         let values = columns[0].as_primitive::<Float64Type>();
         let times = columns[1].as_primitive::<TimestampNanosecondType>();
         let rows = times.iter().zip(values);
-        // NaN is no value, either.
+        // NaN counts as NULL.
         let rows = rows.map(|(time, value)| Some((time?, value.filter(|value| !value.is_nan())?)));
         let found: Float64Array = match *self {
             Self::Change { unit, counts } => {
@@ -182,17 +179,16 @@ impl PartitionEvaluator for Work {
                 .collect()
             }
             Self::Mean(newest) => mean(rows, newest),
-            Self::Fading(fading) => fade(rows, fading),
+            Self::Decay(fading) => fade(rows, fading),
             Self::Between | Self::Last => between(&rows.collect::<Vec<_>>(), times.values()),
         };
         Ok(Arc::new(found))
     }
 }
 
-/// A value and its time in ns.
 pub type Row = (i64, f64);
 
-/// What a value has grown by. A counter that is less than before has begun anew at 0.
+/// The increase of a value. A counter that decreases has restarted at 0.
 pub fn growth(before: f64, now: f64, counts: bool) -> f64 {
     if counts && now < before { now } else { now - before }
 }
@@ -202,19 +198,19 @@ fn change(before: Row, now: Row, unit: f64, counts: bool) -> Option<f64> {
     (now.0 > before.0).then(|| growth(before.1, now.1, counts) / (passed(before.0, now.0) / unit))
 }
 
-fn mean(rows: impl Iterator<Item = Option<Row>>, newest: Newest) -> Float64Array {
-    let (mut sums, mut times) = (Sums::default(), VecDeque::new());
+fn mean(rows: impl Iterator<Item = Option<Row>>, newest: Frame) -> Float64Array {
+    let (mut sums, mut times) = (SlidingSum::default(), VecDeque::new());
     rows.map(|row| {
         let (time, value) = row?;
         sums.push(value);
         let is_whole = match newest {
-            Newest::Rows(rows) => {
+            Frame::Rows(rows) => {
                 if sums.len() > rows {
                     sums.pop();
                 }
                 sums.len() == rows
             }
-            Newest::Time(span) => {
+            Frame::Time(span) => {
                 times.push_back(time);
                 while times.front().is_some_and(|first| time.saturating_sub(*first) >= span) {
                     times.pop_front();
@@ -228,15 +224,15 @@ fn mean(rows: impl Iterator<Item = Option<Row>>, newest: Newest) -> Float64Array
     .collect()
 }
 
-fn fade(rows: impl Iterator<Item = Option<Row>>, fading: Fading) -> Float64Array {
+fn fade(rows: impl Iterator<Item = Option<Row>>, fading: Decay) -> Float64Array {
     let (mut before, mut sum, mut weight) = (None, 0.0, 0.0);
     rows.map(|row| {
         let (time, value) = row?;
         let passed = passed(before.replace(time).unwrap_or(time), time);
         match fading {
-            Fading::Share(_) if weight == 0.0 => (sum, weight) = (value, 1.0),
-            Fading::Share(share) => sum += share * (value - sum),
-            Fading::Half(half) => {
+            Decay::Share(_) if weight == 0.0 => (sum, weight) = (value, 1.0),
+            Decay::Share(share) => sum += share * (value - sum),
+            Decay::HalfLife(half) => {
                 let left = (-passed / half).exp2();
                 (sum, weight) = (sum * left + value, weight * left + 1.0);
             }

@@ -132,9 +132,9 @@ pub fn broken() -> tempfile::TempDir {
     dir
 }
 
-/// Asks while 2,000 samples are written to `pumps` at each of two points: sample i has the position i.
-/// `ask` tells how many of `pump1` it finds and the last position. None may be missing between.
-pub fn while_written(ask: impl Fn(&Engine) -> [u64; 2]) {
+/// Queries while 2,000 samples are written to `pumps` at each of two points: sample i has the position i.
+/// `query` returns how many of `pump1` it finds and the last position. None may be missing between.
+pub fn while_written(query: impl Fn(&Engine) -> [u64; 2]) {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
     let topic = register(&store, "pumps", true);
@@ -156,7 +156,7 @@ pub fn while_written(ask: impl Fn(&Engine) -> [u64; 2]) {
         let mut before = 0;
         loop {
             let finished = done.load(Ordering::Acquire);
-            let [count, last] = ask(&engine);
+            let [count, last] = query(&engine);
             assert_eq!(last + 1, count, "one is missing");
             assert!(count >= before);
             before = count;

@@ -1,4 +1,4 @@
-//! Rows from the leaves of a block: many at once, and without their samples.
+//! Appends many rows at once from the decoded columns (leaves) of a block, without its samples.
 
 use std::ops::Range;
 
@@ -7,14 +7,14 @@ use tidewire_store::Leaf;
 use super::{BatchBuilder, ColumnBuffer, Data};
 use crate::source::topic::schema::{ColumnSource, TopicSchema};
 
-/// Which samples of a block are meant, ascending.
+/// A selection of a block's samples, ascending.
 #[derive(Clone, Debug)]
-pub(crate) enum Pick<'a> {
+pub(crate) enum Selection<'a> {
     Range(Range<usize>),
     Rows(&'a [u32]),
 }
 
-impl Pick<'_> {
+impl Selection<'_> {
     pub(crate) fn len(&self) -> usize {
         match self {
             Self::Range(range) => range.len(),
@@ -22,17 +22,17 @@ impl Pick<'_> {
         }
     }
 
-    /// The first ones, which are taken away from it.
-    pub(crate) fn take(&mut self, most: usize) -> Self {
-        let most = most.min(self.len());
+    /// Splits off the first samples.
+    pub(crate) fn take(&mut self, max: usize) -> Self {
+        let max = max.min(self.len());
         match self {
             Self::Range(range) => {
-                let first = range.start..range.start + most;
+                let first = range.start..range.start + max;
                 range.start = first.end;
                 Self::Range(first)
             }
             Self::Rows(rows) => {
-                let (first, rest) = rows.split_at(most);
+                let (first, rest) = rows.split_at(max);
                 *rows = rest;
                 Self::Rows(first)
             }
@@ -55,8 +55,7 @@ impl Pick<'_> {
 }
 
 impl BatchBuilder {
-    /// The leaves that rows are made of, if a sample is of the shape's own type. `None` if they need
-    /// more of it.
+    /// The leaves that the projection needs of samples of the present type. `None` if it needs their payload.
     pub(crate) fn leaves<'s>(&self, layout: &'s TopicSchema) -> Option<Vec<&'s str>> {
         let own = layout.own.as_ref().map(|own| own.columns()).unwrap_or_default();
         let mut names = Vec::new();
@@ -74,16 +73,22 @@ impl BatchBuilder {
     }
 
     /// Adds samples of one point: `values` are the leaves that [`Self::leaves`] names.
-    pub(crate) fn fill(&mut self, point: &str, times: &[i64], values: &[Leaf], pick: &Pick<'_>) {
+    pub(crate) fn fill(
+        &mut self,
+        point: &str,
+        times: &[i64],
+        values: &[Leaf],
+        selection: &Selection<'_>,
+    ) {
         let own = self.layout.own.as_ref().map_or(0, |own| own.columns().len());
         let mut values = values.iter();
-        let rows = self.rows + pick.len();
+        let rows = self.rows + selection.len();
         for (source, column) in self.sources.iter().zip(&mut self.columns) {
             match source {
-                ColumnSource::Time => column.times(times, pick),
-                ColumnSource::Point => column.point(point, pick.len()),
+                ColumnSource::Time => column.times(times, selection),
+                ColumnSource::Point => column.point(point, selection.len()),
                 ColumnSource::Value(value) if *value < own => {
-                    values.next().into_iter().for_each(|leaf| column.fill(leaf, pick));
+                    values.next().into_iter().for_each(|leaf| column.fill(leaf, selection));
                 }
                 _ => {}
             }
@@ -94,10 +99,10 @@ impl BatchBuilder {
 }
 
 impl ColumnBuffer {
-    fn times(&mut self, from: &[i64], pick: &Pick<'_>) {
+    fn times(&mut self, from: &[i64], selection: &Selection<'_>) {
         if let Data::Time(to) = &mut self.data {
-            pick.copy(from, to);
-            self.all_valid(pick.len());
+            selection.copy(from, to);
+            self.all_valid(selection.len());
         }
     }
 
@@ -117,29 +122,30 @@ impl ColumnBuffer {
         }
     }
 
-    fn fill(&mut self, leaf: &Leaf, pick: &Pick<'_>) {
+    fn fill(&mut self, leaf: &Leaf, selection: &Selection<'_>) {
         match (&mut self.data, leaf) {
-            (Data::Bool(to), Leaf::Bool(from)) => pick.copy(from, to),
-            (Data::I64(to), Leaf::I64(from)) => pick.copy(from, to),
-            (Data::U64(to), Leaf::U64(from)) => pick.copy(from, to),
-            (Data::F32(to), Leaf::F32(from)) => pick.copy(from, to),
-            (Data::F64(to), Leaf::F64(from)) => pick.copy(from, to),
+            (Data::Bool(to), Leaf::Bool(from)) => selection.copy(from, to),
+            (Data::I64(to), Leaf::I64(from)) => selection.copy(from, to),
+            (Data::U64(to), Leaf::U64(from)) => selection.copy(from, to),
+            (Data::F32(to), Leaf::F32(from)) => selection.copy(from, to),
+            (Data::F64(to), Leaf::F64(from)) => selection.copy(from, to),
             (Data::Text(_), Leaf::Text(texts)) => {
-                return pick.each(texts.numbers(), |text| self.bytes(texts.get(text).as_bytes()));
+                return selection
+                    .each(texts.numbers(), |text| self.bytes(texts.get(text).as_bytes()));
             }
-            // The column is wider than the type: earlier ones had other numbers.
-            (_, Leaf::I64(from)) => return self.widen(from, pick, Self::i64),
-            (_, Leaf::U64(from)) => return self.widen(from, pick, Self::u64),
-            (_, Leaf::F32(from)) => return self.widen(from, pick, Self::f32),
-            (_, Leaf::F64(from)) => return self.widen(from, pick, Self::f64),
+            // The column is wider than the present type, because of earlier types.
+            (_, Leaf::I64(from)) => return self.widen(from, selection, Self::i64),
+            (_, Leaf::U64(from)) => return self.widen(from, selection, Self::u64),
+            (_, Leaf::F32(from)) => return self.widen(from, selection, Self::f32),
+            (_, Leaf::F64(from)) => return self.widen(from, selection, Self::f64),
             _ => return,
         }
-        self.all_valid(pick.len());
+        self.all_valid(selection.len());
     }
 
     /// Numbers that do not fit are NULL.
-    fn widen<T: Copy>(&mut self, from: &[T], pick: &Pick<'_>, put: fn(&mut Self, T)) {
-        pick.each(from, |value| {
+    fn widen<T: Copy>(&mut self, from: &[T], selection: &Selection<'_>, put: fn(&mut Self, T)) {
+        selection.each(from, |value| {
             let rows = self.valid.len() + 1;
             put(self, value);
             self.pad(rows);

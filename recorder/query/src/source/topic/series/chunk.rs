@@ -1,4 +1,4 @@
-//! Record batches as InfluxQL reads them.
+//! Converts record batches to InfluxQL's chunks.
 
 use std::ops::ControlFlow;
 
@@ -8,26 +8,29 @@ use datafusion::arrow::datatypes::{
 };
 use tidewire_influxql::{Cells, Chunk, Column, Piece, TakePiece};
 
-/// What has no slice of its own type in the array.
-enum Made<'a> {
+/// The converted values of an array that has no slice of InfluxQL's type.
+enum Converted<'a> {
     Nothing,
     Floats(Vec<f64>),
     Booleans(Vec<bool>),
     Texts(Vec<&'a str>),
 }
 
-/// Hands over rows whose first column is their time.
+/// Emits a batch whose first column is the time.
 pub(super) fn emit(
     series: usize,
     batch: &RecordBatch,
     take: &mut TakePiece<'_>,
 ) -> ControlFlow<()> {
     let fields = &batch.columns()[1..];
-    let made: Vec<Made<'_>> = fields.iter().map(|array| made(array)).collect();
+    let converted: Vec<Converted<'_>> = fields.iter().map(|array| converted(array)).collect();
     let valid: Vec<Option<Vec<bool>>> = fields.iter().map(|array| valid(array)).collect();
-    let columns = fields.iter().zip(&made).zip(&valid);
+    let columns = fields.iter().zip(&converted).zip(&valid);
     let columns: Vec<Column<'_>> = columns
-        .map(|((array, made), valid)| Column { cells: cells(array, made), valid: valid.as_deref() })
+        .map(|((array, converted), valid)| Column {
+            cells: cells(array, converted),
+            valid: valid.as_deref(),
+        })
         .collect();
     let times = batch.column(0).as_primitive::<TimestampNanosecondType>().values();
     take(series, Piece::Rows(&Chunk { times, columns: &columns }))
@@ -40,26 +43,26 @@ pub(super) fn filled(batch: &RecordBatch) -> usize {
     (0..batch.num_rows()).filter(has).count()
 }
 
-fn made(array: &dyn Array) -> Made<'_> {
+fn converted(array: &dyn Array) -> Converted<'_> {
     match array.data_type() {
         DataType::Float32 => {
             let values = array.as_primitive::<Float32Type>().values();
-            Made::Floats(values.iter().map(|value| decimal(*value)).collect())
+            Converted::Floats(values.iter().map(|value| decimal(*value)).collect())
         }
-        DataType::Boolean => Made::Booleans(array.as_boolean().values().iter().collect()),
+        DataType::Boolean => Converted::Booleans(array.as_boolean().values().iter().collect()),
         DataType::Utf8 => {
             let texts = array.as_string::<i32>();
-            Made::Texts((0..texts.len()).map(|row| texts.value(row)).collect())
+            Converted::Texts((0..texts.len()).map(|row| texts.value(row)).collect())
         }
-        _ => Made::Nothing,
+        _ => Converted::Nothing,
     }
 }
 
-fn cells<'a>(array: &'a dyn Array, made: &'a Made<'_>) -> Cells<'a> {
-    match (made, array.data_type()) {
-        (Made::Floats(values), _) => Cells::Float(values),
-        (Made::Booleans(values), _) => Cells::Boolean(values),
-        (Made::Texts(values), _) => Cells::String(values),
+fn cells<'a>(array: &'a dyn Array, converted: &'a Converted<'_>) -> Cells<'a> {
+    match (converted, array.data_type()) {
+        (Converted::Floats(values), _) => Cells::Float(values),
+        (Converted::Booleans(values), _) => Cells::Boolean(values),
+        (Converted::Texts(values), _) => Cells::String(values),
         (_, DataType::Float64) => Cells::Float(array.as_primitive::<Float64Type>().values()),
         (_, DataType::Int64) => Cells::Integer(array.as_primitive::<Int64Type>().values()),
         (_, DataType::UInt64) => Cells::Unsigned(array.as_primitive::<UInt64Type>().values()),
@@ -67,7 +70,7 @@ fn cells<'a>(array: &'a dyn Array, made: &'a Made<'_>) -> Cells<'a> {
     }
 }
 
-/// Which rows have a value, unless all of them do. NaN is none.
+/// The validity of each row, unless all are valid. NaN counts as NULL.
 fn valid(array: &dyn Array) -> Option<Vec<bool>> {
     let number: Option<Vec<bool>> = match array.data_type() {
         DataType::Float32 => {
@@ -85,16 +88,16 @@ fn valid(array: &dyn Array) -> Option<Vec<bool>> {
     Some(nulls.iter().enumerate().map(|(row, valid)| valid && is_number(row)).collect())
 }
 
-/// A `float` as the shortest decimal that means it: 0.1, not 0.10000000149011612.
+/// A `float` as its shortest decimal: 0.1, not 0.10000000149011612.
 pub(super) fn decimal(value: f32) -> f64 {
     /// Products with a `float` are exact: 5^12 has 28 bits.
     const SCALES: [f64; 13] = [1e0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12];
-    /// Adding it leaves no room for a fraction.
-    const WHOLE: f64 = 6_755_399_441_055_744.0;
+    /// Adding this rounds away the fraction.
+    const ROUNDING_BIAS: f64 = 6_755_399_441_055_744.0;
     let exact = f64::from(value);
     // Half the distance between two `float`s is at most 2^-24 of them. This spares most divisions.
     let may = |scaled: f64| {
-        let off = scaled - ((scaled + WHOLE) - WHOLE);
+        let off = scaled - ((scaled + ROUNDING_BIAS) - ROUNDING_BIAS);
         off.abs() <= scaled.abs() * 6e-8
     };
     if exact.abs() <= 16_777_216.0 {
@@ -127,7 +130,7 @@ mod tests {
     use super::decimal;
 
     #[test]
-    fn floats_are_the_decimals_that_people_wrote() {
+    fn floats_become_their_shortest_decimals() {
         for value in [0.0, 0.1, -4.1, 25.0, 1e-7, 3.4e38, 1013.25, 16_777_216.0, 1.0e-20, 0.3] {
             assert_eq!(decimal(value as f32), value);
         }
@@ -135,7 +138,7 @@ mod tests {
         assert!(decimal(f32::NAN).is_nan());
     }
 
-    /// The same without haste.
+    /// The slow reference implementation.
     fn shortest(value: f32) -> f64 {
         let exact = f64::from(value);
         let near =
@@ -146,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn haste_changes_nothing() {
+    fn the_fast_path_equals_the_reference() {
         let mut bits = 1u32;
         for round in 0..600_000 {
             bits = bits.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);

@@ -1,4 +1,4 @@
-//! Which series a sample belongs to.
+//! Maps samples to their series.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use tidewire_store::{Leaf, TopicMeta};
 use super::TopicSeries;
 use crate::output::cell;
 use crate::source::topic::Topic;
-use crate::source::topic::batch::{BatchBuilder, Pick};
+use crate::source::topic::batch::{BatchBuilder, Selection};
 use crate::source::topic::schema::Variants;
 
 /// Decodes the key of each instance once.
@@ -18,31 +18,29 @@ pub(super) struct Keys<'t> {
     builder: BatchBuilder,
     variants: Variants,
     /// By description of the type and hash of the key.
-    known: HashMap<(*const TopicMeta, KeyHash), Option<usize>>,
-    /// By the values of a key of the topic's own type.
-    valued: HashMap<Vec<u8>, Option<usize>>,
+    by_hash: HashMap<(*const TopicMeta, KeyHash), Option<usize>>,
+    /// By the key's values, for the topic's present type.
+    by_value: HashMap<Vec<u8>, Option<usize>>,
 }
 
 impl<'t> Keys<'t> {
     pub(super) fn new(measurement: &'t TopicSeries) -> Self {
         let topic = &*measurement.topic;
         let builder = BatchBuilder::of(&topic.layout, &measurement.keys);
-        let (known, valued) = (HashMap::new(), HashMap::new());
-        Self { topic, builder, variants: Variants::default(), known, valued }
+        let (by_hash, by_value) = (HashMap::new(), HashMap::new());
+        Self { topic, builder, variants: Variants::default(), by_hash, by_value }
     }
 
-    /// The leaves that [`Self::numbers`] needs.
     pub(super) fn leaves(&self) -> Option<Vec<&'t str>> {
         self.builder.leaves(&self.topic.layout)
     }
 
-    /// Whether samples that were recorded as this are of the topic's own type.
-    pub(super) fn are_own(&mut self, recorded: &Arc<TopicMeta>) -> bool {
+    /// Whether samples with this description are of the topic's present type.
+    pub(super) fn is_present_type(&mut self, recorded: &Arc<TopicMeta>) -> bool {
         self.variants.of(&self.topic.layout, recorded).is_none()
     }
 
-    /// What `number` makes of the tags of some samples of one point and of the topic's own type, by their
-    /// leaves.
+    /// Applies `number` to the tags of each sample, given the key leaves of a block of the present type.
     pub(super) fn numbers(
         &mut self,
         point: &str,
@@ -59,19 +57,19 @@ impl<'t> Keys<'t> {
             }
             *found[group].get_or_insert_with(|| {
                 let values = values(keys, row);
-                if let Some(known) = self.valued.get(&values) {
-                    return *known;
+                if let Some(by_hash) = self.by_value.get(&values) {
+                    return *by_hash;
                 }
-                self.builder.fill(point, times, keys, &Pick::Rows(&[row as u32]));
+                self.builder.fill(point, times, keys, &Selection::Rows(&[row as u32]));
                 let found = self.made().and_then(&mut *number);
-                self.valued.insert(values, found);
+                self.by_value.insert(values, found);
                 found
             })
         };
         groups.into_iter().enumerate().map(of).collect()
     }
 
-    /// What `number` makes of the sample's tags. `None` also for a sample that does not decode.
+    /// Applies `number` to the sample's tags. `None` also if the sample does not decode.
     pub(super) fn number(
         &mut self,
         sample: &Sample,
@@ -81,12 +79,12 @@ impl<'t> Keys<'t> {
         // It is zero where the type was not known when the sample was recorded.
         let hash = Some(sample.info.key).filter(|hash| *hash != KeyHash::default());
         let key = hash.map(|hash| (Arc::as_ptr(recorded), hash));
-        if let Some(known) = key.and_then(|key| self.known.get(&key)) {
-            return *known;
+        if let Some(by_hash) = key.and_then(|key| self.by_hash.get(&key)) {
+            return *by_hash;
         }
         let found = number(self.tags(sample, recorded)?);
         if let Some(key) = key {
-            self.known.insert(key, found);
+            self.by_hash.insert(key, found);
         }
         found
     }
@@ -102,7 +100,6 @@ impl<'t> Keys<'t> {
         self.made().filter(|_| self.builder.undecodable() == before)
     }
 
-    /// The tags of the one row that the builder has.
     fn made(&mut self) -> Option<Vec<String>> {
         let batch = self.builder.finish().ok()?;
         let tag = |at| cell(&batch, at, 0).text().into_owned();
@@ -110,7 +107,7 @@ impl<'t> Keys<'t> {
     }
 }
 
-/// A number for each sample: the same only if all leaves are.
+/// A group number for each sample, equal only if all leaves are.
 fn groups(leaves: &[Leaf], rows: usize) -> Vec<u32> {
     if let [Leaf::Text(texts)] = leaves {
         return texts.numbers().to_vec();
@@ -137,7 +134,7 @@ fn bits(leaf: &Leaf, row: usize) -> u64 {
     }
 }
 
-/// The leaves of one sample, as bytes that only the same ones have.
+/// The leaves of one sample as a hash key.
 fn values(leaves: &[Leaf], row: usize) -> Vec<u8> {
     let mut values = Vec::new();
     for leaf in leaves {

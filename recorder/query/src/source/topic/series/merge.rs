@@ -1,6 +1,6 @@
-//! Samples of one point, ordered by time and dealt out to their series.
+//! Merges the blocks of one collection point by time, and splits their samples by series.
 
-use std::ops::{ControlFlow, Range, RangeInclusive};
+use std::ops::{ControlFlow, Range};
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
 
@@ -14,59 +14,54 @@ use super::chunk;
 use super::keys::Keys;
 use super::prefetch::Rows;
 use super::summaries::summaries;
-use crate::source::topic::batch::{BatchBuilder, Pick};
-use crate::source::topic::scan::BATCH_BYTES;
+use crate::source::table::Together;
+use crate::source::topic::batch::{BatchBuilder, Selection};
+use crate::source::topic::scan::MAX_BATCH_BYTES;
 use crate::source::topic::schema::Variants;
 
-/// Whether times lie in one window.
-pub(super) type Together<'a> = dyn Fn(&RangeInclusive<i64>) -> bool + 'a;
+/// The rows of one emitted chunk, unless the order requires more.
+const CHUNK_ROWS: usize = 1 << 16;
 
-/// Rows that are handed over at once, if no order forbids it.
-const ROWS: usize = 1 << 16;
-
-/// One way through the blocks of a point. The first series is handed over as it is read, the others
-/// are kept. Those that memory has no room for are left to another pass.
+/// One pass over the blocks of a point. The first series is emitted as it is read, and the others are buffered. Those that exceed the
+/// memory limit are left to another pass.
 pub(super) struct MergePass<'a> {
     measurement: &'a TopicSeries,
     scan: &'a Scan<'a>,
     /// Numbers of the series, ascending.
     wanted: Vec<usize>,
-    /// Bytes of payload that all but the first may take.
+    /// The payload bytes that the buffered series may take.
     memory: usize,
     blocks: Vec<Chunk>,
     buffers: Vec<SeriesBuffer>,
-    /// Bytes of payload that they take.
+    /// The payload bytes that they take now.
     bytes: usize,
     variants: Variants,
-    /// The leaves that rows need, those of the keys last.
+    /// The leaves to read, with those of the keys last.
     leaves: Option<Vec<&'a str>>,
 }
 
-/// The rows of a series that are not handed over yet.
+/// The rows of a series that are not emitted yet.
 struct SeriesBuffer {
     rows: BatchBuilder,
     batches: Vec<RecordBatch>,
     /// Bytes of payload of all these rows, and of those in `rows` alone.
     bytes: usize,
     fresh: usize,
-    /// Rows with a value.
     filled: usize,
-    /// No more are wanted.
     full: bool,
 }
 
-/// A sample that may still get company at its time.
+/// A sample that another of the same time may still replace.
 struct Row {
-    /// Its place in [`MergePass::wanted`].
+    /// Its index in [`MergePass::wanted`].
     series: usize,
     time: i64,
-    /// When its block began to arrive.
+    /// The first sequence number of its block.
     arrival: u64,
     block: usize,
     content: Content,
 }
 
-/// What a row is made of.
 enum Content {
     Sample(Sample),
     Leaves(Rc<Leaves>, u32),
@@ -81,14 +76,13 @@ impl Row {
 /// The samples of a block without their payloads.
 struct DecodedBlock {
     leaves: Rc<Leaves>,
-    /// The place in [`MergePass::wanted`] of each one's series. `None`: they are all of the first.
+    /// The index in [`MergePass::wanted`] of each sample's series. `None` if all belong to the first.
     series: Option<Vec<Option<usize>>>,
 }
 
 impl DecodedBlock {
-    /// For each of so many series its samples in a part of the block; of several ones at one instant
-    /// the last.
-    fn deal(&self, count: usize, part: Range<usize>) -> Vec<Vec<u32>> {
+    /// The samples of each of `count` series in a part of the block; of equal times, the last.
+    fn split_by_series(&self, count: usize, part: Range<usize>) -> Vec<Vec<u32>> {
         let times = &self.leaves.times;
         let mut dealt = vec![Vec::new(); count];
         for row in part {
@@ -133,7 +127,7 @@ impl<'a> MergePass<'a> {
         Ok(Self { measurement, scan, wanted, memory, blocks, buffers, bytes: 0, variants, leaves })
     }
 
-    /// The rows of the series after the first, as far as there was room.
+    /// Returns the rows of the buffered series that fit into memory.
     pub(super) fn run(
         mut self,
         together: Option<&Together<'_>>,
@@ -146,7 +140,8 @@ impl<'a> MergePass<'a> {
         }
         let mut waiting: Vec<Row> = Vec::new();
         for block in 0..self.blocks.len() {
-            if let Some(together) = together.filter(|_| waiting.is_empty() && self.is_alone(block))
+            if let Some(together) =
+                together.filter(|_| waiting.is_empty() && self.is_disjoint(block))
                 && let Some(known) = self.known(block, together)?
             {
                 self.flush(0, take)?;
@@ -155,11 +150,11 @@ impl<'a> MergePass<'a> {
                 }
             }
             match self.leaves(block, &mut keys) {
-                Some(opened) => self.pour(block, &opened, &mut waiting, take)?,
+                Some(opened) => self.append_block(block, &opened, &mut waiting, take)?,
                 None => self.open(block, &mut keys, &mut waiting)?,
             }
             let rest = self.unsettled(block + 1, &mut waiting);
-            self.settle(&std::mem::replace(&mut waiting, rest), take)?;
+            self.append_settled(&std::mem::replace(&mut waiting, rest), take)?;
             if self.buffers.iter().all(|buffer| buffer.full) {
                 break;
             }
@@ -173,7 +168,7 @@ impl<'a> MergePass<'a> {
     }
 
     /// Whether no other block has samples of a block's time.
-    fn is_alone(&self, block: usize) -> bool {
+    fn is_disjoint(&self, block: usize) -> bool {
         let header = self.blocks[block].header();
         let next = self.blocks.get(block + 1).map(Chunk::header);
         next.is_none_or(|next| match self.scan.newest_first {
@@ -203,8 +198,8 @@ impl<'a> MergePass<'a> {
         if self.variants.of(&topic.layout, chunk.topic()).is_some() {
             return None;
         }
-        // Else the payloads decide where a batch of rows ends.
-        let small = (BATCH_BYTES - 1) / ROWS;
+        // With larger payloads, their size would have to end a batch.
+        let small = (MAX_BATCH_BYTES - 1) / CHUNK_ROWS;
         let mut leaves = topic.snapshot.leaves(chunk, self.leaves.as_ref()?, small)?;
         let series = (!self.measurement.has_only_point_key()).then(|| {
             let own = keys.leaves().map_or(0, |keys| leaves.values.len() - keys.len());
@@ -215,14 +210,13 @@ impl<'a> MergePass<'a> {
         Some(DecodedBlock { leaves: Rc::new(leaves), series })
     }
 
-    /// The place of a series in [`Self::wanted`].
     fn place(&self, tags: Vec<String>) -> Option<usize> {
         let all = self.measurement.all();
         self.wanted.binary_search_by(|series| all[*series].tags.cmp(&tags)).ok()
     }
 
-    /// Takes the rows that no other block can add to, many at once. The others wait.
-    fn pour(
+    /// Appends in bulk the rows that no other block overlaps. The others wait.
+    fn append_block(
         &mut self,
         block: usize,
         opened: &DecodedBlock,
@@ -233,8 +227,8 @@ impl<'a> MergePass<'a> {
         let next = self.blocks.get(block + 1).map(|next| next.header().min_time);
         let last = waiting.iter().map(|row| row.time).max();
         let alone = match (last, next) {
-            (None, _) if self.is_alone(block) => 0..times.len(),
-            // There, what is read together is handed over together.
+            (None, _) if self.is_disjoint(block) => 0..times.len(),
+            // These scans must emit overlapping rows in one chunk.
             _ if self.scan.newest_first || self.scan.enough.is_some() => 0..0,
             (Some(last), Some(next)) if last >= next => 0..0,
             (last, next) => {
@@ -245,14 +239,14 @@ impl<'a> MergePass<'a> {
         };
         self.wait(block, opened, 0..alone.start, waiting);
         if !alone.is_empty() {
-            self.settle(&std::mem::take(waiting), take)?;
+            self.append_settled(&std::mem::take(waiting), take)?;
             let strictly = || times[alone.clone()].is_sorted_by(|a, b| a < b);
             if opened.series.is_none() && strictly() {
-                self.fill(0, block, &opened.leaves, Pick::Range(alone.clone()), take)?;
+                self.fill(0, block, &opened.leaves, Selection::Range(alone.clone()), take)?;
             } else {
-                let dealt = opened.deal(self.buffers.len(), alone.clone());
+                let dealt = opened.split_by_series(self.buffers.len(), alone.clone());
                 for (series, rows) in dealt.iter().enumerate() {
-                    self.fill(series, block, &opened.leaves, Pick::Rows(rows), take)?;
+                    self.fill(series, block, &opened.leaves, Selection::Rows(rows), take)?;
                 }
             }
         }
@@ -284,7 +278,6 @@ impl<'a> MergePass<'a> {
         }
     }
 
-    /// Reads the samples of the wanted series.
     fn open(
         &self,
         block: usize,
@@ -317,7 +310,7 @@ impl<'a> MergePass<'a> {
         Ok(())
     }
 
-    /// Splits off the rows that blocks from `next` on can still add to.
+    /// Splits off the rows that blocks from `next` on may still overlap.
     fn unsettled(&self, next: usize, waiting: &mut Vec<Row>) -> Vec<Row> {
         let Some(next) = self.blocks.get(next).map(Chunk::header) else { return Vec::new() };
         let (done, rest) =
@@ -329,8 +322,12 @@ impl<'a> MergePass<'a> {
         rest
     }
 
-    /// Takes rows that are complete, of several ones at one instant the last.
-    fn settle(&mut self, rows: &[Row], take: &mut TakePiece<'_>) -> Result<(), SourceError> {
+    /// Appends rows that no unread block overlaps; of equal times, the last.
+    fn append_settled(
+        &mut self,
+        rows: &[Row],
+        take: &mut TakePiece<'_>,
+    ) -> Result<(), SourceError> {
         let mut order: Vec<&Row> = rows.iter().collect();
         order.sort_by_key(|row| row.place());
         for (at, row) in order.iter().enumerate() {
@@ -340,7 +337,7 @@ impl<'a> MergePass<'a> {
             }
             match &row.content {
                 Content::Leaves(leaves, at) => {
-                    self.fill(row.series, row.block, leaves, Pick::Rows(&[*at]), take)?;
+                    self.fill(row.series, row.block, leaves, Selection::Rows(&[*at]), take)?;
                 }
                 Content::Sample(sample) => {
                     let Some(buffer) =
@@ -363,13 +360,13 @@ impl<'a> MergePass<'a> {
         Ok(())
     }
 
-    /// Takes rows of one series, which ascend.
+    /// Appends ascending rows of one series.
     fn fill(
         &mut self,
         series: usize,
         block: usize,
         leaves: &Leaves,
-        mut rows: Pick<'_>,
+        mut rows: Selection<'_>,
         take: &mut TakePiece<'_>,
     ) -> Result<(), SourceError> {
         let (header, point) = (self.blocks[block].header(), self.blocks[block].point().clone());
@@ -378,14 +375,14 @@ impl<'a> MergePass<'a> {
             let Some(buffer) = self.buffers.get_mut(series).filter(|buffer| !buffer.full) else {
                 break;
             };
-            let some = rows.take(ROWS.saturating_sub(buffer.rows.rows()).max(1));
+            let some = rows.take(CHUNK_ROWS.saturating_sub(buffer.rows.rows()).max(1));
             buffer.rows.fill(&point, &leaves.times, &leaves.values, &some);
             self.count(series, some.len() * size, take)?;
         }
         Ok(())
     }
 
-    /// Counts bytes of payload that a series has taken, and hands over its rows if they are many.
+    /// Accounts for appended payload bytes, and flushes the series if its batch is full.
     fn count(
         &mut self,
         series: usize,
@@ -395,14 +392,14 @@ impl<'a> MergePass<'a> {
         let buffer = &mut self.buffers[series];
         buffer.fresh += bytes;
         buffer.bytes += bytes;
-        // The latest come first, but ascend in their chunk.
-        let is_much = buffer.rows.rows() >= ROWS || buffer.fresh >= BATCH_BYTES;
-        if is_much && !self.scan.newest_first {
+        // A newest-first scan cannot split a chunk, whose rows ascend.
+        let is_full = buffer.rows.rows() >= CHUNK_ROWS || buffer.fresh >= MAX_BATCH_BYTES;
+        if is_full && !self.scan.newest_first {
             self.flush(series, take)?;
         }
         if series > 0 {
             self.bytes += bytes;
-            self.shed();
+            self.evict();
         }
         Ok(())
     }
@@ -411,7 +408,6 @@ impl<'a> MergePass<'a> {
         (0..self.buffers.len()).try_for_each(|at| self.flush(at, take))
     }
 
-    /// Finishes the rows of a series so far as a batch.
     fn flush(&mut self, at: usize, take: &mut TakePiece<'_>) -> Result<(), SourceError> {
         let Some(buffer) = self.buffers.get_mut(at).filter(|buffer| buffer.rows.rows() > 0) else {
             return Ok(());
@@ -430,8 +426,8 @@ impl<'a> MergePass<'a> {
         Ok(())
     }
 
-    /// Leaves series to another pass if too many rows wait. At least the first one is done by this.
-    fn shed(&mut self) {
+    /// Leaves series to another pass while the buffers exceed the limit. The first series always stays.
+    fn evict(&mut self) {
         while self.bytes > self.memory {
             let later = self.buffers.split_off(self.buffers.len().div_ceil(2));
             self.bytes -= later.iter().map(|buffer| buffer.bytes).sum::<usize>();

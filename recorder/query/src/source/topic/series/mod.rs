@@ -1,4 +1,4 @@
-//! Tags, fields and series of a topic.
+//! Reads a topic by series: `point` and the key members are tags.
 
 mod chunk;
 mod keys;
@@ -18,15 +18,15 @@ use tidewire_store::{Chunk as Block, Scan};
 
 use super::Topic;
 use super::schema::ColumnSource;
+use crate::source::table::Together;
 use chunk::emit;
 use keys::Keys;
-use merge::{MergePass, Together};
+use merge::MergePass;
 use prefetch::Prefetch;
 
-/// One topic of one snapshot as a measurement.
 pub(super) struct TopicSeries {
     topic: Arc<Topic>,
-    /// Bytes that rows may take that wait for their turn.
+    /// The memory for prefetched rows, in bytes.
     memory: usize,
     /// Ascending, `point` among them.
     tags: Vec<String>,
@@ -43,7 +43,6 @@ pub(super) struct TopicSeries {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Series {
     point: String,
-    /// The values of all tags.
     tags: Vec<String>,
 }
 
@@ -99,7 +98,7 @@ impl TopicSeries {
         self.series.get().map(Vec::as_slice).unwrap_or_default()
     }
 
-    /// The blocks and the journal's rest of a point in a range of time. Without a point only what is damaged is met.
+    /// The blocks of a point in a time range, including the journal's. Without a point it only reports damage.
     fn blocks(
         &self,
         point: Option<&str>,
@@ -117,9 +116,9 @@ impl TopicSeries {
         Ok(blocks.filter_map(Result::transpose).collect::<Result<_, _>>()?)
     }
 
-    /// Points are known without reading; other keys stand in the samples alone.
+    /// The index has the points. Other keys must be read from the samples.
     fn find(&self, times: &RangeInclusive<i64>) -> Result<Vec<Series>, SourceError> {
-        // Whose samples a broken file has, nobody knows.
+        // An unreadable file may have samples of any point.
         self.blocks(None, times)?;
         let mut found = HashSet::new();
         for point in &self.topic.points {
@@ -130,7 +129,7 @@ impl TopicSeries {
             let mut keys = Keys::new(self);
             let leaves = keys.leaves();
             for block in self.blocks(Some(point), times)? {
-                let own = leaves.as_ref().filter(|_| keys.are_own(block.topic()));
+                let own = leaves.as_ref().filter(|_| keys.is_present_type(block.topic()));
                 let own =
                     own.and_then(|names| self.topic.snapshot.leaves(&block, names, usize::MAX));
                 if let Some(own) = own {
@@ -182,19 +181,19 @@ impl TopicSeries {
     }
 
     fn prefetch(&self) -> MutexGuard<'_, Prefetch> {
-        // What was put there is whole whenever the lock is free.
+        // The buffer is consistent whenever the lock is free.
         self.prefetch.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A series with those of its point that are read along with it: the next ones that the scan
-    /// wants, else some that may be asked for later. Also how many bytes their rows may take.
+    /// The series to read in one pass with this one, and their memory limit: the next ones of its point that the scan wants, else some
+    /// that later scans may want.
     fn with(&self, series: usize, next: &[usize]) -> (Vec<usize>, usize) {
         let all = self.all();
         let prefetch = self.prefetch();
         let fits = |other: &usize| all[*other].point == all[series].point && !prefetch.has(*other);
         let mut wanted = vec![series];
         wanted.extend(next.iter().copied().filter(fits));
-        if wanted.len() == 1 && prefetch.is_worth_it() {
+        if wanted.len() == 1 && prefetch.pays_off() {
             wanted.extend((series + 1..all.len()).filter(fits));
         }
         (wanted, self.memory.saturating_sub(prefetch.bytes()))

@@ -1,4 +1,4 @@
-//! Rows of series that were read with others, before they were asked for.
+//! Rows of series that were read along with others, before they were requested.
 
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
@@ -6,26 +6,22 @@ use std::ops::RangeInclusive;
 use datafusion::arrow::array::RecordBatch;
 use tidewire_influxql::Scan;
 
-/// Statements group by tags, and ask for one group after the other. Where the samples of many series
-/// lie in the same blocks, reading these for each of them would take long.
+/// A query reads its groups one after the other. If many series share blocks, reading those again for each series would be slow.
 #[derive(Default)]
 pub(super) struct Prefetch {
     scan: Option<ScanKey>,
-    /// How many series were asked for by this scan.
-    asked: usize,
+    /// How many series were requested with this key.
+    requests: usize,
     rows: HashMap<usize, Rows>,
-    /// Bytes of payload of all rows.
     bytes: usize,
 }
 
-/// All rows of a series.
 pub(super) struct Rows {
     pub batches: Vec<RecordBatch>,
-    /// Of payload.
     pub bytes: usize,
 }
 
-/// What scans have in common whose rows are alike.
+/// Scans with equal keys return the same rows for a series.
 #[derive(PartialEq)]
 struct ScanKey {
     fields: Vec<usize>,
@@ -35,7 +31,6 @@ struct ScanKey {
 }
 
 impl Prefetch {
-    /// The rows of a series, if they are here.
     pub(super) fn take(&mut self, scan: &Scan<'_>, series: usize) -> Option<Vec<RecordBatch>> {
         let same = ScanKey {
             fields: scan.fields.to_vec(),
@@ -46,7 +41,7 @@ impl Prefetch {
         if self.scan.as_ref() != Some(&same) {
             *self = Self { scan: Some(same), ..Self::default() };
         }
-        self.asked += 1;
+        self.requests += 1;
         let rows = self.rows.remove(&series)?;
         self.bytes -= rows.bytes;
         Some(rows.batches)
@@ -65,8 +60,8 @@ impl Prefetch {
         self.bytes
     }
 
-    /// Whether the others are likely to be asked for, too.
-    pub(super) fn is_worth_it(&self) -> bool {
-        self.asked > 1
+    /// Whether further series are likely to be requested.
+    pub(super) fn pays_off(&self) -> bool {
+        self.requests > 1
     }
 }

@@ -1,4 +1,4 @@
-//! What a block's statistics say of its fields.
+//! InfluxQL summaries from a block's statistics.
 
 use tidewire_idl::cdr::ColumnType;
 use tidewire_influxql::{SourceError, Summary, Value};
@@ -8,8 +8,8 @@ use super::chunk::decimal;
 use crate::source::topic::Topic;
 use crate::source::topic::schema::ColumnSource;
 
-/// Whole numbers up to this are exact in statistics.
-const EXACT: f64 = 9_007_199_254_740_992.0;
+/// Integers up to this are exact as floats.
+const MAX_EXACT_INTEGER: f64 = 9_007_199_254_740_992.0;
 
 /// One for each column, if the statistics are those of exactly the rows that InfluxQL sees.
 pub(super) fn summaries(
@@ -49,7 +49,7 @@ fn summary(time: i64, ty: ColumnType, stats: &Stats) -> Option<Summary> {
     };
     let (exact, sum) = match ty {
         ColumnType::F32 | ColumnType::F64 => (stats.sum.is_finite(), Value::Float(stats.sum)),
-        _ => (most * f64::from(stats.count) <= EXACT, value(stats.sum)),
+        _ => (most * f64::from(stats.count) <= MAX_EXACT_INTEGER, value(stats.sum)),
     };
     exact.then(|| Summary {
         count: stats.count.into(),
