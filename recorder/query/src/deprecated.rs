@@ -4,12 +4,17 @@ use std::sync::Arc;
 
 use tidewire_store::agree::Agree;
 
+use crate::continuous::{ContinuousQuery, TimedRow};
+use crate::distributed::{DataLocation, PeerListener, Peers};
+use crate::engine::Engine;
+use crate::error::QueryError;
+use crate::output::Table;
 use crate::rollup::Builder;
-use crate::{ContinuousQuery, Engine, PeerListener, Peers, QueryError, Table, TimedRow};
+use crate::source::{ReadScope, TimeRange};
 
 #[doc(hidden)]
 #[deprecated(note = "use `ReadScope`")]
-pub type Sight = crate::ReadScope;
+pub type Sight = ReadScope;
 
 #[doc(hidden)]
 #[deprecated(note = "use `ContinuousQuery`")]
@@ -17,7 +22,7 @@ pub type Standing = ContinuousQuery;
 
 #[doc(hidden)]
 #[deprecated(note = "use `TimeRange`")]
-pub type Stretch = crate::TimeRange;
+pub type Stretch = TimeRange;
 
 #[doc(hidden)]
 #[deprecated(note = "use `TimedRow`")]
@@ -25,7 +30,7 @@ pub type Found = TimedRow;
 
 #[doc(hidden)]
 #[deprecated(note = "use `DataLocation`")]
-pub type Home = crate::DataLocation;
+pub type Home = DataLocation;
 
 #[doc(hidden)]
 #[deprecated(note = "use `PeerListener`")]
@@ -33,7 +38,7 @@ pub type Guests = PeerListener;
 
 #[doc(hidden)]
 #[deprecated(note = "use `Peers`")]
-pub use crate::Peers as Others;
+pub use crate::distributed::Peers as Others;
 
 #[doc(hidden)]
 #[deprecated(note = "use `influxql`")]
@@ -42,7 +47,7 @@ pub use crate::influxql as influx;
 #[doc(hidden)]
 #[deprecated(note = "use `tidewire_query`")]
 pub mod table {
-    pub use crate::{Format, Table};
+    pub use crate::output::{Format, Table};
 }
 
 impl Engine {

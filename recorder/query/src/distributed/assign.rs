@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn every_time_is_in_one_span_and_rows_are_dealt_out_evenly() {
+    fn spans_cover_all_time_and_balance_the_rows() {
         let parts = [(0, 99, 100), (100, 199, 900), (500, 500, 0)];
         let spans = assign(&parts, ALL, &addresses(4), &[]).concat();
         assert_eq!((spans[0].0, spans[3].1), ALL);

@@ -19,16 +19,16 @@
 //! store.write(batch)?;
 //!
 //! let influx = Influx::new(store);
-//! let ask = |text: &str| -> Result<String, Box<dyn std::error::Error>> {
-//!     let answer = |statement| influx.run(statement, None, &Options::default());
-//!     let answers: Vec<_> = parse(text)?.iter().map(answer).collect();
-//!     Ok(String::from_utf8(json(&answers, Epoch::Seconds))?)
+//! let run = |text: &str| -> Result<String, Box<dyn std::error::Error>> {
+//!     let result = |statement| influx.run(statement, None, &Options::default());
+//!     let results: Vec<_> = parse(text)?.iter().map(result).collect();
+//!     Ok(String::from_utf8(json(&results, Epoch::Seconds))?)
 //! };
 //! assert_eq!(
-//!     ask("SELECT max(usage) FROM cpu WHERE host = 'a' AND time < 5s")?,
+//!     run("SELECT max(usage) FROM cpu WHERE host = 'a' AND time < 5s")?,
 //!     r#"{"results":[{"statement_id":0,"series":[{"name":"cpu","columns":["time","max"],"values":[[4,4]]}]}]}"#
 //! );
-//! assert_eq!(ask("DROP MEASUREMENT cpu")?, r#"{"results":[{"statement_id":0}]}"#);
+//! assert_eq!(run("DROP MEASUREMENT cpu")?, r#"{"results":[{"statement_id":0}]}"#);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 

@@ -6,7 +6,7 @@ use datafusion::arrow::datatypes::TimestampSecondType;
 
 const DAY_NS: i128 = 86_400_000_000_000;
 
-/// `2026-11-22T00:15:50.000000001Z`: always nine digits, so that texts sort as times do.
+/// `2026-11-22T00:15:50.000000001Z`: always nine digits, so that strings sort as times do.
 ///
 /// `ns` counts from the Unix epoch and may be negative. A time in another `zone` than UTC is that of
 /// its clocks, with their offset; one without a zone has neither `Z` nor offset.

@@ -23,7 +23,7 @@ enum Function {
     Rows,
     First,
     Last,
-    /// `min(time)`; the next is `max(time)`.
+    /// `min(time)` and `max(time)`.
     Earliest,
     Latest,
     /// An approximate percentile, from 0 to 1.

@@ -330,14 +330,14 @@ impl Builder {
         else {
             return Ok(Some(DiffResult::default()));
         };
-        let mut gone = rolled.gone().union(&(i64::MIN..rollup.fixed).into());
+        let mut expired = rolled.gone().union(&(i64::MIN..rollup.fixed).into());
         // Another recorder may have evicted rows for lack of space.
         if self.open.store.is_agreed() && tables.is_away(&job.times) {
-            gone = Ranges::all();
+            expired = Ranges::all();
         }
         let (target, every, times) = (&rollup.table(source), rollup.every, job.times.clone());
-        let mut found =
-            RollupDiff { rows: &*rows, catalog, target, every, times, gone }.build(batch, flush)?;
+        let mut found = RollupDiff { rows: &*rows, catalog, target, every, times, expired }
+            .build(batch, flush)?;
         if let Some(found) = &mut found {
             // SQL counts all samples of one series and instant, and rollups the last one.
             let mut counts = table.sql_row_counts(rollup, &job.times)?;

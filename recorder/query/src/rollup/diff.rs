@@ -19,7 +19,7 @@ pub(super) struct RollupDiff<'a> {
     pub(super) every: i64,
     pub(super) times: Range<i64>,
     /// Windows whose rows may have expired: late rows are added to them, and nothing is removed.
-    pub(super) gone: Ranges,
+    pub(super) expired: Ranges,
 }
 
 #[derive(Default)]
@@ -103,7 +103,7 @@ impl RollupDiff<'_> {
     }
 
     fn is_expired(&self, start: i64) -> bool {
-        self.gone.overlaps(&(start..start.saturating_add(self.every)))
+        self.expired.overlaps(&(start..start.saturating_add(self.every)))
     }
 
     fn scan<'s>(&self, series: &'s [usize], fields: &'s [usize]) -> Scan<'s> {

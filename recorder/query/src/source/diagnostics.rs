@@ -13,7 +13,7 @@ use tidewire_table::TableError;
 #[derive(Debug, Default)]
 pub(crate) struct Diagnostics {
     damaged: Mutex<BTreeSet<String>>,
-    /// What is no damage, and worth knowing.
+
     warnings: Mutex<BTreeSet<String>>,
     /// Damage is an error.
     strict: bool,

@@ -35,9 +35,8 @@ pub(crate) const OVER: [&str; 5] =
 /// The most hopping windows that one time may be in.
 const MAX_HOP_WINDOWS: i64 = 1000;
 
-/// The forecast horizon in rows: the default, and below the limit.
+/// The forecast horizon in rows.
 const DEFAULT_HORIZON: i64 = 24;
-
 const MAX_HORIZON: i64 = 1000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

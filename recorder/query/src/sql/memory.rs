@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn the_share_is_of_this_machine() {
+    fn the_default_follows_the_available_memory() {
         assert_eq!(available("MemTotal: 9 kB\nMemAvailable:   24 kB\n"), Some(24 << 10));
         let all = available(&fs::read_to_string("/proc/meminfo").unwrap()).unwrap();
         assert!(

@@ -43,7 +43,7 @@ pub struct ColumnEntry {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Block {
     pub rows: u32,
-    /// The index of its first series in the file, and below their count.
+    /// The index of its first series in the file, and the number of its series.
     pub first: u32,
     pub series: u32,
     pub min: i64,

@@ -61,7 +61,7 @@ impl<'t> Keys<'t> {
                     return *by_hash;
                 }
                 self.builder.fill(point, times, keys, &Selection::Rows(&[row as u32]));
-                let found = self.made().and_then(&mut *number);
+                let found = self.built_tags().and_then(&mut *number);
                 self.by_value.insert(values, found);
                 found
             })
@@ -97,10 +97,10 @@ impl<'t> Keys<'t> {
     fn tags(&mut self, sample: &Sample, recorded: &Arc<TopicMeta>) -> Option<Vec<String>> {
         let before = self.builder.undecodable();
         self.builder.push(sample, self.variants.of(&self.topic.layout, recorded));
-        self.made().filter(|_| self.builder.undecodable() == before)
+        self.built_tags().filter(|_| self.builder.undecodable() == before)
     }
 
-    fn made(&mut self) -> Option<Vec<String>> {
+    fn built_tags(&mut self) -> Option<Vec<String>> {
         let batch = self.builder.finish().ok()?;
         let tag = |at| cell(&batch, at, 0).text().into_owned();
         Some((0..batch.num_columns()).map(tag).collect())
