@@ -1,29 +1,18 @@
-//! What can go wrong with a query, and what to do about it.
+//! The errors of a query, with remedies.
 
-use std::io::ErrorKind;
 use std::path::PathBuf;
 
-use datafusion::common::SchemaError;
-use datafusion::error::DataFusionError;
-use datafusion::sql::sqlparser::parser::ParserError;
 use tidewire_idl::nearest;
 use tidewire_store::StoreError;
 
-use crate::{asof, functions, room, series};
-
-/// Why a query gave no table.
+/// Why a query failed.
 #[derive(Debug, thiserror::Error)]
 pub enum QueryError {
     /// The recording could not be opened or read.
     #[error("recording {dir}: {source}")]
-    Store {
-        /// The recording's directory.
-        dir: PathBuf,
-        /// What the store said.
-        source: StoreError,
-    },
+    Store { dir: PathBuf, source: StoreError },
     /// The text is not SQL.
-    #[error("SQL syntax error{}: {message}{}", place(.line, .column), remedy(.hint))]
+    #[error("SQL syntax error{}: {message}{}", position(.line, .column), hint_line(.hint))]
     Syntax {
         /// What the parser expected and found.
         message: String,
@@ -35,9 +24,8 @@ pub enum QueryError {
         hint: Option<String>,
     },
     /// `FROM` names no recorded topic.
-    #[error("no topic \"{name}\" in this recording{}; it has {}", meant(.nearest), listed(.known))]
+    #[error("no topic \"{name}\" in this recording{}; it has {}", suggestion(.nearest), listed(.known))]
     UnknownTable {
-        /// The name as written.
         name: String,
         /// The closest recorded topic.
         nearest: Option<String>,
@@ -45,76 +33,74 @@ pub enum QueryError {
         known: Vec<String>,
     },
     /// An expression names no column of the tables in use.
-    #[error("no column \"{name}\"{}; there are {}", meant(.nearest), listed(.known))]
-    UnknownColumn {
-        /// The name as written.
-        name: String,
-        /// The closest column.
-        nearest: Option<String>,
-        /// All columns in scope.
-        known: Vec<String>,
-    },
-    /// The statement would change something; a recording is only read here.
+    #[error("no column \"{name}\"{}; there are {}", suggestion(.nearest), listed(.known))]
+    UnknownColumn { name: String, nearest: Option<String>, known: Vec<String> },
+    /// The statement would modify the recording.
     #[error(
         "a recording is only read: SELECT, SHOW TABLES, DESCRIBE and EXPLAIN work, {0} does not"
     )]
     ReadOnly(String),
-    /// The text is not InfluxQL.
     #[error("InfluxQL syntax error at {0}")]
     InfluxQl(tidewire_influxql::ParseError),
     /// The statement is well formed but cannot be planned or run.
     #[error("{0}")]
     Plan(String),
-    /// The query runtime could not start.
     #[error("cannot start the query threads: {0}")]
     Runtime(std::io::Error),
-    /// Writing the result failed.
     #[error("cannot write the result: {0}")]
     Write(#[from] std::io::Error),
 }
 
-fn place(line: &u64, column: &u64) -> String {
+fn position(line: &u64, column: &u64) -> String {
     match (line, column) {
         (0, 0) => String::new(),
         (line, column) => format!(" at line {line}, column {column}"),
     }
 }
 
-fn remedy(hint: &Option<String>) -> String {
+fn hint_line(hint: &Option<String>) -> String {
     hint.as_ref().map(|h| format!("\n  hint: {h}")).unwrap_or_default()
 }
 
-fn meant(nearest: &Option<String>) -> String {
+fn suggestion(nearest: &Option<String>) -> String {
     nearest.as_ref().map(|n| format!(" (did you mean \"{n}\"?)")).unwrap_or_default()
 }
 
 fn listed(names: &[String]) -> String {
-    const SHOWN: usize = 24;
+    const MAX_LISTED_NAMES: usize = 24;
     if names.is_empty() {
         return "none".into();
     }
-    let mut text =
-        names.iter().take(SHOWN).map(|n| format!("\"{n}\"")).collect::<Vec<_>>().join(", ");
-    if names.len() > SHOWN {
-        text.push_str(&format!(" and {} more", names.len() - SHOWN));
+    let mut text = names
+        .iter()
+        .take(MAX_LISTED_NAMES)
+        .map(|n| format!("\"{n}\""))
+        .collect::<Vec<_>>()
+        .join(", ");
+    if names.len() > MAX_LISTED_NAMES {
+        text.push_str(&format!(" and {} more", names.len() - MAX_LISTED_NAMES));
     }
     text
 }
 
-/// What a statement does, by its first word.
+/// The first word of a statement.
 pub(crate) fn verb(statement: &str) -> String {
     statement.split_whitespace().next().unwrap_or("it").to_uppercase()
 }
 
 impl QueryError {
-    /// Some of the answer is missing.
+    /// The task of a query ended without a result, which only a panic can cause.
+    pub(crate) fn task_died() -> Self {
+        Self::Plan("the query stopped without a result; see the log".into())
+    }
+
     pub(crate) fn damaged(what: &[String]) -> Self {
         let all = what.join("\n  ");
-        // What other recorders have is not damaged, and each says where it is.
+        // Data on other recorders is not damaged, and its message says where it is.
         Self::Plan(match what.iter().all(|what| what.contains("on other recorders")) {
-            true => format!("missing in the answer: {all}"),
+            true => format!("missing in the result: {all}"),
             false => format!(
-                "damaged, and missing in the answer: {all}\n  hint: `tidewire verify` says what to do"
+                "damaged, and missing in the result: {all}\n  hint: `tidewire verify` says what to do"
             ),
         })
     }
@@ -124,149 +110,9 @@ impl QueryError {
         let nearest = nearest(name, known.iter().map(String::as_str)).map(str::to_owned);
         Self::UnknownTable { name: name.to_owned(), nearest, known }
     }
-
-    /// Turns what DataFusion says into what a user can act on.
-    pub(crate) fn from_datafusion(
-        error: DataFusionError,
-        sql: &str,
-        topics: &[String],
-        memory: usize,
-    ) -> Self {
-        match unwrap(error) {
-            // Of memory, unless it is the limit of what temporary files may hold.
-            DataFusionError::ResourcesExhausted(what) if what.contains("disk space") => {
-                Self::Plan(no_disk(&what))
-            }
-            DataFusionError::ResourcesExhausted(_) => Self::Plan(no_memory(memory)),
-            DataFusionError::IoError(error) if error.kind() == ErrorKind::StorageFull => {
-                Self::Plan(no_disk(&error.to_string()))
-            }
-            DataFusionError::SQL(error, _) => syntax(&error, sql, topics),
-            DataFusionError::SchemaError(error, _) => schema(*error),
-            DataFusionError::External(error) => match error.downcast::<QueryError>() {
-                Ok(error) => *error,
-                Err(error) => match error.downcast::<StoreError>() {
-                    // It is there again later.
-                    Ok(source) if matches!(*source, StoreError::Unlent { .. }) => {
-                        Self::Store { dir: "of the cluster".into(), source: *source }
-                    }
-                    Ok(error) => Self::Plan(error.to_string()),
-                    Err(error) => Self::Plan(error.to_string()),
-                },
-            },
-            other => {
-                let what = plain(&other.strip_backtrace());
-                match functions::OVER
-                    .iter()
-                    .chain(&series::OVER)
-                    .find(|name| what.contains(&format!("Invalid function '{name}'")))
-                {
-                    Some(name) => Self::Plan(format!(
-                        "{name} looks at rows in an order: write {name}(…) OVER (PARTITION BY point ORDER BY time)"
-                    )),
-                    None => Self::Plan(what),
-                }
-            }
-        }
-    }
 }
 
-fn no_memory(limit: usize) -> String {
-    format!(
-        "the statement needs more than the {} MiB of memory it may take\n  hint: ask for fewer \
-         columns or a shorter time, group in SQL, or allow more (`--memory`); rows that need no \
-         sorting or joining take little memory with `--format csv` or json",
-        limit >> 20
-    )
-}
-
-fn no_disk(what: &str) -> String {
-    format!(
-        "no room for the statement's temporary files in {}: {what}\n  hint: free some space there \
-         or set TMPDIR to a folder on a larger disk",
-        room::base().display()
-    )
-}
-
-/// Peels context and diagnostics off down to the error that has a meaning.
-fn unwrap(error: DataFusionError) -> DataFusionError {
-    match error {
-        DataFusionError::Context(_, inner) | DataFusionError::Diagnostic(_, inner) => {
-            unwrap(*inner)
-        }
-        DataFusionError::Collection(mut errors) if !errors.is_empty() => unwrap(errors.remove(0)),
-        DataFusionError::ArrowError(inner, _) => match *inner {
-            datafusion::arrow::error::ArrowError::ExternalError(error) => {
-                match error.downcast::<DataFusionError>() {
-                    Ok(error) => unwrap(*error),
-                    Err(error) => DataFusionError::External(error),
-                }
-            }
-            other => DataFusionError::ArrowError(Box::new(other), None),
-        },
-        DataFusionError::Shared(inner) => match std::sync::Arc::try_unwrap(inner) {
-            Ok(inner) => unwrap(inner),
-            Err(shared) => match shared.find_root() {
-                DataFusionError::ResourcesExhausted(what) => {
-                    DataFusionError::ResourcesExhausted(what.clone())
-                }
-                DataFusionError::External(error) => DataFusionError::Execution(error.to_string()),
-                root => DataFusionError::Execution(root.to_string()),
-            },
-        },
-        other => other,
-    }
-}
-
-fn plain(message: &str) -> String {
-    let message = message.split("\n\nbacktrace").next().unwrap_or(message);
-    let prefixes =
-        ["Error during planning: ", "Execution error: ", "This feature is not implemented: "];
-    let message = prefixes.iter().find_map(|p| message.strip_prefix(p)).unwrap_or(message);
-    // What a function itself says stands within words about its signature.
-    if let Some((_, why)) = message.split_once("user-defined coercion failed with: ") {
-        return plain(why.split(". No function matches").next().unwrap_or(why));
-    }
-    if let Some(what) = message.strip_prefix("Internal error: ") {
-        // What follows asks for a report to others.
-        let what = what.split("\nThis issue was likely caused").next().unwrap_or(what);
-        return match what.contains("Utf8") {
-            true => "sum, avg and their like take numbers, and a column here has texts\n  hint: DESCRIBE shows what \
-                     each column holds; CAST(column AS DOUBLE) makes numbers of texts"
-                .to_owned(),
-            false => what.to_owned(),
-        };
-    }
-    if message.contains("Timestamp(") && message.contains("Int64") {
-        return format!("{message}\n  hint: write a time as '2026-01-31T12:00:00Z'");
-    }
-    if message.contains("error parsing time") || message.contains("Error parsing timestamp") {
-        return format!("{message}\n  hint: write a time whole: '2026-01-31 12:00:00'");
-    }
-    message.to_owned()
-}
-
-fn syntax(error: &ParserError, sql: &str, topics: &[String]) -> QueryError {
-    let text = match error {
-        ParserError::TokenizerError(text) | ParserError::ParserError(text) => text.clone(),
-        ParserError::RecursionLimitExceeded => "the statement is nested too deeply".into(),
-    };
-    let (message, line, column) = match text.rfind(" at Line: ") {
-        Some(at) => {
-            let mut numbers = text[at..]
-                .split(|c: char| !c.is_ascii_digit())
-                .filter_map(|digits| digits.parse::<u64>().ok());
-            let line = numbers.next().unwrap_or(0);
-            (text[..at].to_owned(), line, numbers.next().unwrap_or(0))
-        }
-        None => (text.clone(), 0, 0),
-    };
-    let asof = || message.contains("MATCH_CONDITION").then(|| asof::HOW.to_owned());
-    let hint = quote_hint(sql, topics).or_else(asof);
-    QueryError::Syntax { message, line, column, hint }
-}
-
-/// The usual slip: a topic such as `plant/vibration` without its double quotes.
+/// A hint for a common error: a name such as `plant/vibration` without double quotes.
 pub(crate) fn quote_hint(sql: &str, topics: &[String]) -> Option<String> {
     let plain = |t: &str| t.chars().all(|c| c.is_alphanumeric() || c == '_');
     topics
@@ -274,27 +120,4 @@ pub(crate) fn quote_hint(sql: &str, topics: &[String]) -> Option<String> {
         .filter(|t| !plain(t))
         .find(|t| sql.contains(t.as_str()) && !sql.contains(&format!("\"{t}\"")))
         .map(|t| format!("quote the topic's name: \"{t}\""))
-}
-
-fn schema(error: SchemaError) -> QueryError {
-    match error {
-        SchemaError::FieldNotFound { field, valid_fields } => {
-            let mut known: Vec<String> = valid_fields.iter().map(|c| c.name.clone()).collect();
-            known.dedup();
-            // `a.b` of an unknown relation `a` may well be meant as the flat column "a.b".
-            let name = match &field.relation {
-                Some(relation) => format!("{}.{}", relation.table(), field.name),
-                None => field.name.clone(),
-            };
-            let nearest = nearest(&name, known.iter().map(String::as_str))
-                .or_else(|| nearest(&field.name, known.iter().map(String::as_str)))
-                .map(str::to_owned);
-            QueryError::UnknownColumn { name, nearest, known }
-        }
-        SchemaError::AmbiguousReference { field } => QueryError::Plan(format!(
-            "column \"{}\" is in more than one table: write it with its table's name or alias",
-            field.name
-        )),
-        other => QueryError::Plan(other.to_string()),
-    }
 }

@@ -1,11 +1,8 @@
 //! SQL and InfluxQL over a recording, finished or still being written.
 //!
-//! Knows tables, not the bus: a directory in, rows out. Uses `tidewire-store` to find samples,
-//! `tidewire-idl` to read their columns and `tidewire-influxql` for that language; only
-//! [`influx`] changes a recording.
-//! Start at [`Engine`]; `topic` is a topic as a table, `rows` a table of rows, `names` how columns
-//! are spelled in SQL, `idioms` what other databases say, `series` and `asof` what SQL lacks for values over time, `measurement` a topic as InfluxQL sees it, `spread` a statement on several recorders, [`table`] the answer and its text,
-//! CSV and JSON. [`influx`] is for a server that also writes.
+//! Start at [`Engine`], which only reads. [`influxql`] and [`rollup`] are for the process that writes. The modules are layers, lowest
+//! first: `output` formats results; `source` has topics and row tables behind one interface; `sql`, [`rollup`], [`influxql`],
+//! `continuous` and `distributed` build on that; `engine` combines them.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -48,45 +45,25 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-mod asof;
-mod check;
-mod damage;
-mod encode;
+mod continuous;
+mod deprecated;
+mod distributed;
 mod engine;
 mod error;
-mod functions;
-mod hold;
-mod idioms;
-pub mod influx;
-mod limits;
-mod listing;
-mod live;
-mod measurement;
-mod names;
-mod pool;
+pub mod influxql;
+mod output;
 pub mod rollup;
-mod room;
-mod rows;
-mod running;
-mod series;
-mod sight;
-mod spread;
-mod standing;
-pub mod table;
-mod topic;
-mod zone;
+mod source;
+mod sql;
 
-pub use check::{check_influxql, check_sql};
-pub use encode::{Encoder, Encoding};
-pub use engine::Engine;
+pub use continuous::{ContinuousQuery, TimedRow};
+#[allow(deprecated)]
+pub use deprecated::*;
+pub use distributed::{DataLocation, PeerListener, Peers};
+pub use engine::{Engine, Running, TableHandle, check_influxql, check_sql};
 pub use error::QueryError;
-pub use listing::ROLLUP;
-pub use live::{Live, LiveRows};
-pub use running::Running;
-pub use sight::Sight;
-pub use spread::{Guests, Home, Others};
-pub use standing::{Found, Standing, Stretch};
-pub use table::{Format, Table};
+pub use output::{Encoder, Encoding, Format, Table};
+pub use source::{Live, LiveRows, ROLLUP, ReadScope, TimeRange};
 
 /// The Arrow that [`Table::batches`] is made of.
 pub use datafusion::arrow;

@@ -12,7 +12,7 @@ use std::time::Duration;
 use crate::common::{self, MS, NOON, payload, sample, values};
 use serde_json::Value as Json;
 use tidewire_query::Engine;
-use tidewire_query::rollup::{Maker, Wanted};
+use tidewire_query::rollup::{Builder, Spec};
 use tidewire_store::{Kind, Store, StoreOptions, TableName, Value, verify};
 
 const DIR: &str = "TIDEWIRE_ROLLUPS_VICTIM";
@@ -21,9 +21,9 @@ const START: &str = "TIDEWIRE_ROLLUPS_START";
 /// What is written together.
 const BATCH: i64 = 50;
 
-fn maker(store: &Arc<Store>) -> Maker {
-    let wanted = Wanted { tables: "*".into(), every: Duration::from_secs(1), keep: None };
-    Maker::new(store.clone(), vec![wanted])
+fn builder(store: &Arc<Store>) -> Builder {
+    let wanted = Spec { tables: "*".into(), every: Duration::from_secs(1), keep: None };
+    Builder::new(store.clone(), vec![wanted])
 }
 
 /// Writes numbered rows and samples for ever, the rows of one site 20 s late, and says how many are on disk.
@@ -45,10 +45,10 @@ fn victim() {
     let store = Arc::new(Store::open(&dir, options).unwrap());
     assert_eq!(store.recovery().problems, []);
     let topic = common::register(&store, "plant/pumps", true);
-    let mut maker = maker(&store);
+    let mut builder = builder(&store);
     std::thread::spawn(move || {
         loop {
-            maker.turn().unwrap();
+            builder.run_once().unwrap();
         }
     });
     for at in (0..).step_by(BATCH as usize) {
@@ -103,7 +103,7 @@ fn kill(dir: &Path, from: [i64; 2], life: Duration) -> [i64; 2] {
     said
 }
 
-/// How many numbers there are: each once, from the first one on. Nothing here can be answered by a rollup.
+/// How many numbers there are: each once, from the first one on. No rollup can compute this.
 fn count(engine: &Engine, sql: &str) -> i64 {
     let rows: Vec<Vec<Json>> = engine.sql_blocking(sql).unwrap().rows().collect();
     let row: Vec<i64> = rows[0].iter().map(|cell| cell.as_f64().unwrap_or(0.0) as i64).collect();
@@ -144,23 +144,23 @@ fn rollups_and_joined_files_survive_kills_at_random_moments() {
 
     let store = Arc::new(Store::open(dir.path(), StoreOptions::default()).unwrap());
     assert_eq!(store.recovery().problems, []);
-    let mut maker = maker(&store);
-    while maker.turn().unwrap() > 0 {}
+    let mut builder = builder(&store);
+    while builder.run_once().unwrap() > 0 {}
     let engine = Engine::open(dir.path()).unwrap();
-    let ask = |text: &str| -> Vec<Vec<Json>> { engine.influxql(text).unwrap().rows().collect() };
+    let query = |text: &str| -> Vec<Vec<Json>> { engine.influxql(text).unwrap().rows().collect() };
     for (table, field, tag) in [("plant/pumps", "motorCurrent", "point"), ("numbers", "x", "site")]
     {
         let functions = ["count", "min", "max", "sum", "first", "last", "sketch"];
         let all = |join: &dyn Fn(&str) -> String| functions.map(join).join(", ");
         let made = all(&|function| format!("\"{function}_{field}\""));
-        let rolled = ask(&format!("SELECT {made} FROM \"rollup_1s\".\"{table}\" GROUP BY {tag}"));
+        let rolled = query(&format!("SELECT {made} FROM \"rollup_1s\".\"{table}\" GROUP BY {tag}"));
         let made = all(&|function| format!("{function}(\"{field}\")"));
         let rows =
-            ask(&format!("SELECT {made} FROM \"{table}\" GROUP BY time(1s), {tag} fill(none)"));
+            query(&format!("SELECT {made} FROM \"{table}\" GROUP BY time(1s), {tag} fill(none)"));
         assert!(rolled.len() > 40, "{table}: {rolled:?}");
         assert_eq!(rolled, rows, "{table}");
     }
-    drop((engine, maker));
+    drop((engine, builder));
     Arc::into_inner(store).unwrap().close().unwrap();
     assert_eq!(verify(dir.path(), |_| {}).unwrap().problems, []);
 }

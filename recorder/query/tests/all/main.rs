@@ -1,19 +1,20 @@
-//! Questions and their answers. One program, since each would be linked with all that answers SQL.
+//! All integration tests in one binary, since each binary would link DataFusion.
 
 mod common;
 
-mod answers;
 mod conformance;
+mod continuous;
+mod distributed;
+mod errors;
 mod functions;
 mod influxql;
 mod killed;
 mod leaves;
+mod manual;
 mod memory;
-mod mistakes;
-mod questions;
+mod parity;
 mod recordings;
 mod rollups;
 mod rows;
 mod series;
-mod spread;
-mod standing;
+mod sql;

@@ -1,0 +1,178 @@
+//! InfluxQL over a recording. [`Influx`] is for the process that writes it, and also runs statements that modify it.
+//!
+//! ```
+//! use std::sync::Arc;
+//! use tidewire_influxql::answer::{Epoch, json};
+//! use tidewire_influxql::{Options, parse};
+//! use tidewire_query::influxql::Influx;
+//! use tidewire_store::{Kind, Store, StoreOptions, TableName, Value};
+//!
+//! let dir = tempfile::tempdir()?;
+//! let store = Arc::new(Store::open(dir.path(), StoreOptions::default())?);
+//! let mut batch = store.batch();
+//! let rows = batch.rows(&TableName::new("cpu"));
+//! let (host, usage) = (rows.series([("host", "a")]), rows.column("usage", Kind::Float));
+//! for second in 0..10 {
+//!     rows.set(usage, Value::Float(second as f64));
+//!     rows.end(host, second * 1_000_000_000);
+//! }
+//! store.write(batch)?;
+//!
+//! let influx = Influx::new(store);
+//! let run = |text: &str| -> Result<String, Box<dyn std::error::Error>> {
+//!     let result = |statement| influx.run(statement, None, &Options::default());
+//!     let results: Vec<_> = parse(text)?.iter().map(result).collect();
+//!     Ok(String::from_utf8(json(&results, Epoch::Seconds))?)
+//! };
+//! assert_eq!(
+//!     run("SELECT max(usage) FROM cpu WHERE host = 'a' AND time < 5s")?,
+//!     r#"{"results":[{"statement_id":0,"series":[{"name":"cpu","columns":["time","max"],"values":[[4,4]]}]}]}"#
+//! );
+//! assert_eq!(run("DROP MEASUREMENT cpu")?, r#"{"results":[{"statement_id":0}]}"#);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+
+mod cancel;
+mod change;
+mod database;
+mod query;
+mod result;
+mod ros_names;
+
+use std::sync::Arc;
+
+use tidewire_influxql::answer::Answer;
+use tidewire_influxql::statement::{Listing, Statement};
+use tidewire_influxql::{Options, QueryError, Source};
+use tidewire_store::{DATABASE, Store};
+
+use cancel::Cancellable;
+pub use cancel::{Stop, Stopped};
+pub(crate) use change::deletion_in;
+pub use change::{DeletedRows, deleted_rows, deletion_from};
+use database::Database;
+pub(crate) use query::query;
+use result::database_list;
+use ros_names::resolve_ros_names;
+
+use crate::source::{FieldTypeChanged, OpenStore, ReadScope};
+
+/// The prefix of a warning about damaged data that was skipped.
+pub const DAMAGE: &str = "the result lacks what is damaged: ";
+
+/// Runs InfluxQL on a store that this process has open.
+#[derive(Clone, Debug)]
+pub struct Influx {
+    open: OpenStore,
+}
+
+impl Influx {
+    pub fn new(store: Arc<Store>) -> Self {
+        Self { open: OpenStore::new(store) }
+    }
+
+    /// Runs one statement. A query sees all earlier writes. A modification returns an empty result.
+    ///
+    /// `database` applies unless the statement names one. Its default is [`DATABASE`].
+    ///
+    /// # Errors
+    /// [`QueryError::NoDatabase`] if there is no such database, [`QueryError::Write`] if the disk
+    /// refuses a change, else as [`tidewire_influxql::run`].
+    pub fn run(
+        &self,
+        statement: &Statement,
+        database: Option<&str>,
+        options: &Options,
+    ) -> Result<Answer, QueryError> {
+        self.run_for(statement, database, options, &ReadScope::all(), &|| false)
+    }
+
+    /// As [`Influx::run`], within a read scope, until `stop` returns `true`.
+    ///
+    /// # Errors
+    /// As [`Influx::run`], and [`QueryError::Read`] with [`Stopped`].
+    pub fn run_for(
+        &self,
+        statement: &Statement,
+        database: Option<&str>,
+        options: &Options,
+        scope: &ReadScope,
+        stop: &Stop<'_>,
+    ) -> Result<Answer, QueryError> {
+        let database = statement.database().or(database).unwrap_or(DATABASE);
+        let statement =
+            &*resolve_ros_names(statement, &|name| self.open.ros_topic(database, name, scope));
+        match statement {
+            Statement::Show(show) if show.what == Listing::Databases => {
+                Ok(database_list(scope.tables(self.open.store.tables()).catalog()))
+            }
+            _ if statement.is_change() => {
+                change::apply(&self.open, statement, (database, scope.policy()), options)?;
+                Ok(Answer::default())
+            }
+            _ => loop {
+                let lost = self.open.pool.lost_files();
+                match self.attempt(statement, database, options, scope, stop) {
+                    Err(QueryError::Read(error)) if error.is::<FieldTypeChanged>() => {}
+                    // The file has moved, or another recorder has a replica.
+                    Err(QueryError::Read(_)) if self.open.pool.lost_files() != lost => {}
+                    result => return result,
+                }
+            },
+        }
+    }
+
+    /// The topics and row tables of a database as series, for protocols that have no query language.
+    ///
+    /// # Errors
+    /// There is no such database, or the recording cannot be read.
+    pub fn source(
+        &self,
+        database: &str,
+        options: &Options,
+        scope: &ReadScope,
+    ) -> Result<Box<dyn Source>, QueryError> {
+        Ok(Box::new(self.database(database, None, options, scope)?))
+    }
+
+    fn database(
+        &self,
+        name: &str,
+        statement: Option<&Statement>,
+        options: &Options,
+        scope: &ReadScope,
+    ) -> Result<Database, QueryError> {
+        let catalog = self.open.catalog(name, statement, scope);
+        Database::new(
+            catalog.map_err(|error| QueryError::Read(error.into()))?,
+            name,
+            options.most_bytes,
+        )
+    }
+
+    fn attempt(
+        &self,
+        statement: &Statement,
+        database: &str,
+        options: &Options,
+        scope: &ReadScope,
+        stop: &Stop<'_>,
+    ) -> Result<Answer, QueryError> {
+        let source = self.database(database, Some(statement), options, scope)?;
+        let mut result =
+            tidewire_influxql::run(statement, &Cancellable { source: &source, stop }, options)?;
+        let diagnostics = &source.catalog.diagnostics;
+        diagnostics.check().map_err(|error| QueryError::Read(error.into()))?;
+        result.warnings.extend(diagnostics.damaged().iter().map(|what| format!("{DAMAGE}{what}")));
+        result.warnings.extend(diagnostics.warnings());
+        Ok(result)
+    }
+}
+
+#[doc(hidden)]
+#[deprecated(note = "use `DeletedRows`")]
+pub type Gone = DeletedRows;
+
+#[doc(hidden)]
+#[deprecated(note = "use `deleted_rows`")]
+pub use deleted_rows as gone;

@@ -1,0 +1,96 @@
+//! What a query reports beside its rows: the damaged data that it skipped, and warnings.
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+use std::io;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use datafusion::error::DataFusionError;
+use tidewire_store::StoreError;
+use tidewire_table::TableError;
+
+#[derive(Debug, Default)]
+pub(crate) struct Diagnostics {
+    damaged: Mutex<BTreeSet<String>>,
+
+    warnings: Mutex<BTreeSet<String>>,
+    /// Damage is an error.
+    strict: bool,
+    /// An error after which the query must be retried.
+    fatal: OnceLock<String>,
+    /// Counts files that were moved while queries read them.
+    moved: Arc<AtomicU64>,
+}
+
+impl Diagnostics {
+    pub(crate) fn strict() -> Self {
+        Self { strict: true, ..Self::default() }
+    }
+
+    pub(crate) fn counting(moved: Arc<AtomicU64>) -> Self {
+        Self { moved, ..Self::default() }
+    }
+
+    /// Reports rows that could not be read. If their recorder is unreachable, the query is retried on a replica.
+    pub(crate) fn report_read_error(&self, error: TableError) {
+        match &error {
+            TableError::Io { source, .. } if source.kind() == io::ErrorKind::NotConnected => {
+                self.fatal.get_or_init(|| error.to_string());
+            }
+            _ => self.report(error),
+        }
+    }
+
+    pub(crate) fn report(&self, what: impl Display) {
+        self.damaged.lock().unwrap_or_else(PoisonError::into_inner).insert(what.to_string());
+    }
+
+    pub(crate) fn report_if_strict(&self, what: impl Display) {
+        if self.strict {
+            self.report(what);
+        }
+    }
+
+    pub(crate) fn damaged(&self) -> Vec<String> {
+        self.damaged.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
+    }
+
+    pub(crate) fn warn(&self, what: String) {
+        self.warnings.lock().unwrap_or_else(PoisonError::into_inner).insert(what);
+    }
+
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        self.warnings.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
+    }
+
+    /// Fails if the result so far is not acceptable.
+    pub(crate) fn check(&self) -> Result<(), DataFusionError> {
+        let first = self.fatal.get().cloned();
+        match first.or_else(|| self.damaged().into_iter().next().filter(|_| self.strict)) {
+            Some(first) => Err(DataFusionError::Execution(first)),
+            None => Ok(()),
+        }
+    }
+
+    /// Reports damage and returns `None` for it. Other errors stay errors.
+    pub(crate) fn skip_damaged<T>(
+        &self,
+        read: Result<T, StoreError>,
+    ) -> Result<Option<T>, StoreError> {
+        match read {
+            Ok(read) => Ok(Some(read)),
+            Err(error @ (StoreError::Damaged { .. } | StoreError::Away { .. })) => {
+                self.report(error);
+                Ok(None)
+            }
+            Err(error) => {
+                if matches!(&error, StoreError::Io { source, .. } if source.kind() == io::ErrorKind::NotFound)
+                {
+                    self.moved.fetch_add(1, Ordering::AcqRel);
+                }
+                Err(error)
+            }
+        }
+    }
+}

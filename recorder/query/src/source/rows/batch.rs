@@ -1,0 +1,213 @@
+//! Copies the columns of a row table into Arrow batches, by slices where possible.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use datafusion::arrow::array::{
+    ArrayRef, BooleanBuilder, Float64Builder, Int64Builder, RecordBatch, RecordBatchOptions,
+    StringBuilder, TimestampNanosecondBuilder, UInt64Builder,
+};
+use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::error::Result;
+use tidewire_store::{Cells, Kind, Piece, TableView, Value, Values};
+
+use super::schema::{ColumnSource, data_type};
+use crate::error::QueryError;
+
+/// A batch ends when its strings exceed this size.
+const MAX_BATCH_BYTES: usize = 8 << 20;
+
+pub(crate) struct RowBatchBuilder {
+    schema: SchemaRef,
+    columns: Vec<Column>,
+    max_rows: usize,
+    rows: usize,
+    bytes: usize,
+}
+
+enum Column {
+    Time(TimestampNanosecondBuilder),
+    /// The tag's index in the series, if any series has it.
+    Tag(Option<usize>, StringBuilder),
+    /// The field's index among those that are read.
+    Field(usize, Builder),
+}
+
+enum Builder {
+    Float(Float64Builder),
+    Integer(Int64Builder),
+    Unsigned(UInt64Builder),
+    Boolean(BooleanBuilder),
+    Text(StringBuilder),
+}
+
+impl RowBatchBuilder {
+    /// A builder for batches of at most `max_rows` rows. Appends the view's indices of the fields to read to `fields`.
+    pub(crate) fn new(
+        view: &TableView,
+        schema: SchemaRef,
+        sources: &[ColumnSource],
+        fields: &mut Vec<usize>,
+        max_rows: usize,
+    ) -> Result<Self> {
+        let mut columns = Vec::with_capacity(sources.len());
+        for (source, column) in sources.iter().zip(schema.fields()) {
+            columns.push(match source {
+                ColumnSource::Time => {
+                    Column::Time(TimestampNanosecondBuilder::new().with_timezone("UTC"))
+                }
+                ColumnSource::Tag(name) => {
+                    Column::Tag(view.all_series().tag(name), StringBuilder::new())
+                }
+                ColumnSource::Field(name) => {
+                    let place = view.fields().iter().position(|field| field.name == *name);
+                    let kind = place.map(|place| view.fields()[place].kind);
+                    let same = kind.filter(|kind| data_type(*kind) == *column.data_type());
+                    let (Some(place), Some(kind)) = (place, same) else {
+                        return Err(type_changed(name));
+                    };
+                    fields.push(place);
+                    Column::Field(fields.len() - 1, Builder::new(kind))
+                }
+            });
+        }
+        Ok(Self { schema, columns, max_rows, rows: 0, bytes: 0 })
+    }
+
+    /// Appends at most `wanted` rows of a piece, as far as they fit, and returns their number.
+    pub(crate) fn push(
+        &mut self,
+        view: &TableView,
+        series: u32,
+        piece: &Piece<'_>,
+        from: usize,
+        wanted: usize,
+    ) -> usize {
+        let count = self.fitting(piece, from, wanted);
+        let at = piece.rows.start + from;
+        for column in &mut self.columns {
+            match column {
+                Column::Time(times) => times.append_slice(&piece.times[from..from + count]),
+                Column::Tag(tag, texts) => {
+                    match tag.map_or("", |tag| view.all_series().value(series, tag)) {
+                        "" => texts.append_nulls(count),
+                        text => texts.append_value_n(text, count),
+                    }
+                }
+                Column::Field(place, builder) => {
+                    builder.append(piece.cells[*place], at..at + count);
+                }
+            }
+        }
+        self.rows += count;
+        count
+    }
+
+    /// How many rows fit: at least one if the batch is empty.
+    fn fitting(&mut self, piece: &Piece<'_>, from: usize, wanted: usize) -> usize {
+        let rows = (piece.times.len() - from).min(self.max_rows - self.rows).min(wanted);
+        let texts = self.columns.iter().filter_map(|column| match column {
+            Column::Field(place, Builder::Text(_)) => piece.cells[*place],
+            _ => None,
+        });
+        let texts: Vec<&Cells> = texts.collect();
+        if texts.is_empty() {
+            return rows;
+        }
+        for row in 0..rows {
+            let text = |cells: &&Cells| match cells.get(piece.rows.start + from + row) {
+                Some(Value::Text(text)) => text.len(),
+                _ => 0,
+            };
+            let bytes: usize = texts.iter().map(text).sum();
+            if self.rows + row > 0 && self.bytes + bytes > MAX_BATCH_BYTES {
+                return row;
+            }
+            self.bytes += bytes;
+        }
+        rows
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.rows == self.max_rows
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.rows == 0
+    }
+
+    pub(crate) fn finish(&mut self) -> Result<RecordBatch> {
+        let finish = |column: &mut Column| -> ArrayRef {
+            match column {
+                Column::Time(times) => Arc::new(times.finish()),
+                Column::Tag(_, texts) | Column::Field(_, Builder::Text(texts)) => {
+                    Arc::new(texts.finish())
+                }
+                Column::Field(_, Builder::Float(values)) => Arc::new(values.finish()),
+                Column::Field(_, Builder::Integer(values)) => Arc::new(values.finish()),
+                Column::Field(_, Builder::Unsigned(values)) => Arc::new(values.finish()),
+                Column::Field(_, Builder::Boolean(values)) => Arc::new(values.finish()),
+            }
+        };
+        let arrays = self.columns.iter_mut().map(finish).collect();
+        // A count needs no column.
+        let options = RecordBatchOptions::new().with_row_count(Some(self.rows));
+        (self.rows, self.bytes) = (0, 0);
+        Ok(RecordBatch::try_new_with_options(self.schema.clone(), arrays, &options)?)
+    }
+}
+
+impl Builder {
+    fn new(kind: Kind) -> Self {
+        match kind {
+            Kind::Float => Self::Float(Float64Builder::new()),
+            Kind::Integer => Self::Integer(Int64Builder::new()),
+            Kind::Unsigned => Self::Unsigned(UInt64Builder::new()),
+            Kind::Boolean => Self::Boolean(BooleanBuilder::new()),
+            Kind::Text => Self::Text(StringBuilder::new()),
+        }
+    }
+
+    /// Appends cells, or NULLs if there are none.
+    fn append(&mut self, cells: Option<&Cells>, rows: Range<usize>) {
+        let valid = cells.and_then(|cells| cells.valid.as_ref()).map(|valid| &valid[rows.clone()]);
+        macro_rules! numbers {
+            ($builder:expr, $kind:ident) => {
+                match (cells.map(|cells| &cells.values), valid) {
+                    (Some(Values::$kind(values)), None) => $builder.append_slice(&values[rows]),
+                    (Some(Values::$kind(values)), Some(valid)) => {
+                        $builder.append_values(&values[rows], valid)
+                    }
+                    _ => $builder.append_nulls(rows.len()),
+                }
+            };
+        }
+        match self {
+            Self::Float(builder) => numbers!(builder, Float),
+            Self::Integer(builder) => numbers!(builder, Integer),
+            Self::Unsigned(builder) => numbers!(builder, Unsigned),
+            Self::Boolean(builder) => {
+                for row in rows {
+                    builder.append_option(match cells.and_then(|cells| cells.get(row)) {
+                        Some(Value::Boolean(value)) => Some(value),
+                        _ => None,
+                    });
+                }
+            }
+            Self::Text(builder) => {
+                for row in rows {
+                    builder.append_option(match cells.and_then(|cells| cells.get(row)) {
+                        Some(Value::Text(text)) => Some(text),
+                        _ => None,
+                    });
+                }
+            }
+        }
+    }
+}
+
+/// The field's type changed between planning and reading.
+fn type_changed(field: &str) -> datafusion::error::DataFusionError {
+    let why = format!("column \"{field}\" has just changed its type; run the query again");
+    datafusion::error::DataFusionError::External(Box::new(QueryError::Plan(why)))
+}

@@ -1,0 +1,30 @@
+//! Buffers the first 16 MiB of a result, so that a failed query can be retried before the client has seen a row.
+
+use datafusion::arrow::array::{Array, RecordBatch};
+use datafusion::error::Result;
+use datafusion::execution::SendableRecordBatchStream;
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use futures::{StreamExt, stream};
+
+const MAX_BUFFERED_BYTES: usize = 16 << 20;
+
+/// Returns once the result is complete or the buffer is full, or with the first error before that.
+pub(crate) async fn buffer_start(
+    mut result: SendableRecordBatchStream,
+) -> Result<SendableRecordBatchStream> {
+    let (mut buffered, mut bytes) = (Vec::new(), 0);
+    while bytes < MAX_BUFFERED_BYTES {
+        let Some(batch) = result.next().await.transpose()? else { break };
+        bytes += batch_bytes(&batch);
+        buffered.push(Ok(batch));
+    }
+    let schema = result.schema();
+    let all = stream::iter(buffered).chain(result.fuse());
+    Ok(Box::pin(RecordBatchStreamAdapter::new(schema, all)))
+}
+
+/// The bytes of a batch's rows. It may be a slice of a larger one.
+pub(crate) fn batch_bytes(batch: &RecordBatch) -> usize {
+    let columns = batch.columns().iter();
+    columns.map(|column| column.to_data().get_slice_memory_size().unwrap_or(0)).sum()
+}
