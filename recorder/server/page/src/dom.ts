@@ -1,4 +1,4 @@
-/** Elements. What users named goes in as text, never as markup. */
+/** DOM helpers. User-supplied names are inserted as text, never as markup. */
 
 type Child = Node | string | number;
 
@@ -22,7 +22,7 @@ export function el<K extends keyof HTMLElementTagNameMap>(
   return element;
 }
 
-/** Gives an element this content, and leaves alone what is there already: focus and selection stay where they are. */
+/** Updates an element's children in place, so that focus and selection are preserved. */
 export function patch(element: Element, ...content: Node[]): void {
   content.forEach((node, at) => {
     const old = element.childNodes[at];
@@ -49,7 +49,7 @@ export function patch(element: Element, ...content: Node[]): void {
   }
 }
 
-/** A table with a head. Columns of numbers stand on the right. */
+/** A table with a header row. Numeric columns are right-aligned. */
 export function table(caption: string, head: string[], rows: Child[][]): HTMLTableElement {
   const isNumber = (value: Child): boolean => typeof value === "number" || (typeof value === "string" && NUMBER.test(value));
   const kinds = head.map((_, at) => (rows.every((row) => isNumber(row[at] ?? "")) ? "number" : "text"));
@@ -63,18 +63,18 @@ export function table(caption: string, head: string[], rows: Child[][]): HTMLTab
   );
 }
 
-/** A number with its unit, or nothing. */
+/** A number with its unit, or an empty cell. */
 const NUMBER = /^(-?[\d.,]+ ?([kMGT]?B?|[µm]?s)(\/s)?)?$/;
 
-/** Seconds as people say them: `85 µs`, `12.3 ms`. */
-export function duration(seconds: number): string {
+/** Formats seconds as `85 µs` or `12.3 ms`. */
+export function formatDuration(seconds: number): string {
   const steps: [number, string][] = [[1, "s"], [1e-3, "ms"]];
   const [size, unit] = steps.find(([size]) => seconds >= size) ?? [1e-6, "µs"];
   return `${String(Number((seconds / size).toPrecision(3)))} ${unit}`;
 }
 
 /** `1234567` as `1.23 M`. */
-export function short(value: number, unit = ""): string {
+export function formatSi(value: number, unit = ""): string {
   const steps: [number, string][] = [[1e12, "T"], [1e9, "G"], [1e6, "M"], [1e3, "k"]];
   const [size, letter] = steps.find(([size]) => Math.abs(value) >= size) ?? [1, ""];
   const number = Number((value / size).toPrecision(3)).toString();

@@ -1,51 +1,51 @@
-/** The page: its address says what it shows. */
+/** The dashboard's entry point: routes by URL fragment. */
 
-import { ask } from "./ask/ask.js";
+import { chartsPage } from "./charts/page.js";
+import { showSnapshot } from "./charts/snapshot-page.js";
+import { embeddedSnapshot } from "./charts/snapshot.js";
 import { el } from "./dom.js";
-import { show as showHeld } from "./look/held.js";
-import { look } from "./look/look.js";
-import { snapshot } from "./look/snapshot.js";
-import { now } from "./now/now.js";
-import { link, type Refused, request, token } from "./server.js";
+import { queryPage } from "./query/page.js";
+import { request, type RequestError, serverEvents, token } from "./server.js";
+import { statusPage } from "./status/page.js";
 
-const PAGES: Record<string, (root: HTMLElement, parameters: URLSearchParams, signal: AbortSignal) => void> = { now, look, ask };
+const PAGES: Record<string, (root: HTMLElement, parameters: URLSearchParams, signal: AbortSignal) => void> = { now: statusPage, look: chartsPage, ask: queryPage };
 
 const root = document.querySelector<HTMLElement>("#page") ?? document.body;
-const told = document.querySelector<HTMLElement>("#link");
-let shown = new AbortController();
+const connectionStatus = document.querySelector<HTMLElement>("#link");
+let currentPage = new AbortController();
 let heading = "";
-/** What the server calls its recording. */
+/** The name of the server's recording. */
 let recording = "";
 
-function entitle(): void {
+function updateTitle(): void {
   document.title = [heading, recording, "Tidewire"].filter(Boolean).join(" · ");
 }
 
-/** Reads the name of the recording, which may take a token. */
-async function greet(): Promise<void> {
+/** Fetches the name of the recording, which may require a token. */
+async function loadRecordingName(): Promise<void> {
   const response = await request("health");
   recording = ((await response.json()) as { recording?: string }).recording ?? "";
   document.querySelector("h1")?.replaceChildren("Tidewire", ...(recording ? [" ", el("span", { class: "quiet" }, recording)] : []));
-  entitle();
+  updateTitle();
 }
 
-function show(): void {
+function route(): void {
   const [name = "", parameters = ""] = location.hash.replace(/^#\/?/, "").split(/\?(.*)/s);
-  const page = PAGES[name] ?? now;
-  shown.abort();
-  shown = new AbortController();
+  const page = PAGES[name] ?? statusPage;
+  currentPage.abort();
+  currentPage = new AbortController();
   for (const entry of document.querySelectorAll("nav a")) {
-    const isIt = entry.getAttribute("href") === `#/${PAGES[name] ? name : "now"}`;
-    entry.setAttribute("aria-current", isIt ? "page" : "false");
+    const isCurrent = entry.getAttribute("href") === `#/${PAGES[name] ? name : "now"}`;
+    entry.setAttribute("aria-current", isCurrent ? "page" : "false");
   }
   const all = new URLSearchParams(parameters);
   heading = all.get("title") ?? document.querySelector("nav [aria-current=page]")?.textContent ?? "";
-  entitle();
-  page(root, all, shown.signal);
+  updateTitle();
+  page(root, all, currentPage.signal);
 }
 
-/** Asks for a token where the server wants one, or another where it allows too little. */
-function enter(refused: Refused): void {
+/** Prompts for a token after a 401, or for one with more permissions after a 403. */
+function promptForToken(error: RequestError): void {
   if (root.querySelector(".enter")) {
     return;
   }
@@ -53,36 +53,36 @@ function enter(refused: Refused): void {
   const submit = (event: Event): void => {
     event.preventDefault();
     token.set(input.value.trim());
-    show();
-    void greet().catch(() => undefined);
+    route();
+    void loadRecordingName().catch(() => undefined);
   };
-  // Such a token may do for the rest of the page.
-  const isKnown = refused.status === 403;
+  // The current token may still be enough for the rest of the page.
+  const isForbidden = error.status === 403;
   const form = el(
     "form",
     { class: "enter", onsubmit: submit },
-    ...(token.get() || isKnown ? [el("p", { role: "alert", class: "problem" }, refused.message)] : []),
+    ...(token.get() || isForbidden ? [el("p", { role: "alert", class: "problem" }, error.message)] : []),
     el("p", {}, "This server wants a token. Whoever runs it makes one: ", el("code", {}, "tidewire token add NAME -d FOLDER --read")),
     el("label", {}, "Token ", input),
     el("button", {}, "Go on"),
   );
-  if (isKnown) {
+  if (isForbidden) {
     root.prepend(form);
   } else {
-    shown.abort();
+    currentPage.abort();
     root.replaceChildren(form);
     input.focus();
   }
 }
 
-link.addEventListener("token", (event) => { enter((event as CustomEvent<Refused>).detail); });
-link.addEventListener("away", () => { told?.replaceChildren("The server is away. This page goes on when it is back."); });
-link.addEventListener("there", () => { told?.replaceChildren(); });
-const held = snapshot();
-if (held) {
-  showHeld(root, held);
+serverEvents.addEventListener("token", (event) => { promptForToken((event as CustomEvent<RequestError>).detail); });
+serverEvents.addEventListener("away", () => { connectionStatus?.replaceChildren("The server is away. This page goes on when it is back."); });
+serverEvents.addEventListener("there", () => { connectionStatus?.replaceChildren(); });
+const embedded = embeddedSnapshot();
+if (embedded) {
+  showSnapshot(root, embedded);
 } else {
-  addEventListener("hashchange", show);
-  show();
-  void greet().catch(() => undefined);
+  addEventListener("hashchange", route);
+  route();
+  void loadRecordingName().catch(() => undefined);
 }

@@ -1,20 +1,20 @@
-/** Requests to the server that this page came from. */
+/** The client for the server's HTTP API. */
 
-/** A request that failed, in words for people. */
-export class Refused extends Error {
+/** A failed request, with a message for the user. */
+export class RequestError extends Error {
   override name = "Refused";
   constructor(
     message: string,
-    /** The status of HTTP; 0 if there was no answer. */
+    /** The HTTP status; 0 if there was no response. */
     readonly status: number,
   ) {
     super(message);
   }
 }
 
-/** What went wrong, for people. That the server is away stands in the head of the page already. */
-export function problem(error: unknown): string {
-  if (error instanceof Refused && error.status === 0) {
+/** The message to show for an error. Empty if the server is unreachable, which the page header already shows. */
+export function errorMessage(error: unknown): string {
+  if (error instanceof RequestError && error.status === 0) {
     return "";
   }
   return error instanceof Error ? error.message : String(error);
@@ -28,111 +28,111 @@ export interface Series {
   values: unknown[][];
 }
 
-interface Answer {
+interface InfluxResponse {
   error?: string;
   results?: { error?: string; series?: Series[] }[];
 }
 
-const TOKEN = "tidewire-token";
+const TOKEN_STORAGE_KEY = "tidewire-token";
 
-/** The token that somebody gave this page; empty where none is needed. */
+/** The API token that the user entered; empty if none is needed. */
 export const token = {
-  get: (): string => sessionStorage.getItem(TOKEN) ?? "",
-  set: (text: string): void => sessionStorage.setItem(TOKEN, text),
+  get: (): string => sessionStorage.getItem(TOKEN_STORAGE_KEY) ?? "",
+  set: (text: string): void => sessionStorage.setItem(TOKEN_STORAGE_KEY, text),
 };
 
-/** Told when the server goes `away`, is `there` again, or refuses a `token`: `detail` is the refusal then. */
-export const link = new EventTarget();
-let isThere = true;
-/** Pause between two looks whether it is back, in ms. */
-const PAUSE = 2000;
-let looking = 0;
+/** Emits `away` when the server becomes unreachable, `there` when it is back, and `token` with the error as `detail` when it
+ * rejects the token. */
+export const serverEvents = new EventTarget();
+let isReachable = true;
+const PING_INTERVAL_MS = 2000;
+let pingTimer = 0;
 
-function met(there: boolean): void {
-  if (there === isThere) {
+function setReachable(reachable: boolean): void {
+  if (reachable === isReachable) {
     return;
   }
-  isThere = there;
-  clearInterval(looking);
-  if (!there) {
-    // Not every view asks by itself.
-    looking = setInterval(() => void request("ping", undefined, AbortSignal.timeout(PAUSE)).catch(() => undefined), PAUSE);
+  isReachable = reachable;
+  clearInterval(pingTimer);
+  if (!reachable) {
+    // Not every view polls the server.
+    pingTimer = setInterval(() => void request("ping", undefined, AbortSignal.timeout(PING_INTERVAL_MS)).catch(() => undefined), PING_INTERVAL_MS);
   }
-  link.dispatchEvent(new Event(there ? "there" : "away"));
+  serverEvents.dispatchEvent(new Event(reachable ? "there" : "away"));
 }
 
 /** How far the server's clock is ahead of the browser's, in ms. */
-let ahead = 0;
+let clockOffset = 0;
 
-/** Takes the time of an answer, which has whole seconds: a small difference says nothing. */
-function setClock(date: string | null): void {
+/** Uses a response's `Date` header. Its resolution is one second, so small differences are ignored. */
+function updateClockOffset(date: string | null): void {
   const found = Date.parse(date ?? "") + 500 - Date.now();
-  if (Math.abs(found - ahead) > 2000) {
-    ahead = Math.abs(found) > 2000 ? found : 0;
+  if (Math.abs(found - clockOffset) > 2000) {
+    clockOffset = Math.abs(found) > 2000 ? found : 0;
   }
 }
 
 /** Milliseconds since 1970 by the server's clock. */
 export function serverNow(): number {
-  return Date.now() + ahead;
+  return Date.now() + clockOffset;
 }
 
-/** Sends a form or a text, or asks for a path if there is none. */
+/** POSTs a form or a string, or sends a GET if there is no body. */
 export async function request(path: string, body?: Record<string, string> | string, signal?: AbortSignal): Promise<Response> {
   const headers: Record<string, string> = token.get() ? { Authorization: `Bearer ${token.get()}` } : {};
-  const how: RequestInit = { headers, signal: signal ?? null };
+  const init: RequestInit = { headers, signal: signal ?? null };
   if (body !== undefined) {
-    how.method = "POST";
-    how.body = typeof body === "string" ? body : new URLSearchParams(body);
+    init.method = "POST";
+    init.body = typeof body === "string" ? body : new URLSearchParams(body);
   }
   let response: Response;
   try {
-    response = await fetch(path, how);
+    response = await fetch(path, init);
   } catch (error) {
     if (signal?.aborted) {
       throw error;
     }
-    met(false);
-    throw new Refused("the server is away", 0);
+    setReachable(false);
+    throw new RequestError("the server is away", 0);
   }
-  met(true);
-  setClock(response.headers.get("date"));
+  setReachable(true);
+  updateClockOffset(response.headers.get("date"));
   if (!response.ok) {
-    const refused = new Refused(reason(await response.text()) ?? `the server answers ${String(response.status)}`, response.status);
+    const failure = new RequestError(parseError(await response.text()) ?? `the server answers ${String(response.status)}`, response.status);
     if ([401, 403].includes(response.status)) {
-      link.dispatchEvent(new CustomEvent("token", { detail: refused }));
+      serverEvents.dispatchEvent(new CustomEvent("token", { detail: failure }));
     }
-    throw refused;
+    throw failure;
   }
   return response;
 }
 
-function reason(text: string): string | undefined {
+function parseError(text: string): string | undefined {
   try {
-    return (JSON.parse(text) as Answer).error;
+    return (JSON.parse(text) as InfluxResponse).error;
   } catch {
     return undefined;
   }
 }
 
-/** Asks statements of InfluxQL; times are microseconds since 1970. One list of series for each. */
+/** Runs InfluxQL statements and returns a list of series for each. Times are microseconds since 1970. */
 export async function influx(q: string, signal?: AbortSignal): Promise<Series[][]> {
   const response = await request("query", { q, epoch: "u" }, signal);
-  const answer = (await response.json()) as Answer;
-  return series(answer);
+  const body = (await response.json()) as InfluxResponse;
+  return series(body);
 }
 
 /** The series of each statement. */
-function series(answer: Answer): Series[][] {
-  return (answer.results ?? []).map((result) => {
+function series(body: InfluxResponse): Series[][] {
+  return (body.results ?? []).map((result) => {
     if (result.error) {
-      throw new Refused(result.error, 200);
+      throw new RequestError(result.error, 200);
     }
     return result.series ?? [];
   });
 }
 
-/** The lines of an answer as they come. Whoever stops early leaves the rest on the server. */
+/** Streams the lines of a response. Stopping early cancels the rest. */
 async function* lines(response: Response): AsyncGenerator<string> {
   const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
@@ -150,46 +150,46 @@ async function* lines(response: Response): AsyncGenerator<string> {
   }
 }
 
-/** Whole numbers that a number of JavaScript cannot hold become a `bigint`, with all their digits. */
-function exact(_: string, value: unknown, context?: { source?: string }): unknown {
+/** Parses integers beyond the safe range of `number` as `bigint`, without losing digits. */
+function reviveBigInt(_: string, value: unknown, context?: { source?: string }): unknown {
   const isInexact = typeof value === "number" && Number.isInteger(value) && !Number.isSafeInteger(value);
   return isInexact && context?.source && /^-?\d+$/.test(context.source) ? BigInt(context.source) : value;
 }
 
-/** Sends a question. One that nobody asks by hand, such as that of a link, goes as GET, which changes nothing. */
-function question(path: string, form: Record<string, string>, isByHand: boolean, signal?: AbortSignal): Promise<Response> {
-  return isByHand ? request(path, form, signal) : request(`${path}?${new URLSearchParams(form).toString()}`, undefined, signal);
+/** Sends a query. One that the user did not submit, such as that of a link, is sent as a GET, which cannot modify data. */
+function sendQuery(path: string, form: Record<string, string>, isUserAction: boolean, signal?: AbortSignal): Promise<Response> {
+  return isUserAction ? request(path, form, signal) : request(`${path}?${new URLSearchParams(form).toString()}`, undefined, signal);
 }
 
-/** The first rows of a question in SQL. */
-export async function sql(q: string, signal?: AbortSignal, most = Infinity, isByHand = true): Promise<Record<string, unknown>[]> {
+/** The first rows of an SQL query. */
+export async function sql(q: string, signal?: AbortSignal, maxRows = Infinity, isUserAction = true): Promise<Record<string, unknown>[]> {
   const rows: Record<string, unknown>[] = [];
-  for await (const line of lines(await question("api/v1/sql", { q, format: "jsonl" }, isByHand, signal))) {
-    rows.push(JSON.parse(line, exact) as Record<string, unknown>);
-    if (rows.length >= most) {
+  for await (const line of lines(await sendQuery("api/v1/sql", { q, format: "jsonl" }, isUserAction, signal))) {
+    rows.push(JSON.parse(line, reviveBigInt) as Record<string, unknown>);
+    if (rows.length >= maxRows) {
       break;
     }
   }
   return rows;
 }
 
-/** The same in InfluxQL, with the series that they belong to; times are texts with all their digits. */
-export async function influxRows(q: string, most: number, isByHand: boolean, signal?: AbortSignal): Promise<Series[]> {
+/** The first rows of an InfluxQL query, grouped by series. Times are strings with full precision. */
+export async function influxRows(q: string, maxRows: number, isUserAction: boolean, signal?: AbortSignal): Promise<Series[]> {
   const all: Series[] = [];
   let rows = 0;
-  for await (const line of lines(await question("query", { q, chunked: "true" }, isByHand, signal))) {
-    const found = series(JSON.parse(line, exact) as Answer).flat();
+  for await (const line of lines(await sendQuery("query", { q, chunked: "true" }, isUserAction, signal))) {
+    const found = series(JSON.parse(line, reviveBigInt) as InfluxResponse).flat();
     all.push(...found);
     rows += found.reduce((sum, it) => sum + it.values.length, 0);
-    if (rows >= most) {
+    if (rows >= maxRows) {
       break;
     }
   }
   return all;
 }
 
-/** A name in a question. */
-export const name = (text: string): string => `"${text.replace(/\\/g, "\\\\").replace(/"/g, '\\"')}"`;
+/** Quotes an InfluxQL identifier. */
+export const quoteIdentifier = (text: string): string => `"${text.replace(/\\/g, "\\\\").replace(/"/g, '\\"')}"`;
 
-/** A text in a question. */
-export const text = (value: string): string => `'${value.replace(/\\/g, "\\\\").replace(/'/g, "\\'")}'`;
+/** Quotes an InfluxQL string literal. */
+export const quoteString = (value: string): string => `'${value.replace(/\\/g, "\\\\").replace(/'/g, "\\'")}'`;

@@ -1,0 +1,60 @@
+/** The server's Prometheus metrics. */
+
+import { request } from "../server.js";
+
+export interface Metric {
+  /** Without the `tidewire_` prefix. */
+  name: string;
+  labels: Record<string, string>;
+  value: number;
+}
+
+/** One scrape of all metrics. */
+export class Metrics {
+  /** When they were read, in seconds. */
+  readonly at = performance.now() / 1000;
+  private readonly values: Map<string, number>;
+
+  constructor(private readonly all: Metric[]) {
+    this.values = new Map(all.map((metric) => [key(metric.name, metric.labels), metric.value]));
+  }
+
+  static async read(signal: AbortSignal): Promise<Metrics> {
+    return new Metrics(parse(await (await request("metrics", undefined, signal)).text()));
+  }
+
+  /** All series of a metric. */
+  of(name: string): Metric[] {
+    return this.all.filter((metric) => metric.name === name);
+  }
+
+  get(name: string, labels: Record<string, string> = {}): number | undefined {
+    return this.values.get(key(name, labels));
+  }
+
+  /** The per-second increase of a counter since `before`. */
+  rate(before: Metrics | undefined, name: string, labels: Record<string, string> = {}): number {
+    const increase = (this.get(name, labels) ?? 0) - (before?.get(name, labels) ?? Infinity);
+    return before && increase > 0 ? increase / (this.at - before.at) : 0;
+  }
+}
+
+function key(name: string, labels: Record<string, string>): string {
+  return JSON.stringify([name, ...Object.entries(labels).sort(([a], [b]) => (a < b ? -1 : 1))]);
+}
+
+/** Parses the OpenMetrics text format. */
+export function parse(text: string): Metric[] {
+  return text.split("\n").flatMap((line) => {
+    const found = /^tidewire_(\w+)(?:\{(.*)\})? (\S+)/.exec(line);
+    if (!found) {
+      return [];
+    }
+    const [, name = "", list = "", value] = found;
+    const labels = [...list.matchAll(/(\w+)="((?:[^"\\]|\\.)*)"/g)].map(([, label = "", text = ""]): [string, string] => [
+      label,
+      text.replace(/\\(.)/g, (_, letter: string) => (letter === "n" ? "\n" : letter)),
+    ]);
+    return [{ name, labels: Object.fromEntries(labels), value: Number(value) }];
+  });
+}
