@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The profiles of ROS 2 (rmw/qos_profiles.h), to meet its nodes with what they offer and request. -->
+<!-- The profiles of ROS 2 (rmw/qos_profiles.h), to match what its nodes offer and request. -->
 <dds xmlns="http://www.omg.org/spec/DDS-XML">
   <qos_library name="ros2">
 
@@ -43,8 +43,8 @@
     <!-- rmw_qos_profile_parameter_events -->
     <qos_profile name="ParameterEvents" base_name="Parameters"/>
 
-    <!-- rcl_qos_profile_rosout_default, but for its lifespan of 10 s: it is the writer's own affair and
-         matched with nobody. -->
+    <!-- rcl_qos_profile_rosout_default, but for its lifespan of 10 s: it applies only to the writer and
+         takes no part in matching. -->
     <qos_profile name="Rosout" base_name="Parameters">
       <datawriter_qos>
         <durability><kind>TRANSIENT_LOCAL_DURABILITY_QOS</kind></durability>

@@ -1,6 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!-- What RTI's built-in profiles say of RELIABILITY, HISTORY and DURABILITY, for files that inherit from them. A name
-     that is not here stands for the one it continues: Generic.StrictReliable.LargeData for Generic.StrictReliable. -->
+     that is not here falls back to its prefix: Generic.StrictReliable.LargeData for Generic.StrictReliable. -->
 <dds xmlns="http://www.omg.org/spec/DDS-XML">
   <qos_library name="BuiltinQosSnippetLib">
     <qos_profile name="QosPolicy.Reliability.Reliable">

@@ -57,7 +57,7 @@
       </datareader_qos>
     </qos_profile>
 
-    <!-- What holds until it changes: settings, health. Late joiners get the last of each instance. -->
+    <!-- State that holds until it changes: settings, health. Late joiners get the last of each instance. -->
     <qos_profile name="State" base_name="Event">
       <datawriter_qos>
         <history><kind>KEEP_LAST_HISTORY_QOS</kind><depth>1</depth></history>
@@ -67,7 +67,7 @@
       </datareader_qos>
     </qos_profile>
 
-    <!-- Orders to a machine: each arrives, or the writer learns within half a second that it cannot. -->
+    <!-- Commands to a machine: each arrives, or the writer learns within half a second that it cannot. -->
     <qos_profile name="Command">
       <datawriter_qos>
         <reliability>
