@@ -1,4 +1,4 @@
-# Tidewire: `make demo` shows it, `make test` proves it. Everything else is for those who change it.
+# Tidewire: `make demo` runs the demo and `make test` the tests. `make help` lists the other targets.
 SHELL := /bin/bash
 export CARGO_TARGET_DIR ?= $(HOME)/.cache/tidewire/target
 export TIDEWIRE_VENV ?= $(HOME)/.cache/tidewire/venv
@@ -25,19 +25,19 @@ test: setup-build setup-test setup-wheel ## install what tests need and run them
 	@deploy/announce-build.sh "$(TIDEWIRE)"
 	@deploy/test.sh
 
-release-check: setup-build setup-test setup-wheel ## try what only a release needs: installs by git URL, packages, the last release, long soaks
+release-check: setup-build setup-test setup-wheel ## run the release-only checks: installs by git URL, packages, compatibility with the last release, long soak tests
 	@deploy/release-check.sh $(STEPS)
 
 fuzz: setup-build ## fuzz each target for FOR seconds, 60 by default (deploy/fuzz.sh SECONDS TARGET for one)
 	@deploy/fuzz.sh $(FOR)
 
-oracle: setup-build setup-test ## compare the recorder with its model for FOR, such as 30m, on fresh seeds (SEED=N again)
+oracle: setup-build setup-test ## compare the recorder with its reference model for FOR, such as 30m, on fresh seeds (SEED=N repeats a run)
 	@TIDEWIRE_ORACLE_FOR=$(FOR) TIDEWIRE_ORACLE_SEED=$(or $(SEED),$(shell date +%s)) deploy/test.sh -p tidewire-server --profile oracle
 
-soak: setup-build ## run the bus for FOR seconds under processes that are killed, stopped and restarted (SEED=N again)
+soak: setup-build ## run the bus for FOR seconds while its processes are killed, stopped and restarted (SEED=N repeats a run)
 	@cargo run --locked --profile demo -p tidewire-soak -- --for $(FOR) $(if $(SEED),--seed $(SEED))
 
-day: build ## a day of a plant in FOR seconds: do memory, disk and the time of a write stay flat?
+day: build ## simulate a day of a plant in FOR seconds, and check that memory, disk use and write latency stay flat
 	@cargo run --locked --profile demo -p tidewire-soak -- day $(if $(filter command line,$(origin FOR)),--for $(FOR))
 
 lint: setup-build setup-lint manual ## check Rust, TypeScript, Python, licences, the workflow and the manual; warnings are errors
@@ -59,20 +59,20 @@ manual: setup-manual ## build the manual as a website with search
 fmt: ## format the code
 	cargo fmt --all
 
-page: setup-lint ## build the page that the binary carries, after a change of its TypeScript
+page: setup-lint ## rebuild the embedded dashboard after a change to its TypeScript
 	npm --prefix recorder/server/page run --silent build
 
-bench: build ## first figures: the bus beside iceoryx2 and RustDDS, the store beside MCAP
+bench: build ## benchmark the bus against iceoryx2 and RustDDS, and the store against MCAP
 	$(TIDEWIRE) bench bus
 	$(TIDEWIRE) bench store
 
-model: build ## record the demo's healthy plant and train the shipped models anew
+model: build ## record the demo's healthy plant and retrain the shipped models
 	deploy/train-demo-models.sh "$(TIDEWIRE)"
 
 skab-model: build ## train launch/models/skab.twm from the anomaly-free SKAB recording
 	deploy/train-skab-model.sh "$(TIDEWIRE)"
 
-screenshot: build setup-test ## run the demo, take docs/demo.png and docs/robot.png from the Rerun viewer and docs/page.png from its page
+screenshot: build setup-test ## run the demo, and capture docs/demo.png and docs/robot.png from the Rerun viewer and docs/page.png from the dashboard
 	deploy/screenshot.sh "$(TIDEWIRE)" docs/demo.png
 	deploy/robot-picture.sh "$(TIDEWIRE)" docs/robot.png
 	deploy/page-picture.sh "$(TIDEWIRE)" docs/page.png

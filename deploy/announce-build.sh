@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Says how long the first build takes, before it starts. Quiet once the dependencies are built.
+# Prints how long the first build will take. Silent once the dependencies are built.
 set -euo pipefail
 deps=$(dirname "${1:?path of the binary}")/deps
 mkdir -p "$deps"
 built=$(find "$deps" -name '*.rlib' | wc -l)
 if ((built < 400)); then
   echo "First build: about 850 crates, all optimised. Expect 35 minutes on 2 fast cores, an hour on slow ones." >&2
-  echo "cargo's bar below shows how far it is. Everything goes to $CARGO_TARGET_DIR." >&2
+  echo "cargo's bar below shows its progress. Everything goes to $CARGO_TARGET_DIR." >&2
 fi

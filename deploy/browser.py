@@ -1,4 +1,4 @@
-"""Chromium without a screen, for tests of the page and pictures of it.
+"""Headless Chromium, for dashboard tests and screenshots.
 
     python browser.py URL FILE.png [SECONDS]    waits, then takes a picture of 1200 x 900 points
 """
@@ -19,8 +19,8 @@ from typing import Any
 
 from websockets.asyncio.client import ClientConnection, connect
 
-PATIENCE = 60
-"""Seconds until something that should come is missed."""
+TIMEOUT_SECONDS = 60
+"""Timeout in seconds for anything that is awaited."""
 
 
 class Tab:
@@ -32,11 +32,11 @@ class Tab:
         self.errors: list[Any] = []
 
     async def call(self, method: str, **parameters: object) -> Any:
-        """Gives a command and returns its result."""
+        """Sends a command and returns its result."""
         self.count += 1
         await self.socket.send(json.dumps({"id": self.count, "method": method, "params": parameters}))
         while True:
-            message = json.loads(await asyncio.wait_for(self.socket.recv(), PATIENCE))
+            message = json.loads(await asyncio.wait_for(self.socket.recv(), TIMEOUT_SECONDS))
             if message.get("method") in ("Runtime.exceptionThrown", "Log.entryAdded"):
                 self.errors.append(message["params"])
             if message.get("id") == self.count:
@@ -45,17 +45,17 @@ class Tab:
                 return message["result"]
 
     async def js(self, code: str) -> Any:
-        """What an expression is on the page."""
+        """Evaluates an expression on the page."""
         result = await self.call("Runtime.evaluate", expression=code, awaitPromise=True, returnByValue=True)
         if "exceptionDetails" in result:
             raise RuntimeError(f"{code}: {result['exceptionDetails']}")
         return result["result"].get("value")
 
     async def until(self, code: str) -> Any:
-        """Waits until an expression is something, and returns that."""
-        end = time.monotonic() + PATIENCE
+        """Waits until an expression is truthy, and returns its value."""
+        end = time.monotonic() + TIMEOUT_SECONDS
         while True:
-            # The page may be on its way still.
+            # The page may still be loading.
             with contextlib.suppress(RuntimeError):
                 if value := await self.js(code):
                     return value
@@ -79,14 +79,14 @@ class Tab:
 
 
 def new_tab(port: int, address: str) -> str:
-    """Opens an address, and returns where the DevTools of its tab are."""
+    """Opens a URL, and returns the DevTools address of its tab."""
     request = urllib.request.Request(f"http://127.0.0.1:{port}/json/new?{address}", method="PUT")
     with urllib.request.urlopen(request) as answer:
         return str(json.load(answer)["webSocketDebuggerUrl"])
 
 
 async def tab(port: int, address: str) -> Tab:
-    """Opens an address."""
+    """Opens a URL."""
     found = Tab(await connect(await asyncio.to_thread(new_tab, port, address), max_size=None))
     await found.call("Runtime.enable")
     await found.call("Log.enable")
@@ -95,14 +95,14 @@ async def tab(port: int, address: str) -> Tab:
 
 @contextlib.contextmanager
 def browser(program: str = "chromium") -> Iterator[int]:
-    """Runs a browser, and gives the port of its DevTools."""
+    """Runs a browser, and yields its DevTools port."""
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
         options = [
             "--headless",
             "--disable-gpu",
             "--disable-dev-shm-usage",
             "--no-first-run",
-            # It asks its makers for this and that otherwise.
+            # Otherwise it makes background requests to its vendor.
             "--disable-background-networking",
             "--disable-component-update",
             "--disable-sync",
@@ -115,20 +115,20 @@ def browser(program: str = "chromium") -> Iterator[int]:
             options.append("--no-sandbox")
         process = subprocess.Popen([program, *options, "about:blank"], stderr=subprocess.DEVNULL)
         try:
-            told = pathlib.Path(folder, "DevToolsActivePort")
-            end = time.monotonic() + PATIENCE
-            while not (told.exists() and told.read_text().count("\n")):
+            port_file = pathlib.Path(folder, "DevToolsActivePort")
+            end = time.monotonic() + TIMEOUT_SECONDS
+            while not (port_file.exists() and port_file.read_text().count("\n")):
                 if process.poll() is not None or time.monotonic() > end:
                     raise RuntimeError(f"{program} does not start")
                 time.sleep(0.05)
-            yield int(told.read_text().split()[0])
+            yield int(port_file.read_text().split()[0])
         finally:
             process.terminate()
             process.wait()
 
 
 async def picture(port: int, address: str, file: str, seconds: float) -> None:
-    """Takes a picture of a page, some time after it was opened."""
+    """Takes a screenshot of a page, some time after it was opened."""
     here = await tab(port, "about:blank")
     size = {"width": 1200, "height": 900, "deviceScaleFactor": 1, "mobile": False}
     await here.call("Emulation.setDeviceMetricsOverride", **size)

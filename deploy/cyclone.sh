@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Builds the very Cyclone DDS that the cargo feature `cyclone` links (cyclors carries its sources), for other programs
-# that are to run on it. Does nothing where FOLDER has it already.
-#   deploy/cyclone.sh FOLDER [CMAKE-OPTION...]   installs headers and library in FOLDER; takes cmake and a C++ compiler
-#   deploy/cyclone.sh --sources                  only says where the sources are
+# Builds the same Cyclone DDS that the cargo feature `cyclone` links (cyclors ships its sources), for other programs to use. Does
+# nothing if FOLDER already has it.
+#   deploy/cyclone.sh FOLDER [CMAKE-OPTION...]   installs headers and library in FOLDER; needs cmake and a C++ compiler
+#   deploy/cyclone.sh --sources                  only prints the path of the sources
 set -euo pipefail
 
 here=$(cd "$(dirname "$0")/.." && pwd)
@@ -19,7 +19,7 @@ fi
 mkdir -p "$to"
 exec {lock}>"$to/lock"
 flock "$lock"
-# With other options other programs are built.
+# The options decide which programs are built.
 built=$(printf '%s\n' "$version" "$@")
 [[ $(cat "$to/version" 2>/dev/null) != "$built" ]] || exit 0
 fetched
@@ -30,7 +30,7 @@ cmake -S "$(sources)" -B "$to/build" -DCMAKE_BUILD_TYPE=Release -DCMAKE_INSTALL_
   -DENABLE_SECURITY=NO -DENABLE_ICEORYX=NO -Wno-dev "$@" >"$to/log" 2>&1 &&
   cmake --build "$to/build" --target install -j "$(nproc)" >>"$to/log" 2>&1 || {
   tail -n 20 "$to/log" >&2
-  echo "cyclone: not built; deploy/setup.sh cyclone installs what it takes, $to/log tells all" >&2
+  echo "cyclone: the build failed, see $to/log; deploy/setup.sh cyclone installs the prerequisites" >&2
   exit 1
 }
 rm -rf "$to/build"

@@ -1,8 +1,7 @@
 #!/usr/bin/env bash
-# Builds ddsperf of the very Cyclone DDS that the cargo feature `cyclone` links, for `tidewire bench dds`. Prints where
-# it lies.
-#   deploy/ddsperf.sh [FOLDER]     default ~/.cache/tidewire/ddsperf; takes cmake and a C++ compiler
-#   deploy/ddsperf.sh --sources    only says where the sources are
+# Builds ddsperf from the same Cyclone DDS that the cargo feature `cyclone` links, for `tidewire bench dds`. Prints its path.
+#   deploy/ddsperf.sh [FOLDER]     default ~/.cache/tidewire/ddsperf; needs cmake and a C++ compiler
+#   deploy/ddsperf.sh --sources    only prints the path of the sources
 set -euo pipefail
 
 cyclone=$(dirname "$0")/cyclone.sh

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds a program of examples/ and prints where it lies: `$(deploy/example.sh rustdds) 42` runs it on domain 42.
+# Builds a program of examples/ and prints its path: `$(deploy/example.sh rustdds) 42` runs it on domain 42.
 #   deploy/example.sh rustdds
 #   deploy/example.sh cyclonedds-rs    builds Cyclone DDS first, from the registry
 set -euo pipefail
@@ -21,7 +21,7 @@ if [[ $name == cyclonedds-rs ]]; then
   "$here/deploy/cyclone.sh" "$cache/cyclone"
   # Without these the crate clones Cyclone's repository while it builds.
   export CYCLONEDDS_LIB_DIR=$cache/cyclone/lib CYCLONEDDS_INCLUDE_DIR=$cache/cyclone/include
-  # Cargo does not see that the library is another one. Nobody else may build while this cleans.
+  # Cargo does not notice that the library changed. No other build may run during this clean.
   exec {lock}>"$cache/cyclone/lock"
   flock "$lock"
   [[ $program -nt $cache/cyclone/version ]] || cargo clean --quiet --manifest-path "$manifest" -p cyclonedds-sys

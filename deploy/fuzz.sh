@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Fuzzes each target of tests/fuzz for some seconds: deploy/fuzz.sh SECONDS [TARGET...]
 #
-# Coverage by LLVM's SanitizerCoverage, which stable Rust has; no address sanitizer, which it has not:
-# the decoders are safe Rust, and an allocator of tests/fuzz watches memory.
+# Uses LLVM's SanitizerCoverage, which stable Rust supports, and no address sanitizer, which it does not. The decoders are safe
+# Rust, and the allocator of tests/fuzz limits memory.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 seconds=${1:-60}
@@ -28,7 +28,7 @@ cp Cargo.lock tests/fuzz/libfuzzer/Cargo.lock
 RUSTFLAGS="$coverage" ${CARGO:-cargo} build --release --target "$target" \
     --manifest-path tests/fuzz/libfuzzer/Cargo.toml --bins
 
-# Datagrams made by a fuzzer stay in a network of their own, where that is allowed.
+# Fuzzed datagrams stay in a private network namespace, where that is permitted.
 alone=()
 if unshare --user --map-root-user --net true 2>/dev/null; then
     alone=(unshare --user --map-root-user --net sh -c
@@ -57,7 +57,7 @@ for name in "${targets[@]}"; do
     else
         failed=1
         tail -n 40 "$log" | grep -avE '^0x|^\\x' | sed 's/^/   /'
-        echo "   $name failed; the input lies in $found, the whole log in $log"
+        echo "   $name failed; the input is in $found, the full log in $log"
     fi
 done
 exit $failed

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Runs a command in a network namespace of its own, with loopback and one link that leads nowhere. Tests that run side by side
-# then cannot meet, and no multicast leaves the machine. Where that is not permitted the command runs as it is.
+# Runs a command in a private network namespace, with loopback and one unconnected link. Parallel tests then cannot interfere, and
+# no multicast leaves the machine. Where that is not permitted, the command runs without isolation.
 #   deploy/isolate.sh COMMAND...
 unshare --net true 2>/dev/null || exec "$@"
 # From domain 102 on, the ports of DDS lie in the range of ephemeral ports, where another socket could take one by chance.

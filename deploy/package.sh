@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Packs a built binary with all that belongs to it into a .deb and a .tar.gz.
+# Packs a built binary and its supporting files into a .deb and a .tar.gz.
 #   deploy/package.sh path/to/tidewire FOLDER
 set -euo pipefail
 binary=$(realpath "${1:?path of the tidewire binary}")
@@ -45,7 +45,7 @@ root=$work/deb
 mkdir -p "$root/DEBIAN" "$root/etc/default" "$work/debian"
 cp -a "$usr" "$root/usr"
 install -m644 deploy/package/tidewire.default "$root/etc/default/tidewire"
-# A cluster's secret may get into it.
+# It may hold the cluster secret.
 install -m600 deploy/package/tidewire-serve.default "$root/etc/default/tidewire-serve"
 install -m755 -t "$root/DEBIAN" deploy/package/postinst deploy/package/prerm
 printf '/etc/default/%s\n' tidewire tidewire-serve >"$root/DEBIAN/conffiles"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the demo and takes a picture of a board on its page.
+# Runs the demo and takes a screenshot of a board in the dashboard.
 #   deploy/page-picture.sh path/to/tidewire docs/page.png
 set -euo pipefail
 tidewire=${1:?path of the tidewire binary}

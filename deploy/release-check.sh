@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# What only a release needs: Tidewire as people use it who have no checkout, and the long soaks. `make release-check` installs what
-# this takes. Steps that install by git URL use the last commit.
+# Release-only checks: Tidewire as installed without a checkout, and the long soak tests. `make release-check` installs the
+# prerequisites. Steps that install by git URL use the last commit.
 #   deploy/release-check.sh [STEP...]    of: program installed packages wheel without_cyclone released soaks [default: all]
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -21,7 +21,7 @@ fail() {
 }
 build() { cargo build --locked --profile demo -p tidewire "$@"; }
 demo() { (cd "$work" && "$here/deploy/isolate.sh" "$@" demo --for 5s view:=false); }
-# Rust's checks of unsafe code come with debug assertions, and bring this message.
+# Debug assertions enable Rust's checks of unsafe code, which put this message into the binary.
 no_assertions() { [[ $(grep -ca 'unsafe precondition(s) violated' "$1") == 0 ]] || fail "$1 has debug assertions"; }
 
 # A program that depends on tidewire-bus by its git URL.
@@ -31,7 +31,7 @@ program() {
   cp Cargo.lock "$work/program/Cargo.lock" # the versions that are on this disk already
   (
     cd "$work/program"
-    # It may take over what the programs of examples/ have in common with it.
+    # Reuse the dependencies already built for the programs of examples/.
     export CARGO_TARGET_DIR=$cache/examples
     cargo build --quiet
     "$here/deploy/isolate.sh" cargo run --quiet --offline -- 97 | tee "$work/printed"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the demo, then lets the native Rerun viewer draw it without a screen (Mesa's software Vulkan).
+# Runs the demo, then lets the native Rerun viewer render it headless (Mesa's software Vulkan).
 #   deploy/screenshot.sh path/to/tidewire docs/demo.png [ARGUMENT:=VALUE...]
 # LAUNCH_FILE names another launch file than the demo's, and RRD a file to draw instead.
 set -euo pipefail
@@ -11,7 +11,7 @@ seconds=${SECONDS_OF_DEMO:-40}
 port=$(python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])')
 scratch=$(mktemp -d)
 viewer=
-# The wheel's `rerun` is a wrapper: the viewer itself is its child, so the whole group must go.
+# The wheel's `rerun` is a wrapper whose child is the viewer, so kill the whole process group.
 trap '[[ -z $viewer ]] || kill -KILL -- "-$viewer" 2>/dev/null; rm -rf "$scratch"' EXIT
 
 say() { printf 'screenshot: %s\n' "$*" >&2; }

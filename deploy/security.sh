@@ -4,7 +4,7 @@
 #   deploy/security.sh add DIR NAME…   for each NAME a folder DIR/NAME with its key, certificate, permissions.xml
 #   deploy/security.sh sign DIR        signs the documents again, after you have changed them
 # DIR/NAME then holds what ROS 2 keeps in an enclave: identity_ca.cert.pem, cert.pem, key.pem,
-# permissions_ca.cert.pem, governance.p7s, permissions.p7s. Whoever has DIR/ca can let anybody in: for more than
+# permissions_ca.cert.pem, governance.p7s, permissions.p7s. DIR/ca can authorise any participant: for more than
 # trials, keep it elsewhere, and make each key where it is used.
 set -euo pipefail
 umask 077
@@ -20,10 +20,10 @@ fail() {
 }
 command -v openssl >/dev/null || fail "openssl is missing; install it (apt-get install openssl)"
 
-# openssl without its chatter, unless it fails.
+# Runs openssl, and shows its output only if it fails.
 quietly() {
-  local said
-  said=$(openssl "$@" 2>&1) || fail "openssl $1 failed: $said"
+  local output
+  output=$(openssl "$@" 2>&1) || fail "openssl $1 failed: $output"
 }
 
 new_key() { quietly ecparam -name prime256v1 -genkey -noout -out "$1"; }
@@ -111,7 +111,7 @@ XML
 
 add() {
   local folder="$dir/$1"
-  [[ $1 =~ ^[A-Za-z0-9_.-]+$ && $1 != ca ]] || fail "\`$1\` is no name: use letters, digits, _ . - (and not ca)"
+  [[ $1 =~ ^[A-Za-z0-9_.-]+$ && $1 != ca ]] || fail "\`$1\` is not a valid name: use letters, digits, _ . - (and not ca)"
   [[ ! -e $folder ]] || fail "$folder exists; remove it, or choose another name"
   mkdir "$folder"
   new_key "$folder/key.pem"
@@ -129,7 +129,7 @@ shift 2
 case $verb in
 new)
   [[ $# -eq 0 ]] || usage
-  [[ ! -e $dir/ca ]] || fail "$dir/ca exists: these are the authorities already"
+  [[ ! -e $dir/ca ]] || fail "$dir/ca exists: the authorities were already created"
   mkdir -p "$dir/ca"
   authority "$dir/ca/identity_ca"
   authority "$dir/ca/permissions_ca"

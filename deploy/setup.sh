@@ -2,11 +2,11 @@
 # Installs what building or testing needs, and says so before it does.
 #   deploy/setup.sh build    a C compiler, libclang (bindgen reads the system's headers through it)
 #   deploy/setup.sh cyclone  cmake, a C++ compiler and OpenSSL's headers, which building Cyclone DDS needs besides
-#   deploy/setup.sh lint     Node.js, what the page is checked and built with, linters for Python in a venv of our own, cargo-deny
+#   deploy/setup.sh lint     Node.js, the dashboard's build tools, linters for Python in a venv of our own, cargo-deny
 #                            and actionlint
 #   deploy/setup.sh manual   mdBook
 #   deploy/setup.sh wheel    maturin and uv in that venv
-#   deploy/setup.sh test     nextest, Node.js, ROS 2, and other people's DDS: Fast DDS and Cyclone DDS of the system, Cyclone DDS
+#   deploy/setup.sh test     nextest, Node.js, ROS 2, and other vendors' DDS: Fast DDS and Cyclone DDS of the system, Cyclone DDS
 #                            and zenoh for Python; clients of InfluxDB; Prometheus' Alertmanager; Chromium; ip, to join network
 #                            namespaces; stress-ng and OpenSSH
 set -euo pipefail
@@ -55,7 +55,7 @@ installed() {
   dpkg-query -W -f '${db:Status-Status}' "$1" 2>/dev/null | grep -qx installed
 }
 
-# libclang-cpp is another library, which bindgen has no use for.
+# libclang-cpp is a different library, which bindgen cannot use.
 have_libclang() {
   [[ -n ${LIBCLANG_PATH:-} ]] && return 0
   local found
@@ -119,7 +119,7 @@ install_tool() {
   fi
 }
 
-# What the page of the server is checked and built with.
+# The tools that check and build the dashboard.
 install_page() {
   local page stamp
   page=$(dirname "${BASH_SOURCE[0]}")/../recorder/server/page
@@ -176,7 +176,7 @@ test)
   command -v ip >/dev/null || install_packages iproute2
   # Tests of DDS Security make their keys with it.
   command -v openssl >/dev/null || install_packages openssl
-  # Tests of the server ask it as users do.
+  # The server's tests use it as an HTTP client.
   command -v curl >/dev/null || install_packages curl
   # The Protobuf schema is checked with it.
   command -v protoc >/dev/null || install_packages protobuf-compiler
@@ -195,7 +195,7 @@ test)
   for release in kilted jazzy; do
     "$(dirname "${BASH_SOURCE[0]}")/ros.sh" $release "$venv/ros-$release"
   done
-  # Asked for once: what the system does not have today, it does not have on the next run.
+  # Try only once: a package that the system lacks now will still be missing on the next run.
   asked=$venv/.tidewire-packages-1
   missing=()
   for package in g++ iproute2 util-linux "${OPTIONAL[@]}"; do
@@ -209,7 +209,7 @@ test)
     done
     echo "${still[*]}" >"$asked"
   fi
-  # Their packages start services, which nobody asked for: the programs alone are unpacked.
+  # Installing their packages would start services, so only the programs are unpacked.
   unpack prometheus prometheus
   unpack prometheus-alertmanager prometheus-alertmanager
   # Debian's looks for its templates there alone.
@@ -219,7 +219,7 @@ test)
       say "no templates in /usr/share/$templates: the test beside the Alertmanager is skipped"
   fi
   unpack collectd collectd-core libcurl3-gnutls libyajl2
-  # Tests of the resource manager load the processors, and start nodes over SSH.
+  # Tests of the resource manager load the CPUs, and start nodes over SSH.
   command -v stress-ng >/dev/null || install_packages stress-ng
   command -v ssh >/dev/null || install_packages openssh-client
   unpack sshd openssh-server libwrap0

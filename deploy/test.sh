@@ -9,7 +9,7 @@ export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$HOME/.cache/tidewire/target}
 export TIDEWIRE_VENV=${TIDEWIRE_VENV:-$HOME/.cache/tidewire/venv}
 export PATH=$PATH:$TIDEWIRE_VENV/bin
 
-# Cargo tells builds apart by the wrapper's path. So the path follows from its content, and not from the checkout.
+# Cargo keys builds by the wrapper's path, so the path is derived from its content and not from the checkout.
 RUSTC_WORKSPACE_WRAPPER=$CARGO_TARGET_DIR/test-rustc-$(sha256sum deploy/test-rustc.sh | cut -c1-8)
 export RUSTC_WORKSPACE_WRAPPER
 [[ -e $RUSTC_WORKSPACE_WRAPPER ]] || install -D deploy/test-rustc.sh "$RUSTC_WORKSPACE_WRAPPER"

@@ -22,7 +22,7 @@ test)
   "$tools/uvx" --quiet --from "$wheel" tidewire demo --for 2s -o demo view:=false
   "$tools/uv" venv --quiet env
   install() { "$tools/uv" pip install --quiet --python env "$@"; }
-  # With nothing but what it asks for itself.
+  # With only its declared dependencies.
   install "$wheel"
   "$here/deploy/isolate.sh" env/bin/python "$here/examples/record/record.py" run1
   env/bin/tidewire verify run1

@@ -1,7 +1,7 @@
-# Begins a cluster on the disk of the pod tidewire-0. To be applied once, before cluster.yaml.
+# Bootstraps a cluster on the disk of the pod tidewire-0. Apply it once, before cluster.yaml.
 #
-# No pod of cluster.yaml ever begins one: a pod that has lost its disk could not know that there is a cluster already.
-# Leave the finished job where it is. While it is there, applying this file again does nothing.
+# The pods of cluster.yaml never bootstrap: a pod that has lost its disk could not know that a cluster already exists.
+# Keep the finished job. While it exists, applying this file again does nothing.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -27,7 +27,7 @@ spec:
       containers:
         - name: begin
           image: tidewire # as in cluster.yaml
-          # Its address is a passing one. The pod tells its own when it starts.
+          # This address is temporary. The pod announces its own when it starts.
           args: [serve, --http, "127.0.0.1:8080", --cluster, "127.0.0.1:9001", --for, 2s]
           securityContext:
             allowPrivilegeEscalation: false

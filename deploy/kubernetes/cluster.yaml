@@ -1,11 +1,11 @@
-# Three recorders that keep the same rows, each on a machine and a disk of its own. docs/recorder.md tells how to start them.
+# Three recorders that replicate the same rows, each on its own machine and disk. docs/recorder.md explains how to start them.
 #
-# When the disk of a pod dies, also that of tidewire-0:
+# When the disk of a pod fails, including that of tidewire-0:
 #   kubectl delete pvc data-tidewire-0 --wait=false
 #   kubectl delete pod tidewire-0
-# The pod comes back with an empty disk, takes the place of the lost recorder and gets all rows and tokens from the others.
+# The pod restarts with an empty disk, replaces the lost recorder and copies all rows and tokens from the others.
 #
-# Add or revoke a token in any one pod. It reaches the others by itself:
+# Add or revoke a token in any one pod. The change is replicated:
 #   kubectl exec tidewire-0 -- tidewire token add telegraf -d /data/recording --write
 apiVersion: v1
 kind: Service
@@ -23,7 +23,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: tidewire-http # where programs write and ask: any recorder that is ready
+  name: tidewire-http # for writes and queries: any recorder that is ready
   labels: {app: tidewire}
 spec:
   selector: {app: tidewire}
@@ -35,7 +35,7 @@ kind: PodDisruptionBudget
 metadata:
   name: tidewire
 spec:
-  maxUnavailable: 1 # two of three have to be there
+  maxUnavailable: 1 # a quorum is two of three
   selector:
     matchLabels: {app: tidewire}
 ---
@@ -47,7 +47,7 @@ metadata:
 spec:
   serviceName: tidewire
   replicas: 3
-  podManagementPolicy: Parallel # after a power cut none waits for another
+  podManagementPolicy: Parallel # after a power cut no pod waits for another
   minReadySeconds: 30 # time to catch up before an update stops the next one
   selector:
     matchLabels: {app: tidewire}
@@ -76,7 +76,7 @@ spec:
             # Its address changes with each start, its name does not.
             - name: TIDEWIRE_RAFT_ADDRESS
               value: $(POD_NAME).tidewire:9001
-            # All of them, also itself: tidewire-0 began under another address and has to say so.
+            # All members, including itself: tidewire-0 was bootstrapped under another address and must announce its new one.
             - name: TIDEWIRE_JOIN_ADDRESS
               value: tidewire-0.tidewire:9001,tidewire-1.tidewire:9001,tidewire-2.tidewire:9001
             - name: TIDEWIRE_CLUSTER_SECRET
@@ -86,7 +86,7 @@ spec:
             - {name: http, containerPort: 8080}
             - {name: cluster, containerPort: 9001}
           readinessProbe:
-            # It fails where nothing can be written, also while most recorders are gone. Then ask a pod by its own name.
+            # Fails if the pod cannot write, which includes a lost quorum. To query then, address a pod by its own name.
             httpGet: {path: /health, port: http}
             timeoutSeconds: 5
           resources:
