@@ -1,15 +1,14 @@
 use rand::rngs::StdRng;
 use rand::{Rng, RngCore, SeedableRng};
 
-/// Malformed RTPS datagrams without end, the same ones for the same seed.
+/// An endless stream of malformed RTPS datagrams, reproducible from its seed.
 ///
-/// From noise to messages that are right up to their last field: every length, count and offset an
-/// RTPS 2.5 message carries (9.4) is somewhere a lie. They claim to come from a handful of
-/// participants that do not exist, and name no address but loopback.
+/// They range from noise to messages that are valid up to their last field. Every length, count and offset of an RTPS 2.5 message
+/// (9.4) is wrong in some of them. They claim to come from a few fake participants, and name only loopback addresses.
 pub struct Datagrams {
     rng: StdRng,
     fragments: bool,
-    /// A participant that does exist, for fragments to claim to come from.
+    /// A real participant that fragments claim to come from.
     borrowed: Option<[u8; 12]>,
 }
 
@@ -25,7 +24,7 @@ const KINDS: [u8; 12] = [0x01, 0x06, 0x07, 0x08, 0x09, 0x0c, 0x0d, 0x0e, 0x0f, 0
 const DATA_FRAG: u8 = 0x16;
 
 impl Datagrams {
-    /// Everything but fragments; a stream of its own for each seed.
+    /// Generates everything but fragments.
     pub fn new(seed: u64) -> Self {
         Self { rng: StdRng::seed_from_u64(seed), fragments: false, borrowed: None }
     }
@@ -69,7 +68,7 @@ impl Datagrams {
         message
     }
 
-    /// A submessage whose length field lies now and then.
+    /// A submessage, sometimes with a wrong length.
     fn submessage(&mut self, id: u8, flags: u8, body: &[u8]) -> Vec<u8> {
         let length = match self.rng.random_range(0..8) {
             0 => self.rng.random(),
@@ -139,7 +138,7 @@ impl Datagrams {
         self.submessage(id, 0, &body)
     }
 
-    /// DATA_FRAG in which any number may be a lie.
+    /// DATA_FRAG in which any number may be wrong.
     fn wrong_fragment(&mut self) -> Vec<u8> {
         let (writer, reader) = BUILTIN[self.rng.random_range(0..BUILTIN.len())];
         let mut body = vec![0, 0, 28, 0];
@@ -151,12 +150,11 @@ impl Datagrams {
         self.submessage(DATA_FRAG, 0, &body)
     }
 
-    /// DATA_FRAG that is right, if its sample were as long as it says: the first 1 KiB of 4 KiB or
-    /// more, or of 256 MiB or more.
+    /// DATA_FRAG that is valid except for its declared sample size: the first 1 KiB of 4 KiB or more, or of 256 MiB or more.
     fn fragment(&mut self) -> Vec<u8> {
         const PART: u16 = 1024;
         let (writer, reader) = BUILTIN[self.rng.random_range(0..BUILTIN.len())];
-        // No sample a writer of this test comes to.
+        // A sequence number that no writer of this test reaches.
         let sequence = self.rng.random_range(1 << 20..1 << 24);
         let size = match self.rng.random_range(0..3) {
             0 => self.rng.random_range(4 << 10..64 << 10),
@@ -180,8 +178,8 @@ impl Datagrams {
         out
     }
 
-    /// A message of fragments. What claims to come from a real participant is right but for the
-    /// size: a lie it is believed could cost up to 256 MiB.
+    /// A message of fragments. Those that claim to come from a real participant are valid except for the size, which could cost
+    /// up to 256 MiB if the receiver trusted it.
     fn of_fragments(&mut self) -> Vec<u8> {
         let mut message = self.header();
         let borrowed = self.borrowed.filter(|_| self.rng.random());

@@ -1,7 +1,7 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// A small file system in memory that can be filled up; gone when dropped.
+/// A small tmpfs for disk-full tests, unmounted on drop.
 pub struct SmallDisk {
     dir: tempfile::TempDir,
 }
@@ -30,7 +30,7 @@ impl SmallDisk {
         self.dir.path()
     }
 
-    /// Takes all space that is left; remove the file to give it back.
+    /// Fills the remaining space with a file. Remove the file to free it.
     pub fn fill(&self) -> PathBuf {
         let ballast = self.path().join("ballast");
         let Ok(mut file) = std::fs::File::create(&ballast) else { return ballast };

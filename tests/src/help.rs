@@ -1,6 +1,6 @@
 use crate::say;
 
-/// One command of the binary, as its `--help` tells it.
+/// The `--help` page of one command.
 #[derive(Clone, Debug)]
 pub struct HelpPage {
     /// The words that call it, such as `["topic", "list"]`; empty for `tidewire` itself.
@@ -50,7 +50,7 @@ impl HelpPage {
         [&["tidewire".to_owned()], &self.path[..]].concat().join(" ")
     }
 
-    /// Whether it does something by itself, as `tidewire bridge` does beside its subcommands.
+    /// Whether it also runs without a subcommand, as `tidewire bridge` does.
     pub fn does_work(&self) -> bool {
         let usage = self.text.lines().find(|line| line.starts_with("Usage:"));
         self.subcommands.is_empty() || usage.is_some_and(|line| !line.contains("COMMAND"))

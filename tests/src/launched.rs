@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::{Child, PATIENCE, tidewire, until};
 
-/// A built-in node whose launcher is the test: that hears what it reports, and tells it how to work.
+/// A built-in node with the test as its launcher, which receives its reports and sends it control messages.
 pub struct Launched {
     /// Its process.
     pub child: Child,
@@ -18,7 +18,7 @@ impl Launched {
     /// Starts the node of a specification.
     ///
     /// # Panics
-    /// It does not call its launcher.
+    /// It does not connect to its launcher.
     pub fn start(spec: &Value) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("control");
@@ -26,7 +26,7 @@ impl Launched {
         listener.set_nonblocking(true).unwrap();
         let mut command = tidewire(&["node", "run", &spec.to_string()]);
         let child = Child::spawn(command.env("TIDEWIRE_CONTROL", &path));
-        // It waits for this line, which says that it has its priority.
+        // The node waits for this line, which confirms that its priority is set.
         child.say("");
         let mut socket = None;
         until("the node calls its launcher", || {
@@ -46,10 +46,10 @@ impl Launched {
         writeln!(&self.socket, "{message}").unwrap();
     }
 
-    /// What the next message of a kind says that `accept` takes.
+    /// The body of the next message of a kind that `accept` matches.
     ///
     /// # Panics
-    /// None comes.
+    /// None arrives.
     pub fn hear(&mut self, kind: &str, mut accept: impl FnMut(&Value) -> bool) -> Value {
         let deadline = Instant::now() + PATIENCE;
         loop {

@@ -1,47 +1,46 @@
 //! Helpers of the end-to-end tests: the built binary, other vendors' programs, JSON lines.
 //!
-//! The room may use everything; nothing may use it. Tests live in `tests/tests/`, one file per
-//! story; programs on other vendors' DDS in `tests/interop/`.
+//! The tests are in `tests/tests/`, and the programs on other vendors' DDS in `tests/interop/`.
 //!
 //! ```no_run
 //! let out = tidewire_tests::tidewire(&["--version"]).output().unwrap();
 //! assert!(out.status.success());
 //! ```
 
+mod child;
+mod command;
 mod datagrams;
 mod disk;
 mod help;
 pub mod interop;
 mod launched;
-mod lines;
 mod mesh;
 mod network;
 mod peer;
 mod recorders;
 mod recording;
-mod said;
-mod slow;
-mod web;
+mod server;
+mod slow_link;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+pub use child::Child;
+pub use command::{Said, say};
 pub use datagrams::{Datagrams, rtps_ports};
 pub use disk::SmallDisk;
 pub use help::HelpPage;
 pub use launched::Launched;
-pub use lines::Child;
 pub use mesh::Mesh;
 pub use network::{HOSTS, Namespace, TwoHosts, Weather};
 pub use peer::{PATIENCE, Peer};
 pub use recorders::{CLOCK, Node, Place, SECRET, cluster};
 pub use recording::{EPOCH, Recording, copy, files};
-pub use said::{Said, say};
-pub use slow::SlowLink;
+pub use server::Web;
+pub use slow_link::SlowLink;
 pub use tidewire_skip::free_port;
-pub use web::Web;
 
 /// The repository's root.
 pub fn root() -> &'static Path {
@@ -64,7 +63,7 @@ pub fn binary() -> PathBuf {
     path
 }
 
-/// Tells other threads to end when it is dropped: also when a test fails.
+/// Signals other threads to stop when it is dropped, including when a test fails.
 pub struct End<'a>(pub &'a AtomicBool);
 
 impl Drop for End<'_> {
@@ -76,7 +75,7 @@ impl Drop for End<'_> {
 /// Waits until `done`.
 ///
 /// # Panics
-/// It never is.
+/// The wait times out.
 pub fn until(what: &str, mut done: impl FnMut() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !done() {
@@ -92,7 +91,7 @@ pub fn tidewire(args: &[&str]) -> Command {
     command
 }
 
-/// The recordings for trials, where this machine has them.
+/// The sample data sets, if this machine has them.
 pub fn data(folder: &str) -> Option<PathBuf> {
     let base = std::env::var_os("TIDEWIRE_DATA")
         .map_or_else(|| root().join("../shared/data"), PathBuf::from);
@@ -104,7 +103,7 @@ pub fn data(folder: &str) -> Option<PathBuf> {
     Some(path)
 }
 
-/// A path as a command line takes it.
+/// A path as a command-line argument.
 ///
 /// # Panics
 /// It is not UTF-8.

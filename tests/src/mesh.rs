@@ -1,22 +1,22 @@
-use crate::network::cable;
+use crate::network::impaired_link;
 use crate::{Child, Namespace, Weather};
 
-/// Several hosts with a cable between each two.
+/// A full mesh of hosts, each in its own network namespace.
 pub struct Mesh {
     /// The hosts.
     pub hosts: Vec<Namespace>,
-    /// Emulate the cables, if they are bad ones.
-    _cables: Vec<Child>,
+    /// The link emulators, if the links are impaired.
+    _links: Vec<Child>,
 }
 
 impl Mesh {
-    /// So many hosts. `None`, with the reason printed, where that is not permitted.
+    /// Creates the hosts. `None`, with the reason printed, where that is not permitted.
     ///
     /// # Panics
     /// `ip` fails.
     pub fn of(count: usize, weather: Weather) -> Option<Self> {
         let hosts: Option<Vec<Namespace>> = (0..count).map(|_| Namespace::new()).collect();
-        let (hosts, mut cables) = (hosts?, Vec::new());
+        let (hosts, mut links) = (hosts?, Vec::new());
         for (at, host) in hosts.iter().enumerate() {
             host.ip(&format!("addr add {}/32 dev lo", Self::address(at)));
         }
@@ -28,7 +28,7 @@ impl Mesh {
                 hosts[one].ip(&pair);
             } else {
                 let names = ends.map(|(here, there)| format!("tw{}to{there}", hosts[here].pid));
-                cables.push(cable([&hosts[one], &hosts[other]], &names, weather)?);
+                links.push(impaired_link([&hosts[one], &hosts[other]], &names, weather)?);
                 for ((here, there), name) in ends.iter().zip(names) {
                     hosts[*here].ip(&format!("link set {name} name to{there}"));
                 }
@@ -42,22 +42,22 @@ impl Mesh {
                 hosts[here].wait_for_carrier(&format!("to{there}"));
             }
         }
-        Some(Self { hosts, _cables: cables })
+        Some(Self { hosts, _links: links })
     }
 
-    /// Where the others find a host.
+    /// The address of a host.
     pub fn address(host: usize) -> String {
         format!("10.79.0.{}", host + 1)
     }
 
-    /// Loses everything on the way from one host to another, or no longer. Neither hears of it.
+    /// Silently drops all packets from one host to another, or restores the link.
     ///
     /// # Panics
     /// `ip` fails.
     pub fn cut(&self, from: usize, to: usize, is_cut: bool) {
         let there = format!("{} dev to{to}", Self::address(to));
         self.hosts[from].ip(&match is_cut {
-            // Nobody has this hardware address.
+            // No interface has this MAC address.
             true => format!("neigh replace {there} lladdr 02:00:00:00:00:01 nud permanent"),
             false => format!("neigh del {there}"),
         });

@@ -8,9 +8,9 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use crate::{Child, PATIENCE, interop};
 
-/// A network namespace of its own, such as another host has; gone when dropped, or killed with us.
+/// A network namespace that stands in for another host. It is removed on drop, or when the test process is killed.
 pub struct Namespace {
-    /// Lives in it, so that it lives.
+    /// The process that keeps the namespace alive.
     _holder: Mutex<Child>,
     pub(crate) pid: i32,
     file: File,
@@ -46,11 +46,10 @@ impl Namespace {
         Some(namespace)
     }
 
-    /// Runs `work` on a thread inside; sockets and threads it makes stay inside, and addresses it asks
-    /// for are those inside.
+    /// Runs `work` on a thread in the namespace. Its sockets, threads and interface lookups stay in the namespace.
     ///
     /// # Panics
-    /// `work` does.
+    /// `work` panics.
     pub fn enter<R: Send>(&self, work: impl FnOnce() -> R + Send) -> R {
         let file = &self.file;
         let inside = || {
@@ -65,14 +64,14 @@ impl Namespace {
         })
     }
 
-    /// A program inside.
+    /// A command that runs in the namespace.
     pub fn command(&self, program: impl AsRef<std::ffi::OsStr>) -> Command {
         let mut command = Command::new("nsenter");
         command.arg(format!("--net=/proc/{}/ns/net", self.pid)).arg(program);
         command
     }
 
-    /// Another host on a link of its own to this one. `network` is the first three numbers of their addresses.
+    /// Creates another host with a direct link to this one. `network` is the first three octets of their addresses.
     ///
     /// # Panics
     /// The link cannot be made.
@@ -104,15 +103,15 @@ impl Namespace {
         run(self.command("ip").args(words.split(' ')));
     }
 
-    /// Gives the interface an address and everything else to it.
+    /// Gives the interface an address and the default route.
     fn address(&self, interface: &str, address: &str) {
         self.ip(&format!("addr add {address}/24 dev {interface}"));
         self.ip(&format!("link set {interface} up multicast on"));
         self.ip(&format!("route add default dev {interface}"));
     }
 
-    /// The kernel says some time after the cable that an interface is up, and participants that start
-    /// before do not announce its address.
+    /// The kernel reports the carrier some time after a link is created, and participants that start earlier do not announce the
+    /// interface's address.
     pub(crate) fn wait_for_carrier(&self, interface: &str) {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -133,35 +132,35 @@ fn run(command: &mut Command) {
     assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
-/// What happens to frames on their way.
+/// Link impairments: loss, delay and reordering.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Weather {
-    /// Percent that never arrive.
+    /// Percentage of frames lost.
     pub loss: f64,
-    /// Milliseconds each needs.
+    /// Delay in milliseconds.
     pub delay: f64,
-    /// Percent that come 10 ms late, after others.
+    /// Percentage of frames reordered by a further 10 ms of delay.
     pub reorder: f64,
-    /// Percent of multicast frames that never arrive: many networks carry none.
+    /// Percentage of multicast frames lost; many networks carry none.
     pub multicast_loss: f64,
 }
 
-/// Where [`TwoHosts`] are.
+/// The addresses of [`TwoHosts`].
 pub const HOSTS: [&str; 2] = ["10.78.0.1", "10.78.0.2"];
 
-/// Two hosts, `10.78.0.1` and `10.78.0.2`, and the cable between them.
+/// Two hosts, `10.78.0.1` and `10.78.0.2`, and the link between them.
 pub struct TwoHosts {
-    /// One.
+    /// The first host.
     pub left: Namespace,
-    /// The other.
+    /// The second host.
     pub right: Namespace,
-    /// Emulates the cable, if it is a bad one.
+    /// The link emulator, if the link is impaired.
     link: Option<Child>,
 }
 
 impl TwoHosts {
-    /// Joined by a veth pair in good weather, else by `tests/interop/native/link.c`, which does what
-    /// netem does without a kernel module. `None`, with the reason printed, where that is not permitted.
+    /// Connects the hosts by a veth pair or, with impairments, by `tests/interop/native/link.c`, which does what netem does
+    /// without a kernel module. `None`, with the reason printed, where that is not permitted.
     ///
     /// # Panics
     /// `ip` fails.
@@ -177,7 +176,7 @@ impl TwoHosts {
             return Some(Self { left, right, link: None });
         }
         let names = [left.pid, right.pid].map(|pid| format!("tw{pid}"));
-        let link = cable([&left, &right], &names, weather)?;
+        let link = impaired_link([&left, &right], &names, weather)?;
         for (name, (host, address)) in names.iter().zip([(&left, HOSTS[0]), (&right, HOSTS[1])]) {
             host.address(name, address);
             host.wait_for_carrier(name);
@@ -185,7 +184,7 @@ impl TwoHosts {
         Some(Self { left, right, link: Some(link) })
     }
 
-    /// Frames that were lost and that came late; zero of a good cable.
+    /// The numbers of lost and reordered frames; zero on an unimpaired link.
     ///
     /// # Panics
     /// The emulation failed.
@@ -198,15 +197,15 @@ impl TwoHosts {
     }
 }
 
-/// Gives each host an interface, with a bad cable between them. Both are made outside, so the names must be nobody
-/// else's.
-pub(crate) fn cable(
+/// Gives each host an interface, with an impaired link between them. Both are created outside the namespaces, so their names must
+/// be unique.
+pub(crate) fn impaired_link(
     hosts: [&Namespace; 2],
     names: &[String; 2],
     weather: Weather,
 ) -> Option<Child> {
     if !std::path::Path::new("/dev/net/tun").exists() {
-        tidewire_skip::skip!("/dev/net/tun is missing here, so no cable can be emulated");
+        tidewire_skip::skip!("/dev/net/tun is missing here, so no link can be emulated");
         return None;
     }
     let Weather { loss, delay, reorder, multicast_loss } = weather;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use crate::{Child, root};
 
-/// Programs of others that tests talk to: Python programs of `tests/interop`, run with the packages `deploy/setup.sh test`
-/// installs, and daemons.
+/// Third-party programs that tests talk to: daemons, and the Python programs of `tests/interop`, run with the packages that
+/// `deploy/setup.sh test` installs.
 pub struct Peer;
 
 impl Peer {
@@ -86,5 +86,5 @@ impl Peer {
     }
 }
 
-/// What a peer gets to start, match or finish.
+/// Time allowed for a peer to start, match or finish.
 pub const PATIENCE: Duration = Duration::from_secs(30);

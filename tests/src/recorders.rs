@@ -14,7 +14,7 @@ use crate::{Mesh, Namespace, Web, binary, free_port, text, until};
 
 pub const SECRET: &str = "of the tests";
 
-/// Makes a program see another time, where it is installed: the file says how far it is off.
+/// libfaketime, which offsets a program's clock by the amount given in a file.
 pub const CLOCK: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1";
 
 /// A recorder, and where it runs.
@@ -22,7 +22,7 @@ pub struct Node<'a> {
     pub host: Option<&'a Namespace>,
     pub dir: PathBuf,
     pub options: Vec<String>,
-    /// Says how far its clock is off.
+    /// The file with its clock offset.
     pub clock: Option<PathBuf>,
     pub http: String,
     pub web: Option<Web>,
@@ -60,17 +60,17 @@ impl Node<'_> {
         Place { host: self.host, http: self.http.clone(), is_up: AtomicBool::new(true) }
     }
 
-    /// The only answer to a question. A recorder that takes over all files of another one is away for a moment.
-    pub fn ask(&self, question: &str) -> Value {
+    /// The single result of a query. A recorder that installs a snapshot from another one is briefly unavailable.
+    pub fn ask(&self, query: &str) -> Value {
         let mut answer = None;
         until("it answers", || {
-            answer = self.place().ask(question).ok();
+            answer = self.place().ask(query).ok();
             answer.is_some()
         });
         answer.unwrap()
     }
 
-    /// What each writer's rows say, ascending.
+    /// The values of each writer's rows, ascending.
     pub fn rows(&self) -> BTreeMap<String, Vec<u64>> {
         let series = self.ask("SELECT value FROM load GROUP BY writer");
         let series = series.as_array().cloned().unwrap_or_default();
@@ -84,7 +84,7 @@ impl Node<'_> {
     }
 }
 
-/// Where a recorder takes rows. While it is down, another program may have its port: nobody writes there then.
+/// A recorder's write address. While the recorder is down another program may have its port, so clients do not write to it.
 pub struct Place<'a> {
     pub host: Option<&'a Namespace>,
     pub http: String,
@@ -99,14 +99,14 @@ impl Place<'_> {
         }
     }
 
-    pub fn ask(&self, question: &str) -> io::Result<Value> {
-        let params = [("q", question), ("db", "tidewire"), ("epoch", "ns")];
+    pub fn ask(&self, query: &str) -> io::Result<Value> {
+        let params = [("q", query), ("db", "tidewire"), ("epoch", "ns")];
         let (_, body) = self.there(|| Web::client(&self.http).post("/query", &params, b""))?;
         let mut answer: Value = serde_json::from_slice(&body)?;
         Ok(answer["results"][0]["series"].take())
     }
 
-    /// Sends a line with a key; whether it is safe.
+    /// Writes a line with an idempotency key, and returns whether it was acknowledged.
     pub fn write(&self, key: &str, line: &str) -> bool {
         let http = &self.http;
         let send = || -> io::Result<bool> {
@@ -127,7 +127,7 @@ impl Place<'_> {
     }
 }
 
-/// Recorders in folders, on the hosts of a mesh or all on this one.
+/// Starts a cluster, on the hosts of a mesh or all on this host.
 pub fn cluster<'a>(
     mesh: Option<&'a Mesh>,
     dirs: &[impl AsRef<Path>],

@@ -8,12 +8,12 @@ use crate::input::Input;
 use crate::memory::{FACTOR, bounded};
 use crate::random::{self, Dice};
 
-/// What pco 1.1 sets aside for a column that says it looks back as far as it accepts: 2^24 numbers. Its own encoder
-/// says 2^15 at most.
+/// What pco 1.1 allocates for a column that declares the largest lookback it accepts: 2^24 numbers. Its own encoder uses at most
+/// 2^15.
 const LOOK_BACK: usize = 8 << 24;
 
-/// Samples of a random type, some broken, come back from a block byte for byte; a broken block whose
-/// checksums are right is read or refused.
+/// Samples of a random type, some malformed, round-trip through a block byte for byte. A corrupt block with valid checksums is
+/// decoded or rejected.
 pub fn run(data: &[u8]) {
     let mut input = Input::new(data);
     let Some(ty) = descriptor(&mut input) else { return };
@@ -29,7 +29,7 @@ pub fn run(data: &[u8]) {
             let at = input.below(payload.len());
             payload[at] = input.next() as u8;
         }
-        // The same again: columns of constants.
+        // Repeat a sample, to get constant columns.
         payloads.extend(std::iter::repeat_n(payload, 1 + input.below(3)));
     }
     if !payloads.is_empty() {
@@ -43,7 +43,7 @@ pub fn run(data: &[u8]) {
     for _ in 0..1 + input.below(6) {
         match input.below(6) {
             0 => header.count = number(&mut input) as u32,
-            // A larger claim may cost more, up to 1 GiB: its columns may be constants.
+            // A block that declares a larger size may use more memory, up to 1 GiB: its columns may be constant.
             1 => header.payload_bytes = number(&mut input) & 0xffff,
             2 => header.encoding = [Encoding::Raw, Encoding::Columnar][input.below(2)],
             _ if data.is_empty() => data = input.bytes(60).to_vec(),
@@ -65,7 +65,7 @@ pub fn run(data: &[u8]) {
 fn broken(mut header: BlockHeader, data: &[u8], ty: &tidewire_idl::TypeDescriptor) {
     header.data_len = data.len() as u32;
     header.data_crc = crc32fast::hash(data);
-    // A byte of a compressed column can stand for 2^15.
+    // One byte of a compressed column can expand to 2^15 bytes.
     bounded(data.len() * 16 + LOOK_BACK / FACTOR, || {
         for ty in [None, Some(ty)] {
             if let Ok(payloads) = fuzzing::open(&header, data, ty) {

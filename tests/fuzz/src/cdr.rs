@@ -1,4 +1,4 @@
-//! The CDR codec on types made of the input.
+//! The CDR codec, on types generated from the input.
 
 use std::sync::Arc;
 
@@ -16,13 +16,13 @@ pub const ENCODINGS: [Encoding; 4] =
 /// Encapsulation identifiers, the last one unknown (RTPS 2.5, 10.2; XTypes 1.3, table 60).
 const HEADERS: [u8; 11] = [0, 1, 2, 3, 6, 7, 8, 9, 10, 11, 12];
 
-/// A type made of the input; `None` if its values would be so large that they tell nothing but that.
+/// Generates a type from the input; `None` if its values would be too large to be useful.
 pub fn descriptor(input: &mut Input<'_>) -> Option<TypeDescriptor> {
     let descriptor = random::descriptor(input);
     (values(&descriptor, &descriptor.name) <= 5_000).then_some(descriptor)
 }
 
-/// How many values one value of a named type holds at most, as [`random::value`] makes them.
+/// Upper bound on the nested values in one value of a named type, as [`random::value`] generates it.
 fn values(d: &TypeDescriptor, name: &str) -> usize {
     let member = |ty: &TypeRef| values_of(d, ty);
     match d.get(name) {
@@ -47,8 +47,7 @@ fn values_of(d: &TypeDescriptor, ty: &TypeRef) -> usize {
     }
 }
 
-/// A random type, and bytes that are no sample of it, or nearly one: they are read or refused, and
-/// what was read can be written and read again.
+/// Decodes arbitrary or nearly valid bytes as a random type. Whatever is accepted must round-trip.
 pub fn decode(data: &[u8]) {
     let mut input = Input::new(data);
     let Some(descriptor) = descriptor(&mut input).map(Arc::new) else { return };
@@ -79,7 +78,7 @@ fn read(descriptor: &Arc<TypeDescriptor>, codec: &Codec, payload: &[u8]) {
         }
     }
     let _ = codec.decode_key(payload);
-    let _ = Columns::new(descriptor).read(payload, &mut Nowhere);
+    let _ = Columns::new(descriptor).read(payload, &mut Discard);
     if let Some(keys) = KeyReader::new(descriptor) {
         let _ = keys.key_hash(payload);
         let _ = keys.key_hash_of_key(payload);
@@ -95,7 +94,7 @@ fn read(descriptor: &Arc<TypeDescriptor>, codec: &Codec, payload: &[u8]) {
 /// Values are compared by their bytes: NaN is not equal to itself.
 fn rewrite(codec: &Codec, value: &Value) {
     for encoding in ENCODINGS {
-        // What was not UTF-8 may exceed its bound once it is.
+        // Replacing invalid UTF-8 can make a string exceed its bound.
         let Ok(payload) = codec.encode(value, encoding) else { continue };
         let back = codec.decode(&payload);
         let back = back.unwrap_or_else(|e| panic!("{encoding:?}: {e}\n{value}\n{payload:02x?}"));
@@ -103,8 +102,8 @@ fn rewrite(codec: &Codec, value: &Value) {
     }
 }
 
-/// A random value of a random type comes back from every encoding and from JSON, keys agree; JSON
-/// that fits no type is refused.
+/// A random value of a random type round-trips through every encoding and through JSON, with equal keys. JSON that does not fit
+/// the type is rejected.
 pub fn round_trip(data: &[u8]) {
     let mut input = Input::new(data);
     let Some(descriptor) = descriptor(&mut input).map(Arc::new) else { return };
@@ -116,7 +115,7 @@ pub fn round_trip(data: &[u8]) {
         let payload = codec.encode(&value, encoding).expect("a value of the type");
         let back = codec.decode(&payload).unwrap_or_else(|e| panic!("{encoding:?}: {e}\n{value}"));
         assert_eq!(back, value, "{encoding:?}");
-        Columns::new(&descriptor).read(&payload, &mut Nowhere).expect("what was just written");
+        Columns::new(&descriptor).read(&payload, &mut Discard).expect("what was just written");
         if let Some(keys) = &keys
             && let Ok(hash) = keys.key_hash(&payload)
         {
@@ -144,10 +143,10 @@ pub fn round_trip(data: &[u8]) {
     }
 }
 
-/// Refuses nothing, keeps nothing.
-struct Nowhere;
+/// Accepts and discards every value.
+struct Discard;
 
-impl ColumnSink for Nowhere {
+impl ColumnSink for Discard {
     fn null(&mut self, _: usize) {}
     fn bool(&mut self, _: usize, _: bool) {}
     fn i64(&mut self, _: usize, _: i64) {}
@@ -158,7 +157,7 @@ impl ColumnSink for Nowhere {
     fn bytes(&mut self, _: usize, _: &[u8]) {}
 }
 
-/// Noise of several lengths: any bytes are a type and a value.
+/// Random bytes of several lengths: any input yields a type and a value.
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut rng = Rng(7);
     (1..48).map(|i| (0..i * 12).map(|_| rng.next() as u8).collect()).collect()

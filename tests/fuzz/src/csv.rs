@@ -4,9 +4,9 @@ use tidewire_csv::{Options, Table};
 
 use crate::memory::bounded;
 
-/// Bytes that are a table: every row that is counted comes, in the order of its time; or they are refused with words.
+/// Either every counted row is returned in time order, or the input is rejected with a message.
 pub fn run(data: &[u8]) {
-    // The first byte chooses what is taken for granted.
+    // The first byte selects the options.
     let options = match data.first() {
         Some(b'\x01') => Options { time_format: "day-first".into(), ..Options::default() },
         Some(b'\x02') => {

@@ -1,15 +1,15 @@
-//! Files of others on their way into a recording: MCAP, bags, Parquet, Arrow, MDF 4, Rerun's.
+//! File import: MCAP, ROS bags, Parquet, Arrow, MDF 4 and Rerun.
 
 use tidewire_files::rows::{self, Kind, Options};
 use tidewire_store::{Store, StoreOptions};
 
-/// A file is imported or refused with words, and the recording takes the next one.
+/// A file is imported or rejected with a message, and the recording stays usable.
 pub fn run(data: &[u8]) {
     crate::memory::allow_lengths_of_32_bits();
     // In memory, where a sync costs nothing.
     let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("a folder");
     let file = dir.path().join("file");
-    std::fs::write(&file, data).expect("the folder has room");
+    std::fs::write(&file, data).expect("the directory is writable");
     let store = Store::open(dir.path().join("run"), StoreOptions::default()).expect("it is new");
     let refusal = match Kind::of(&file) {
         Ok(None) => {
@@ -26,7 +26,7 @@ pub fn run(data: &[u8]) {
 pub const WORDS: &[&str] =
     &["##DT", "##DZ", "##DL", "##HL", "##SD", "##CC", "##CA", "##CN", "##TX", "UnFinMF "];
 
-/// What the programs in `tests/interop` write, and what the fuzzer has made of it that found a bug.
+/// Files written by the programs in `tests/interop`, and mutations of them that found a bug.
 pub fn seeds() -> Vec<Vec<u8>> {
     let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/seeds"));
     let mut files: Vec<_> =

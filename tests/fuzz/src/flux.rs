@@ -1,4 +1,4 @@
-//! Questions in Flux.
+//! Flux queries.
 
 use tidewire_flux::{FluxError, Question, answer};
 use tidewire_influxql::answer::{Answer, Series};
@@ -8,11 +8,11 @@ use tidewire_influxql::{Options, QueryError, run as ask_influxql};
 use crate::influxql::Pumps;
 use crate::memory::bounded;
 
-/// Text that is Flux, or the JSON around it: it is answered, or refused with its place.
+/// A Flux query, bare or in its JSON request, returns a result or an error with a position.
 pub fn run(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
-    let question = match Question::read(data) {
-        Ok(question) => question,
+    let request = match Question::read(data) {
+        Ok(request) => request,
         Err(error) => {
             assert!(!error.to_string().is_empty());
             Question::new(&*text)
@@ -22,7 +22,7 @@ pub fn run(data: &[u8]) {
     let options =
         Options { now: 60_000_000_000, most_rows: 2000, most_bytes: 1 << 20, ..Options::default() };
     let mut ask = |statement: &Statement, _: &str| -> Result<Answer, QueryError> {
-        assert!(!statement.is_change(), "a question changes nothing");
+        assert!(!statement.is_change(), "a query is read-only");
         match statement {
             Statement::Show(show) if show.what == Listing::Databases => {
                 Ok(Series::list("databases", "name", ["plant".to_owned()]).into())
@@ -32,9 +32,9 @@ pub fn run(data: &[u8]) {
     };
     bounded(data.len(), || {
         if let Err(FluxError::Invalid { line: line @ 1.., column, message, .. }) =
-            answer(&question, &options, &mut ask, &mut Vec::new())
+            answer(&request, &options, &mut ask, &mut Vec::new())
         {
-            let line = question.text().split('\n').nth(line - 1).unwrap_or_default();
+            let line = request.text().split('\n').nth(line - 1).unwrap_or_default();
             assert!(column <= line.chars().count() + 1, "{column}: {message}");
         }
     });

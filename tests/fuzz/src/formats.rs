@@ -1,4 +1,4 @@
-//! Points in all formats that a server takes: the same rows and refusals, however the bytes are cut.
+//! Every write format of the server: rows and errors must not depend on how the input is chunked.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::random::Dice;
 #[path = "../../../recorder/points/tests/support/rows.rs"]
 mod rows;
 
-/// Reads bytes whole and in pieces. What is known from the first time must change nothing.
+/// Parses the input whole and in chunks. State cached by the first pass must not change the result.
 fn both(format: &Format, bytes: &[u8]) -> (Vec<String>, Report) {
     let (heads, registry) = (Heads::default(), Arc::default());
     let len = bytes.len();
@@ -26,7 +26,7 @@ fn both(format: &Format, bytes: &[u8]) -> (Vec<String>, Report) {
     let (heads, registry) = (Heads::default(), Arc::default());
     let pieces = bounded(len, || rows::read_all(format, &registry, &heads, bytes, cut));
     assert_eq!(pieces, whole, "in pieces, and whole");
-    // Columns have their kinds by now: numbers may become others.
+    // The column types are fixed by now, so numbers may be converted.
     let again = rows::read_all(format, &registry, &heads, bytes, || len).1;
     assert_eq!((again.taken, again.refused), (whole.1.taken, whole.1.refused));
     whole
@@ -37,7 +37,7 @@ pub fn json(data: &[u8]) {
     let mut batch = Batch::new(Arc::default());
     let target = Target { now: rows::NOW, ..Target::default() };
     if let Ok(count) = points::read(data, &mut batch, &target) {
-        // It takes older points than a server does.
+        // This accepts older data points than a server does.
         let all = rows::shown(batch);
         assert_eq!(report.taken + report.refused, count as u64, "{report}");
         assert!(report.refused > 0 || rows == all, "{rows:?}\n{all:?}");
@@ -45,7 +45,7 @@ pub fn json(data: &[u8]) {
 }
 
 pub fn csv(data: &[u8]) {
-    // The first byte chooses what is taken for granted.
+    // The first byte selects the options.
     let mut options = CsvOptions { measurement: "m".into(), ..CsvOptions::default() };
     match data.first() {
         Some(b'\x01') => options.time_format = "day-first".into(),

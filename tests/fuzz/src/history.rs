@@ -7,7 +7,7 @@ use crate::input::Input;
 use crate::memory::bounded;
 use crate::random::Dice;
 
-/// What was written comes back; what was broken afterwards is read or refused.
+/// Valid messages round-trip; corrupt ones are decoded or rejected.
 pub fn run(data: &[u8]) {
     let mut input = Input::new(data);
     let mut message = Message::new();
@@ -20,8 +20,8 @@ pub fn run(data: &[u8]) {
     }
     let last = samples.len() % 2 == 1;
     let mut bytes = message.finish(last);
-    let (told, found) = read(&bytes.clone().into()).expect("our own");
-    assert_eq!((told, found.len()), (last, samples.len()));
+    let (read_last, found) = read(&bytes.clone().into()).expect("our own");
+    assert_eq!((read_last, found.len()), (last, samples.len()));
     for ((found, until), (sample, expires)) in found.iter().zip(&samples) {
         let info = &sample.info;
         assert_eq!((found.writer, found.key, found.state), (info.writer, info.key, info.state));

@@ -4,11 +4,11 @@ use tidewire_idl::{Codec, Columns, KeyReader, TypeRegistry};
 
 use crate::memory::bounded;
 
-/// Text that is IDL, or a message, service or action if it starts with `#msg`, `#srv` or `#action`: read, or
-/// refused with places.
+/// Parses IDL, or a ROS 2 message, service or action if the input starts with `#msg`, `#srv` or `#action`. Errors must have a
+/// position.
 pub fn run(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
-    // What is on this machine's disk is not part of the input.
+    // The result must not depend on local files.
     let text = text.replace("include", "exclude");
     let names =
         [("#msg", "p/msg/M.msg"), ("#srv", "p/srv/S.srv"), ("#action", "p/action/A.action")];

@@ -1,4 +1,4 @@
-//! Statements of InfluxQL.
+//! InfluxQL statements.
 
 use tidewire_influxql::{
     Cells, Chunk, Column, Field, FieldType, Options, Scan, Source, SourceError, Table, Take, parse,
@@ -7,8 +7,7 @@ use tidewire_influxql::{
 
 use crate::memory::bounded;
 
-/// Text that is InfluxQL: each statement is answered or refused, or the text is refused with its
-/// place.
+/// Each statement returns a result or an error; a syntax error must have a position.
 pub fn run(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     let pumps = Pumps::new();

@@ -1,10 +1,10 @@
-//! A fuzzer's bytes as choices.
+//! Fuzzer input as a source of random choices.
 
 use arbitrary::Unstructured;
 
 use crate::random::Dice;
 
-/// Bytes that decide what is made; all zero once they are used up, so that everything ends.
+/// Drives the generators. Yields zeros once exhausted, so that generation terminates.
 pub struct Input<'a>(Unstructured<'a>);
 
 impl<'a> Input<'a> {
@@ -17,9 +17,9 @@ impl<'a> Input<'a> {
         !self.0.is_empty()
     }
 
-    /// At most `most` bytes as they are.
-    pub fn bytes(&mut self, most: usize) -> &'a [u8] {
-        let length = self.below(most + 1).min(self.0.len());
+    /// Up to `max` raw bytes.
+    pub fn bytes(&mut self, max: usize) -> &'a [u8] {
+        let length = self.below(max + 1).min(self.0.len());
         self.0.bytes(length).unwrap_or_default()
     }
 

@@ -1,4 +1,4 @@
-//! Segments of the recorder's journal.
+//! Segments of the recorder's journal (write-ahead log).
 
 use tidewire_store::fuzzing;
 
@@ -6,7 +6,7 @@ use crate::input::Input;
 use crate::memory::bounded;
 use crate::random::Dice;
 
-/// A segment made of whole, cut, broken and foreign records: the walk over it ends, within it.
+/// Scanning a segment of valid, truncated, corrupt and unknown records terminates and stays in bounds.
 pub fn run(data: &[u8]) {
     let mut input = Input::new(data);
     let mut bytes = header(input.next() >> 60, input.next() >> 60);
@@ -44,7 +44,7 @@ fn header(first_seq: u64, follows: u64) -> Vec<u8> {
     out
 }
 
-/// A record's body: of a known kind mostly, as long as it should be mostly.
+/// A record body, usually of a known kind and of the correct length.
 fn body(input: &mut Input<'_>) -> Vec<u8> {
     let kind = input.below(7) as u8;
     let fixed = match kind {

@@ -4,10 +4,10 @@ use tidewire_graph::{KindSchema, Options, ParamSpec, ParamType, TopicHint, parse
 
 use crate::memory::bounded;
 
-/// Text that is a launch file: a graph that can be drawn, or refused with places.
+/// A launch file yields a graph that can be drawn, or errors with positions.
 pub fn run(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
-    // What is on this machine's disk and in its environment is not part of the input.
+    // The result must not depend on local files or the environment.
     let text = text.replace("include", "exclude").replace("env:", "arg:");
     let kinds = [KindSchema {
         name: "pump",

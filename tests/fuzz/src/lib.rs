@@ -1,9 +1,8 @@
-//! Everything that reads bytes or text from outside, given broken ones: no panic, no hang, no memory
-//! out of proportion, and what is written is read back.
+//! Fuzz targets for every parser and decoder of external input. They check for panics, hangs, disproportionate memory use and
+//! failed round trips.
 //!
-//! The room may use everything; only `tests/fuzz/libfuzzer` uses it, which runs each [`Target`] under
-//! libFuzzer (`make fuzz`). The same functions run a bounded number of times on reproducible input in
-//! `tests/smoke.rs`, on any toolchain. Start at [`TARGETS`].
+//! `tests/fuzz/libfuzzer` runs each [`Target`] under libFuzzer (`make fuzz`). `tests/smoke.rs` runs the same functions a bounded
+//! number of times on reproducible input, on any toolchain. Start at [`TARGETS`].
 //!
 //! ```
 //! let idl = tidewire_fuzz::target("idl").expect("one of TARGETS");
@@ -37,23 +36,23 @@ mod sketch;
 
 pub use mutate::smoke;
 
-/// Something that takes bytes from outside.
+/// A fuzz target.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
     /// As on the command line of `make fuzz`.
     pub name: &'static str,
-    /// Reads any bytes.
+    /// Runs the target on arbitrary bytes.
     ///
     /// # Panics
-    /// The bytes found a bug.
+    /// The input found a bug.
     pub run: fn(&[u8]),
-    /// Valid inputs to begin with.
+    /// The seed corpus: valid inputs.
     pub seeds: fn() -> Vec<Vec<u8>>,
-    /// Words worth putting into an input.
+    /// Tokens for the fuzzer's dictionary.
     pub words: &'static [&'static str],
 }
 
-/// All of them.
+/// All fuzz targets.
 pub const TARGETS: &[Target] = &[
     Target { name: "cdr_decode", run: cdr::decode, seeds: cdr::seeds, words: &[] },
     Target { name: "cdr_round_trip", run: cdr::round_trip, seeds: cdr::seeds, words: &[] },
@@ -107,7 +106,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "rtps", run: rtps::run, seeds: rtps::seeds, words: &[] },
 ];
 
-/// The target of a name.
+/// Looks up a target by name.
 pub fn target(name: &str) -> Option<&'static Target> {
     TARGETS.iter().find(|target| target.name == name)
 }
@@ -115,13 +114,12 @@ pub fn target(name: &str) -> Option<&'static Target> {
 /// Runs a target once.
 ///
 /// # Panics
-/// There is no such target, or the bytes found a bug.
+/// There is no such target, or the input found a bug.
 pub fn run(name: &str, data: &[u8]) {
     (target(name).expect("one of TARGETS").run)(data);
 }
 
-/// What a fuzzer does before it begins: if `TIDEWIRE_FUZZ_SEEDS` names a folder, it writes the seeds
-/// and a dictionary (`words`) there and ends.
+/// Initialises a fuzzer. If `TIDEWIRE_FUZZ_SEEDS` names a directory, writes the seeds and a dictionary (`words`) there and exits.
 ///
 /// # Panics
 /// There is no such target, or the folder cannot be written.

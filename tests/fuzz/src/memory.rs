@@ -1,32 +1,32 @@
-//! How much memory an input may cost: an allocator that counts, and refuses what no input justifies.
+//! Memory limits for fuzz targets: a counting allocator that fails excessive allocations.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// What a target may hold on top of a multiple of its input.
-const BASE: usize = 64 << 20;
-/// Bytes an input byte may cost: values are wider in memory than on the wire.
+/// Bytes a target may allocate on top of a multiple of its input size.
+const BASE_BYTES: usize = 64 << 20;
+/// Bytes allowed per input byte: values are larger in memory than on the wire.
 pub const FACTOR: usize = 4096;
-/// Nothing here has a reason to ask for more at once; the process then ends with its size.
-static MOST: AtomicUsize = AtomicUsize::new(1 << 30);
+/// A larger single allocation fails, and the process aborts with its size.
+static MAX_ALLOCATION_BYTES: AtomicUsize = AtomicUsize::new(1 << 30);
 
-/// From now on this process may reserve what a length of 32 bits says. The readers of MCAP and Parquet do, and touch none of it.
+/// Allows allocations of any 32-bit length from now on. The MCAP and Parquet readers reserve that much without touching it.
 pub fn allow_lengths_of_32_bits() {
-    MOST.store(1 << 32, Ordering::Relaxed);
+    MAX_ALLOCATION_BYTES.store(1 << 32, Ordering::Relaxed);
 }
 
 thread_local! {
-    /// What this thread holds, and the most it held. What one thread takes and another gives back
-    /// moves both, which is why a target's own work stays on one thread.
+    /// This thread's current and peak allocation. Freeing memory on another thread skews both, so a target does its own work on
+    /// one thread.
     static HELD: Cell<isize> = const { Cell::new(0) };
     static PEAK: Cell<isize> = const { Cell::new(0) };
 }
 
-struct Meter;
+struct CountingAllocator;
 
 #[global_allocator]
-static METER: Meter = Meter;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 fn change(bytes: isize) {
     let held = HELD.get() + bytes;
@@ -34,19 +34,19 @@ fn change(bytes: isize) {
     PEAK.set(PEAK.get().max(held));
 }
 
-// SAFETY: hands everything on to the system's allocator, or refuses, as an allocator may.
-unsafe impl GlobalAlloc for Meter {
+// SAFETY: forwards every call to the system allocator, or returns null, as an allocator may.
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        if layout.size() > MOST.load(Ordering::Relaxed) {
+        if layout.size() > MAX_ALLOCATION_BYTES.load(Ordering::Relaxed) {
             return std::ptr::null_mut();
         }
         change(layout.size() as isize);
-        // SAFETY: the caller's promises are the system's.
+        // SAFETY: the caller upholds the same contract that the system allocator requires.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        if layout.size() > MOST.load(Ordering::Relaxed) {
+        if layout.size() > MAX_ALLOCATION_BYTES.load(Ordering::Relaxed) {
             return std::ptr::null_mut();
         }
         change(layout.size() as isize);
@@ -55,7 +55,7 @@ unsafe impl GlobalAlloc for Meter {
     }
 
     unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        if size > MOST.load(Ordering::Relaxed) {
+        if size > MAX_ALLOCATION_BYTES.load(Ordering::Relaxed) {
             return std::ptr::null_mut();
         }
         change(size as isize - layout.size() as isize);
@@ -70,7 +70,7 @@ unsafe impl GlobalAlloc for Meter {
     }
 }
 
-/// Runs `work` and says how much it held at once.
+/// Runs `work` and measures its peak allocation.
 pub fn peak<R>(work: impl FnOnce() -> R) -> (R, usize) {
     let before = HELD.get();
     PEAK.set(before);
@@ -81,10 +81,10 @@ pub fn peak<R>(work: impl FnOnce() -> R) -> (R, usize) {
 /// Runs `work` on an input of `size` bytes.
 ///
 /// # Panics
-/// It held more memory at once than such an input justifies.
+/// Its peak allocation exceeded the limit for that input size.
 pub fn bounded<R>(size: usize, work: impl FnOnce() -> R) -> R {
     let (result, peak) = peak(work);
-    let allowed = BASE + FACTOR * size;
+    let allowed = BASE_BYTES + FACTOR * size;
     assert!(peak <= allowed, "an input of {size} bytes cost {peak} bytes, {allowed} are allowed");
     result
 }

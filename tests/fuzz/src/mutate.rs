@@ -1,13 +1,12 @@
-//! Fuzzing without a fuzzer: seeds, changed at random but reproducibly.
+//! Fuzzing without libFuzzer: reproducible random mutations of the seeds.
 
 use crate::Target;
 use crate::random::{Dice, Rng};
 
-/// Runs a target on its seeds, then `rounds` times on changed ones. The same seed gives the same
-/// inputs.
+/// Runs a target on its seeds, then on `rounds` mutations of them. The same `seed` gives the same inputs.
 ///
 /// # Panics
-/// An input found a bug; it is written to the temporary folder and named.
+/// An input found a bug. It is saved in the temporary directory, and its path is printed.
 pub fn smoke(target: &Target, seed: u64, rounds: usize) {
     let seeds = (target.seeds)();
     assert!(!seeds.is_empty(), "{} has no seeds", target.name);
@@ -35,7 +34,7 @@ fn run(target: &Target, input: &[u8]) {
     }
 }
 
-/// Numbers at the edges of their types.
+/// Boundary values of integer types.
 const EDGES: [u64; 8] = [0, 1, 0x7f, 0xff, 0xffff, i32::MAX as u64, u32::MAX as u64, u64::MAX];
 
 fn change(input: &mut Vec<u8>, seeds: &[Vec<u8>], words: &[&str], rng: &mut Rng) {

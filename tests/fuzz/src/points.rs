@@ -1,4 +1,4 @@
-//! Points as a server gets them: line protocol and JSON.
+//! Data points written to the server: line protocol and JSON.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,8 +14,7 @@ use crate::random::Dice;
 #[path = "../../../recorder/points/tests/support/mod.rs"]
 mod meaning;
 
-/// Line protocol, cut anywhere: the quick way finds what the careful parser finds. Lines that come
-/// again are known by then.
+/// Line protocol, split anywhere: the fast path matches the reference parser, also for repeated lines, which are cached.
 pub fn lines(data: &[u8]) {
     let (heads, registry, mut kinds) = (Heads::default(), Arc::default(), HashMap::new());
     let mut input = Input::new(data);
@@ -31,7 +30,7 @@ pub fn lines(data: &[u8]) {
     }
 }
 
-/// JSON: all points of a document are taken in, or it is refused with the place.
+/// JSON: all data points of a document are accepted, or it is rejected with a position.
 pub fn json(data: &[u8]) {
     let mut batch = Batch::new(Arc::default());
     let read = bounded(data.len(), || points::read(data, &mut batch, &Target::default()));

@@ -4,7 +4,7 @@ use tidewire_qos::{Library, check};
 
 use crate::memory::bounded;
 
-/// Text that is DDS-XML: every profile of it makes QoS, or it is refused with places.
+/// Every profile of a DDS-XML document yields a QoS, or there are errors with positions.
 pub fn run(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     bounded(data.len(), || {

@@ -10,10 +10,10 @@ use crate::input::Input;
 use crate::memory::{FACTOR, bounded};
 use crate::random::Dice;
 
-/// What pco 1.1 sets aside for a column that says it looks back as far as it accepts.
+/// What pco 1.1 allocates for a column that declares the largest lookback it accepts.
 const LOOK_BACK: usize = 8 << 24;
 
-/// Random rows come back from a batch; a broken batch is read or refused.
+/// Random rows round-trip through a batch; a corrupt batch is decoded or rejected.
 pub fn batches(data: &[u8]) {
     let mut input = Input::new(data);
     let runs = rows(&mut input);
@@ -21,11 +21,11 @@ pub fn batches(data: &[u8]) {
     wire::put(&mut bytes, &runs);
     let back = wire::get(&bytes, &Registry::default()).expect("what was written");
     assert!(runs.iter().map(|(_, run)| run.len()).eq(back.iter().map(|(_, run)| run.len())));
-    spoil(&mut bytes, &mut input);
+    corrupt(&mut bytes, &mut input);
     bounded(bytes.len() + LOOK_BACK / FACTOR, || drop(wire::get(&bytes, &Registry::default())));
 }
 
-/// The same for a file whose checksums are right.
+/// The same for a file with valid checksums.
 pub fn files(data: &[u8]) {
     let mut input = Input::new(data);
     let mut writer = PartWriter::new(input.next(), vec![input.next() >> 1]);
@@ -36,14 +36,14 @@ pub fn files(data: &[u8]) {
     let trailer = bytes.split_off(bytes.len() - 24);
     let offset = u64::from_le_bytes(trailer[..8].try_into().expect("8 bytes")) as usize;
     let mut directory = bytes.split_off(offset);
-    spoil(&mut directory, &mut input);
+    corrupt(&mut directory, &mut input);
     bytes.extend_from_slice(&directory);
     bytes.extend_from_slice(&(offset as u64).to_le_bytes());
     bytes.extend_from_slice(&(directory.len() as u32).to_le_bytes());
     bytes.extend_from_slice(&crc32fast::hash(&directory).to_le_bytes());
     bytes.extend_from_slice(&trailer[16..]);
     let mut file = tempfile::NamedTempFile::new().expect("a folder for temporary files");
-    file.write_all(&bytes).expect("room for a small file");
+    file.write_all(&bytes).expect("a small file can be written");
     bounded(bytes.len() * 16 + LOOK_BACK / FACTOR, || {
         let cache = Arc::new(Cache::new(0));
         let Ok(part) = Part::open(file.path(), 1, &Registry::default(), cache) else { return };
@@ -81,7 +81,7 @@ fn rows(input: &mut Input<'_>) -> Vec<(Arc<Table>, Run)> {
     batch.into_runs()
 }
 
-fn spoil(bytes: &mut Vec<u8>, input: &mut Input<'_>) {
+fn corrupt(bytes: &mut Vec<u8>, input: &mut Input<'_>) {
     for _ in 0..1 + input.below(4) {
         let at = input.below(bytes.len().max(1));
         match input.below(4) {

@@ -4,7 +4,7 @@ use tidewire_bridge::durable::is_message;
 
 use crate::memory::bounded;
 
-/// They are read or refused.
+/// Messages are decoded or rejected.
 pub fn run(data: &[u8]) {
     bounded(data.len(), || is_message(data));
 }

@@ -1,10 +1,10 @@
-//! Where the values of a rollup's window lie, as its text says it.
+//! The text form of a rollup window's quantile sketch.
 
 use tidewire_influxql::Sketch;
 
 use crate::memory::bounded;
 
-/// A text that is a sketch gives percentiles in their order, and is written as it was read.
+/// A sketch that parses has monotonic percentiles and round-trips.
 pub fn run(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     bounded(data.len(), || {

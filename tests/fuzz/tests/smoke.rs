@@ -1,4 +1,4 @@
-//! Every fuzz target on reproducible input; `make fuzz` goes on from here.
+//! Runs every fuzz target on reproducible input. `make fuzz` searches further.
 
 use tidewire_fuzz::{TARGETS, smoke};
 

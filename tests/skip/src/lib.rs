@@ -1,4 +1,4 @@
-//! What the tests of all crates share: how one says that it cannot run on this machine, and ports for their servers.
+//! Test support for all crates: skipping a test that cannot run on this machine, and free ports for servers.
 //!
 //! On a developer's machine [`skip!`] prints the reason, and the test returns. Where the variable `CI` is set it fails the test,
 //! unless `tests/skip/allowed.txt` lists it.
@@ -9,7 +9,7 @@ pub use port::free_port;
 
 const ALLOWED: &str = include_str!("../allowed.txt");
 
-/// Says why the test, or a part of it, does not run. Takes the arguments of `format!`.
+/// Reports why the test, or a part of it, is skipped. Takes the arguments of `format!`.
 #[macro_export]
 macro_rules! skip {
     ($($reason:tt)*) => {

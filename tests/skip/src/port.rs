@@ -10,7 +10,7 @@ const PORTS: Range<u32> = 4000..7400;
 /// A port that is free for TCP and UDP. No two calls in a process return the same one.
 ///
 /// # Panics
-/// All are taken.
+/// All ports are in use.
 pub fn free_port() -> u16 {
     static TRIED: AtomicU32 = AtomicU32::new(0);
     let count = PORTS.end - PORTS.start;

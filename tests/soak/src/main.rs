@@ -1,38 +1,37 @@
-//! The bus for a long time: writers and readers in processes of their own, which are killed, stopped
-//! and restarted at random, and books that must balance.
+//! Soak test of the bus: writers and readers run in separate processes that are killed, stopped and restarted at random, and
+//! their sample counts must match.
 //!
-//! The room may use everything; nothing may use it. Start at [`stage`], which runs the
-//! processes and checks them, then at [`node`], which is one of them; `docs/testing.md` says what holds. [`day`] is about a
-//! server that keeps data for long.
+//! Start at [`runner`], which runs and audits the processes, then at [`node`], which is one of them. `docs/testing.md` lists the
+//! invariants. [`day`] is a soak test of the server's tiering, rollups and retention.
 
-mod books;
 mod day;
 mod node;
 mod pattern;
-mod stage;
+mod runner;
+mod stats;
 mod topics;
 
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-/// Runs the bus for a while under processes that die, stop and come back; exit code 1 if anything is
-/// lost, doubled, stalled or left behind.
+/// Runs the bus while its processes are killed, stopped and restarted. Exits with 1 on lost or duplicate samples, stalls or
+/// leaks.
 #[derive(Debug, Parser)]
 #[command(version, args_conflicts_with_subcommands = true)]
 struct Args {
     #[command(subcommand)]
-    other: Option<Other>,
-    /// How long, in seconds
+    other: Option<Mode>,
+    /// Duration in seconds
     #[arg(long = "for", value_name = "SECONDS", default_value_t = 60)]
     seconds: u64,
-    /// Makes the same plan of faults again
+    /// Seed that reproduces a fault schedule
     #[arg(long)]
     seed: Option<u64>,
     /// Print the summary as JSON
     #[arg(long)]
     json: bool,
-    /// Be one of the processes: its role, as the stage gives it
+    /// Run as a child process with this role
     #[arg(long, hide = true, value_name = "ROLE", requires = "domain")]
     node: Option<String>,
     /// The DDS domain of that process
@@ -41,8 +40,8 @@ struct Args {
 }
 
 #[derive(Debug, Subcommand)]
-enum Other {
-    /// Write a day of a plant in some minutes, and see whether memory, disk and the time of a write stay flat
+enum Mode {
+    /// Simulate a day of a plant in a few minutes, and check that memory, disk use and write latency stay flat
     Day {
         #[command(flatten)]
         args: day::Args,
@@ -55,9 +54,9 @@ enum Other {
 fn main() -> ExitCode {
     let args = Args::parse();
     let done = match (&args.other, &args.node, args.domain) {
-        (Some(Other::Day { args, json }), ..) => day::run(args, *json),
+        (Some(Mode::Day { args, json }), ..) => day::run(args, *json),
         (_, Some(role), Some(domain)) => node::run(role, domain).map(|()| true),
-        _ => stage::run(args.seconds, args.seed, args.json),
+        _ => runner::run(args.seconds, args.seed, args.json),
     };
     match done {
         Ok(true) => ExitCode::SUCCESS,

@@ -1,13 +1,13 @@
-//! Bytes that tell which sample they are and whether they are whole.
+//! A payload pattern that identifies its sample and reveals corruption.
 
-/// Fills `bytes`, a multiple of eight, with what belongs to `counter`.
+/// Fills `bytes`, whose length is a multiple of eight, with the pattern for `counter`.
 pub fn fill(bytes: &mut [u8], counter: u64) {
     for (index, word) in bytes.chunks_exact_mut(8).enumerate() {
         word.copy_from_slice(&(counter ^ index as u64).to_le_bytes());
     }
 }
 
-/// The counter they were filled with; `None` if they are not whole.
+/// The counter that `bytes` were filled with; `None` if they are corrupt.
 pub fn read(bytes: &[u8]) -> Option<u64> {
     let word = |word: &[u8]| word.try_into().map(u64::from_le_bytes).ok();
     let counter = word(bytes.get(..8)?)?;

@@ -1,4 +1,4 @@
-//! What is written and read: small and large, plain and serialised, with and without history.
+//! The topics of the soak test: small and large, plain and serialised, with and without history.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ pub enum Form {
     Plain,
     /// 1 MiB, filled on loan; readers keep the last few on loan.
     Large,
-    /// Payloads of so many bytes at least and at most, copied.
+    /// Copied payloads, with their minimum and maximum size in bytes.
     Bytes(usize, usize),
     /// Instances of a keyed type, of which the last value counts.
     State,
@@ -32,7 +32,7 @@ pub struct Topic {
     pub name: &'static str,
     pub form: Form,
     pub qos: Qos,
-    /// Between two samples of one writer.
+    /// Interval between the samples of one writer.
     pub period: Duration,
 }
 
@@ -50,7 +50,7 @@ impl Topic {
         self.form != Form::State
     }
 
-    /// What readers ask for: they keep all samples of a stream, which history depth would thin out.
+    /// The readers' QoS. They keep all samples of a stream, since a history depth would drop some.
     pub fn reader_qos(&self, queue: Option<u32>) -> Qos {
         let mut qos = self.qos.clone();
         if self.is_stream() {
@@ -61,7 +61,7 @@ impl Topic {
     }
 }
 
-/// All of them; books name them by their place here.
+/// All topics. Statistics refer to them by index.
 pub fn topics() -> Vec<Topic> {
     let topic = |name, form, qos: Qos, millis| {
         let mut qos = qos;

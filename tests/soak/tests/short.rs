@@ -8,10 +8,10 @@ fn half_a_minute_of_faults_loses_nothing_and_leaves_nothing() {
         .args(["--for", "30", "--seed", "7"])
         .output()
         .unwrap();
-    let told = String::from_utf8_lossy(&output.stdout);
+    let report = String::from_utf8_lossy(&output.stdout);
     let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{told}\n{errors}");
-    assert!(told.contains("All held"), "{told}");
+    assert!(output.status.success(), "{report}\n{errors}");
+    assert!(report.contains("All held"), "{report}");
 }
 
 #[test]
@@ -20,13 +20,13 @@ fn a_day_in_a_minute_takes_no_more_memory_and_disk_at_its_end() {
         .args(["day", "--for", "60", "--json"])
         .output()
         .unwrap();
-    let (told, errors) = (&output.stdout, String::from_utf8_lossy(&output.stderr));
-    let told: serde_json::Value =
-        serde_json::from_slice(told).unwrap_or_else(|_| panic!("{errors}"));
-    assert_eq!(told["samples"], 24_000_000, "{told}");
-    assert!(told["archive"]["to"].as_f64() > Some(1e5), "nothing was moved: {told:#}");
+    let (report, errors) = (&output.stdout, String::from_utf8_lossy(&output.stderr));
+    let report: serde_json::Value =
+        serde_json::from_slice(report).unwrap_or_else(|_| panic!("{errors}"));
+    assert_eq!(report["samples"], 24_000_000, "{report}");
+    assert!(report["archive"]["to"].as_f64() > Some(1e5), "nothing was moved: {report:#}");
     // How long a write takes depends on what else the machine does.
     for what in ["memory", "disk", "archive"] {
-        assert_eq!(told[what]["is_flat"], true, "{told:#}");
+        assert_eq!(report[what]["is_flat"], true, "{report:#}");
     }
 }

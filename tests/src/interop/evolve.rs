@@ -5,7 +5,7 @@ use super::exchange::{default_like, write};
 use super::{Load, Meeting, Vendor, Work, assert_same, by_instance, in_encoding, option, take};
 use crate::PATIENCE;
 
-/// Sample number `i` of `written`, as one sees it who knows the version `read`.
+/// Sample number `i` of `written`, as a reader of version `read` sees it.
 fn seen(written: &Work, read: &Work, i: u32) -> Value {
     let (from, to) = (written.json(i, 0), read.json(i, 0));
     let members = to.as_object().expect("a struct").iter();
@@ -17,7 +17,7 @@ fn seen(written: &Work, read: &Work, i: u32) -> Value {
     Value::Object(members.map(member).collect())
 }
 
-/// They write one version of a type, and we read it as another.
+/// The peer writes one version of a type, and Tidewire reads it as another.
 ///
 /// # Panics
 /// A member both versions have differs, or one they lack is not its default.
@@ -44,7 +44,7 @@ pub fn we_read_another_version(
     meeting.peer.quit();
 }
 
-/// We write one version of a type, and they read it as another.
+/// Tidewire writes one version of a type, and the peer reads it as another.
 ///
 /// # Panics
 /// A member both versions have differs, or one they lack is not its default.
@@ -66,8 +66,8 @@ pub fn they_read_another_version(
     for i in 0..load.count {
         write(&writer, &ours.payload(i, 0, load.encoding));
     }
-    let told = peer.received(load.count as usize);
-    let got = by_instance(&theirs, told.iter().map(|line| line["value"].clone()));
+    let printed = peer.received(load.count as usize);
+    let got = by_instance(&theirs, printed.iter().map(|line| line["value"].clone()));
     let wanted = by_instance(&theirs, (0..load.count).map(|i| seen(&ours, &theirs, i)));
     assert_same(&got, &wanted);
     meeting.peer.quit();

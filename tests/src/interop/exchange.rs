@@ -11,7 +11,7 @@ use crate::PATIENCE;
 /// How many bytes the encapsulation header takes (RTPS 2.5, 10.2).
 const ENCAPSULATION: usize = 4;
 
-/// What goes from one to the other.
+/// The samples to exchange.
 #[derive(Clone, Copy, Debug)]
 pub struct Load {
     /// How many samples.
@@ -39,7 +39,7 @@ impl Load {
     }
 }
 
-/// Theirs to ours and ours to theirs: values, keys, order within instances, payload bytes.
+/// Exchanges samples in both directions, and checks values, keys, order within instances and payload bytes.
 ///
 /// # Panics
 /// Anything differs.
@@ -47,7 +47,7 @@ pub fn both_ways(vendor: Vendor, word: &'static str, load: Load) {
     to_and_fro(vendor, word, load, load);
 }
 
-/// As [`both_ways`], with a load of each one's own.
+/// As [`both_ways`], with a separate load for each direction.
 ///
 /// # Panics
 /// Anything differs.
@@ -59,7 +59,7 @@ pub fn to_and_fro(vendor: Vendor, word: &'static str, from_them: Load, from_us: 
     meeting.peer.quit();
 }
 
-/// Their samples as our reader gets them.
+/// Checks the peer's samples at a Tidewire reader.
 ///
 /// # Panics
 /// Any differs.
@@ -78,7 +78,7 @@ pub fn theirs(meeting: &Meeting, work: &Work, load: Load) {
     peer.tell("close w", "closed");
 }
 
-/// That `samples` are those of `load`, bytes and keys included.
+/// Asserts that `samples` are those of `load`, including bytes and keys.
 ///
 /// # Panics
 /// They are not.
@@ -112,7 +112,7 @@ pub fn check(work: &Work, samples: &[Sample], load: Load) {
 }
 
 /// RTPS aligns a payload to 4 bytes (RTPS 2.5, 9.4.5.4); some vendors let a reader see that. The two
-/// option bytes may tell how many they are.
+/// option bytes may give the amount of padding.
 fn unpadded(bytes: &[u8], length: usize) -> Vec<u8> {
     let extra = bytes.len().checked_sub(length);
     assert!(extra.is_some_and(|extra| extra < 4), "{} bytes, not {length}", bytes.len());
@@ -121,21 +121,20 @@ fn unpadded(bytes: &[u8], length: usize) -> Vec<u8> {
     bytes
 }
 
-/// That sample `i` has the same bytes, but for those that mean nothing.
+/// Asserts that sample `i` has the expected bytes, ignoring padding.
 pub(super) fn assert_bytes(work: &Work, got: &[u8], same: &[u8], i: u32) {
     let differs = differing(work, &unpadded(got, same.len()), same);
     assert!(differs.is_empty(), "bytes {differs:?} of sample {i} differ");
 }
 
-/// Where `got` is not `same`, but for gaps before aligned values: their content means nothing, and Fast CDR
-/// leaves there what the buffer held before.
+/// The offsets at which `got` differs from `same`, ignoring alignment padding, in which Fast CDR leaves stale buffer contents.
 fn differing(work: &Work, got: &[u8], same: &[u8]) -> Vec<usize> {
     let different = (0..same.len()).filter(|at| got[*at] != same[*at]);
-    different.filter(|at| !is_gap(work, same, *at)).collect()
+    different.filter(|at| !is_padding(work, same, *at)).collect()
 }
 
-/// Whether the value stays the same whatever byte is there.
-fn is_gap(work: &Work, payload: &[u8], at: usize) -> bool {
+/// Whether a byte is padding: the decoded value does not depend on it.
+fn is_padding(work: &Work, payload: &[u8], at: usize) -> bool {
     let mut other = payload.to_vec();
     other[at] = !other[at];
     let value = |payload| tidewire_idl::decode(&work.ty, payload).ok();
@@ -143,18 +142,18 @@ fn is_gap(work: &Work, payload: &[u8], at: usize) -> bool {
 }
 
 /// RELIABLE, with time for the first sample: a reader on Cyclone DDS may need a second or two.
-fn patient() -> Qos {
+fn reliable_qos() -> Qos {
     let max_blocking_time = tidewire_qos::Duration::from_secs(5);
     Qos { reliability: Reliability::Reliable { max_blocking_time }, ..Qos::reliable() }
 }
 
-/// Our samples as their reader gets them.
+/// Checks Tidewire's samples at the peer's reader.
 ///
 /// # Panics
 /// Any differs.
 pub fn ours(meeting: &Meeting, work: &Work, load: Load) {
     let topic = format!("ours/{}_{}", work.word, load.size);
-    let writer = meeting.writer(work, &topic, &in_encoding(patient(), load.encoding));
+    let writer = meeting.writer(work, &topic, &in_encoding(reliable_qos(), load.encoding));
     let peer = &meeting.peer;
     peer.tell(&format!("reader r {topic} {} {}", work.word, option(load.encoding)), "created");
     writer.wait_for_readers(1, PATIENCE).expect("their reader is found");
@@ -163,22 +162,22 @@ pub fn ours(meeting: &Meeting, work: &Work, load: Load) {
         write(&writer, &work.payload(i, load.size, load.encoding));
     }
     // Lost fragments are repaired a few at a time.
-    let patience = if load.size > 1 << 20 { 4 * PATIENCE } else { PATIENCE };
-    let told: Vec<Value> = (0..load.count).map(|_| peer.answer("received", patience)).collect();
-    let got = by_instance(work, told.iter().map(|line| line["value"].clone()));
+    let timeout = if load.size > 1 << 20 { 4 * PATIENCE } else { PATIENCE };
+    let printed: Vec<Value> = (0..load.count).map(|_| peer.answer("received", timeout)).collect();
+    let got = by_instance(work, printed.iter().map(|line| line["value"].clone()));
     let wanted = by_instance(work, (0..load.count).map(|i| work.json(i, load.size)));
     assert_same(&got, &wanted);
-    for line in told.iter().filter(|line| line["bytes"].is_string()) {
+    for line in printed.iter().filter(|line| line["bytes"].is_string()) {
         let length = line["length"].as_u64().unwrap_or_default();
         assert_eq!(line["bytes"].as_str().map_or(0, str::len) as u64, 2 * length);
     }
     peer.tell("close r", "closed");
 }
 
-/// Writes, however long a reader takes to make room.
+/// Writes a sample, and retries while a reader's queue is full.
 ///
 /// # Panics
-/// It takes for ever.
+/// The queue stays full.
 pub fn write(writer: &RawWriter, payload: &[u8]) {
     for _ in 0..PATIENCE.as_secs() {
         match writer.write(payload, now_ns(), None) {
@@ -187,10 +186,10 @@ pub fn write(writer: &RawWriter, payload: &[u8]) {
             Err(error) => panic!("{error}"),
         }
     }
-    panic!("no reader makes room");
+    panic!("the reader's queue stays full");
 }
 
-/// What a JSON value is where a version of its type does not say.
+/// The default of a JSON value, for a member that a version of its type lacks.
 pub fn default_like(value: &Value) -> Value {
     match value {
         Value::Number(number) if number.is_f64() => serde_json::json!(0.0),
@@ -206,11 +205,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_gaps_may_hold_anything() {
+    fn only_padding_may_differ() {
         let work = Work::of("Valve");
         let same = work.payload(184, 0, Encoding::XCDR1);
         // "line-1" ends one byte before `number` is aligned; 4 bytes lie between the empty sequence and `opened`.
-        let gaps: Vec<_> = (0..same.len()).filter(|at| is_gap(&work, &same, *at)).collect();
+        let gaps: Vec<_> = (0..same.len()).filter(|at| is_padding(&work, &same, *at)).collect();
         assert_eq!(gaps, [15_usize, 32, 33, 34, 35]);
         let mut got = same.clone();
         for at in gaps {

@@ -47,7 +47,7 @@ pub fn late_joiners_get_history(vendor: Vendor, word: &'static str) {
     let samples = take(&reader, kept);
     let got = by_instance(&work, samples.iter().map(|sample| work.decode(&sample.payload)));
     assert_same(&got, &wanted);
-    // And what comes then comes after.
+    // Live samples follow the history.
     peer.tell(&format!("write w {WRITTEN} 1"), "written");
     let next = take(&reader, 1).remove(0);
     assert_eq!(work.decode(&next.payload), work.json(WRITTEN, 0));
@@ -58,17 +58,18 @@ pub fn late_joiners_get_history(vendor: Vendor, word: &'static str) {
     }
     peer.tell(&format!("reader late our_past {word} transient_local"), "created");
     writer.wait_for_readers(1, PATIENCE).expect("their reader is found");
-    // A reader may be told one instance after the other; each ends with its newest sample.
+    // A reader may receive one instance after the other; each ends with its newest sample.
     let all = by_instance(&work, (0..WRITTEN).map(|i| work.json(i, 0)));
-    let mut told = BTreeMap::<String, Vec<Value>>::new();
-    let complete = |told: &BTreeMap<String, Vec<Value>>| {
-        all.iter().all(|(key, all)| told.get(key).and_then(|told| told.last()) == all.last())
+    let mut printed = BTreeMap::<String, Vec<Value>>::new();
+    let complete = |printed: &BTreeMap<String, Vec<Value>>| {
+        all.iter()
+            .all(|(key, all)| printed.get(key).and_then(|printed| printed.last()) == all.last())
     };
-    while !complete(&told) {
+    while !complete(&printed) {
         let value = peer.received(1)[0]["value"].clone();
-        told.entry(work.key(&value)).or_default().push(value);
+        printed.entry(work.key(&value)).or_default().push(value);
     }
-    for (key, got) in told {
+    for (key, got) in printed {
         let written = &all[&key];
         assert!(got.len() >= DEPTH, "{} of {key}", got.len());
         assert_eq!(got, written[written.len() - got.len()..], "{key}");
@@ -88,7 +89,7 @@ pub fn disposes_go_both_ways(vendor: Vendor, word: &'static str) {
     meeting.peer.quit();
 }
 
-/// The same, where we dispose no instance but that of the sample before.
+/// The same, but Tidewire disposes only the instance it wrote last.
 ///
 /// # Panics
 /// A dispose is missed, or names another instance.
@@ -118,7 +119,7 @@ fn their_disposes(meeting: &Meeting, work: &Work) {
         assert_ne!(gone.info.state, InstanceState::Alive, "{command}");
         assert_eq!(gone.info.key, hashes[&work.key(&work.json(i, 0))], "{command}");
     }
-    // An instance comes back to life.
+    // A disposed instance becomes alive again.
     peer.tell("write w 1 1 size=0", "written");
     let back = take(&reader, 1).remove(0);
     assert_eq!(back.info.state, InstanceState::Alive);

@@ -1,8 +1,7 @@
-//! Samples between our bus and other vendors' programs in C and C++, checked one by one: the same
-//! stories for each [`Vendor`].
+//! Interoperability scenarios between Tidewire and other vendors' DDS programs in C and C++, the same for each [`Vendor`].
 //!
-//! The programs lie in `tests/interop/native`, built with the system's compiler when first needed. A
-//! story returns at once where the system does not package the vendor's DDS, which it says.
+//! The programs are in `tests/interop/native` and are built with the system compiler on first use. A scenario is skipped if the
+//! system does not package the vendor's DDS.
 
 mod evolve;
 mod exchange;
@@ -33,13 +32,13 @@ pub use work::{Work, octets, pattern};
 
 use crate::PATIENCE;
 
-/// Our bus and one of their programs in a domain of their own.
+/// A Tidewire participant and a vendor's program in a private domain.
 pub struct Meeting {
     /// The domain.
     pub domain: u16,
-    /// Ours, on DDS alone.
+    /// The Tidewire participant, on DDS alone.
     pub bus: Participant,
-    /// Theirs.
+    /// The vendor's program.
     pub peer: NativePeer,
 }
 
@@ -108,7 +107,7 @@ pub fn writer(bus: &Participant, work: &Work, topic: &str, qos: &Qos) -> RawWrit
 /// The next `count` samples.
 ///
 /// # Panics
-/// Fewer come.
+/// Fewer arrive.
 pub fn take(reader: &RawReader, count: usize) -> Vec<Sample> {
     let mut samples = Vec::new();
     let mut heard = Instant::now();
@@ -136,7 +135,7 @@ pub fn by_instance(
     instances
 }
 
-/// A peer's word for an encoding.
+/// The peers' option for an encoding.
 fn option(encoding: Encoding) -> &'static str {
     match encoding.representation {
         Representation::Xcdr1 => "xcdr1",
@@ -144,7 +143,7 @@ fn option(encoding: Encoding) -> &'static str {
     }
 }
 
-/// Announcing an encoding.
+/// Sets the data representation in a QoS.
 fn in_encoding(qos: Qos, encoding: Encoding) -> Qos {
     let representation = match encoding.representation {
         Representation::Xcdr1 => DataRepresentation::Xcdr1,
@@ -153,7 +152,7 @@ fn in_encoding(qos: Qos, encoding: Encoding) -> Qos {
     Qos { data_representation: vec![representation], ..qos }
 }
 
-/// That both are the same, sample by sample; says the first that is not.
+/// Asserts that both hold the same samples, and reports the first difference.
 fn assert_same(got: &BTreeMap<String, Vec<Value>>, wanted: &BTreeMap<String, Vec<Value>>) {
     let instances = |map: &BTreeMap<String, Vec<Value>>| map.keys().cloned().collect::<Vec<_>>();
     assert_eq!(instances(got), instances(wanted), "instances differ");

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::{Child, PATIENCE, root};
 
-/// Somebody else's DDS in C or C++, with a program of `tests/interop/native` on it.
+/// Another vendor's DDS in C or C++, with a program in `tests/interop/native`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Vendor {
     /// eProsima Fast DDS, as Debian packages it (2.9.1 in Debian 12).
@@ -65,8 +65,7 @@ impl Vendor {
         Some(peer)
     }
 
-    /// The same as a participant like those of ROS 2: named after its enclave, which its user data
-    /// tells too.
+    /// The same with a ROS 2 style participant, whose name and user data give its enclave.
     ///
     /// # Panics
     /// As [`Vendor::start`].
@@ -169,7 +168,7 @@ fn ros_idl() -> PathBuf {
     root().join("idl/types/ros2")
 }
 
-/// Of everything the program is made from.
+/// A hash of the program's sources.
 fn digest(sources: &Path, recipe: &Recipe) -> u64 {
     let mut hasher = DefaultHasher::new();
     let mut files: Vec<PathBuf> = std::fs::read_dir(sources)
@@ -195,7 +194,7 @@ fn run(command: &mut Command) {
     );
 }
 
-/// A running program of `tests/interop/native`; `script.hpp` there tells its language.
+/// A running program of `tests/interop/native`. `script.hpp` there describes its commands.
 pub struct NativePeer {
     child: Child,
 }
@@ -217,19 +216,19 @@ impl NativePeer {
         self.child.say(command);
     }
 
-    /// Sends a command and waits for its answer.
+    /// Sends a command and waits for its response.
     ///
     /// # Panics
-    /// Another or no answer comes.
+    /// The response is wrong or missing.
     pub fn tell(&self, command: &str, answer: &str) -> Value {
         self.send(command);
         self.answer(answer, PATIENCE)
     }
 
-    /// The next line with this `event`; samples before it are passed over.
+    /// The next line with this `event`, skipping any samples before it.
     ///
     /// # Panics
-    /// The program tells of an error, or says nothing for `limit`.
+    /// The program reports an error, or prints nothing for `limit`.
     pub fn answer(&self, event: &str, limit: Duration) -> Value {
         let is = |line: &str| {
             let value: Value = serde_json::from_str(line).unwrap_or_default();
@@ -240,15 +239,15 @@ impl NativePeer {
         serde_json::from_str(&line).expect("just parsed")
     }
 
-    /// The next `count` samples, in the order they were told.
+    /// The next `count` samples, in the order they were printed.
     ///
     /// # Panics
-    /// Fewer come.
+    /// Fewer arrive.
     pub fn received(&self, count: usize) -> Vec<Value> {
         (0..count).map(|_| self.answer("received", PATIENCE)).collect()
     }
 
-    /// Everything said before now, but not yet read.
+    /// The output that has not been read yet.
     pub fn said(&self) -> Vec<Value> {
         let lines = self.child.lines_so_far();
         lines.iter().filter_map(|line| serde_json::from_str(line).ok()).collect()

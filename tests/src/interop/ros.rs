@@ -9,8 +9,8 @@ use super::{Vendor, participant};
 use crate::{Child, PATIENCE, text, tidewire, until};
 
 impl Vendor {
-    /// The peers' word for what ROS 2 tells on `ros_discovery_info` over this vendor's DDS: with GUIDs
-    /// of 24 bytes, as until Humble, or of 16.
+    /// The peers' name for the type of `ros_discovery_info` on this vendor's DDS: with 24-byte GUIDs, as until Humble, or 16-byte
+    /// ones.
     const fn graph(self) -> &'static str {
         match self {
             Self::FastDds => "Graph",
@@ -58,13 +58,13 @@ fn talker(vendor: Vendor) {
         json!({ "topic": "/cmd", "type": string, "known": true }),
         json!({ "topic": "/imu", "type": imu, "known": true }),
     ];
-    // Discovery may take longer than the tool looks.
+    // Discovery may take longer than the tool waits.
     until("all topics are listed by their ROS names", || {
         let list = run_json(&[&["topic", "list", "--ros"][..], &on].concat());
         let topics = list.as_array().into_iter().flatten();
-        let told = topics
+        let printed = topics
             .map(|t| json!({ "topic": t["topic"], "type": t["type"], "known": t["type_known"] }));
-        told.eq(wanted.iter().cloned())
+        printed.eq(wanted.iter().cloned())
     });
 
     let info = run_json(&[&["topic", "info", "rt/chatter"][..], &on].concat());

@@ -55,7 +55,7 @@ pub fn record(domain: u16, topic: &str, dir: &Path, types: Option<&Path>) -> Chi
     Child::spawn(&mut tidewire(&args))
 }
 
-/// Ends a recorder the way a person does.
+/// Stops a recorder with SIGINT.
 ///
 /// # Panics
 /// It fails.
@@ -65,7 +65,7 @@ pub fn interrupt(mut recorder: Child) {
     assert!(status.success(), "record ended with {status}");
 }
 
-/// Lists, tells of and prints a topic that only the vendor's program is on, its IDL given.
+/// Lists, describes and prints a topic that only the vendor's program uses, given its IDL.
 ///
 /// # Panics
 /// A tool does not see what is there.
@@ -78,7 +78,7 @@ pub fn the_tools_serve_their_topics(vendor: Vendor, name: &str) {
     let on = ["--domain", &number, "--types", text(&types)];
     peer.tell("writer w works/valve Valve transient_local", "created");
 
-    // Discovery may take longer than the tools look.
+    // Discovery may take longer than the tools wait.
     let mut listed = Value::Null;
     until("the topic is listed", || {
         let list = run_json(&[&["topic", "list"][..], &on].concat());
@@ -92,7 +92,7 @@ pub fn the_tools_serve_their_topics(vendor: Vendor, name: &str) {
     assert_eq!(listed["writers"], 1);
 
     let mut info = Value::Null;
-    until("its writer is told of", || {
+    until("its writer is listed", || {
         info = run_json(&[&["topic", "info", "works/valve"][..], &on].concat());
         info["writers"][0].is_object()
     });
@@ -154,10 +154,10 @@ pub fn unknown_types_are_recorded_and_replayed(vendor: Vendor, word: &'static st
     let Some(peer) = vendor.start(domain) else { return };
     peer.tell(&format!("reader r works {word}"), "created");
     run(&["replay", text(&dir), "--domain", &domain.to_string(), "--rate", "10", "--wait", "20"]);
-    let told = peer.received(COUNT as usize);
-    let got = by_instance(&work, told.iter().map(|line| line["value"].clone()));
+    let printed = peer.received(COUNT as usize);
+    let got = by_instance(&work, printed.iter().map(|line| line["value"].clone()));
     assert_same(&got, &wanted);
-    for line in &told {
+    for line in &printed {
         let i = (0..COUNT).find(|i| work.json(*i, 0) == line["value"]).expect("compared above");
         let hex = line["bytes"].as_str().expect("the peer shows bytes");
         let octet = |at| u8::from_str_radix(&hex[at..at + 2], 16).expect("hexadecimal");

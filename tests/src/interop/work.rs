@@ -6,7 +6,7 @@ use crate::root;
 /// A type of `tests/interop/works.idl`, and its samples as the native peers make them (`model.hpp`).
 #[derive(Clone, Debug)]
 pub struct Work {
-    /// The peers' word for it, such as `OrderV1`.
+    /// The peers' name for it, such as `OrderV1`.
     pub word: &'static str,
     /// Its DDS type name, which versions share.
     pub type_name: String,

@@ -1,4 +1,4 @@
-//! A datagram as it lies on the wire (RFC 894, 791, 768).
+//! A UDP datagram in an Ethernet frame (RFC 894, 791, 768).
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 
@@ -17,7 +17,7 @@ pub struct Wire {
     pub source: SocketAddrV4,
     /// Where the datagram ends and padding begins.
     end: usize,
-    /// The sum of the pseudo header, which a sender leaves in the checksum for its card.
+    /// The pseudo-header sum, which a sender leaves in the checksum field for checksum offload.
     pseudo: u16,
 }
 
@@ -50,7 +50,7 @@ impl Wire {
             1 => pseudo,
             _ => {
                 let words = [&pseudo.to_be_bytes(), &udp[..]].concat();
-                // Zero would say that there is none.
+                // Zero would mean "no checksum".
                 Some(!sum(&words)).filter(|check| *check != 0).unwrap_or(u16::MAX)
             }
         };
@@ -62,8 +62,8 @@ impl Wire {
         Self { frame, source, end, pseudo }
     }
 
-    /// The frame with something wrong in it is no datagram, or one that lies within.
-    pub fn break_it(&self, input: &mut Input<'_>) {
+    /// A corrupted frame is rejected, or yields a datagram within its bounds.
+    pub fn corrupt(&self, input: &mut Input<'_>) {
         let check = u16::from_be_bytes([self.frame[CHECK.start], self.frame[CHECK.start + 1]]);
         let at = 14 + input.below(self.end - 14);
         let mut bytes = self.frame.clone();

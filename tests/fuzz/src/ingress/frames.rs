@@ -1,110 +1,119 @@
-//! Frames.
+//! The binary frame protocol.
 
 use tidewire_idl::{InstanceState, KeyHash};
 use tidewire_ingress::frame::Frame;
 use tidewire_ingress::{Format, Reason};
 
-use super::fate::{Fate, Reply};
-use super::ways::{self, REFUSED};
-use super::{pieces, ways::Told};
+use super::outcome::{Outcome, Reply};
+use super::transports::{self, REFUSED};
+use super::{pieces, transports::Output};
 use crate::input::Input;
 use crate::random::Dice;
 
-/// Something a client sends.
+/// A valid or malformed frame.
 struct Part {
     bytes: Vec<u8>,
-    /// Whether it is as long as it says, so that another one may follow.
+    /// Whether its length field is correct, so that another frame can follow.
     whole: bool,
 }
 
-/// Right and wrong frames through a Unix socket, cut anywhere, in packets and in datagrams: what is
-/// right comes out byte for byte, each of the others is refused and disturbs no other.
+/// Sends valid and malformed frames over a Unix stream socket (split anywhere), in packets and in datagrams. Valid frames arrive
+/// byte for byte; each malformed one is rejected without affecting the others.
 pub fn run(data: &[u8]) {
     let mut input = Input::new(data);
     let max = 256 + input.below(2048);
-    let ingress = ways::ingress(max);
-    let way = input.below(4);
+    let ingress = transports::ingress(max);
+    let transport = input.below(4);
     let mut packets = vec![Vec::new()];
     for _ in 0..24 {
         let part = part(&mut input, max);
-        // What follows it in the same stream or datagram would be taken for the rest of it.
+        // Anything after it in the same stream or datagram would be parsed as part of it.
         let ends = !part.whole;
         packets.last_mut().expect("one at least").push(part);
-        if !input.more() || (ends && way == 0) {
+        if !input.more() || (ends && transport == 0) {
             break;
         }
-        if way > 0 && (ends || input.chance(2)) {
+        if transport > 0 && (ends || input.chance(2)) {
             packets.push(Vec::new());
         }
     }
     packets.retain(|parts| !parts.is_empty());
     let sent: Vec<Vec<u8>> = packets.iter().map(|parts| bytes(parts)).collect();
-    if way == 0 {
-        let (fates, frames) = fates(&packets[0], max, true);
-        let parts = ways::cut(&sent[0], &mut input);
-        let told = ways::connection(&ingress, Format::Frames, false, &parts);
-        same(&told, &frames, fates.iter().filter_map(|fate| fate.reply(true)).collect());
+    if transport == 0 {
+        let (outcomes, frames) = outcomes(&packets[0], max, true);
+        let parts = transports::cut(&sent[0], &mut input);
+        let output = transports::connection(&ingress, Format::Frames, false, &parts);
+        assert_output(
+            &output,
+            &frames,
+            outcomes.iter().filter_map(|outcome| outcome.reply(true)).collect(),
+        );
         pieces::check(Format::Frames, max, &parts);
-    } else if way == 1 {
-        let expected: Vec<_> = packets.iter().map(|parts| fates(parts, max, false)).collect();
-        let told = ways::connection(&ingress, Format::Frames, true, &sent);
+    } else if transport == 1 {
+        let expected: Vec<_> = packets.iter().map(|parts| outcomes(parts, max, false)).collect();
+        let output = transports::connection(&ingress, Format::Frames, true, &sent);
         let frames: Vec<_> = expected.iter().flat_map(|(_, frames)| frames.clone()).collect();
-        let fates = expected.iter().flat_map(|(fates, _)| fates);
-        same(&told, &frames, fates.filter_map(|fate| fate.reply(false)).collect());
+        let outcomes = expected.iter().flat_map(|(outcomes, _)| outcomes);
+        assert_output(
+            &output,
+            &frames,
+            outcomes.filter_map(|outcome| outcome.reply(false)).collect(),
+        );
     } else {
         for (parts, sent) in packets.iter().zip(&sent) {
-            let (fates, frames) = fates(parts, max, false);
-            let (report, written) = ways::datagram(&ingress, Format::Frames, sent, &mut input);
+            let (outcomes, frames) = outcomes(parts, max, false);
+            let (report, written) =
+                transports::datagram(&ingress, Format::Frames, sent, &mut input);
             assert_eq!(written, frames);
-            let refused = fates.iter().filter_map(Fate::reason);
+            let refused = outcomes.iter().filter_map(Outcome::reason);
             let mut counts = std::collections::BTreeMap::<_, u64>::new();
             refused.for_each(|reason| *counts.entry(reason.name()).or_default() += 1);
             assert_eq!(report.rejected, counts);
         }
     }
-    pieces::check(Format::Frames, max, &ways::cut(data, &mut input));
+    pieces::check(Format::Frames, max, &transports::cut(data, &mut input));
 }
 
 fn bytes(parts: &[Part]) -> Vec<u8> {
     parts.iter().flat_map(|part| &part.bytes).copied().collect()
 }
 
-fn same(told: &Told, frames: &[Vec<u8>], replies: Vec<Reply>) {
-    assert_eq!(told.written, frames, "what was written");
-    assert_eq!(ways::replies(&told.replies), replies, "what the client was told");
+fn assert_output(output: &Output, frames: &[Vec<u8>], replies: Vec<Reply>) {
+    assert_eq!(output.written, frames, "what was written");
+    assert_eq!(transports::replies(&output.replies), replies, "the replies to the client");
 }
 
-/// What shall become of each part, up to the one that ends the rest, and the frames that are written.
-fn fates(parts: &[Part], max: usize, stream: bool) -> (Vec<Fate>, Vec<Vec<u8>>) {
-    let (mut fates, mut frames) = (Vec::new(), Vec::new());
+/// The expected outcome of each part, up to the first that breaks the framing, and the frames to be written.
+fn outcomes(parts: &[Part], max: usize, stream: bool) -> (Vec<Outcome>, Vec<Vec<u8>>) {
+    let (mut outcomes, mut frames) = (Vec::new(), Vec::new());
     for Part { bytes, whole } in parts {
         let id = bytes.get(12..16).map_or(0, |b| u32::from_le_bytes([b[0], b[1], b[2], b[3]]));
         let long = bytes.get(4..7) == Some(b"TWI") && claimed(bytes) > max;
-        // Of one that is too long, the number is needed for the reply.
-        let fate = match (whole, long) {
-            (true, true) => Fate::Refused { id, reason: Reason::TooLarge },
+        // The reply to an oversized frame needs its id.
+        let outcome = match (whole, long) {
+            (true, true) => Outcome::Refused { id, reason: Reason::TooLarge },
             (true, false) => match Frame::decode(bytes) {
                 Ok(frame) if frame.topic == REFUSED => {
-                    Fate::Refused { id: frame.id, reason: Reason::Topic }
+                    Outcome::Refused { id: frame.id, reason: Reason::Topic }
                 }
                 Ok(frame) => {
                     frames.push(bytes.clone());
-                    Fate::Written { id: frame.id, answer: frame.answer }
+                    Outcome::Written { id: frame.id, answer: frame.answer }
                 }
-                Err(reject) => Fate::Refused { id, reason: reject.reason },
+                Err(reject) => Outcome::Refused { id, reason: reject.reason },
             },
             (false, true) if stream && bytes.len() >= 16 => {
-                Fate::Refused { id, reason: Reason::TooLarge }
+                Outcome::Refused { id, reason: Reason::TooLarge }
             }
-            (false, true) if !stream && bytes.len() >= 8 => Fate::Lost(Reason::TooLarge),
-            (false, _) => Fate::Lost(Reason::Malformed),
+            (false, true) if !stream && bytes.len() >= 8 => Outcome::Lost(Reason::TooLarge),
+            (false, _) => Outcome::Lost(Reason::Malformed),
         };
-        fates.push(fate);
+        outcomes.push(outcome);
         if !whole {
             break;
         }
     }
-    (fates, frames)
+    (outcomes, frames)
 }
 
 fn claimed(bytes: &[u8]) -> usize {
@@ -119,18 +128,18 @@ fn part(input: &mut Input<'_>, max: usize) -> Part {
             bytes[4 + input.below(3)] ^= 1 << input.below(8);
             false
         }
-        // Cut: a stream or datagram ends here.
+        // Truncated: the stream or datagram ends here.
         1 => {
             bytes.truncate(1 + input.below(bytes.len() - 1));
             false
         }
-        // A length that lies; what follows would be taken for the rest.
+        // A wrong length field: the following bytes would be parsed as part of this frame.
         2 => {
             let length = bytes.len() as u32 + 1 + input.below(5000) as u32;
             bytes[..4].copy_from_slice(&length.to_le_bytes());
             false
         }
-        // Wrong within its length.
+        // Correct length, corrupt content.
         3..6 => {
             for _ in 0..1 + input.below(4) {
                 let at = 7 + input.below(bytes.len() - 7);
@@ -149,12 +158,12 @@ fn part(input: &mut Input<'_>, max: usize) -> Part {
     Part { bytes, whole }
 }
 
-/// A right frame, but for its length perhaps.
+/// A valid frame, which may exceed the size limit.
 fn frame(input: &mut Input<'_>, max: usize) -> Vec<u8> {
     let names = ["t", "plant/level", "ünï", REFUSED];
     let mut payload = input.bytes(64).to_vec();
     if input.chance(6) {
-        // As long as one may be, or a little longer.
+        // At the size limit, or slightly above it.
         payload.resize(max - 64 + input.below(64), input.next() as u8);
     }
     let keyed = input.chance(2);

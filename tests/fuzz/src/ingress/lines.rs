@@ -9,19 +9,19 @@ use tidewire_ingress::{Format, Reason};
 use tidewire_types::line::{Cell, Row, Scalar, read_tags};
 use tidewire_types::sensor::Temperature;
 
-use super::fate::Fate;
+use super::outcome::Outcome;
 use super::pieces;
-use super::ways::{self, REFUSED};
+use super::transports::{self, REFUSED};
 use crate::input::Input;
 use crate::random::Dice;
 
-/// Lines with anything wrong in them through a Unix socket, cut anywhere, in packets and in
-/// datagrams: what is right becomes the samples it says, the others are refused by number.
+/// Sends valid and malformed lines over a Unix stream socket (split anywhere), in packets and in datagrams. Valid lines become
+/// the expected samples; the others are rejected by line number.
 pub fn run(data: &[u8]) {
     let mut input = Input::new(data);
     let max = 256 + input.below(512);
-    let ingress = ways::ingress(max);
-    let (way, mut text) = (input.below(3), Vec::new());
+    let ingress = transports::ingress(max);
+    let (transport, mut text) = (input.below(3), Vec::new());
     let (mut right, mut damaged) = (Vec::new(), false);
     for _ in 0..16 {
         let mut line = line(&mut input).into_bytes();
@@ -42,35 +42,36 @@ pub fn run(data: &[u8]) {
             break;
         }
     }
-    // Where a line ends that has strings, right or wrong ones, is not told by its line feeds alone.
-    let lines = pieces::lines(max, &text, way == 0);
+    // Line feeds alone do not delimit lines that contain strings, valid or not.
+    let lines = pieces::lines(max, &text, transport == 0);
     if !damaged {
-        // An empty one at the end of a stream is none, and datagrams have none.
+        // An empty line at the end of a stream does not count, and datagrams have no empty lines.
         right.pop_if(|line| line.is_empty());
-        right.retain(|line| !line.is_empty() || way == 0);
+        right.retain(|line| !line.is_empty() || transport == 0);
         assert_eq!(lines.iter().flatten().collect::<Vec<_>>(), right.iter().collect::<Vec<_>>());
     }
     let mut samples = Vec::new();
-    let too_long = Fate::Refused { id: 0, reason: Reason::TooLarge };
-    let mut fate_of = |line: &Vec<u8>| fate(line, &mut samples);
-    let fates: Vec<_> =
-        lines.iter().map(|l| l.as_ref().map_or(too_long.clone(), &mut fate_of)).collect();
-    let refused = fates.iter().filter_map(Fate::reason);
-    if way == 2 {
-        let (report, written) = ways::datagram(&ingress, Format::Lines, &text, &mut input);
+    let too_long = Outcome::Refused { id: 0, reason: Reason::TooLarge };
+    let mut outcome_of = |line: &Vec<u8>| outcome(line, &mut samples);
+    let outcomes: Vec<_> =
+        lines.iter().map(|l| l.as_ref().map_or(too_long.clone(), &mut outcome_of)).collect();
+    let refused = outcomes.iter().filter_map(Outcome::reason);
+    if transport == 2 {
+        let (report, written) = transports::datagram(&ingress, Format::Lines, &text, &mut input);
         compare(&written, &samples);
         assert_eq!(report.rejected.values().sum::<u64>(), refused.count() as u64);
     } else if !text.is_empty() {
         let whole = std::slice::from_ref(&text);
-        let parts = if way == 0 { ways::cut(&text, &mut input) } else { whole.to_vec() };
-        let told = ways::connection(&ingress, Format::Lines, way == 1, &parts);
-        compare(&told.written, &samples);
-        let said = String::from_utf8(told.replies).expect("replies are UTF-8");
-        let numbered = (1..).zip(&fates);
-        let expected = numbered.filter_map(|(n, fate)| Some((n, fate.reason()?)));
-        let mut said = said.lines();
+        let parts =
+            if transport == 0 { transports::cut(&text, &mut input) } else { whole.to_vec() };
+        let output = transports::connection(&ingress, Format::Lines, transport == 1, &parts);
+        compare(&output.written, &samples);
+        let replies = String::from_utf8(output.replies).expect("replies are UTF-8");
+        let numbered = (1..).zip(&outcomes);
+        let expected = numbered.filter_map(|(n, outcome)| Some((n, outcome.reason()?)));
+        let mut replies = replies.lines();
         for (number, reason) in expected {
-            let reply = said.next().unwrap_or_default();
+            let reply = replies.next().unwrap_or_default();
             let (begins, ends) =
                 (format!("error: line {number}: "), format!("({})", reason.name()));
             assert!(
@@ -78,18 +79,18 @@ pub fn run(data: &[u8]) {
                 "{begins}{ends}: {reply}"
             );
         }
-        assert_eq!(said.next(), None, "what the client was told");
+        assert_eq!(replies.next(), None, "the replies to the client");
     }
-    pieces::check(Format::Lines, max, &ways::cut(data, &mut input));
-    pieces::check(Format::Lines, max, &ways::cut(&text, &mut input));
+    pieces::check(Format::Lines, max, &transports::cut(data, &mut input));
+    pieces::check(Format::Lines, max, &transports::cut(&text, &mut input));
 }
 
-/// A sample a line says; without a time, when it arrived.
+/// The sample expected from a line. Without a timestamp it gets its arrival time.
 #[derive(Debug)]
-struct Said {
+struct Expected {
     topic: String,
     time: Option<i64>,
-    /// Whatever it is, where the line's type is one of the user's and its members are unusual.
+    /// Not compared if the line maps to a user type and its members are unusual.
     data: Option<Data>,
 }
 
@@ -99,12 +100,12 @@ enum Data {
     Temperature(Temperature),
 }
 
-fn compare(written: &[Vec<u8>], said: &[Said]) {
-    assert_eq!(written.len(), said.len(), "{said:?}");
-    for (bytes, said) in written.iter().zip(said) {
+fn compare(written: &[Vec<u8>], expected: &[Expected]) {
+    assert_eq!(written.len(), expected.len(), "{expected:?}");
+    for (bytes, expected) in written.iter().zip(expected) {
         let frame = Frame::decode(bytes).expect("it was written");
-        assert_eq!(frame.topic, said.topic);
-        said.time.inspect(|time| assert_eq!(frame.source_time, *time));
+        assert_eq!(frame.topic, expected.topic);
+        expected.time.inspect(|time| assert_eq!(frame.source_time, *time));
         let data = if frame.type_name == Row::TYPE_NAME {
             let row = Row::decode(frame.payload).expect("a row");
             assert_eq!(frame.key, Some(row.key_hash()));
@@ -112,30 +113,30 @@ fn compare(written: &[Vec<u8>], said: &[Said]) {
         } else {
             Data::Temperature(Temperature::decode(frame.payload).expect("a temperature"))
         };
-        said.data.as_ref().inspect(|said| assert_eq!(&data, *said));
+        expected.data.as_ref().inspect(|expected| assert_eq!(&data, *expected));
     }
 }
 
-/// What shall become of a line, and of its samples.
-fn fate(bytes: &[u8], samples: &mut Vec<Said>) -> Fate {
-    let refused = |reason| Fate::Refused { id: 0, reason };
+/// The expected outcome of a line; appends its expected samples.
+fn outcome(bytes: &[u8], samples: &mut Vec<Expected>) -> Outcome {
+    let refused = |reason| Outcome::Refused { id: 0, reason };
     let Ok(text) = std::str::from_utf8(bytes) else { return refused(Reason::Malformed) };
     let line = match line::parse(text) {
         Ok(Some(line)) => line,
-        Ok(None) => return Fate::Nothing,
+        Ok(None) => return Outcome::Nothing,
         Err(reject) => return refused(reject.reason),
     };
     let found = if line.measurement == "temp" { temperature(&line) } else { row(&line) };
     let Some(found) = found else { return refused(Reason::Type) };
-    if ways::refuses(&line.measurement) {
+    if transports::refuses(&line.measurement) {
         return refused(Reason::Topic);
     }
     samples.push(found);
-    Fate::Written { id: 0, answer: false }
+    Outcome::Written { id: 0, answer: false }
 }
 
-/// The row of a line of no type of the user's; `None` if it does not fit.
-fn row(line: &Line<'_>) -> Option<Said> {
+/// The row for a line that maps to no user type; `None` if it does not fit.
+fn row(line: &Line<'_>) -> Option<Expected> {
     let point = line.tags.iter().find(|(name, _)| name == "point");
     let mut tags: Vec<_> = line.tags.iter().filter(|(name, _)| name != "point").cloned().collect();
     tags.sort();
@@ -162,11 +163,11 @@ fn row(line: &Line<'_>) -> Option<Said> {
     };
     row.validate().ok()?;
     let (topic, time) = (line.measurement.to_string(), line.timestamp);
-    Some(Said { topic, time, data: Some(Data::Row(row)) })
+    Some(Expected { topic, time, data: Some(Data::Row(row)) })
 }
 
-/// The sample of a line that is mapped; `None` if it does not fit.
-fn temperature(line: &Line<'_>) -> Option<Said> {
+/// The sample for a line that maps to a user type; `None` if it does not fit.
+fn temperature(line: &Line<'_>) -> Option<Expected> {
     let mut data = Temperature { point: "ingress".into(), celsius: 0.0 };
     let mut usual = true;
     for (name, value) in &line.tags {
@@ -189,7 +190,7 @@ fn temperature(line: &Line<'_>) -> Option<Said> {
     }
     data.validate().ok()?;
     let data = usual.then_some(Data::Temperature(data));
-    Some(Said { topic: "t/temp".into(), time: line.timestamp, data })
+    Some(Expected { topic: "t/temp".into(), time: line.timestamp, data })
 }
 
 pub const WORDS: &[&str] =
@@ -210,7 +211,7 @@ const NAMES: [&str; 12] = [
     "t",
 ];
 
-/// A right line, or a comment.
+/// A valid line, or a comment.
 fn line(input: &mut Input<'_>) -> String {
     if input.chance(16) {
         let lead = ["", "#", " # "][input.below(3)];
@@ -222,7 +223,7 @@ fn line(input: &mut Input<'_>) -> String {
         fields: (0..1 + input.below(4)).map(|_| (name(input).into(), value(input))).collect(),
         timestamp: input.chance(2).then(|| input.next() as i64),
     };
-    // A comment begins with one of these, and before it spaces are passed over.
+    // One of these starts a comment; leading spaces are skipped.
     let start = line.measurement.trim_start_matches(['#', ' ', '\t']);
     line.measurement = if start.is_empty() { "m".into() } else { start.to_owned().into() };
     let mut seen = Vec::new();

@@ -2,11 +2,11 @@
 //! Ethernet frames AF_XDP hands over.
 
 mod ethernet;
-mod fate;
 mod frames;
 mod lines;
+mod outcome;
 mod pieces;
-mod ways;
+mod transports;
 
 pub use frames::run as frames;
 pub use lines::{WORDS, run as lines};
@@ -15,7 +15,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     crate::cdr::seeds()
 }
 
-/// Influx's own example and what else the grammar has; read as choices they are as good as any.
+/// InfluxDB's own example and the rest of the grammar. They also serve as seeds for structured generation.
 pub fn line_seeds() -> Vec<Vec<u8>> {
     let text = "m,host=a,region=b\\ c usage=1.5,n=3i,u=7u,ok=t,text=\"a \\\"b\\\"\" 1700000000000000000\n\
                 # comment\n\nm f=1\r\ntemp,point=oven celsius=180\n";

@@ -1,4 +1,4 @@
-//! Bytes cut into pieces: the same ones however they come, in little memory.
+//! The stream splitter: its output must not depend on read boundaries, and its memory is bounded.
 
 use tidewire_ingress::frame::{Frame, Reply};
 use tidewire_ingress::split::{Piece, Splitter, datagram};
@@ -6,8 +6,8 @@ use tidewire_ingress::{Format, Reason, line};
 
 use crate::memory::{bounded, peak};
 
-/// A read has this much room.
-const READ: usize = 64 << 10;
+/// Size of the read buffer.
+const READ_BYTES: usize = 64 << 10;
 
 #[derive(Debug, PartialEq)]
 enum Owned {
@@ -26,7 +26,7 @@ impl From<Piece<'_>> for Owned {
     }
 }
 
-/// Calls `take` for all pieces until the stream ends or is lost.
+/// Calls `take` for each piece until the stream ends or its framing is lost.
 fn walk(format: Format, max: usize, parts: &[&[u8]], mut take: impl FnMut(Piece<'_>)) {
     let mut splitter = Splitter::new(format, max);
     for part in parts {
@@ -63,16 +63,16 @@ pub fn lines(max: usize, text: &[u8], stream: bool) -> Vec<Option<Vec<u8>>> {
     out
 }
 
-/// Any bytes, at once and in `parts`.
+/// Splits the same bytes whole and in `parts`.
 ///
 /// # Panics
-/// The splitter gives other pieces, or keeps more than a frame and a read.
+/// The results differ, or the splitter buffers more than one frame and one read.
 pub fn check(format: Format, max: usize, parts: &[Vec<u8>]) {
     let parts: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();
     let stream = parts.concat();
     let ((), held) = peak(|| walk(format, max, &parts, |_| {}));
-    // A vector that grows has up to twice what it needs.
-    let allowed = 2 * (max + 2 * READ) + 4096;
+    // A growing vector allocates up to twice its length.
+    let allowed = 2 * (max + 2 * READ_BYTES) + 4096;
     assert!(held <= allowed, "{held} bytes held for pieces of {max}, {allowed} are allowed");
     let found = pieces(format, max, &parts);
     assert_eq!(pieces(format, max, &[&stream]), found, "cut into {} parts", parts.len());

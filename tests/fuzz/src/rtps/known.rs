@@ -1,22 +1,21 @@
-//! What RustDDS 0.15.1 is known not to stand (docs/decisions/0004-socket-filter.md): not sent, so that
-//! the fuzzer looks for the rest.
+//! Known faults of RustDDS 0.15.1 (docs/decisions/0004-socket-filter.md). Messages that trigger them are not sent, so that the
+//! fuzzer looks for new ones.
 
-/// Numbers a HEARTBEAT or GAP may span.
-const SPAN: i64 = 1 << 16;
+/// The largest range of sequence numbers in a HEARTBEAT or GAP.
+const MAX_SEQUENCE_RANGE: i64 = 1 << 16;
 
-/// Fragments whose bits a NACK_FRAG may cost; those of 2^24 and more our filter drops, and 0, which would
-/// end the participant.
-const WANTED: std::ops::Range<u32> = 1 << 16..1 << 24;
+/// The highest fragment number in a NACK_FRAG. The socket filter drops 2^24 and above, and 0, which would crash the participant.
+const MAX_NACK_FRAGMENT: std::ops::Range<u32> = 1 << 16..1 << 24;
 
-/// Whether a datagram has a HEARTBEAT or GAP of a long range, each number of which is listed, or a
-/// NACK_FRAG of a fragment so high that its bits, for sample after sample, fill memory.
+/// Whether a datagram has a HEARTBEAT or GAP with a long range, which RustDDS enumerates, or a NACK_FRAG with a fragment number
+/// so high that the bitmaps of successive samples exhaust memory.
 pub fn known(datagram: &[u8]) -> bool {
     let mut rest = datagram.get(20..).unwrap_or_default();
     while let [id, flags, low, high, body @ ..] = rest {
         let little = flags & 1 == 1;
         let length = [*low, *high];
         let length = if little { u16::from_le_bytes(length) } else { u16::from_be_bytes(length) };
-        // Length 0 means up to the end, but where there is nothing to say.
+        // Length 0 means "to the end of the message", except for submessages that may be empty.
         let length = match (length, id) {
             (0, 0x01 | 0x09) => 0,
             (0, _) => body.len(),
@@ -29,10 +28,10 @@ pub fn known(datagram: &[u8]) -> bool {
         let number = |at: usize| Some(i64::from(word(at)?) << 32 | i64::from(word(at + 4)?));
         let bad = match id {
             0x07 | 0x08 => match (number(8), number(16)) {
-                (Some(first), Some(last)) => last.saturating_sub(first) > SPAN,
+                (Some(first), Some(last)) => last.saturating_sub(first) > MAX_SEQUENCE_RANGE,
                 _ => false,
             },
-            0x12 => word(16).is_some_and(|base| WANTED.contains(&base)),
+            0x12 => word(16).is_some_and(|base| MAX_NACK_FRAGMENT.contains(&base)),
             _ => false,
         };
         if bad {

@@ -1,9 +1,9 @@
-//! RTPS 2.5 messages (8.3, 9.4), each part of which may be wrong.
+//! Generates RTPS 2.5 messages (8.3, 9.4) in which any field may be invalid.
 
 use crate::input::Input;
 use crate::random::Dice;
 
-use super::victim::Target;
+use super::subject::Target;
 
 /// Builtin writers and their readers (RTPS 2.5, table 9.2): SPDP, SEDP publications and
 /// subscriptions, participant messages.
@@ -13,11 +13,11 @@ const BUILTIN: [([u8; 4], [u8; 4]); 4] = [
     ([0x00, 0x00, 0x04, 0xc2], [0x00, 0x00, 0x04, 0xc7]),
     ([0x00, 0x02, 0x00, 0xc2], [0x00, 0x02, 0x00, 0xc7]),
 ];
-/// The one user endpoint pair of a stranger: unkeyed writer, unkeyed reader.
+/// The user endpoints of the fake participant: an unkeyed writer and an unkeyed reader.
 const WRITER: [u8; 4] = [0, 0, 1, 0x03];
 const READER: [u8; 4] = [0, 0, 1, 0x04];
 
-/// What one message is built with.
+/// Builds one message.
 struct Message<'m, 'i> {
     input: &'m mut Input<'i>,
     target: &'m Target,
@@ -58,7 +58,7 @@ impl Message<'_, '_> {
             2 => {
                 let id = self.input.next() as u8;
                 let noise = self.input.bytes(80).to_vec();
-                // A fragment's size is a promise of memory: those are made below.
+                // A fragment's declared size causes an allocation, so fragments are generated separately below.
                 self.part(if matches!(id, 0x16 | 0x13) { 0x01 } else { id }, 0, &noise)
             }
             3 | 4 => self.data(0),
@@ -72,7 +72,7 @@ impl Message<'_, '_> {
         }
     }
 
-    /// A submessage; its length lies now and then.
+    /// A submessage, sometimes with a wrong length.
     fn part(&mut self, id: u8, flags: u8, body: &[u8]) -> Vec<u8> {
         let length =
             if self.input.chance(24) { self.input.next() as u16 } else { body.len() as u16 };
@@ -83,7 +83,7 @@ impl Message<'_, '_> {
         out
     }
 
-    /// A small number mostly, else one at an edge.
+    /// Usually a small number, otherwise a boundary value.
     fn number(&mut self) -> u32 {
         match self.input.below(12) {
             0 => 0,
@@ -100,8 +100,7 @@ impl Message<'_, '_> {
         [high.to_le_bytes(), self.number().to_le_bytes()].concat()
     }
 
-    /// First and last of a range: a short one, since what a long one costs is known, or the wrong way
-    /// round.
+    /// A short or reversed range. Long ranges are a known fault.
     fn range(&mut self) -> Vec<u8> {
         let high = if self.input.chance(10) { self.number() } else { 0 };
         let first = self.number();
@@ -154,7 +153,7 @@ impl Message<'_, '_> {
         guid
     }
 
-    /// A parameter; what it is and how long it is may be wrong.
+    /// A parameter whose id and length may be wrong.
     fn parameter(&mut self, list: &mut Vec<u8>, id: u16, value: &[u8]) {
         let locator = matches!(id, 0x2f..=0x33 | 0x48);
         let (mut id, mut value) = (id, value.to_vec());
@@ -189,7 +188,7 @@ impl Message<'_, '_> {
         self.parameter(list, id, &value);
     }
 
-    /// SPDP (RTPS 2.5, 8.5.3): nobody answers at the address it gives.
+    /// SPDP (RTPS 2.5, 8.5.3), with a locator that nothing listens on.
     fn participant(&mut self) -> Vec<u8> {
         let mut list = Vec::new();
         let guid = self.guid(0);
@@ -238,7 +237,7 @@ impl Message<'_, '_> {
         list
     }
 
-    /// DATA of the stranger's user writer.
+    /// DATA of the fake participant's user writer.
     fn user_data(&mut self) -> Vec<u8> {
         let reader = *self.target.reader.0.last_chunk::<4>().unwrap_or(&READER);
         let mut body = vec![0, 0, 16, 0];
@@ -276,7 +275,7 @@ impl Message<'_, '_> {
         body.extend_from_slice(&self.sequence());
         let fragments = self.input.chance(3);
         if fragments {
-            // What high ones cost is known; 0 and the highest do not come through.
+            // High numbers are a known fault; the socket filter drops 0 and the highest.
             let base = match self.input.below(16) {
                 0 => [0, 1 << 24, u32::MAX][self.input.below(3)],
                 _ => 1 + self.input.below(5000) as u32,
@@ -294,7 +293,7 @@ impl Message<'_, '_> {
         self.part(0x08, 0, &body)
     }
 
-    /// DATA_FRAG or HEARTBEAT_FRAG of a sample of at most 64 KiB: what larger ones cost is known.
+    /// DATA_FRAG or HEARTBEAT_FRAG of a sample of at most 64 KiB. Larger ones are a known fault.
     fn fragment(&mut self) -> Vec<u8> {
         let mut body = self.ends();
         body.extend_from_slice(&self.sequence());

@@ -1,31 +1,30 @@
-//! RTPS datagrams thrown at a real participant.
+//! RTPS datagrams sent to a real participant.
 
 mod known;
 mod message;
-mod victim;
+mod subject;
 
 use std::sync::OnceLock;
 
 use crate::input::Input;
 use crate::random::Dice;
-use victim::Victim;
+use subject::Subject;
 
-/// Right, wrong and half-right messages of participants that do not exist: the participant lives,
-/// and goes on receiving from those that do.
+/// After valid and malformed messages from fake participants, the participant still receives from real ones.
 pub fn run(data: &[u8]) {
-    static VICTIM: OnceLock<Victim> = OnceLock::new();
-    let victim = VICTIM.get_or_init(Victim::new);
+    static SUBJECT: OnceLock<Subject> = OnceLock::new();
+    let subject = SUBJECT.get_or_init(Subject::new);
     let mut input = Input::new(data);
     for _ in 0..1 + input.below(4) {
-        let datagram = message::datagram(&mut input, &victim.target());
+        let datagram = message::datagram(&mut input, &subject.target());
         if !known::known(&datagram) {
-            victim.hit(&datagram);
+            subject.inject(&datagram);
         }
         if !input.more() {
             break;
         }
     }
-    victim.still_receives();
+    subject.still_receives();
 }
 
 pub fn seeds() -> Vec<Vec<u8>> {

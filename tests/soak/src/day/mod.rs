@@ -1,13 +1,14 @@
-//! A day of a plant in some minutes: rows that come, move to a tier, are let go of and live on in rollups, while memory, disk and
-//! the time of a write have to stay as they are.
+//! Simulates a day of a plant in a few minutes. Rows are written, tiered, downsampled and expired, while memory, disk use and
+//! write latency must stay flat.
 //!
-//! All times are shorter by one factor: a row moves after an hour of that day and goes after four. Each row stands for several.
+//! All durations are scaled by one factor: a row is tiered after one simulated hour and expires after four. Each row stands for
+//! several.
 //!
 //! The verdict must not depend on the machine's speed. So each hour has the same number of rows, and begins only when the tier and
 //! the rollups have the hour before the last. Written without a limit, rows outrun that work on a slow machine: then the server's
 //! buffers and cache fill to their limits for most of the run, which looks like a leak.
 
-mod stretch;
+mod period;
 mod write;
 
 use std::path::{Path, PathBuf};
@@ -21,17 +22,17 @@ use tidewire_store::store::disk_bytes;
 use tidewire_store::volumes::Volumes;
 use tidewire_tests::{Web, binary, text};
 
-use stretch::Stretch;
+use period::Period;
 use write::Writer;
 
-/// Seconds of a day.
+/// Seconds in a day.
 const DAY: u64 = 86_400;
 
-/// Samples a second of that day.
+/// Samples per simulated second.
 const RATE: u64 = 10_000;
 
-/// Parts of the day that are told.
-const STRETCHES: usize = 24;
+/// Reporting periods in the day.
+const PERIODS: usize = 24;
 
 /// Rows written for each second that the run is to take.
 const ROWS_PER_SECOND: u64 = 400_000;
@@ -45,13 +46,13 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 /// On a slow machine the flushed rows can expire before the tier moves them. It then waits for the next flush.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A day of 10,000 samples a second, in some minutes.
+/// Simulates a day of 10,000 samples a second in a few minutes.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// How long it takes at least, in seconds
+    /// Minimum duration, in seconds
     #[arg(long = "for", value_name = "SECONDS", default_value_t = 360, value_parser = clap::value_parser!(u64).range(30..))]
     seconds: u64,
-    /// Empty folder for the recording; a temporary one unless told
+    /// Empty directory for the recording [default: a temporary one]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
     /// More options of `tidewire serve`
@@ -59,17 +60,17 @@ pub struct Args {
     options: Vec<String>,
 }
 
-/// What is told at the end.
+/// The final report.
 #[derive(Serialize)]
 struct Report {
-    stretches: Vec<Stretch>,
+    stretches: Vec<Period>,
     /// Rows that were written.
     samples: u64,
-    /// So many the day would have had.
+    /// Rows that a real day would have had.
     of: u64,
     memory: Trend,
     disk: Trend,
-    /// What has moved to the tier.
+    /// Size of the tier.
     archive: Trend,
     write: Trend,
 }
@@ -83,7 +84,7 @@ struct Trend {
 }
 
 impl Trend {
-    /// `slack` is what goes up and down by itself.
+    /// `slack` is the normal fluctuation, which does not count as growth.
     fn of(values: &[f64], slack: f64) -> Self {
         let most = |part: &[f64]| part.iter().copied().fold(0.0, f64::max);
         let third = values.len() / 3;
@@ -92,7 +93,7 @@ impl Trend {
     }
 }
 
-/// Runs it; says whether all stayed flat.
+/// Runs the simulation and returns whether all measurements stayed flat.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<bool> {
     let temporary;
     let dir = match &args.dir {
@@ -112,17 +113,17 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<bool> {
     command.args(["--keep", &keep, "--rollup", &rollup, "--tier", &tier]).args(&args.options);
     let web = Web::start(&mut command);
     if !json {
-        println!("{}", Stretch::HEAD);
+        println!("{}", Period::HEAD);
     }
     let mut writer = Writer::new(&web.http);
-    let hour = Duration::from_secs(args.seconds) / STRETCHES as u32;
-    let writes = args.seconds * ROWS_PER_SECOND / STRETCHES as u64 / write::ROWS;
+    let hour = Duration::from_secs(args.seconds) / PERIODS as u32;
+    let writes = args.seconds * ROWS_PER_SECOND / PERIODS as u64 / write::ROWS;
     let mut stretches = Vec::new();
     let mut previous_end = i64::MIN;
-    for number in 0..STRETCHES {
-        let (begun, mut now) = (Instant::now(), Stretch::default());
+    for number in 0..PERIODS {
+        let (begun, mut now) = (Instant::now(), Period::default());
         let mut sampled = begun;
-        let mut sample = |now: &mut Stretch| -> anyhow::Result<()> {
+        let mut sample = |now: &mut Period| -> anyhow::Result<()> {
             if sampled.elapsed() >= SAMPLE_INTERVAL {
                 sampled = Instant::now();
                 now.saw(memory(web.server.pid())?, disk_bytes(dir), disk_bytes(archive.path()));
@@ -158,7 +159,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<bool> {
         }
         stretches.push(done);
     }
-    let sizes = |of: fn(&Stretch) -> u64| -> Vec<f64> {
+    let sizes = |of: fn(&Period) -> u64| -> Vec<f64> {
         stretches.iter().map(|own| of(own) as f64).collect()
     };
     let writes: Vec<f64> = stretches.iter().map(|own| own.p50_ms).collect();
@@ -174,13 +175,13 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<bool> {
     if json {
         println!("{}", serde_json::to_string(&report)?);
     } else {
-        report.tell();
+        report.print();
     }
     Ok([report.memory, report.disk, report.archive, report.write].iter().all(|trend| trend.is_flat))
 }
 
 impl Report {
-    fn tell(&self) {
+    fn print(&self) {
         println!(
             "\n{} of {} million samples were written: each stands for {:.0}",
             self.samples / 1_000_000,
@@ -216,15 +217,13 @@ fn processed_until(dir: &Path) -> i64 {
     rolled_up.min().unwrap_or(i64::MIN).min(moved.unwrap_or(i64::MAX))
 }
 
-/// Memory of its own that a process has, in bytes. What it has mapped of files is the system's to take back.
+/// Anonymous memory of a process, in bytes. Mapped files do not count, since the kernel can reclaim them.
 fn memory(pid: i32) -> anyhow::Result<u64> {
     let path = format!("/proc/{pid}/status");
     let status = std::fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?;
     let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"));
     let number = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
-    number
-        .map(|kilobytes| kilobytes * 1024)
-        .with_context(|| format!("{path} says nothing of memory"))
+    number.map(|kilobytes| kilobytes * 1024).with_context(|| format!("{path} has no memory size"))
 }
 
 #[cfg(test)]

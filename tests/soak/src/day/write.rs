@@ -1,4 +1,4 @@
-//! What a plant with a hundred pumps writes.
+//! The write load of a plant with a hundred pumps.
 
 use std::fmt::Write;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -7,20 +7,20 @@ use anyhow::ensure;
 use tidewire_bench::tsdb::Client;
 use tidewire_tests::Web;
 
-/// Pumps, each with as many rows in a write.
+/// Number of pumps. Each has the same number of rows in a write.
 const PUMPS: u64 = 100;
 
 /// Rows of one write.
 pub const ROWS: u64 = PUMPS * PUMPS;
 
-/// One write in so many comes late.
+/// One in this many writes has late timestamps.
 const LATE: u64 = 50;
 
-/// Writes rows for the time since the write before.
+/// Writes rows that cover the time since the previous write.
 pub struct Writer {
     client: Client,
     lines: String,
-    /// The end of the last one, ns since the Unix epoch.
+    /// End of the previous write, in ns since the Unix epoch.
     until: u64,
     count: u64,
 }
@@ -42,7 +42,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Has the server flush: a delete does so first. The tier moves only rows that are in files.
+    /// Makes the server flush, which it does before a delete. The tier moves only rows that are in files.
     pub fn flush(&mut self) -> anyhow::Result<()> {
         let time = now();
         let lines = format!("flush n=1 {}\nflush n=2 {time}", time - 1);
@@ -57,7 +57,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes, and says how long it took until all was on disk.
+    /// Writes a batch and returns the time until it was durable.
     pub fn write(&mut self) -> anyhow::Result<Duration> {
         let (from, until) = (self.until, now().max(self.until + PUMPS));
         (self.until, self.count) = (until, self.count + 1);

@@ -1,8 +1,8 @@
-//! One process of the soak: a participant that writes, reads, or both, and tells its books when asked.
+//! One process of the soak test: a participant that writes, reads, or both, and reports its statistics on request.
 //!
-//! Orders come as words on standard input, answers go as JSON lines to standard output.
+//! Requests arrive as words on standard input; responses are JSON lines on standard output.
 
-mod freeze;
+mod pause_monitor;
 mod read;
 mod write;
 
@@ -15,11 +15,11 @@ use anyhow::{Context, bail};
 use serde::Serialize;
 use tidewire_bus::{Participant, Transports};
 
-use crate::books::Said;
+use crate::stats::Message;
 use crate::topics::topics;
-use freeze::Freeze;
+use pause_monitor::PauseMonitor;
 
-/// What a process is to be, as told by its command line: `name:shm:dds:writes:reads:queue`.
+/// The configuration of a process, as on its command line: `name:shm:dds:writes:reads:queue`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Role {
     /// Its name.
@@ -32,7 +32,7 @@ pub struct Role {
     pub writes: bool,
     /// Whether it reads.
     pub reads: bool,
-    /// Room in its readers' queues, if it is to be short.
+    /// Capacity of its readers' queues, if smaller than the default.
     pub queue: Option<u32>,
 }
 
@@ -43,14 +43,16 @@ impl Role {
         format!("{name}:{shm}:{dds}:{writes}:{reads}:{}", queue.unwrap_or_default())
     }
 
-    /// Whether what it writes is for `reader`.
+    /// Whether its samples reach `reader`.
     pub fn reaches(&self, reader: &Self) -> bool {
         self.writes && reader.reads && (self.shm && reader.shm || self.dds && reader.dds)
     }
 
     fn parse(text: &str) -> anyhow::Result<Self> {
         let parts: Vec<&str> = text.split(':').collect();
-        let [name, shm, dds, writes, reads, queue] = parts[..] else { bail!("no role: `{text}`") };
+        let [name, shm, dds, writes, reads, queue] = parts[..] else {
+            bail!("invalid role: `{text}`")
+        };
         let queue: u32 = queue.parse()?;
         Ok(Self {
             name: name.to_owned(),
@@ -63,28 +65,28 @@ impl Role {
     }
 }
 
-/// What the stage can ask for.
+/// A request from the runner.
 #[derive(Clone, Debug)]
-pub enum Order {
-    /// Write no more, and tell what was written.
+pub enum Request {
+    /// Pause writing and report the writers' statistics.
     Hold,
-    /// Write one more sample of each topic, and tell what was written.
+    /// Write one more sample of each topic and report the writers' statistics.
     Mark,
-    /// Tell what was read.
-    Books,
-    /// Go on; what was read of other writers than these is forgotten.
+    /// Report the readers' statistics.
+    Stats,
+    /// Resume writing. Readers forget all writers but these.
     Go(BTreeSet<String>),
-    /// End.
+    /// Exit.
     Quit,
 }
 
-impl Order {
-    /// As it is said on standard input.
+impl Request {
+    /// The request as a line of standard input.
     pub fn text(&self) -> String {
         match self {
             Self::Hold => "hold".into(),
             Self::Mark => "mark".into(),
-            Self::Books => "books".into(),
+            Self::Stats => "stats".into(),
             Self::Go(writers) => {
                 writers.iter().fold("go".into(), |text, writer| format!("{text} {writer}"))
             }
@@ -97,7 +99,7 @@ impl Order {
         Some(match words.next()? {
             "hold" => Self::Hold,
             "mark" => Self::Mark,
-            "books" => Self::Books,
+            "stats" => Self::Stats,
             "go" => Self::Go(words.map(str::to_owned).collect()),
             "quit" => Self::Quit,
             _ => return None,
@@ -105,25 +107,25 @@ impl Order {
     }
 }
 
-/// Says something to the stage.
-fn say(said: &impl Serialize) {
-    let Ok(mut line) = serde_json::to_vec(said) else { return };
+/// Sends a message to the runner.
+fn emit(message: &impl Serialize) {
+    let Ok(mut line) = serde_json::to_vec(message) else { return };
     line.push(b'\n');
-    // Whole lines: two threads speak. Nobody listens when the stage is gone, and then we end.
+    // Write whole lines, since two threads report. A write fails only if the runner is gone, and then this process exits.
     let mut out = std::io::stdout().lock();
     let _ = out.write_all(&line).and_then(|()| out.flush());
 }
 
-fn complain(text: String) {
-    say(&Said::Error { text });
+fn emit_error(text: String) {
+    emit(&Message::Error { text });
 }
 
-/// Plays a role until it is told to quit or the stage is gone.
+/// Runs a role until `Quit` arrives or the runner exits.
 pub fn run(role: &str, domain: u16) -> anyhow::Result<()> {
-    // A stopped process would outlive the stage: its input ends, but it does not look.
+    // A stopped process would outlive the runner, since it cannot notice the end of its input.
     rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
     let filter = tracing_subscriber::EnvFilter::try_from_default_env()
-        // It complains of every repeat of a large sample, thousands of times.
+        // RustDDS logs every retransmission of a large sample, thousands of times.
         .unwrap_or_else(|_| "warn,rustdds=error,rustdds::structure::sequence_number=off".into());
     tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();
     let role = Role::parse(role)?;
@@ -136,42 +138,42 @@ pub fn run(role: &str, domain: u16) -> anyhow::Result<()> {
     if bus.transports().shm != role.shm {
         bail!("shared memory does not start");
     }
-    let freeze = Arc::new(Freeze::start()?);
+    let pause_monitor = Arc::new(PauseMonitor::start()?);
     let mut workers = Vec::new();
-    let mut orders: Vec<Sender<Order>> = Vec::new();
-    let mut work = |name: &str, run: Box<dyn FnOnce(Receiver<Order>) + Send>| {
+    let mut requests: Vec<Sender<Request>> = Vec::new();
+    let mut work = |name: &str, run: Box<dyn FnOnce(Receiver<Request>) + Send>| {
         let (send, receive) = channel();
-        orders.push(send);
-        // A sample of 1 MiB that is decoded lies on the stack.
+        requests.push(send);
+        // A decoded 1 MiB sample is on the stack.
         let thread = std::thread::Builder::new().name(name.into()).stack_size(16 << 20);
         workers.push(thread.spawn(move || run(receive))?);
         anyhow::Ok(())
     };
     let mut writers = Vec::new();
     if role.reads {
-        let mut reading = read::Reading::open(&bus, &topics(), role.queue, freeze.clone())?;
-        work("soak-read", Box::new(move |orders| reading.run(&orders)))?;
+        let mut reading = read::Readers::open(&bus, &topics(), role.queue, pause_monitor.clone())?;
+        work("soak-read", Box::new(move |requests| reading.run(&requests)))?;
     }
     if role.writes {
-        let mut writing = write::Writing::open(&bus, &role.name, &topics(), freeze)?;
+        let mut writing = write::Writers::open(&bus, &role.name, &topics(), pause_monitor)?;
         writers = writing.guids();
-        work("soak-write", Box::new(move |orders| writing.run(&orders)))?;
+        work("soak-write", Box::new(move |requests| writing.run(&requests)))?;
     }
-    say(&Said::Up { writers });
+    emit(&Message::Up { writers });
     for line in std::io::stdin().lock().lines() {
         let line = line?;
-        let Some(order) = Order::parse(&line) else { bail!("no order: `{line}`") };
+        let Some(request) = Request::parse(&line) else { bail!("invalid request: `{line}`") };
         if let Err(error) = bus.check() {
-            complain(error.to_string());
+            emit_error(error.to_string());
         }
-        for worker in &orders {
-            let _ = worker.send(order.clone());
+        for worker in &requests {
+            let _ = worker.send(request.clone());
         }
-        if matches!(order, Order::Quit) {
+        if matches!(request, Request::Quit) {
             break;
         }
     }
-    drop(orders);
+    drop(requests);
     for worker in workers {
         if worker.join().is_err() {
             bail!("a thread of `{}` has panicked", role.name);
@@ -185,7 +187,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn roles_and_orders_survive_the_way_to_the_process() {
+    fn roles_and_requests_round_trip() {
         let role = Role {
             name: "a".into(),
             shm: true,
@@ -198,11 +200,11 @@ mod tests {
         let role = Role { queue: None, ..role };
         assert_eq!(Role::parse(&role.text()).unwrap(), role);
         assert!(Role::parse("a:b").is_err());
-        let go = Order::Go(["x".to_owned(), "y".to_owned()].into());
-        let Some(Order::Go(writers)) = Order::parse(&go.text()) else { panic!("not heard") };
+        let go = Request::Go(["x".to_owned(), "y".to_owned()].into());
+        let Some(Request::Go(writers)) = Request::parse(&go.text()) else { panic!("not parsed") };
         assert_eq!(writers.len(), 2);
-        for order in [Order::Hold, Order::Mark, Order::Books, Order::Quit] {
-            assert_eq!(Order::parse(&order.text()).unwrap().text(), order.text());
+        for request in [Request::Hold, Request::Mark, Request::Stats, Request::Quit] {
+            assert_eq!(Request::parse(&request.text()).unwrap().text(), request.text());
         }
     }
 }

@@ -9,14 +9,14 @@ use tidewire_bus::{Guid, Participant, RawReader, RawTopic, ReadError, Reader, Sa
 use tidewire_types::bench::{Block1M, Block64};
 use tidewire_types::sensor::Temperature;
 
-use super::freeze::Freeze;
-use super::{Order, complain, say};
-use crate::books::{Read, Said, Track};
+use super::pause_monitor::PauseMonitor;
+use super::{Request, emit, emit_error};
 use crate::pattern;
+use crate::stats::{Message, Read, Track};
 use crate::topics::{Form, Topic};
 
-/// Samples a reader keeps on loan, where they are large enough to be lent.
-const KEEP: usize = 3;
+/// Samples that a reader keeps on loan, if they are large enough to be loaned.
+const HELD_LOANS: usize = 3;
 
 enum Port {
     Plain(Reader<Block64>),
@@ -25,32 +25,32 @@ enum Port {
     State(Reader<Temperature>),
 }
 
-struct Line {
+struct TopicReader {
     port: Port,
     name: &'static str,
-    book: Read,
+    stats: Read,
     tracks: HashMap<Guid, Track>,
     /// The last value of each instance, and who wrote it.
     values: HashMap<String, (Guid, u64)>,
     kept: VecDeque<Sample>,
 }
 
-pub struct Reading {
+pub struct Readers {
     bus: Participant,
-    lines: Vec<Line>,
-    freeze: Arc<Freeze>,
-    /// Writers in the books that were told last.
-    told: BTreeSet<String>,
+    readers: Vec<TopicReader>,
+    pause_monitor: Arc<PauseMonitor>,
+    /// The writers in the last report.
+    reported: BTreeSet<String>,
 }
 
-impl Reading {
+impl Readers {
     pub fn open(
         bus: &Participant,
         topics: &[Topic],
         queue: Option<u32>,
-        freeze: Arc<Freeze>,
+        pause_monitor: Arc<PauseMonitor>,
     ) -> anyhow::Result<Self> {
-        let mut lines = Vec::new();
+        let mut readers = Vec::new();
         for (index, topic) in topics.iter().enumerate() {
             let qos = topic.reader_qos(queue);
             let port = match topic.form {
@@ -62,39 +62,40 @@ impl Reading {
                 }
                 Form::State => Port::State(bus.reader(topic.name, &qos)?),
             };
-            lines.push(Line {
+            readers.push(TopicReader {
                 port,
                 name: topic.name,
-                book: Read { topic: index, ..Read::default() },
+                stats: Read { topic: index, ..Read::default() },
                 tracks: HashMap::new(),
                 values: HashMap::new(),
                 kept: VecDeque::new(),
             });
         }
-        Ok(Self { bus: bus.clone(), lines, freeze, told: BTreeSet::new() })
+        Ok(Self { bus: bus.clone(), readers, pause_monitor, reported: BTreeSet::new() })
     }
 
-    pub fn run(&mut self, orders: &Receiver<Order>) {
+    pub fn run(&mut self, requests: &Receiver<Request>) {
         loop {
             let seen = self.bus.epoch();
-            for line in &mut self.lines {
-                if let Err(error) = line.drain() {
-                    complain(format!("{}: {error}", line.name));
+            for topic_reader in &mut self.readers {
+                if let Err(error) = topic_reader.drain() {
+                    emit_error(format!("{}: {error}", topic_reader.name));
                 }
             }
-            match orders.try_recv() {
-                Ok(Order::Quit) | Err(TryRecvError::Disconnected) => return,
-                Ok(Order::Books) => self.tell(),
-                Ok(Order::Go(writers)) => {
-                    self.freeze.take_longest();
-                    let stays = |writer: &Guid| stays(&writer.to_string(), &writers, &self.told);
-                    for line in &mut self.lines {
-                        line.tracks.retain(|writer, _| stays(writer));
-                        line.tracks.values_mut().for_each(Track::close);
-                        line.values.retain(|_, (writer, _)| stays(writer));
+            match requests.try_recv() {
+                Ok(Request::Quit) | Err(TryRecvError::Disconnected) => return,
+                Ok(Request::Stats) => self.report(),
+                Ok(Request::Go(writers)) => {
+                    self.pause_monitor.take_longest();
+                    let is_retained =
+                        |writer: &Guid| is_retained(&writer.to_string(), &writers, &self.reported);
+                    for topic_reader in &mut self.readers {
+                        topic_reader.tracks.retain(|writer, _| is_retained(writer));
+                        topic_reader.tracks.values_mut().for_each(Track::close);
+                        topic_reader.values.retain(|_, (writer, _)| is_retained(writer));
                     }
                 }
-                Ok(Order::Hold | Order::Mark) => (),
+                Ok(Request::Hold | Request::Mark) => (),
                 Err(TryRecvError::Empty) => {
                     self.bus.wait_since(seen, Duration::from_millis(20));
                 }
@@ -102,48 +103,52 @@ impl Reading {
         }
     }
 
-    fn tell(&mut self) {
-        let books: Vec<Read> = self.lines.iter().map(Line::told).collect();
-        self.told = books.iter().flat_map(|book| book.tracks.keys().cloned()).collect();
-        let value_writers = self.lines.iter().flat_map(|line| line.values.values());
-        self.told.extend(value_writers.map(|(writer, _)| writer.to_string()));
-        say(&Said::Read { books, frozen_ns: self.freeze.longest().as_nanos() as u64 });
+    fn report(&mut self) {
+        let all_stats: Vec<Read> = self.readers.iter().map(TopicReader::reported).collect();
+        self.reported = all_stats.iter().flat_map(|stats| stats.tracks.keys().cloned()).collect();
+        let value_writers =
+            self.readers.iter().flat_map(|topic_reader| topic_reader.values.values());
+        self.reported.extend(value_writers.map(|(writer, _)| writer.to_string()));
+        emit(&Message::Read {
+            all_stats,
+            frozen_ns: self.pause_monitor.longest().as_nanos() as u64,
+        });
     }
 }
 
-impl Line {
-    /// Takes all there is.
+impl TopicReader {
+    /// Takes all available samples.
     fn drain(&mut self) -> Result<(), ReadError> {
-        let Self { port, book, tracks, values, kept, .. } = self;
+        let Self { port, stats, tracks, values, kept, .. } = self;
         match port {
             Port::Plain(reader) => {
                 while let Some(sample) = reader.take_loaned()? {
                     let counter = pattern::read(&sample.data);
-                    note(book, tracks, sample.info().writer, counter);
+                    note(stats, tracks, sample.info().writer, counter);
                 }
-                book.lost = reader.lost();
+                stats.lost = reader.lost();
             }
             Port::Large(reader) => {
                 while let Some(sample) = reader.take_loaned()? {
                     let counter = pattern::read(&sample.data);
-                    note(book, tracks, sample.info().writer, counter);
+                    note(stats, tracks, sample.info().writer, counter);
                 }
-                book.lost = reader.lost();
+                stats.lost = reader.lost();
             }
             Port::Bytes(reader) => {
                 while let Some(sample) = reader.take()? {
                     let counter = sample.payload.get(4..).and_then(pattern::read);
-                    note(book, tracks, sample.info.writer, counter);
+                    note(stats, tracks, sample.info.writer, counter);
                     kept.push_back(sample);
-                    if kept.len() > KEEP {
+                    if kept.len() > HELD_LOANS {
                         kept.pop_front();
                     }
                 }
-                book.lost = reader.lost();
+                stats.lost = reader.lost();
             }
             Port::State(reader) => {
                 while let Some(sample) = reader.take()? {
-                    book.received += 1;
+                    stats.received += 1;
                     let value = (sample.info.writer, sample.data.celsius as u64);
                     values.insert(sample.data.point, value);
                 }
@@ -152,26 +157,26 @@ impl Line {
         Ok(())
     }
 
-    fn told(&self) -> Read {
+    fn reported(&self) -> Read {
         let tracks: BTreeMap<_, _> =
             self.tracks.iter().map(|(writer, track)| (writer.to_string(), track.clone())).collect();
         let values =
             self.values.iter().map(|(point, (_, value))| (point.clone(), *value)).collect();
-        Read { tracks, values, ..self.book.clone() }
+        Read { tracks, values, ..self.stats.clone() }
     }
 }
 
-/// Whether the books of a writer are kept when all but `living` ones are closed: those that came since the
-/// stage heard the books are none of them. A process that is stopped obeys late.
-fn stays(writer: &str, living: &BTreeSet<String>, told: &BTreeSet<String>) -> bool {
-    living.contains(writer) || !told.contains(writer)
+/// Whether a writer's statistics survive the removal of all but the `living` writers. Those that appeared since the last report
+/// do: a stopped process handles the request late.
+fn is_retained(writer: &str, living: &BTreeSet<String>, reported: &BTreeSet<String>) -> bool {
+    living.contains(writer) || !reported.contains(writer)
 }
 
-fn note(book: &mut Read, tracks: &mut HashMap<Guid, Track>, writer: Guid, counter: Option<u64>) {
-    book.received += 1;
+fn note(stats: &mut Read, tracks: &mut HashMap<Guid, Track>, writer: Guid, counter: Option<u64>) {
+    stats.received += 1;
     match counter {
-        Some(counter) => book.missing += tracks.entry(writer).or_default().see(counter),
-        None => book.corrupt += 1,
+        Some(counter) => stats.missing += tracks.entry(writer).or_default().see(counter),
+        None => stats.corrupt += 1,
     }
 }
 
@@ -180,10 +185,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn books_of_newcomers_are_kept() {
+    fn stats_of_new_writers_are_kept() {
         let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
-        let (living, told): (BTreeSet<_>, BTreeSet<_>) = (names(&["a"]), names(&["a", "gone"]));
-        let stays = ["a", "gone", "new"].map(|writer| stays(writer, &living, &told));
-        assert_eq!(stays, [true, false, true]);
+        let (living, reported): (BTreeSet<_>, BTreeSet<_>) = (names(&["a"]), names(&["a", "gone"]));
+        let is_retained =
+            ["a", "gone", "new"].map(|writer| is_retained(writer, &living, &reported));
+        assert_eq!(is_retained, [true, false, true]);
     }
 }

@@ -8,14 +8,14 @@ use tidewire_bus::{Participant, RawTopic, RawWriter, WriteError, Writer, now_ns}
 use tidewire_types::bench::{Block1M, Block64};
 use tidewire_types::sensor::Temperature;
 
-use super::freeze::Freeze;
-use super::{Order, complain, say};
-use crate::books::{Said, Written};
+use super::pause_monitor::PauseMonitor;
+use super::{Request, emit, emit_error};
 use crate::pattern;
+use crate::stats::{Message, Written};
 use crate::topics::{Form, KEYS, Topic};
 
 /// How long a small sample stays on loan before it is sent, so that processes are killed and stopped with it.
-const HOLD: Duration = Duration::from_millis(2);
+const LOAN_HOLD_TIME: Duration = Duration::from_millis(2);
 
 enum Port {
     Plain(Writer<Block64>),
@@ -24,28 +24,28 @@ enum Port {
     State(Writer<Temperature>),
 }
 
-struct Line {
+struct TopicWriter {
     port: Port,
     topic: Topic,
     due: Instant,
-    book: Written,
+    stats: Written,
 }
 
-pub struct Writing {
+pub struct Writers {
     name: String,
-    lines: Vec<Line>,
-    freeze: Arc<Freeze>,
+    topic_writers: Vec<TopicWriter>,
+    pause_monitor: Arc<PauseMonitor>,
     buffer: Vec<u8>,
 }
 
-impl Writing {
+impl Writers {
     pub fn open(
         bus: &Participant,
         name: &str,
         topics: &[Topic],
-        freeze: Arc<Freeze>,
+        pause_monitor: Arc<PauseMonitor>,
     ) -> anyhow::Result<Self> {
-        let mut lines = Vec::new();
+        let mut topic_writers = Vec::new();
         for (index, topic) in topics.iter().enumerate() {
             let port = match topic.form {
                 Form::Plain => Port::Plain(bus.writer(topic.name, &topic.qos)?),
@@ -56,55 +56,61 @@ impl Writing {
                     Port::Bytes(bus.raw_writer(&raw, &topic.qos)?, least, most)
                 }
             };
-            let book = Written { topic: index, writer: guid(&port), ..Written::default() };
-            lines.push(Line { port, topic: topic.clone(), due: Instant::now(), book });
+            let stats = Written { topic: index, writer: guid(&port), ..Written::default() };
+            topic_writers.push(TopicWriter {
+                port,
+                topic: topic.clone(),
+                due: Instant::now(),
+                stats,
+            });
         }
         // Instances are this process's own, whichever one of its name it is.
         let name = format!("{name}/{}", std::process::id());
-        Ok(Self { name, lines, freeze, buffer: Vec::new() })
+        Ok(Self { name, topic_writers, pause_monitor, buffer: Vec::new() })
     }
 
     /// By topic.
     pub fn guids(&self) -> Vec<String> {
-        self.lines.iter().map(|line| line.book.writer.clone()).collect()
+        self.topic_writers.iter().map(|topic_writer| topic_writer.stats.writer.clone()).collect()
     }
 
-    pub fn run(&mut self, orders: &Receiver<Order>) {
+    pub fn run(&mut self, requests: &Receiver<Request>) {
         let mut holds = false;
         loop {
-            let next = self.lines.iter().map(|line| line.due).min();
+            let next = self.topic_writers.iter().map(|topic_writer| topic_writer.due).min();
             let wait = match next {
                 Some(due) if !holds => due.saturating_duration_since(Instant::now()),
                 _ => Duration::from_secs(3600),
             };
-            match orders.recv_timeout(wait) {
-                Ok(Order::Quit) | Err(RecvTimeoutError::Disconnected) => return,
-                Ok(Order::Hold) => {
+            match requests.recv_timeout(wait) {
+                Ok(Request::Quit) | Err(RecvTimeoutError::Disconnected) => return,
+                Ok(Request::Hold) => {
                     holds = true;
-                    self.tell();
+                    self.report();
                 }
-                Ok(Order::Mark) => {
-                    for index in 0..self.lines.len() {
+                Ok(Request::Mark) => {
+                    for index in 0..self.topic_writers.len() {
                         self.write(index);
                     }
-                    self.tell();
+                    self.report();
                 }
-                Ok(Order::Go(_)) => {
+                Ok(Request::Go(_)) => {
                     holds = false;
-                    for line in &mut self.lines {
-                        line.due = Instant::now();
-                        line.book.stall_ns = 0;
+                    for topic_writer in &mut self.topic_writers {
+                        topic_writer.due = Instant::now();
+                        topic_writer.stats.stall_ns = 0;
                     }
                 }
-                Ok(Order::Books) => (),
+                Ok(Request::Stats) => (),
                 Err(RecvTimeoutError::Timeout) => {
                     let now = Instant::now();
-                    for index in 0..self.lines.len() {
-                        if self.lines[index].due <= now {
+                    for index in 0..self.topic_writers.len() {
+                        if self.topic_writers[index].due <= now {
                             self.write(index);
-                            // What a stopped process did not write it does not catch up with.
-                            let line = &mut self.lines[index];
-                            line.due = (line.due + line.topic.period).max(Instant::now());
+                            // A process that was stopped does not catch up on the writes it missed.
+                            let topic_writer = &mut self.topic_writers[index];
+                            topic_writer.due =
+                                (topic_writer.due + topic_writer.topic.period).max(Instant::now());
                         }
                     }
                 }
@@ -112,64 +118,70 @@ impl Writing {
         }
     }
 
-    fn tell(&self) {
-        say(&Said::Written { books: self.lines.iter().map(|line| line.book.clone()).collect() });
+    fn report(&self) {
+        emit(&Message::Written {
+            all_stats: self
+                .topic_writers
+                .iter()
+                .map(|topic_writer| topic_writer.stats.clone())
+                .collect(),
+        });
     }
 
     fn write(&mut self, index: usize) {
-        let Self { name, lines, freeze, buffer } = self;
-        let Line { port, topic, book, .. } = &mut lines[index];
-        book.last += 1;
-        let counter = book.last;
+        let Self { name, topic_writers, pause_monitor, buffer } = self;
+        let TopicWriter { port, topic, stats, .. } = &mut topic_writers[index];
+        stats.last += 1;
+        let counter = stats.last;
         let (written, stall) = match port {
-            Port::Plain(writer) => write_plain(writer, counter, freeze),
-            Port::Large(writer) => freeze.time(|| {
+            Port::Plain(writer) => write_plain(writer, counter, pause_monitor),
+            Port::Large(writer) => pause_monitor.time(|| {
                 let mut loan = writer.loan()?;
                 pattern::fill(&mut loan.data, counter);
                 loan.send()
             }),
             Port::Bytes(writer, least, most) => {
                 let words = (*most - *least) / 8 + 1;
-                // Lengths that jump: 61 is prime to what there are.
+                // Vary the length: 61 is coprime to the number of lengths.
                 let len = *least + 8 * (counter as usize * 61 % words);
                 buffer.resize(4 + len, 0);
                 buffer[..4].copy_from_slice(&[0, 1, 0, 0]);
                 pattern::fill(&mut buffer[4..], counter);
-                freeze.time(|| writer.write(buffer, now_ns(), None))
+                pause_monitor.time(|| writer.write(buffer, now_ns(), None))
             }
             Port::State(writer) => {
                 let point = format!("{name}/{}", counter % KEYS);
                 let value = Temperature { point: point.clone(), celsius: counter as f64 };
-                let done = freeze.time(|| writer.write(&value));
-                book.values.insert(point, counter);
+                let done = pause_monitor.time(|| writer.write(&value));
+                stats.values.insert(point, counter);
                 done
             }
         };
-        book.stall_ns = book.stall_ns.max(stall.as_nanos() as u64);
+        stats.stall_ns = stats.stall_ns.max(stall.as_nanos() as u64);
         match written {
             Ok(()) => (),
             Err(WriteError::Timeout { .. }) => {
-                say(&Said::Refused { writer: book.writer.clone(), counter });
+                emit(&Message::Refused { writer: stats.writer.clone(), counter });
             }
-            Err(error) => complain(format!("{}: {error}", topic.name)),
+            Err(error) => emit_error(format!("{}: {error}", topic.name)),
         }
     }
 }
 
-/// Loaned, held and sent: loan and send may each wait.
+/// Loans, holds and sends a sample. Both the loan and the send may block.
 fn write_plain(
     writer: &Writer<Block64>,
     counter: u64,
-    freeze: &Freeze,
+    pause_monitor: &PauseMonitor,
 ) -> (Result<(), WriteError>, Duration) {
-    let (loan, waited) = freeze.time(|| writer.loan());
+    let (loan, waited) = pause_monitor.time(|| writer.loan());
     let mut loan = match loan {
         Ok(loan) => loan,
         Err(error) => return (Err(error), waited),
     };
     pattern::fill(&mut loan.data, counter);
-    std::thread::sleep(HOLD);
-    let (sent, took) = freeze.time(|| loan.send());
+    std::thread::sleep(LOAN_HOLD_TIME);
+    let (sent, took) = pause_monitor.time(|| loan.send());
     (sent, waited.max(took))
 }
 

@@ -1,12 +1,12 @@
-//! Whether the books of two sides balance.
+//! Compares the sample counts of writers and readers.
 //!
-//! Samples "between live ends" are those from the first one of a writer that a reader took to the last
-//! one written, both alive at the audit. Of them a RELIABLE reader got each once and in order, except
-//! - over DDS, those that the writer was refused ([`WriteError::Timeout`]): it knows. And a few of those
-//!   of 1 MiB, which `lost` counts and the stage limits: RustDDS gives up repairing a sample once 16 MiB
-//!   of its topic have come after it, which takes six seconds here;
-//! - on shared memory, those for which the reader made no room within `max_blocking_time` because it
-//!   did not run for so long: `lost` counts them.
+//! Samples "between live endpoints" run from the first one that a reader took from a writer to the last one written, with both
+//! alive at the audit. A RELIABLE reader receives each of them once and in order, except:
+//! - over DDS, those whose write failed with [`WriteError::Timeout`], and a few samples
+//!   of 1 MiB, which `lost` counts and the runner limits: RustDDS gives up repairing a sample once 16 MiB
+//!   of its topic have followed it, which takes six seconds here;
+//! - on shared memory, those that found the reader's queue full for `max_blocking_time` because it
+//!   was not running: `lost` counts them.
 //!
 //! [`WriteError::Timeout`]: tidewire_bus::WriteError::Timeout
 
@@ -16,13 +16,13 @@ use std::time::Duration;
 use super::{Read, Written};
 use crate::topics::{DEPTH, Form, MAX_BLOCKING, Topic};
 
-/// How long a write may take beside the wait of each transport: encoding, copying, and the scheduler of
-/// a loaded machine. Time in which the whole process did not run is not counted.
+/// Time a write may take on top of each transport's blocking time: encoding, copying, and scheduling on a loaded machine. Pauses
+/// of the whole process do not count.
 const MARGIN: Duration = Duration::from_secs(1);
 
-/// One process at the audit.
+/// The state of one process at an audit.
 #[derive(Clone, Debug, Default)]
-pub struct Side {
+pub struct Snapshot {
     /// Its name.
     pub name: String,
     /// Its process id.
@@ -31,9 +31,9 @@ pub struct Side {
     pub shm: bool,
     /// Whether it is on DDS.
     pub dds: bool,
-    /// Whether it was stopped, or came to life, since the last audit.
+    /// Whether it was stopped or started since the last audit.
     pub disturbed: bool,
-    /// The longest time it did not run since then.
+    /// Its longest pause since the last audit.
     pub frozen: Duration,
     /// What it wrote.
     pub written: Vec<Written>,
@@ -41,23 +41,23 @@ pub struct Side {
     pub read: Vec<Read>,
 }
 
-/// What is known beside the books of the living.
+/// State that is carried from one audit to the next.
 #[derive(Debug, Default)]
 pub struct Audit {
-    /// Samples each writer was refused, by GUID.
+    /// Each writer's timed-out samples, by GUID.
     refused: BTreeMap<String, Refusals>,
-    /// Samples refused so far.
+    /// Total of timed-out writes.
     count: u64,
-    /// Samples that readers miss because their writer was refused them: by process id and topic.
+    /// Samples that readers miss because the write timed out, by process id and topic.
     excused: BTreeMap<(u32, usize), u64>,
-    /// Pairs of ends that were compared.
+    /// Writer-reader pairs compared.
     pub pairs: u64,
-    /// Large samples that readers on DDS lost between live ends, and where.
+    /// Large samples that DDS readers lost between live endpoints, and where.
     pub given_up: u64,
     pub gaps: Vec<String>,
 }
 
-/// Samples a writer was refused.
+/// The samples of one writer whose write timed out.
 #[derive(Debug, Default)]
 struct Refusals {
     /// Whether the writer is on shared memory.
@@ -66,7 +66,7 @@ struct Refusals {
 }
 
 impl Audit {
-    /// Notes a sample that a writer was refused.
+    /// Records a timed-out write.
     pub fn refuse(&mut self, writer: &str, shm: bool, counter: u64) {
         self.count += 1;
         let refusals = self.refused.entry(writer.to_owned()).or_default();
@@ -74,71 +74,78 @@ impl Audit {
         refusals.counters.insert(counter);
     }
 
-    /// Samples that were refused so far.
+    /// Total of timed-out writes.
     pub fn refused(&self) -> u64 {
         self.count
     }
 
-    /// What does not balance, in words.
-    pub fn check(&mut self, topics: &[Topic], sides: &[Side]) -> Vec<String> {
+    /// Returns a message for each mismatch.
+    pub fn check(&mut self, topics: &[Topic], snapshots: &[Snapshot]) -> Vec<String> {
         let mut wrong = Vec::new();
         let mut writers = BTreeMap::new();
-        for side in sides {
-            for book in &side.written {
-                writers.insert(book.writer.as_str(), (side, book));
-                wrong.extend(Self::stalled(topics, side, book));
+        for snapshot in snapshots {
+            for stats in &snapshot.written {
+                writers.insert(stats.writer.as_str(), (snapshot, stats));
+                wrong.extend(Self::stalled(topics, snapshot, stats));
             }
         }
-        for reader in sides {
-            for book in &reader.read {
-                self.alone(&topics[book.topic], reader, book, &mut wrong);
+        for reader in snapshots {
+            for stats in &reader.read {
+                self.check_reader(&topics[stats.topic], reader, stats, &mut wrong);
                 let of_topic = writers.values().filter(|(writer, written)| {
                     let meet = writer.shm && reader.shm || writer.dds && reader.dds;
-                    meet && written.topic == book.topic
+                    meet && written.topic == stats.topic
                 });
                 for (writer, written) in of_topic {
                     self.pairs += 1;
-                    let pair =
-                        format!("{}: {} to {}", topics[book.topic].name, writer.name, reader.name);
-                    let found = self.pair(&topics[book.topic], (writer, written), (reader, book));
-                    wrong.extend(found.into_iter().map(|what| format!("{pair}: {what}")));
+                    let check_pair =
+                        format!("{}: {} to {}", topics[stats.topic].name, writer.name, reader.name);
+                    let found =
+                        self.check_pair(&topics[stats.topic], (writer, written), (reader, stats));
+                    wrong.extend(found.into_iter().map(|what| format!("{check_pair}: {what}")));
                 }
             }
         }
         wrong
     }
 
-    /// Forgets all writers but these: the others' books are closed for good.
+    /// Forgets all writers but these; the others have exited.
     pub fn keep(&mut self, writers: &BTreeSet<String>) {
         self.refused.retain(|writer, _| writers.contains(writer));
     }
 
-    /// Whether the writer was refused this sample.
+    /// Whether the write of this sample timed out.
     pub fn is_refused(&self, writer: &str, counter: u64) -> bool {
         self.refused.get(writer).is_some_and(|refused| refused.counters.contains(&counter))
     }
 
     /// A write ends within `max_blocking_time`, counted once for each transport it waits on.
-    fn stalled(topics: &[Topic], side: &Side, book: &Written) -> Option<String> {
-        let topic = &topics[book.topic];
-        let waits = u32::from(side.shm) + u32::from(side.dds);
+    fn stalled(topics: &[Topic], snapshot: &Snapshot, stats: &Written) -> Option<String> {
+        let topic = &topics[stats.topic];
+        let waits = u32::from(snapshot.shm) + u32::from(snapshot.dds);
         let limit = if topic.is_reliable() { waits * MAX_BLOCKING + MARGIN } else { MARGIN };
-        let stall = Duration::from_nanos(book.stall_ns);
+        let stall = Duration::from_nanos(stats.stall_ns);
         (stall > limit).then(|| {
             format!(
                 "{}: a write of {} took {stall:?}, the limit is {limit:?}",
-                topic.name, side.name
+                topic.name, snapshot.name
             )
         })
     }
 
-    /// What a reader's books must say whoever wrote.
-    fn alone(&mut self, topic: &Topic, side: &Side, book: &Read, wrong: &mut Vec<String>) {
-        let here = format!("{}: {}", topic.name, side.name);
-        if book.corrupt > 0 {
-            wrong.push(format!("{here}: {} samples were not whole", book.corrupt));
+    /// Checks the invariants of a reader that hold for any writer.
+    fn check_reader(
+        &mut self,
+        topic: &Topic,
+        snapshot: &Snapshot,
+        stats: &Read,
+        wrong: &mut Vec<String>,
+    ) {
+        let here = format!("{}: {}", topic.name, snapshot.name);
+        if stats.corrupt > 0 {
+            wrong.push(format!("{here}: {} samples were corrupt", stats.corrupt));
         }
-        for (writer, track) in &book.tracks {
+        for (writer, track) in &stats.tracks {
             if track.repeats > 0 {
                 wrong.push(format!(
                     "{here}: {} samples of {writer} came twice or late",
@@ -149,27 +156,27 @@ impl Audit {
         if !topic.is_stream() {
             return;
         }
-        let excused = self.excused.entry((side.pid, book.topic)).or_default();
-        for (writer, track) in &book.tracks {
-            // A sample that shared memory refuses has a number all the same, so `lost` counts it.
-            if let Some(refused) = self.refused.get(writer).filter(|by| !(side.shm && by.shm)) {
+        let excused = self.excused.entry((snapshot.pid, stats.topic)).or_default();
+        for (writer, track) in &stats.tracks {
+            // A write that times out on shared memory still uses a sequence number, so `lost` counts it.
+            if let Some(refused) = self.refused.get(writer).filter(|by| !(snapshot.shm && by.shm)) {
                 let counters = track.missing().filter(|counter| refused.counters.contains(counter));
                 *excused += counters.count() as u64;
             }
         }
-        if book.missing != book.lost + *excused {
+        if stats.missing != stats.lost + *excused {
             wrong.push(format!(
                 "{here}: {} samples are missing, the reader says {} are lost and writers were refused {excused}",
-                book.missing, book.lost
+                stats.missing, stats.lost
             ));
         }
     }
 
-    fn pair(
+    fn check_pair(
         &mut self,
         topic: &Topic,
-        (writer, written): (&Side, &Written),
-        (reader, read): (&Side, &Read),
+        (writer, written): (&Snapshot, &Written),
+        (reader, read): (&Snapshot, &Read),
     ) -> Vec<String> {
         let mut wrong = Vec::new();
         if written.last == 0 {
@@ -233,7 +240,7 @@ impl Audit {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::books::Track;
+    use crate::stats::Track;
     use crate::topics::topics;
 
     const PLAIN: usize = 0;
@@ -259,22 +266,27 @@ mod tests {
         Read { topic, lost, missing, tracks, ..Read::default() }
     }
 
-    fn sides(shm: bool, written: Written, read: Read) -> [Side; 2] {
-        let writer = Side {
+    fn snapshots(shm: bool, written: Written, read: Read) -> [Snapshot; 2] {
+        let writer = Snapshot {
             name: "writer".into(),
             shm,
             dds: !shm,
             written: vec![written],
-            ..Side::default()
+            ..Snapshot::default()
         };
-        let reader =
-            Side { name: "reader".into(), shm, dds: !shm, read: vec![read], ..Side::default() };
+        let reader = Snapshot {
+            name: "reader".into(),
+            shm,
+            dds: !shm,
+            read: vec![read],
+            ..Snapshot::default()
+        };
         [writer, reader]
     }
 
     #[track_caller]
-    fn finds(audit: &mut Audit, sides: &[Side], words: &[&str]) {
-        let wrong = audit.check(&topics(), sides);
+    fn finds(audit: &mut Audit, snapshots: &[Snapshot], words: &[&str]) {
+        let wrong = audit.check(&topics(), snapshots);
         assert_eq!(wrong.len(), words.len(), "{wrong:?}");
         for (wrong, word) in wrong.iter().zip(words) {
             assert!(wrong.contains(word), "`{wrong}` lacks `{word}`");
@@ -282,17 +294,17 @@ mod tests {
     }
 
     #[test]
-    fn whole_books_balance() {
+    fn complete_counts_match() {
         let mut audit = Audit::default();
-        finds(&mut audit, &sides(true, written(PLAIN, 9), read(PLAIN, 0, track(4..=9))), &[]);
+        finds(&mut audit, &snapshots(true, written(PLAIN, 9), read(PLAIN, 0, track(4..=9))), &[]);
         assert_eq!(audit.pairs, 1);
     }
 
     #[test]
-    fn what_is_missing_doubled_or_broken_is_found() {
+    fn missing_duplicate_and_corrupt_samples_are_found() {
         let mut audit = Audit::default();
         let mut check = |read: Read, words: &[&str]| {
-            finds(&mut audit, &sides(true, written(PLAIN, 9), read), words);
+            finds(&mut audit, &snapshots(true, written(PLAIN, 9), read), words);
         };
         check(read(PLAIN, 0, track(4..=8)), &["8 is the last"]);
         check(read(PLAIN, 1, track([4, 5, 7, 8, 9])), &["between 6 and 6 never"]);
@@ -306,13 +318,13 @@ mod tests {
     #[test]
     fn a_stopped_reader_may_lose_what_it_counts() {
         let gap = || read(PLAIN, 1, track([4, 5, 7, 8, 9]));
-        let mut stopped = sides(true, written(PLAIN, 9), gap());
+        let mut stopped = snapshots(true, written(PLAIN, 9), gap());
         stopped[1].disturbed = true;
         finds(&mut Audit::default(), &stopped, &[]);
-        let mut asleep = sides(true, written(PLAIN, 9), gap());
+        let mut asleep = snapshots(true, written(PLAIN, 9), gap());
         asleep[1].frozen = MAX_BLOCKING;
         finds(&mut Audit::default(), &asleep, &[]);
-        let mut silent = sides(true, written(PLAIN, 9), Read { lost: 0, ..gap() });
+        let mut silent = snapshots(true, written(PLAIN, 9), Read { lost: 0, ..gap() });
         silent[1].disturbed = true;
         finds(&mut Audit::default(), &silent, &["the reader says 0"]);
     }
@@ -322,22 +334,23 @@ mod tests {
         let gap = || read(PLAIN, 0, track([4, 5, 7, 8, 9]));
         let mut audit = Audit::default();
         audit.refuse("w", false, 6);
-        finds(&mut audit, &sides(false, written(PLAIN, 9), gap()), &[]);
+        finds(&mut audit, &snapshots(false, written(PLAIN, 9), gap()), &[]);
         assert_eq!(audit.given_up, 0);
-        let lost = sides(false, written(PLAIN, 9), Read { lost: 1, ..gap() });
+        let lost = snapshots(false, written(PLAIN, 9), Read { lost: 1, ..gap() });
         finds(&mut Audit::default(), &lost, &["between 6 and 6 never"]);
         let large = Read { topic: LARGE, lost: 1, ..gap() };
         let mut audit = Audit::default();
-        finds(&mut audit, &sides(false, written(LARGE, 9), large), &[]);
-        assert_eq!((audit.given_up, audit.gaps.len()), (1, 1), "the stage has a limit for these");
-        let silent = sides(false, written(PLAIN, 9), gap());
+        finds(&mut audit, &snapshots(false, written(LARGE, 9), large), &[]);
+        assert_eq!((audit.given_up, audit.gaps.len()), (1, 1), "the runner has a limit for these");
+        let silent = snapshots(false, written(PLAIN, 9), gap());
         finds(&mut Audit::default(), &silent, &["the reader says 0", "never"]);
     }
 
     #[test]
-    fn histories_values_and_stalls_are_looked_at() {
+    fn histories_values_and_stalls_are_checked() {
         let last = 2 * u64::from(DEPTH);
-        let late = |first| sides(true, written(EVENT, last), read(EVENT, 0, track(first..=last)));
+        let late =
+            |first| snapshots(true, written(EVENT, last), read(EVENT, 0, track(first..=last)));
         let due = u64::from(DEPTH) + 1;
         finds(&mut Audit::default(), &late(due), &[]);
         finds(&mut Audit::default(), &late(due + 1), &["a late joiner"]);
@@ -345,14 +358,14 @@ mod tests {
         let values = |value| BTreeMap::from([("p".to_owned(), value)]);
         let state = |seen| {
             let wrote = Written { values: values(7), ..written(STATE, 9) };
-            sides(true, wrote, Read { topic: STATE, values: values(seen), ..Read::default() })
+            snapshots(true, wrote, Read { topic: STATE, values: values(seen), ..Read::default() })
         };
         finds(&mut Audit::default(), &state(7), &[]);
         finds(&mut Audit::default(), &state(6), &["`p` was last 7"]);
 
         let slow = |stall_ns| {
             let wrote = Written { stall_ns, ..written(PLAIN, 9) };
-            sides(false, wrote, read(PLAIN, 0, track(4..=9)))
+            snapshots(false, wrote, read(PLAIN, 0, track(4..=9)))
         };
         let limit = (MAX_BLOCKING + MARGIN).as_nanos() as u64;
         finds(&mut Audit::default(), &slow(limit), &[]);

@@ -1,4 +1,4 @@
-//! A place on the stage: a role, and the process that plays it now.
+//! A role, and the process that currently runs it.
 
 use std::fs::OpenOptions;
 use std::io::{BufRead, BufReader, Write};
@@ -11,29 +11,29 @@ use anyhow::{Context, bail};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::stacks;
-use crate::books::{Read, Said, Written};
-use crate::node::{Order, Role};
+use crate::node::{Request, Role};
+use crate::stats::{Message, Read, Written};
 
-/// What a process may take to start, to answer and to end on a loaded machine.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+/// Time allowed for a process to start, respond or exit on a loaded machine.
+pub const PROCESS_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub struct Slot {
     pub role: Role,
-    /// Whether faults may befall it.
-    pub victim: bool,
+    /// Whether faults are injected into it.
+    pub gets_faults: bool,
     domain: u16,
     place: PathBuf,
     logs: PathBuf,
     process: Option<Process>,
     /// Whether it was stopped or started since the last audit.
     pub disturbed: bool,
-    /// When the plan wants it to go on or to come back.
+    /// When it is due to resume or restart.
     pub resume: Option<Instant>,
 }
 
 struct Process {
     child: Child,
-    orders: ChildStdin,
+    requests: ChildStdin,
     lines: Receiver<String>,
     /// GUIDs of its writers by topic, when it is up.
     up: Option<Vec<String>>,
@@ -45,10 +45,10 @@ struct Process {
 }
 
 impl Slot {
-    pub fn new(role: Role, victim: bool, domain: u16, place: &Path, logs: &Path) -> Self {
+    pub fn new(role: Role, gets_faults: bool, domain: u16, place: &Path, logs: &Path) -> Self {
         let (place, logs) = (place.to_owned(), logs.to_owned());
         let (process, disturbed, resume) = (None, false, None);
-        Self { role, victim, domain, place, logs, process, disturbed, resume }
+        Self { role, gets_faults, domain, place, logs, process, disturbed, resume }
     }
 
     pub fn is_alive(&self) -> bool {
@@ -78,8 +78,8 @@ impl Slot {
             .stderr(log)
             .spawn()
             .with_context(|| format!("cannot start `{}`", self.role.name))?;
-        let (orders, out) = (child.stdin.take(), child.stdout.take());
-        let (Some(orders), Some(out)) = (orders, out) else { bail!("no pipes") };
+        let (requests, out) = (child.stdin.take(), child.stdout.take());
+        let (Some(requests), Some(out)) = (requests, out) else { bail!("no pipes") };
         let (send, lines) = channel();
         std::thread::Builder::new().name("soak-lines".into()).spawn(move || {
             for line in BufReader::new(out).lines().map_while(Result::ok) {
@@ -90,7 +90,7 @@ impl Slot {
         })?;
         self.process = Some(Process {
             child,
-            orders,
+            requests,
             lines,
             up: None,
             stopped: false,
@@ -103,18 +103,18 @@ impl Slot {
         Ok(())
     }
 
-    /// Takes in what the process has said; gives the samples it was refused.
-    pub fn hear(&mut self, wrong: &mut Vec<String>) -> Vec<(String, u64)> {
+    /// Handles the messages of the process and returns its timed-out writes.
+    pub fn poll(&mut self, wrong: &mut Vec<String>) -> Vec<(String, u64)> {
         let Some(process) = &mut self.process else { return Vec::new() };
         process.listen();
         for error in process.errors.drain(..).map(|error| format!("{}: {error}", self.role.name)) {
-            // What is wrong at each look is told once.
+            // Report a recurring error only once.
             if !wrong.contains(&error) {
                 wrong.push(error);
             }
         }
         if let Ok(Some(status)) = process.child.try_wait() {
-            wrong.push(format!("{} has ended by itself: {status}", self.role.name));
+            wrong.push(format!("{} exited unexpectedly: {status}", self.role.name));
             self.process = None;
             return Vec::new();
         }
@@ -130,7 +130,7 @@ impl Slot {
         Ok(())
     }
 
-    pub fn go_on(&mut self) -> anyhow::Result<()> {
+    pub fn resume(&mut self) -> anyhow::Result<()> {
         self.signal(Signal::CONT)?;
         if let Some(process) = &mut self.process {
             process.stopped = false;
@@ -138,30 +138,30 @@ impl Slot {
         Ok(())
     }
 
-    /// `kill -9`; what it was refused before.
+    /// Sends SIGKILL and returns the timed-out writes so far.
     pub fn kill(&mut self) -> anyhow::Result<Vec<(String, u64)>> {
         self.signal(Signal::KILL)?;
         let Some(mut process) = self.process.take() else { return Ok(Vec::new()) };
         process.child.wait()?;
-        process.listen_to_the_end();
+        process.drain_output();
         Ok(process.refused)
     }
 
-    /// Lets it end by itself; what it was refused before.
+    /// Shuts it down cleanly and returns the timed-out writes so far.
     pub fn quit(&mut self) -> anyhow::Result<Vec<(String, u64)>> {
-        self.order(&Order::Quit);
+        self.request(&Request::Quit);
         let Some(mut process) = self.process.take() else { return Ok(Vec::new()) };
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + PROCESS_TIMEOUT;
         while process.child.try_wait()?.is_none() {
             if Instant::now() > deadline {
                 let stacks = self.logs.join(format!("{}.stacks", self.role.name));
-                let told = stacks::write(process.child.id(), &stacks);
+                let dump = stacks::write(process.child.id(), &stacks);
                 let _ = process.child.kill();
                 let _ = process.child.wait();
                 let place =
-                    told.map_or_else(|error| error.to_string(), |()| stacks.display().to_string());
+                    dump.map_or_else(|error| error.to_string(), |()| stacks.display().to_string());
                 bail!(
-                    "{} did not end within {PATIENCE:?}; what it was at: {place}",
+                    "{} did not exit within {PROCESS_TIMEOUT:?}; its stack traces: {place}",
                     self.role.name
                 );
             }
@@ -171,14 +171,14 @@ impl Slot {
         if !status.success() {
             bail!("{} ended with {status}", self.role.name);
         }
-        process.listen_to_the_end();
+        process.drain_output();
         Ok(process.refused)
     }
 
-    /// Ends it for good; what went wrong with that.
+    /// Shuts it down for good and reports any errors.
     pub fn end(&mut self) -> Option<String> {
         if self.is_stopped() {
-            let _ = self.go_on();
+            let _ = self.resume();
         }
         match self.is_alive() {
             true => self.quit().err().map(|error| error.to_string()),
@@ -195,19 +195,19 @@ impl Slot {
         Ok(())
     }
 
-    /// Tells the process something. One that has just ended does not hear it, which
-    /// [`hear`](Self::hear) finds.
-    pub fn order(&mut self, order: &Order) {
+    /// Sends a request. If the process has just exited, [`poll`](Self::poll) detects that.
+    pub fn request(&mut self, request: &Request) {
         let Some(process) = &mut self.process else { return };
-        match order {
-            Order::Hold | Order::Mark => process.written = None,
-            Order::Books => process.read = None,
-            Order::Go(_) | Order::Quit => (),
+        match request {
+            Request::Hold | Request::Mark => process.written = None,
+            Request::Stats => process.read = None,
+            Request::Go(_) | Request::Quit => (),
         }
-        let _ = writeln!(process.orders, "{}", order.text()).and_then(|()| process.orders.flush());
+        let _ = writeln!(process.requests, "{}", request.text())
+            .and_then(|()| process.requests.flush());
     }
 
-    /// Whether its endpoints are made.
+    /// Whether its endpoints exist.
     pub fn is_up(&self) -> bool {
         self.writers().is_some()
     }
@@ -217,12 +217,12 @@ impl Slot {
         self.process.as_ref()?.up.as_ref()
     }
 
-    /// The answer to the last `Hold` or `Mark`.
+    /// The response to the last `Hold` or `Mark`.
     pub fn written(&self) -> Option<&Vec<Written>> {
         self.process.as_ref()?.written.as_ref()
     }
 
-    /// The answer to the last `Books`.
+    /// The response to the last `Stats`.
     pub fn read(&self) -> Option<&(Vec<Read>, Duration)> {
         self.process.as_ref()?.read.as_ref()
     }
@@ -231,27 +231,27 @@ impl Slot {
 impl Process {
     fn listen(&mut self) {
         while let Ok(line) = self.lines.try_recv() {
-            self.take_in(&line);
+            self.handle_line(&line);
         }
     }
 
-    /// The process is gone, so its output ends.
-    fn listen_to_the_end(&mut self) {
+    /// Reads the remaining output of a process that has exited.
+    fn drain_output(&mut self) {
         while let Ok(line) = self.lines.recv() {
-            self.take_in(&line);
+            self.handle_line(&line);
         }
     }
 
-    fn take_in(&mut self, line: &str) {
+    fn handle_line(&mut self, line: &str) {
         match serde_json::from_str(line) {
-            Ok(Said::Up { writers }) => self.up = Some(writers),
-            Ok(Said::Refused { writer, counter }) => self.refused.push((writer, counter)),
-            Ok(Said::Error { text }) => self.errors.push(text),
-            Ok(Said::Written { books }) => self.written = Some(books),
-            Ok(Said::Read { books, frozen_ns }) => {
-                self.read = Some((books, Duration::from_nanos(frozen_ns)));
+            Ok(Message::Up { writers }) => self.up = Some(writers),
+            Ok(Message::Refused { writer, counter }) => self.refused.push((writer, counter)),
+            Ok(Message::Error { text }) => self.errors.push(text),
+            Ok(Message::Written { all_stats }) => self.written = Some(all_stats),
+            Ok(Message::Read { all_stats, frozen_ns }) => {
+                self.read = Some((all_stats, Duration::from_nanos(frozen_ns)));
             }
-            // The last line of a process that was killed may be cut.
+            // The last line of a killed process may be truncated.
             Err(_) => (),
         }
     }

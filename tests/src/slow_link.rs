@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-/// A TCP link between two sites that carries so many bytes a second each way. It can stall and be cut.
+/// A TCP proxy between two sites with a bandwidth limit in each direction. It can stall and be cut.
 pub struct SlowLink {
     port: u16,
     link: Arc<Link>,
@@ -24,7 +24,7 @@ struct Link {
 }
 
 impl SlowLink {
-    /// Leads to a port of this host.
+    /// Forwards to a local port.
     ///
     /// # Panics
     /// There is no free port.
@@ -70,12 +70,12 @@ impl SlowLink {
         self.link.breaks.load(Ordering::Relaxed)
     }
 
-    /// Carries nothing from now on, without a word to either side; or goes on.
+    /// Silently stops forwarding, or resumes.
     pub fn stall(&self, stalled: bool) {
         self.link.stalled.store(stalled, Ordering::Relaxed);
     }
 
-    /// Breaks all connections and refuses new ones; or lets them pass again.
+    /// Closes all connections and refuses new ones, or accepts them again.
     pub fn cut(&self, cut: bool) {
         self.link.cut.store(cut, Ordering::Relaxed);
         if cut {

@@ -1,25 +1,25 @@
-//! What shall become of what a client sends.
+//! The expected outcome of what a client sends.
 
 use tidewire_ingress::Reason;
 
-/// Of one frame or line.
+/// The outcome of one frame or line.
 #[derive(Clone, Debug)]
-pub enum Fate {
-    /// Written; the client is told if it asked.
+pub enum Outcome {
+    /// Written, and acknowledged if the client requested it.
     Written { id: u32, answer: bool },
-    /// Refused, and what follows goes on.
+    /// Rejected; parsing continues.
     Refused { id: u32, reason: Reason },
-    /// Refused, and what follows in the same stream or datagram cannot be understood.
+    /// Rejected, and the rest of the stream or datagram cannot be parsed.
     Lost(Reason),
-    /// Says nothing: a comment.
+    /// Ignored, such as a comment.
     Nothing,
 }
 
-/// What a client of frames is told: its number, a code, whether the connection ends.
+/// The reply to a frame: its id, a code, and whether the connection closes.
 pub type Reply = (u32, u16, bool);
 
-impl Fate {
-    /// The reason it counts for.
+impl Outcome {
+    /// The reason under which a rejection is counted.
     pub fn reason(&self) -> Option<Reason> {
         match self {
             Self::Refused { reason, .. } | Self::Lost(reason) => Some(*reason),
@@ -27,7 +27,7 @@ impl Fate {
         }
     }
 
-    /// The reply in frames.
+    /// The expected reply in the frame protocol.
     pub fn reply(&self, stream: bool) -> Option<Reply> {
         match *self {
             Self::Written { id, answer } => answer.then_some((id, 0, false)),

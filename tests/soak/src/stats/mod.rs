@@ -1,4 +1,4 @@
-//! What each process has written and read, and what must be equal.
+//! The statistics that each process reports on its writers and readers, and their audit.
 
 mod audit;
 mod track;
@@ -7,71 +7,71 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-pub use audit::{Audit, Side};
+pub use audit::{Audit, Snapshot};
 pub use track::Track;
 
-/// One line of a process.
+/// One JSON line from a process to the runner.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase", tag = "event")]
-pub enum Said {
-    /// All its endpoints are made.
+pub enum Message {
+    /// All its endpoints exist.
     Up {
         /// GUIDs of its writers, by topic.
         writers: Vec<String>,
     },
-    /// A write did not return in time: told at once, since the writer may be killed.
+    /// A write timed out. Reported at once, since the process may be killed.
     Refused {
-        /// Its GUID.
+        /// The writer's GUID.
         writer: String,
-        /// Which sample.
+        /// The sample's number.
         counter: u64,
     },
-    /// Something that must not happen.
+    /// An invariant was violated.
     Error {
-        /// What.
+        /// The error message.
         text: String,
     },
-    /// What it has written; nothing is being written now.
+    /// Statistics of its writers, which are now paused.
     Written {
         /// By topic.
-        books: Vec<Written>,
+        all_stats: Vec<Written>,
     },
-    /// What it has read.
+    /// Statistics of its readers.
     Read {
         /// By topic.
-        books: Vec<Read>,
-        /// The longest time the process did not run since it was told to go on, in ns.
+        all_stats: Vec<Read>,
+        /// The longest pause of the process since the last `Go`, in ns.
         frozen_ns: u64,
     },
 }
 
-/// A writer's books.
+/// Statistics of one writer.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Written {
-    /// Which topic, by its place in the list.
+    /// Index of the topic.
     pub topic: usize,
     /// GUID.
     pub writer: String,
     /// Number of the last sample.
     pub last: u64,
-    /// The longest a write took, without the time the process did not run, in ns.
+    /// The longest write, excluding pauses of the process, in ns.
     pub stall_ns: u64,
     /// The last value of each instance.
     pub values: BTreeMap<String, u64>,
 }
 
-/// A reader's books.
+/// Statistics of one reader.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Read {
-    /// Which topic, by its place in the list.
+    /// Index of the topic.
     pub topic: usize,
     /// Samples taken.
     pub received: u64,
-    /// What the reader says it lost.
+    /// The reader's own count of lost samples.
     pub lost: u64,
-    /// Numbers that never came, of all writers there ever were.
+    /// Sample numbers that never arrived, over all writers so far.
     pub missing: u64,
-    /// Samples that were not whole.
+    /// Corrupt samples.
     pub corrupt: u64,
     /// By writer GUID.
     pub tracks: BTreeMap<String, Track>,

@@ -1,13 +1,13 @@
-//! A part of the day, and what was seen in it.
+//! The measurements of one period of the simulated day.
 
 use std::fmt;
 use std::time::Duration;
 
 use serde::Serialize;
 
-/// Sizes are the highest ones, in bytes.
+/// Sizes are peak values, in bytes.
 #[derive(Default, Serialize)]
-pub struct Stretch {
+pub struct Period {
     hour: usize,
     pub samples: u64,
     pub memory: u64,
@@ -19,16 +19,16 @@ pub struct Stretch {
     writes: Vec<Duration>,
 }
 
-impl Stretch {
+impl Period {
     pub const HEAD: &str = " HOUR      SAMPLES    MEMORY      DISK  WRITE p50    p99";
 
-    /// So many rows were on disk after this time.
+    /// Records a durable write and its latency.
     pub fn wrote(&mut self, samples: u64, took: Duration) {
         self.samples += samples;
         self.writes.push(took);
     }
 
-    /// Memory, disk and the tier, in bytes.
+    /// Records memory, disk and tier size, in bytes.
     pub fn saw(&mut self, memory: u64, disk: u64, archive: u64) {
         self.archive = self.archive.max(archive);
         self.memory = self.memory.max(memory);
@@ -45,7 +45,7 @@ impl Stretch {
     }
 }
 
-impl fmt::Display for Stretch {
+impl fmt::Display for Period {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { hour, samples, memory, disk, p50_ms, p99_ms, .. } = self;
         let (memory, disk) = (*memory as f64 / 1e6, *disk as f64 / 1e6);

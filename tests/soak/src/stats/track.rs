@@ -2,21 +2,21 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Numbers seen, in runs.
+/// The sample numbers received, as a range with gaps.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Track {
     /// The first number seen.
     pub first: u64,
-    /// The last.
+    /// The last number seen.
     pub last: u64,
     /// First and last number of each gap.
     pub gaps: Vec<(u64, u64)>,
-    /// Numbers that came twice or late.
+    /// Duplicate or out-of-order numbers.
     pub repeats: u64,
 }
 
 impl Track {
-    /// Notes a number; says how many were passed over.
+    /// Records a number and returns how many were skipped.
     pub fn see(&mut self, counter: u64) -> u64 {
         if self.last == 0 {
             (self.first, self.last) = (counter, counter);
@@ -39,7 +39,7 @@ impl Track {
         self.gaps.iter().flat_map(|&(from, to)| from..=to)
     }
 
-    /// Goes on from here with books that are closed.
+    /// Starts a new audit period at the last number.
     pub fn close(&mut self) {
         self.gaps.clear();
     }
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gaps_and_repeats_are_told_apart() {
+    fn gaps_and_repeats_are_distinguished() {
         let mut track = Track::default();
         let missing: Vec<u64> = [5, 6, 9, 9, 8, 10, 12].map(|n| track.see(n)).into();
         assert_eq!(missing, [0, 0, 2, 0, 0, 0, 1]);

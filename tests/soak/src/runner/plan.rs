@@ -1,4 +1,4 @@
-//! Faults at random, the same for the same seed.
+//! A random fault schedule, reproducible from its seed.
 
 use std::time::{Duration, Instant};
 
@@ -9,26 +9,26 @@ use serde::Serialize;
 
 use super::slot::Slot;
 
-/// What befell processes, counted.
+/// Counts of injected faults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Faults {
-    /// `kill -9` while it worked.
+    /// Killed with SIGKILL while running.
     pub killed: u64,
-    /// While it was starting.
+    /// Killed while starting.
     pub killed_young: u64,
-    /// While it was stopped.
+    /// Killed while stopped.
     pub killed_stopped: u64,
-    /// Stopped, and let go on.
+    /// Stopped and resumed.
     pub stopped: u64,
-    /// Ended by itself, and started again.
+    /// Shut down cleanly and restarted.
     pub restarted: u64,
 }
 
-/// The next faults.
+/// Schedules the faults.
 pub struct Plan {
     random: StdRng,
     next: Instant,
-    /// Samples that processes were refused before they ended.
+    /// Timed-out writes of processes that have exited.
     pub refused: Vec<(String, bool, u64)>,
 }
 
@@ -37,13 +37,13 @@ impl Plan {
         Self { random, next: Instant::now(), refused: Vec::new() }
     }
 
-    /// Does what is due.
+    /// Injects the faults and recoveries that are due.
     pub fn step(&mut self, slots: &mut [Slot], faults: &mut Faults) -> anyhow::Result<()> {
         let now = Instant::now();
         for slot in slots.iter_mut().filter(|slot| slot.resume.is_some_and(|at| at <= now)) {
             slot.resume = None;
             if slot.is_stopped() {
-                slot.go_on()?;
+                slot.resume()?;
             } else {
                 slot.start()?;
             }
@@ -53,13 +53,12 @@ impl Plan {
         }
         self.next = now + Duration::from_millis(self.random.random_range(300..1800));
         let mut free: Vec<_> =
-            slots.iter_mut().filter(|slot| slot.victim && slot.is_alive()).collect();
+            slots.iter_mut().filter(|slot| slot.gets_faults && slot.is_alive()).collect();
         let index = self.random.random_range(0..free.len().max(1));
         let Some(slot) = free.get_mut(index) else { return Ok(()) };
         let kinds = ["kill", "stop", "stop", "young", "restart"];
         let mut kind = kinds.choose(&mut self.random).copied().unwrap_or("stop");
-        // Nobody can tell that a process on DDS alone was killed until its lease has ended, and writers
-        // are refused samples until then.
+        // A killed DDS-only process is detected only when its lease expires, and writes time out until then.
         if !slot.role.shm && kind != "restart" && self.random.random_bool(0.9) {
             kind = "stop";
         }
@@ -74,7 +73,7 @@ impl Plan {
                 slot.resume = later(pause);
                 Vec::new()
             }
-            // It goes on when its time comes.
+            // It resumes when it is due.
             ("stop" | "restart", true) => Vec::new(),
             ("young", _) => {
                 faults.killed_young += 1;

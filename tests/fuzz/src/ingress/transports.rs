@@ -1,4 +1,4 @@
-//! The ways in, each with what comes out at the other end.
+//! Sends input over each transport of the ingress and captures the output.
 
 use parking_lot::Mutex;
 use tidewire_ingress::frame::{Frame, Reply};
@@ -7,20 +7,20 @@ use tidewire_ingress::udp::Datagram;
 use tidewire_ingress::{EndpointReport, Format, IngressOptions};
 
 use super::ethernet::Wire;
-use super::fate;
+use super::outcome;
 use crate::input::Input;
 use crate::random::Dice;
 
-/// A topic the bus refuses.
+/// A topic that the bus rejects.
 pub const REFUSED: &str = "refused";
 
-/// Whether the bus does. A line's measurement may be longer than any topic's name.
+/// Whether the bus rejects a topic. A measurement name may exceed the limit for topic names.
 pub fn refuses(topic: &str) -> bool {
     topic == REFUSED || topic.len() > 255
 }
 
-/// What was written and what was said of it.
-pub struct Told {
+/// The samples written to the bus, and the replies to the client.
+pub struct Output {
     /// Each sample as a frame.
     pub written: Vec<Vec<u8>>,
     pub replies: Vec<u8>,
@@ -38,12 +38,12 @@ pub fn ingress(max: usize) -> Ingress {
     Ingress::new(options, tidewire_types::registry())
 }
 
-/// Runs `way` with a bus that keeps what it is given.
-fn keeping<R>(
-    way: impl FnOnce(&(dyn Fn(&Frame<'_>) -> Result<(), tidewire_ingress::Reject> + Sync)) -> R,
+/// Runs `transport` against a mock bus that collects the samples.
+fn with_mock_bus<R>(
+    transport: impl FnOnce(&(dyn Fn(&Frame<'_>) -> Result<(), tidewire_ingress::Reject> + Sync)) -> R,
 ) -> (R, Vec<Vec<u8>>) {
     let written = Mutex::new(Vec::new());
-    let result = way(&|frame| {
+    let result = transport(&|frame| {
         if refuses(frame.topic) {
             return Err(refuse(frame));
         }
@@ -56,10 +56,10 @@ fn keeping<R>(
 }
 
 /// Through a Unix socket.
-pub fn connection(ingress: &Ingress, format: Format, packets: bool, parts: &[Vec<u8>]) -> Told {
+pub fn connection(ingress: &Ingress, format: Format, packets: bool, parts: &[Vec<u8>]) -> Output {
     let (replies, written) =
-        keeping(|write| ingress.connection(format, packets, parts, write).expect("sockets"));
-    Told { written, replies }
+        with_mock_bus(|write| ingress.connection(format, packets, parts, write).expect("sockets"));
+    Output { written, replies }
 }
 
 /// As a datagram, which may come as an Ethernet frame.
@@ -71,16 +71,16 @@ pub fn datagram(
 ) -> (EndpointReport, Vec<Vec<u8>>) {
     let wire = Wire::new(bytes, input);
     let datagram = if input.chance(2) {
-        wire.break_it(input);
+        wire.corrupt(input);
         ethernet(&wire.frame).expect("what we sent is right")
     } else {
         Datagram { source: wire.source, bytes }
     };
     assert_eq!((datagram.source, datagram.bytes), (wire.source, bytes));
-    keeping(|write| ingress.datagram(format, datagram, write).expect("right options"))
+    with_mock_bus(|write| ingress.datagram(format, datagram, write).expect("right options"))
 }
 
-/// Cuts a stream as a socket might: seldom where its frames end.
+/// Splits a stream as a socket might, rarely at frame boundaries.
 pub fn cut(stream: &[u8], input: &mut Input<'_>) -> Vec<Vec<u8>> {
     let (mut rest, mut parts) = (stream, Vec::new());
     while !rest.is_empty() {
@@ -94,7 +94,7 @@ pub fn cut(stream: &[u8], input: &mut Input<'_>) -> Vec<Vec<u8>> {
 }
 
 /// The replies to frames.
-pub fn replies(mut bytes: &[u8]) -> Vec<fate::Reply> {
+pub fn replies(mut bytes: &[u8]) -> Vec<outcome::Reply> {
     let mut out = Vec::new();
     while let Some((reply, length)) = Reply::decode(bytes) {
         assert_eq!(reply.text.is_empty(), reply.code == 0, "{reply:?}");

@@ -1,4 +1,4 @@
-//! What is told: a row for each audit, and a summary.
+//! The output: a row for each audit, and a summary.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -8,24 +8,23 @@ use serde_json::json;
 
 use super::plan::Faults;
 use super::resources::{Kind, Series};
-use crate::books::{Audit, Side};
+use crate::stats::{Audit, Snapshot};
 use crate::topics::MAX_BLOCKING;
 
-/// Large samples that readers on DDS may lose between live ends in a short run; in a long one, one in 10,000
-/// of all.
-const GIVEN_UP: u64 = 3;
+/// Large samples that DDS readers may lose between live endpoints in a short run. A long run may lose one in 10,000.
+const MAX_LOST_LARGE_SAMPLES: u64 = 3;
 
 pub struct Report {
     seed: u64,
     json: bool,
     start: Instant,
     pub faults: Faults,
-    /// What must not be, in words.
+    /// Messages of the failed checks.
     pub wrong: Vec<String>,
     audits: u64,
     /// Samples read and lost, by process.
     totals: BTreeMap<(String, u32), (u64, u64)>,
-    /// The longest write of processes on both ways, on shared memory alone, and on DDS alone.
+    /// The longest write on both transports, on shared memory alone, and on DDS alone.
     stalls: [Duration; 3],
 }
 
@@ -43,33 +42,33 @@ impl Report {
         }
     }
 
-    fn say(&self, line: &str) {
+    fn print(&self, line: &str) {
         if !self.json {
             println!("{line}");
         }
     }
 
     pub fn begin(&self, seconds: u64, domain: u16, logs: &Path) {
-        self.say(&format!(
+        self.print(&format!(
             "soak for {seconds} s, seed {}, domain {domain}, logs in {}",
             self.seed,
             logs.display()
         ));
-        self.say(
+        self.print(
             "    s  kill  stop  again      samples    lost  refused  longest write  both MB fds thr  near MB fds thr   far MB fds thr  shm MB files",
         );
     }
 
-    pub fn row(&mut self, sides: &[Side], series: &Series, audit: &Audit) {
+    pub fn row(&mut self, snapshots: &[Snapshot], series: &Series, audit: &Audit) {
         self.audits += 1;
-        for side in sides {
-            let (received, lost) = side.read.iter().fold((0, 0), |(received, lost), book| {
-                (received + book.received, lost + book.lost)
+        for snapshot in snapshots {
+            let (received, lost) = snapshot.read.iter().fold((0, 0), |(received, lost), stats| {
+                (received + stats.received, lost + stats.lost)
             });
-            self.totals.insert((side.name.clone(), side.pid), (received, lost));
-            for book in &side.written {
-                let stall = &mut self.stalls[way(side)];
-                *stall = (*stall).max(Duration::from_nanos(book.stall_ns));
+            self.totals.insert((snapshot.name.clone(), snapshot.pid), (received, lost));
+            for stats in &snapshot.written {
+                let stall = &mut self.stalls[transport_index(snapshot)];
+                *stall = (*stall).max(Duration::from_nanos(stats.stall_ns));
             }
         }
         let Faults { killed, killed_young, killed_stopped, stopped, restarted } = self.faults;
@@ -82,7 +81,7 @@ impl Report {
                 series.last(name, Kind::Threads)
             )
         };
-        self.say(&format!(
+        self.print(&format!(
             "{:>5} {:>5} {stopped:>5} {restarted:>6} {samples:>12} {lost:>7} {:>8} {:>11.0} ms {} {} {}  {:>6.1} {:>5}",
             self.start.elapsed().as_secs(),
             killed + killed_young + killed_stopped,
@@ -100,7 +99,7 @@ impl Report {
         self.totals.values().fold((0, 0), |(samples, lost), (r, l)| (samples + r, lost + l))
     }
 
-    /// The summary; says whether all held.
+    /// Prints the summary and returns whether all checks passed.
     pub fn finish(
         &mut self,
         series: &Series,
@@ -115,9 +114,11 @@ impl Report {
             self.wrong.push(format!("{of}: {kind:?} grew from {} to {}", trend.from, trend.to));
         }
         let (samples, lost) = self.samples();
-        if audit.given_up > GIVEN_UP.max(samples / 10_000) {
-            self.wrong
-                .push(format!("readers on DDS lost {} samples between live ends", audit.given_up));
+        if audit.given_up > MAX_LOST_LARGE_SAMPLES.max(samples / 10_000) {
+            self.wrong.push(format!(
+                "readers on DDS lost {} samples between live endpoints",
+                audit.given_up
+            ));
         }
         let held = held && self.wrong.is_empty();
         let [both, near, far] = self.stalls.map(|stall| stall.as_secs_f64() * 1e3);
@@ -152,7 +153,7 @@ impl Report {
             );
         }
         println!(
-            "{} audits, {} pairs of ends compared, {samples} samples read, {lost} lost by readers that were stopped, {} refused to writers, {} given up on DDS",
+            "{} audits, {} endpoint pairs compared, {samples} samples read, {lost} lost by readers that were stopped, {} refused to writers, {} given up on DDS",
             self.audits,
             audit.pairs,
             audit.refused(),
@@ -169,7 +170,7 @@ impl Report {
             println!("WRONG {wrong}");
         }
         if held {
-            println!("All held: the books balance, no stall, no leak, nothing left behind.");
+            println!("All held: sample counts match, no stall, no leak, nothing left behind.");
         } else {
             println!("Failed; the same plan again: --seed {}", self.seed);
         }
@@ -177,8 +178,8 @@ impl Report {
     }
 }
 
-fn way(side: &Side) -> usize {
-    match (side.shm, side.dds) {
+fn transport_index(snapshot: &Snapshot) -> usize {
+    match (snapshot.shm, snapshot.dds) {
         (true, true) => 0,
         (true, false) => 1,
         _ => 2,

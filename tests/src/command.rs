@@ -6,10 +6,10 @@ use serde_json::Value;
 
 use crate::tidewire;
 
-/// What a command gets before it counts as hanging.
-const LIMIT: Duration = Duration::from_secs(90);
+/// Time after which a command counts as hung.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// What a finished command left behind.
+/// The exit code and output of a finished command.
 #[derive(Debug)]
 pub struct Said {
     /// The command line, for messages.
@@ -46,7 +46,7 @@ impl Said {
             .unwrap_or_else(|error| panic!("{line}: {error}"));
         let out = read(child.stdout.take().expect("stdout is piped"));
         let err = read(child.stderr.take().expect("stderr is piped"));
-        let deadline = Instant::now() + LIMIT;
+        let deadline = Instant::now() + COMMAND_TIMEOUT;
         let status = loop {
             if let Some(status) = child.try_wait().expect("a child can be waited for") {
                 break status;
@@ -54,8 +54,8 @@ impl Said {
             if Instant::now() > deadline {
                 child.kill().ok();
                 child.wait().ok();
-                let told = err.join().unwrap_or_default();
-                panic!("{line}: still running after {LIMIT:?}\n{told}");
+                let output = err.join().unwrap_or_default();
+                panic!("{line}: still running after {COMMAND_TIMEOUT:?}\n{output}");
             }
             std::thread::sleep(Duration::from_millis(5));
         };
@@ -63,17 +63,16 @@ impl Said {
         Self { command: line, code: status.code(), out: text(out), err: text(err) }
     }
 
-    /// It did its work.
+    /// Asserts that it succeeded.
     ///
     /// # Panics
-    /// It exited otherwise than with 0.
+    /// Its exit code is not 0.
     pub fn fine(self) -> Self {
         assert_eq!(self.code, Some(0), "{self}");
         self
     }
 
-    /// It ended with this exit code (1: the work failed, 2: wrong usage) and said why, without
-    /// panicking on the way.
+    /// Asserts that it exited with this code (1: failure, 2: usage error) and an error message, without a panic.
     ///
     /// # Panics
     /// It did not.
@@ -87,13 +86,13 @@ impl Said {
         self
     }
 
-    /// Standard error holds each of these.
+    /// Asserts that standard error contains each of these.
     ///
     /// # Panics
     /// It does not.
     pub fn tells(self, words: &[&str]) -> Self {
         for word in words {
-            assert!(self.err.contains(word), "{word:?} is not in what it tells: {self}");
+            assert!(self.err.contains(word), "{word:?} is not in stderr: {self}");
         }
         self
     }
@@ -101,7 +100,7 @@ impl Said {
     /// Standard output as one JSON value.
     ///
     /// # Panics
-    /// It is none.
+    /// It is not JSON.
     pub fn json(&self) -> Value {
         serde_json::from_str(&self.out).unwrap_or_else(|error| panic!("no JSON, {error}: {self}"))
     }

@@ -1,4 +1,4 @@
-//! Runs the processes, lets faults befall them, and checks their books again and again.
+//! Runs the processes, injects faults, and audits the sample counts periodically.
 
 mod checkpoint;
 mod plan;
@@ -14,32 +14,32 @@ use anyhow::Context;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-use crate::books::Audit;
 use crate::node::Role;
+use crate::stats::Audit;
 use crate::topics::{Topic, topics};
 use plan::Plan;
 use report::Report;
-use resources::{Series, Store};
+use resources::{Series, ShmFiles};
 use slot::Slot;
 
-/// Between two audits.
-const WINDOW: Duration = Duration::from_secs(8);
+/// Interval between audits.
+const AUDIT_INTERVAL: Duration = Duration::from_secs(8);
 
-/// Everything that is run and known of it.
-pub struct Stage {
+/// The processes and what is measured of them.
+pub struct Runner {
     topics: Vec<Topic>,
     slots: Vec<Slot>,
     audit: Audit,
-    store: Store,
+    store: ShmFiles,
     series: Series,
     report: Report,
 }
 
-/// The processes: three are left in peace and watched for leaks, on both ways and on each.
+/// The processes. Three get no faults and are watched for leaks: one on both transports and one on each.
 fn roles() -> Vec<(Role, bool)> {
     const BOTH: (bool, bool) = (true, true);
-    const NEAR: (bool, bool) = (true, false);
-    const FAR: (bool, bool) = (false, true);
+    const SHM_ONLY: (bool, bool) = (true, false);
+    const DDS_ONLY: (bool, bool) = (false, true);
     let role = |name: &str, (shm, dds), (writes, reads), queue| Role {
         name: name.into(),
         shm,
@@ -50,17 +50,17 @@ fn roles() -> Vec<(Role, bool)> {
     };
     vec![
         (role("anchor", BOTH, (true, true), None), false),
-        (role("near-anchor", NEAR, (true, true), None), false),
-        (role("far-anchor", FAR, (true, true), None), false),
+        (role("near-anchor", SHM_ONLY, (true, true), None), false),
+        (role("far-anchor", DDS_ONLY, (true, true), None), false),
         (role("writer", BOTH, (true, false), None), true),
         (role("reader", BOTH, (false, true), None), true),
-        (role("narrow", NEAR, (false, true), Some(16)), true),
+        (role("narrow", SHM_ONLY, (false, true), Some(16)), true),
         (role("mixed", BOTH, (true, true), None), true),
-        (role("far", FAR, (true, true), None), true),
+        (role("far", DDS_ONLY, (true, true), None), true),
     ]
 }
 
-/// Runs for so many seconds; says whether all held.
+/// Runs for `seconds` and returns whether all checks passed.
 pub fn run(seconds: u64, seed: Option<u64>, json: bool) -> anyhow::Result<bool> {
     let seed = seed.unwrap_or_else(|| rand::random::<u32>().into());
     let domain = tidewire_bus::testing::free_domain();
@@ -69,59 +69,59 @@ pub fn run(seconds: u64, seed: Option<u64>, json: bool) -> anyhow::Result<bool> 
     std::fs::create_dir_all(&logs).with_context(|| format!("cannot make {}", logs.display()))?;
     let slots = roles()
         .into_iter()
-        .map(|(role, victim)| Slot::new(role, victim, domain, &place, &logs))
+        .map(|(role, gets_faults)| Slot::new(role, gets_faults, domain, &place, &logs))
         .collect();
-    let mut stage = Stage {
+    let mut runner = Runner {
         topics: topics(),
         slots,
         audit: Audit::default(),
-        store: Store::new(&place, domain),
+        store: ShmFiles::new(&place, domain),
         series: Series::default(),
         report: Report::new(seed, json),
     };
     let mut plan = Plan::new(StdRng::seed_from_u64(seed));
-    stage.report.begin(seconds, domain, &logs);
+    runner.report.begin(seconds, domain, &logs);
     let deadline = Instant::now() + Duration::from_secs(seconds);
-    let mut held = stage.checkpoint()?;
+    let mut held = runner.checkpoint()?;
     while held && Instant::now() < deadline {
-        stage.disturb(&mut plan, WINDOW)?;
-        held = stage.checkpoint()?;
+        runner.inject_faults(&mut plan, AUDIT_INTERVAL)?;
+        held = runner.checkpoint()?;
     }
-    let ended = stage.end();
-    let held = stage.report.finish(&stage.series, &stage.audit, held, ended);
+    let ended = runner.end();
+    let held = runner.report.finish(&runner.series, &runner.audit, held, ended);
     if held {
-        // Logs of a run that failed tell why.
+        // Keep the logs of a failed run.
         let _ = std::fs::remove_dir_all(&logs);
     }
     Ok(held)
 }
 
-impl Stage {
-    /// Faults for a while.
-    fn disturb(&mut self, plan: &mut Plan, window: Duration) -> anyhow::Result<()> {
+impl Runner {
+    /// Injects faults for a while.
+    fn inject_faults(&mut self, plan: &mut Plan, window: Duration) -> anyhow::Result<()> {
         let end = Instant::now() + window;
         while Instant::now() < end {
             plan.step(&mut self.slots, &mut self.report.faults)?;
             for (writer, shm, counter) in plan.refused.drain(..) {
                 self.audit.refuse(&writer, shm, counter);
             }
-            self.hear();
+            self.poll();
             std::thread::sleep(Duration::from_millis(20));
         }
         plan.rest();
         Ok(())
     }
 
-    /// Takes in what the processes said without being asked.
-    fn hear(&mut self) {
+    /// Handles the unsolicited messages of the processes.
+    fn poll(&mut self) {
         for slot in &mut self.slots {
-            for (writer, counter) in slot.hear(&mut self.report.wrong) {
+            for (writer, counter) in slot.poll(&mut self.report.wrong) {
                 self.audit.refuse(&writer, slot.role.shm, counter);
             }
         }
     }
 
-    /// Ends all processes; what they leave behind, in words.
+    /// Shuts down all processes and returns a message for each error or leftover.
     fn end(&mut self) -> Vec<String> {
         let mut left: Vec<String> = self.slots.iter_mut().filter_map(Slot::end).collect();
         left.extend(self.store.files().map(|path| format!("{} is left", path.display())));

@@ -39,7 +39,7 @@ impl Child {
     /// The next line.
     ///
     /// # Panics
-    /// None comes in `limit`, or the output ended.
+    /// No line arrives within `limit`, or the output ended.
     pub fn line(&self, limit: Duration) -> String {
         match self.lines.recv_timeout(limit) {
             Ok(line) => line,
@@ -48,7 +48,7 @@ impl Child {
         }
     }
 
-    /// The next line that `accept` takes; others are passed over.
+    /// The next line that `accept` matches, skipping others.
     ///
     /// # Panics
     /// As [`Child::line`].
@@ -76,7 +76,7 @@ impl Child {
     /// All lines until the output ends.
     ///
     /// # Panics
-    /// It goes on past `limit`.
+    /// The output does not end within `limit`.
     pub fn rest(&self, limit: Duration) -> Vec<String> {
         let deadline = Instant::now() + limit;
         let mut lines = Vec::new();
@@ -89,7 +89,7 @@ impl Child {
         }
     }
 
-    /// Lines that have come and were not asked for yet.
+    /// The lines that have arrived and are still unread.
     pub fn lines_so_far(&self) -> Vec<String> {
         self.lines.try_iter().collect()
     }
@@ -97,7 +97,7 @@ impl Child {
     /// Writes a line to its standard input.
     ///
     /// # Panics
-    /// It reads no more.
+    /// Its standard input is closed.
     pub fn say(&self, line: &str) {
         let mut input = self.child.stdin.as_ref().expect("standard input is open");
         writeln!(input, "{line}").unwrap_or_else(|error| panic!("{}: {line}: {error}", self.name));
@@ -129,12 +129,12 @@ impl Child {
     /// Whether it has ended.
     ///
     /// # Panics
-    /// It is no child of ours.
+    /// Waiting for the process fails.
     pub fn ended(&mut self) -> bool {
         self.child.try_wait().expect("a child can be waited for").is_some()
     }
 
-    /// Waits for the end.
+    /// Waits for it to exit.
     ///
     /// # Panics
     /// It runs past `limit`.

@@ -1,4 +1,4 @@
-//! Memory, descriptors, threads and files: whether they come to rest.
+//! Leak detection for memory, file descriptors, threads and shared-memory files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::MetadataExt;
@@ -10,19 +10,19 @@ use serde::Serialize;
 use super::slot::Slot;
 
 /// Files of the soak's domain on shared memory.
-pub struct Store {
+pub struct ShmFiles {
     place: PathBuf,
     /// Marks its segments in /dev/shm.
     mark: String,
 }
 
-impl Store {
+impl ShmFiles {
     pub fn new(place: &Path, domain: u16) -> Self {
         let uid = rustix::process::getuid().as_raw();
         Self { place: place.to_owned(), mark: format!("tidewire_{uid}_{domain}_") }
     }
 
-    /// All there are now.
+    /// Lists the current files.
     pub fn files(&self) -> impl Iterator<Item = PathBuf> {
         let mut found = Vec::new();
         walk(&self.place, &mut found);
@@ -34,7 +34,7 @@ impl Store {
         found.into_iter()
     }
 
-    /// How many, and how many bytes of memory they take.
+    /// The number of files and their bytes in memory.
     fn measure(&self) -> (u64, u64) {
         self.files().fold((0, 0), |(files, bytes), path| {
             let taken = std::fs::symlink_metadata(path).map_or(0, |meta| meta.blocks() * 512);
@@ -57,15 +57,15 @@ fn walk(dir: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// In which processes fill caches that are never emptied, as RustDDS's: memory is measured after it.
-const WARMING: Duration = Duration::from_secs(90);
+/// Warm-up time in which processes fill caches that never shrink, such as those of RustDDS. Memory is measured after it.
+const WARM_UP: Duration = Duration::from_secs(90);
 
-/// What is measured at every audit, when all are alive and at rest.
+/// The measurements of each audit, taken while all processes are alive and idle.
 #[derive(Default)]
 pub struct Series {
     values: BTreeMap<(String, Kind), Vec<u64>>,
     start: Option<Instant>,
-    /// Measurements of the first while.
+    /// Measurements taken during warm-up.
     cold: usize,
     /// Processes with such caches.
     caching: BTreeSet<String>,
@@ -74,7 +74,7 @@ pub struct Series {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
-    /// Memory of its own in bytes (`RssAnon`).
+    /// Anonymous memory in bytes (`RssAnon`).
     Memory,
     /// Shared memory it has touched in bytes (`RssShmem`).
     Mapped,
@@ -87,8 +87,8 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Growth from the first to the last quarter that is no leak: what allocators and caches need to
-    /// come to rest, and what differs with who came last.
+    /// Growth from the first to the last quarter that is not a leak: allocators and caches settle, and values depend on which
+    /// process started last.
     fn slack(self, from: u64) -> u64 {
         match self {
             Self::Memory => (8 << 20) + from / 4,
@@ -110,9 +110,9 @@ pub struct Trend {
 }
 
 impl Series {
-    pub fn take(&mut self, slots: &[Slot], store: &Store) {
-        self.cold += usize::from(self.start.get_or_insert_with(Instant::now).elapsed() < WARMING);
-        for slot in slots.iter().filter(|slot| !slot.victim) {
+    pub fn take(&mut self, slots: &[Slot], store: &ShmFiles) {
+        self.cold += usize::from(self.start.get_or_insert_with(Instant::now).elapsed() < WARM_UP);
+        for slot in slots.iter().filter(|slot| !slot.gets_faults) {
             let Some(pid) = slot.pid() else { continue };
             let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
             let field = |name| field(&status, name).unwrap_or_default();
@@ -140,7 +140,7 @@ impl Series {
         series.and_then(|series| series.last()).copied().unwrap_or_default()
     }
 
-    /// How each series went, its first eighth left out for warming up; none of fewer than eight.
+    /// The trend of each series without its first eighth, which is warm-up. Series of fewer than eight values have none.
     pub fn trends(&self) -> Vec<Trend> {
         let trend = |((of, kind), series): (&(String, Kind), &Vec<u64>)| {
             let cold =
@@ -155,7 +155,7 @@ impl Series {
     }
 }
 
-/// A number of /proc/PID/status.
+/// A numeric field of /proc/PID/status.
 fn field(status: &str, name: &str) -> Option<u64> {
     let line = status.lines().find(|line| line.starts_with(name))?;
     line.split_whitespace().nth(1)?.parse().ok()
@@ -190,7 +190,7 @@ mod tests {
         assert_eq!(leaks(Kind::Descriptors, warm), Some(false));
         let peaks = (0..100).map(|n| if n % 10 == 9 { 500 } else { 100 });
         assert_eq!(leaks(Kind::Files, peaks), Some(false));
-        assert_eq!(leaks(Kind::Files, [1, 1000]), None, "too short to tell");
+        assert_eq!(leaks(Kind::Files, [1, 1000]), None, "too short for a trend");
     }
 
     #[test]

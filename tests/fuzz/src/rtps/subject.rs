@@ -1,4 +1,4 @@
-//! The participant that is hit, and a neighbour that tells whether it still works.
+//! The participant under test, and a second one that checks that it still receives.
 
 use std::net::UdpSocket;
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use tidewire_idl::{Guid, KeyHash};
 use tidewire_qos::Qos;
 use tidewire_transport::{EndpointSpec, Prefix};
 
-pub struct Victim {
+pub struct Subject {
     participant: DdsParticipant,
     reader: DdsReader,
-    heard: Arc<Heard>,
+    received: Arc<Received>,
     probe: DdsWriter,
     count: AtomicU64,
     socket: UdpSocket,
@@ -23,7 +23,7 @@ pub struct Victim {
     _neighbour: DdsParticipant,
 }
 
-/// What a message may name.
+/// What a generated message can refer to.
 pub struct Target {
     pub prefix: Prefix,
     pub reader: Guid,
@@ -31,13 +31,13 @@ pub struct Target {
 
 /// The last number the neighbour sent.
 #[derive(Default)]
-struct Heard {
+struct Received {
     writer: Mutex<Option<Guid>>,
     last: Mutex<u64>,
     news: Condvar,
 }
 
-impl Sink for Heard {
+impl Sink for Received {
     fn key_of(&self, _: &[u8]) -> KeyHash {
         KeyHash::default()
     }
@@ -56,23 +56,23 @@ impl Sink for Heard {
     }
 }
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const RECEIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn wait(what: &str, mut done: impl FnMut() -> bool) {
     let start = Instant::now();
     while !done() {
-        assert!(start.elapsed() < PATIENCE, "waited in vain for {what}");
+        assert!(start.elapsed() < RECEIVE_TIMEOUT, "waited in vain for {what}");
         std::thread::sleep(Duration::from_millis(2));
     }
 }
 
-/// The unicast ports of a domain that are taken (RTPS 2.5, 9.6.2.3).
+/// The unicast ports of a domain that are in use (RTPS 2.5, 9.6.2.3).
 fn taken(domain: u16) -> Vec<u16> {
     let base = 7400 + 250 * domain;
     (base + 10..base + 250).filter(|port| UdpSocket::bind(("0.0.0.0", *port)).is_err()).collect()
 }
 
-impl Victim {
+impl Subject {
     pub fn new() -> Self {
         let domain = (20 + std::process::id() % 200) as u16;
         let start = |name| {
@@ -81,21 +81,20 @@ impl Victim {
         let before = taken(domain);
         let participant = start("victim");
         let ports: Vec<u16> = taken(domain).into_iter().filter(|p| !before.contains(p)).collect();
-        // The one for user traffic: the neighbour's samples come there, so that one is heard only
-        // after the datagrams before it.
+        // Use the port for user traffic: the neighbour's samples arrive there too, so they queue behind the fuzzed datagrams.
         let port = *ports.iter().max().expect("a participant listens");
         let neighbour = start("neighbour");
         let mut spec = EndpointSpec::new("fuzz", "Fuzz", false);
         spec.qos = Qos::reliable();
-        let heard = Arc::new(Heard::default());
-        let reader = participant.reader(&spec, heard.clone()).expect("a reader");
+        let received = Arc::new(Received::default());
+        let reader = participant.reader(&spec, received.clone()).expect("a reader");
         let probe = neighbour.writer(&spec).expect("a writer");
-        *heard.writer.lock() = Some(probe.guid());
+        *received.writer.lock() = Some(probe.guid());
         wait("a match", || !probe.matched().is_empty() && !reader.matched().is_empty());
         Self {
             participant,
             reader,
-            heard,
+            received,
             probe,
             count: AtomicU64::new(0),
             socket: UdpSocket::bind("127.0.0.1:0").expect("loopback"),
@@ -108,22 +107,22 @@ impl Victim {
         Target { prefix: self.participant.prefix(), reader: self.reader.guid() }
     }
 
-    pub fn hit(&self, datagram: &[u8]) {
-        // A datagram too long for UDP hits nobody.
+    pub fn inject(&self, datagram: &[u8]) {
+        // A datagram that is too long for UDP is not sent.
         let _ = self.socket.send_to(datagram, ("127.0.0.1", self.port));
     }
 
-    /// Waits until a sample that was sent after everything else has come.
+    /// Sends a valid sample and waits for it to arrive.
     pub fn still_receives(&self) {
         let start = Instant::now();
-        while start.elapsed() < PATIENCE {
+        while start.elapsed() < RECEIVE_TIMEOUT {
             let number = self.count.fetch_add(1, Ordering::Relaxed) + 1;
             let body = [&[0, 1, 0, 0][..], &number.to_le_bytes()].concat();
             let sent = self.probe.write(Bytes::from(body), KeyHash::default(), 0);
             assert!(sent.is_ok(), "the neighbour cannot write: {sent:?}");
-            let mut last = self.heard.last.lock();
+            let mut last = self.received.last.lock();
             while *last < number {
-                if self.heard.news.wait_for(&mut last, Duration::from_secs(2)).timed_out() {
+                if self.received.news.wait_for(&mut last, Duration::from_secs(2)).timed_out() {
                     break;
                 }
             }

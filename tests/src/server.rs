@@ -10,7 +10,7 @@ use crate::{Child, PATIENCE, text, tidewire};
 
 /// A `tidewire serve` on a free port.
 pub struct Web {
-    /// The process, which still has its last line to say.
+    /// The process, whose last output line is still unread.
     pub server: Child,
     /// Where it listens, such as `127.0.0.1:41234`.
     pub http: String,
@@ -33,7 +33,7 @@ impl Web {
         Self::serve_with(dir, &["--http", http])
     }
 
-    /// Serves a folder with these options, which say where.
+    /// Serves a directory with these options, which include the address.
     ///
     /// # Panics
     /// It does not start.
@@ -45,7 +45,7 @@ impl Web {
     /// Starts a server with `--json`.
     ///
     /// # Panics
-    /// As for the others.
+    /// It does not start.
     pub fn start(command: &mut Command) -> Self {
         let server = Child::spawn(command);
         let first: Value = serde_json::from_str(&server.line(PATIENCE)).expect("JSON comes first");
@@ -53,10 +53,10 @@ impl Web {
         Self { server, http }
     }
 
-    /// A connection to what listens at an address.
+    /// A client for the server at an address.
     ///
     /// # Panics
-    /// It is no address.
+    /// The address is invalid.
     pub fn client(http: &str) -> Client {
         Client::new(http.parse().expect("an address and a port"))
     }
@@ -64,7 +64,7 @@ impl Web {
     /// Sends one request, such as `POST /write`, and returns status and body. Of a stream that stays open, the head alone is read.
     ///
     /// # Panics
-    /// The server is not there, or does not answer.
+    /// The server is unreachable, or does not respond.
     pub fn call(&self, request: &str, headers: &[&str], body: impl AsRef<[u8]>) -> (u16, String) {
         let (mut stream, body) =
             (TcpStream::connect(&self.http).expect("it listens"), body.as_ref());
@@ -75,7 +75,7 @@ impl Web {
             self.http,
             body.len()
         );
-        // It may refuse before it has read all.
+        // The server may reject the request before it has read all of it.
         let _ = stream.write_all(&[head.as_bytes(), body].concat());
         let (mut answer, mut part) = (Vec::new(), vec![0; 64 << 10]);
         while let Ok(length @ 1..) = stream.read(&mut part) {
@@ -87,8 +87,9 @@ impl Web {
             }
         }
         let answer = String::from_utf8_lossy(&answer);
-        let (head, body) =
-            answer.split_once("\r\n\r\n").unwrap_or_else(|| panic!("no answer to {request:.200}"));
+        let (head, body) = answer
+            .split_once("\r\n\r\n")
+            .unwrap_or_else(|| panic!("no response to {request:.200}"));
         (head[9..12].parse().expect("a status"), body.to_owned())
     }
 
@@ -101,7 +102,7 @@ impl Web {
         csv.split_once('\n').map_or(&*csv, |(_, rows)| rows).trim().to_owned()
     }
 
-    /// Writes lines; whether they were taken.
+    /// Writes line protocol, and returns whether it was accepted.
     pub fn write(client: &mut Client, lines: &str) -> bool {
         let sent = client.post("/write", &[("db", "tidewire")], lines.as_bytes());
         sent.is_ok_and(|(status, _)| status == 204)
