@@ -1,0 +1,110 @@
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::Value;
+use tidewire_bench::tsdb::Client;
+
+use crate::{Child, PATIENCE, text, tidewire};
+
+/// A `tidewire serve` on a free port.
+pub struct Web {
+    /// The process, whose last output line is still unread.
+    pub server: Child,
+    /// Where it listens, such as `127.0.0.1:41234`.
+    pub http: String,
+}
+
+impl Web {
+    /// Serves a folder.
+    ///
+    /// # Panics
+    /// It does not start.
+    pub fn serve(dir: &Path) -> Self {
+        Self::serve_at(dir, "127.0.0.1:0")
+    }
+
+    /// Serves a folder at an address.
+    ///
+    /// # Panics
+    /// It does not start.
+    pub fn serve_at(dir: &Path, http: &str) -> Self {
+        Self::serve_with(dir, &["--http", http])
+    }
+
+    /// Serves a directory with these options, which include the address.
+    ///
+    /// # Panics
+    /// It does not start.
+    pub fn serve_with(dir: &Path, options: &[&str]) -> Self {
+        let args = [&["serve", "-d", text(dir), "--json"], options].concat();
+        Self::start(&mut tidewire(&args))
+    }
+
+    /// Starts a server with `--json`.
+    ///
+    /// # Panics
+    /// It does not start.
+    pub fn start(command: &mut Command) -> Self {
+        let server = Child::spawn(command);
+        let first: Value = serde_json::from_str(&server.line(PATIENCE)).expect("JSON comes first");
+        let http = first["http"].as_str().expect("it says where it listens").to_owned();
+        Self { server, http }
+    }
+
+    /// A client for the server at an address.
+    ///
+    /// # Panics
+    /// The address is invalid.
+    pub fn client(http: &str) -> Client {
+        Client::new(http.parse().expect("an address and a port"))
+    }
+
+    /// Sends one request, such as `POST /write`, and returns status and body. Of a stream that stays open, the head alone is read.
+    ///
+    /// # Panics
+    /// The server is unreachable, or does not respond.
+    pub fn call(&self, request: &str, headers: &[&str], body: impl AsRef<[u8]>) -> (u16, String) {
+        let (mut stream, body) =
+            (TcpStream::connect(&self.http).expect("it listens"), body.as_ref());
+        stream.set_read_timeout(Some(4 * PATIENCE)).expect("a timeout");
+        let headers: String = headers.iter().map(|header| format!("{header}\r\n")).collect();
+        let head = format!(
+            "{request} HTTP/1.0\r\nhost: {}\r\n{headers}content-length: {}\r\n\r\n",
+            self.http,
+            body.len()
+        );
+        // The server may reject the request before it has read all of it.
+        let _ = stream.write_all(&[head.as_bytes(), body].concat());
+        let (mut answer, mut part) = (Vec::new(), vec![0; 64 << 10]);
+        while let Ok(length @ 1..) = stream.read(&mut part) {
+            answer.extend(&part[..length]);
+            if answer.len() == length
+                && String::from_utf8_lossy(&answer).contains("text/event-stream\r\n")
+            {
+                break;
+            }
+        }
+        let answer = String::from_utf8_lossy(&answer);
+        let (head, body) = answer
+            .split_once("\r\n\r\n")
+            .unwrap_or_else(|| panic!("no response to {request:.200}"));
+        (head[9..12].parse().expect("a status"), body.to_owned())
+    }
+
+    /// The result of an SQL query as CSV, without its header.
+    ///
+    /// # Panics
+    /// As [`Self::call`].
+    pub fn sql(&self, query: &str) -> String {
+        let (_, csv) = self.call("POST /api/v1/sql?format=csv", &[], query);
+        csv.split_once('\n').map_or(&*csv, |(_, rows)| rows).trim().to_owned()
+    }
+
+    /// Writes line protocol, and returns whether it was accepted.
+    pub fn write(client: &mut Client, lines: &str) -> bool {
+        let sent = client.post("/write", &[("db", "tidewire")], lines.as_bytes());
+        sent.is_ok_and(|(status, _)| status == 204)
+    }
+}
