@@ -6,17 +6,17 @@ use std::path::{Path, PathBuf};
 
 use clap::Parser;
 
-pub use crate::cli::bench::Benches;
-pub use crate::cli::bus::{Network, build as join, registry as types_of};
-use crate::cli::progress::Progress;
-pub use crate::cli::topic::encoding;
-use crate::cli::{self, failure};
-pub use crate::node::kinds::run as run_node;
-pub use crate::node::python::Interpreter;
-pub use crate::node::{Counts, Stop};
-pub use crate::up::control::Report;
-pub use crate::up::plan::NodeSpec;
-use crate::{node, process};
+pub use crate::cli::tools::bench::Benches;
+pub use crate::base::bus::{Network, build as join, registry as types_of};
+pub use crate::cli::bus::topic::encoding;
+pub use crate::kinds::run as run_node;
+pub use crate::kinds::python::Interpreter;
+pub use crate::base::node::{Counts, Stop};
+pub use crate::base::control::Report;
+pub use crate::base::spec::NodeSpec;
+use crate::base::progress::Progress;
+use crate::cli;
+use crate::base::{error, node, process};
 
 /// What differs between them.
 pub struct Host {
@@ -43,7 +43,7 @@ pub fn run(host: Host, args: Vec<OsString>) -> u8 {
     process::prepare(cli.verbose, cli.dds);
     let code = match cli.run(host.benches) {
         Ok(()) => cli::output::is_incomplete().into(),
-        Err(error) => failure::report(&error),
+        Err(error) => error::report(&error),
     };
     // Whoever has closed it wants no more.
     let _ = std::io::stdout().flush();
@@ -58,7 +58,7 @@ pub fn prepare() {
 
 /// An error with its causes and its remedies.
 pub fn explain(error: &anyhow::Error) -> String {
-    let text = failure::render(error);
+    let text = error::render(error);
     text.trim_start_matches("error: ").trim_end().to_owned()
 }
 

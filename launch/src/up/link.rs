@@ -20,10 +20,10 @@ use serde::Serialize;
 use tidewire_agent::Key;
 use tidewire_graph::{Host, Reach};
 
-use super::control;
-use super::keeper::Keeper;
-use super::orders::{Charter, Greeting, News, Order};
-use crate::cli::up::shell_word;
+use crate::base::control;
+use super::host_supervisor::Keeper;
+use super::protocol::{Charter, Greeting, News, Order};
+use crate::base::output::shell_word;
 
 /// Between two tries to reach a host.
 const RETRY: Duration = Duration::from_secs(2);

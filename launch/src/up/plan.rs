@@ -11,10 +11,11 @@ use tidewire_graph::{
 };
 use tidewire_resources::Demand;
 
-use super::luggage::Folders;
-use super::orders::Management;
-use crate::cli::bus::{Bus, Network};
-use crate::node::{alert, demand, schema};
+use super::file_staging::Folders;
+use super::protocol::Management;
+use crate::base::bus::{Bus, Network};
+use crate::kinds::{alert, kind};
+use super::demand;
 
 /// Everything a built-in node needs to know; the launcher hands it over as JSON.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -252,7 +253,7 @@ fn plan(
             {
                 params.insert("dir".into(), folder(recorder, output).display().to_string().into());
             }
-            if schema::has_point(kind) && !params.contains_key("point") {
+            if kind::has_point(kind) && !params.contains_key("point") {
                 params.insert("point".into(), name.clone().into());
             }
             if kind == "view" && !params.contains_key("sites") {
@@ -266,13 +267,13 @@ fn plan(
                 params.insert("prefix".into(), prefix.into());
             }
             // The simulators call their topics by plain names; a CSV player by its parameter.
-            let written = schema::topics(kind, &params);
+            let written = kind::topics(kind, &params);
             let spec = NodeSpec {
                 name: name.clone(),
                 kind: kind.clone(),
                 domain: node.domain,
                 network,
-                types: types.iter().cloned().chain(schema::types(&mut params)).collect(),
+                types: types.iter().cloned().chain(kind::types(&mut params)).collect(),
                 qos: node.qos.clone(),
                 remap: written
                     .into_iter()
@@ -377,7 +378,7 @@ mod tests {
                       bell: {kind: alert, site: b, params: {rules: r.yaml}}\n  \
                       pump: {kind: pump, site: a}\n  \
                       eyes: {kind: view, site: a, host: any}\n";
-        let options = tidewire_graph::Options { kinds: &schema::KINDS, ..Default::default() };
+        let options = tidewire_graph::Options { kinds: &kind::KINDS, ..Default::default() };
         let all = Deployment::parse("a.yaml", text, &options).unwrap();
         let hosts: Vec<String> =
             all.graph.nodes.iter().map(|node| hosts(&all, node).join(" ")).collect();
@@ -395,7 +396,7 @@ mod tests {
                       bell: {kind: alert, site: plant, params: {rules: r.yaml}}\n  \
                       gong: {kind: alert, site: lab, needs: door, params: {rules: r.yaml, output: gong}}\n  \
                       other: {run: [sleep, '1'], site: lab}\n";
-        let options = tidewire_graph::Options { kinds: &schema::KINDS, ..Default::default() };
+        let options = tidewire_graph::Options { kinds: &kind::KINDS, ..Default::default() };
         let all = Deployment::parse("a.yaml", text, &options).unwrap();
         let plan = Plan::new(
             &all,

@@ -9,13 +9,14 @@ use tidewire_graph::{Class, LOCAL};
 use tidewire_resources::host::Means;
 use tidewire_resources::report::Report as Latencies;
 
-use super::books::Books;
-use super::orders::Management;
-use super::plan::{Phase, Plan};
+use super::audit::Books;
+use super::protocol::Management;
+use crate::kinds::kind::Phase;
+use super::plan::Plan;
 use super::summary::{self, Book, Summary};
 use super::supervisor::{Node, Supervisor};
-use super::table::Picture;
-use crate::cli::output::{self, plain};
+use super::status_table::Picture;
+use crate::base::output::{self, plain};
 
 /// How a run ended.
 pub struct Outcome {

@@ -12,10 +12,10 @@ use tidewire_resources::place::{self, Room};
 use tidewire_resources::{NodeReading, Reading};
 
 use super::{Event, Node, State, Supervisor};
-use crate::up::books::Books;
-use crate::up::orders::{Charter, End, Management, Order};
+use crate::up::audit::Books;
+use crate::up::protocol::{Charter, End, Management, Order};
 use crate::up::plan::Plan;
-use crate::up::{keeper, link};
+use crate::up::{host_supervisor, link};
 
 /// The place of the launcher's own host.
 pub(super) const OWN: usize = 0;
@@ -60,7 +60,7 @@ pub(super) fn call(
     management: Management,
     events: &Sender<Event>,
 ) -> anyhow::Result<(Vec<Host>, JoinHandle<()>)> {
-    let (logs, named) = (plan.folders.output.join("logs"), crate::process::named_backend());
+    let (logs, named) = (plan.folders.output.join("logs"), crate::base::process::named_backend());
     let own = Charter {
         host: LOCAL.to_owned(),
         management,
@@ -86,7 +86,7 @@ pub(super) fn call(
         link::remote(
             host.clone(),
             charter,
-            keeper::log(&logs, &format!("@ssh-{}", host.name)),
+            host_supervisor::log(&logs, &format!("@ssh-{}", host.name)),
             tell(at + 1),
         )?;
     }

@@ -21,13 +21,14 @@ use tidewire_resources::report::Report as Latencies;
 
 pub use self::hosts::Host;
 pub use self::node::{Node, State};
-use super::control::{self, FromNode, ToNode};
-use super::keeper;
+use crate::base::control::{self, FromNode, ToNode};
+use super::host_supervisor;
 use super::link::Word;
-use super::luggage::Folders;
-use super::orders::{Management, News, Order, Start};
-use super::plan::{Phase, Plan, Program};
-use crate::node::neighbour::Neighbourhood;
+use super::file_staging::Folders;
+use super::protocol::{Management, News, Order, Start};
+use crate::kinds::kind::Phase;
+use super::plan::{Plan, Program};
+use crate::base::neighbour::Neighbourhood;
 
 /// What the owning thread hears.
 enum Event {
@@ -204,7 +205,7 @@ impl Supervisor {
 
     /// Log file of a node, also of one on another host.
     pub fn log(&self, node: &str) -> PathBuf {
-        keeper::log(&self.folders.output.join("logs"), node)
+        host_supervisor::log(&self.folders.output.join("logs"), node)
     }
 
     /// The last lines a node logged.

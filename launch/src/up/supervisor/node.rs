@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use tidewire_graph::RespawnPolicy;
 
 use super::{Host, last_lines};
-use crate::node::neighbour::Neighbour;
-use crate::up::control::{Report, TopicReport};
-use crate::up::orders::End;
+use crate::base::neighbour::Neighbour;
+use crate::base::control::{Report, TopicReport};
+use crate::up::protocol::End;
 use crate::up::plan::{NodePlan, Program};
 
 /// Where a node is in its life.

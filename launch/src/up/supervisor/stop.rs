@@ -3,9 +3,10 @@
 use std::time::{Duration, Instant};
 
 use super::{Node, State, Supervisor};
-use crate::up::control::{SIGNALLED, ToNode};
-use crate::up::orders::Order;
-use crate::up::plan::{Phase, Program};
+use crate::base::control::{SIGNALLED, ToNode};
+use crate::up::protocol::Order;
+use crate::kinds::kind::Phase;
+use crate::up::plan::Program;
 
 /// How long a built-in node may take to report a SIGTERM that it got together with the launcher.
 const SIGNAL_REPORT_TIMEOUT: Duration = Duration::from_millis(500);

@@ -1,0 +1,151 @@
+//! The arguments every bus-facing command takes.
+
+use std::path::PathBuf;
+
+use anyhow::Context;
+use serde::{Deserialize, Serialize};
+use tidewire_bus::{Builder, Participant, Transports};
+use tidewire_idl::TypeRegistry;
+use tidewire_qos::Profile;
+
+use super::error::Remedy;
+use super::output;
+
+/// Which domain, which types, which QoS.
+#[derive(Clone, Debug, Default, clap::Args)]
+#[command(next_help_heading = "Bus")]
+pub struct Bus {
+    /// DDS domain, 0 to 232
+    #[arg(long, value_name = "N", default_value_t = 0, env = "TIDEWIRE_DOMAIN", value_parser = clap::value_parser!(u16).range(0..=232))]
+    pub domain: u16,
+
+    /// Folder with IDL (*.idl) or ROS 2 (*.msg, *.srv, *.action) types; may be given again
+    #[arg(long, value_name = "DIR")]
+    pub types: Vec<PathBuf>,
+
+    /// QoS profile from a DDS-XML file, or a shipped one by name
+    #[arg(long, value_name = "FILE[::PROFILE]")]
+    pub qos: Option<String>,
+
+    #[command(flatten)]
+    pub network: Network,
+
+    /// Name of this participant on the bus
+    #[arg(long, value_name = "NAME")]
+    pub name: Option<String>,
+}
+
+/// How a participant finds others.
+#[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Network {
+    /// Network interface by name or address, may be given again [default: all]
+    #[arg(long = "interface", value_name = "NAME")]
+    pub interfaces: Vec<String>,
+
+    /// Address of a host to look for participants on instead of by multicast, may be given again;
+    /// beyond this host on the Cyclone backend only
+    #[arg(long = "peer", value_name = "ADDRESS")]
+    pub peers: Vec<String>,
+}
+
+impl Bus {
+    /// Joins the domain under the given name, or under `default`.
+    pub fn participant(&self, default: &str) -> anyhow::Result<Participant> {
+        let name = self.name.as_deref().unwrap_or(default);
+        join(self.domain, name, &self.network, self.qos.as_deref())
+    }
+
+    /// The shipped types and those of `--types`.
+    pub fn registry(&self) -> anyhow::Result<TypeRegistry> {
+        registry(&self.types)
+    }
+
+    /// The profile of `--qos`.
+    pub fn profile(&self) -> anyhow::Result<Option<Profile>> {
+        profile(self.qos.as_deref())
+    }
+}
+
+/// Joins a domain over `network`, as the profile of `qos` says.
+pub fn join(
+    domain: u16,
+    name: &str,
+    network: &Network,
+    qos: Option<&str>,
+) -> anyhow::Result<Participant> {
+    build(Participant::builder(), domain, name, network, qos)
+}
+
+/// The same over DDS alone, also between processes of this host.
+pub fn join_dds(
+    domain: u16,
+    name: &str,
+    network: &Network,
+    qos: Option<&str>,
+) -> anyhow::Result<Participant> {
+    let builder = Participant::builder().transports(Transports { dds: true, shm: false });
+    build(builder, domain, name, network, qos)
+}
+
+/// The same from a builder that says more.
+pub fn build(
+    builder: Builder,
+    domain: u16,
+    name: &str,
+    network: &Network,
+    qos: Option<&str>,
+) -> anyhow::Result<Participant> {
+    let builder = builder.domain(domain).name(name);
+    let builder = builder.profile(profile(qos)?).peers(network.peers.clone());
+    let interfaces = network.interfaces.iter();
+    interfaces
+        .fold(builder, |builder, interface| builder.interface(interface.clone()))
+        .build()
+        .with_context(|| format!("cannot join domain {domain} as `{name}`"))
+        .remedy("run `tidewire doctor`: it checks multicast, socket buffers and shared memory")
+}
+
+/// Files of one folder that are named each when they cannot be used; of more only the number is told.
+const NAMED: usize = 10;
+
+/// The shipped types and those in `dirs`. A file that cannot be used costs only itself, and is named on
+/// standard error.
+pub fn registry(dirs: &[PathBuf]) -> anyhow::Result<TypeRegistry> {
+    let mut registry = tidewire_types::registry();
+    // Files of one folder may include those of another.
+    for dir in dirs.iter().filter(|dir| dir.is_dir()) {
+        registry.include_dir(dir);
+    }
+    for dir in dirs {
+        let cannot = || format!("cannot use the types in {}", dir.display());
+        let loaded = registry.load(dir).with_context(cannot)?;
+        // An installed package of ROS 2 may use types of one that comes later, and its user cannot correct it.
+        if dir.parent().is_some_and(|share| share.join("ament_index").is_dir()) {
+            loaded.unusable.iter().for_each(|error| tracing::info!("{}", error.brief()));
+            continue;
+        }
+        let mut unusable = loaded.unusable.into_iter();
+        if !dir.is_dir() || loaded.types.is_empty() {
+            // There is nothing else to go on with.
+            unusable.next().map_or(Ok(()), Err).with_context(cannot)?;
+        }
+        for error in unusable.by_ref().take(NAMED) {
+            output::note(&format!("warning: {}", error.brief()));
+        }
+        let more = unusable.len();
+        if more > 0 {
+            let dir = dir.display();
+            output::note(&format!(
+                "warning: {more} more of the files in {dir} cannot be used; `tidewire idl check {dir}` names all"
+            ));
+        }
+    }
+    Ok(registry)
+}
+
+/// The profile `spec` names, if any.
+pub fn profile(spec: Option<&str>) -> anyhow::Result<Option<Profile>> {
+    spec.map(|spec| tidewire_qos::load(spec).with_context(|| format!("cannot use QoS `{spec}`")))
+        .transpose()
+}

@@ -1,0 +1,74 @@
+//! Durations and times as people type them.
+
+use std::time::Duration;
+
+use tidewire_text::duration::parse_duration;
+
+use super::error::Usage;
+
+/// Parses a duration with a unit, or plain seconds (`10`).
+pub fn duration(text: &str) -> Result<Duration, String> {
+    let text = text.trim();
+    let is_number = text.chars().all(|c| c.is_ascii_digit() || c == '.');
+    parse_duration(&format!("{text}{}", if is_number { "s" } else { "" })).ok_or_else(|| {
+        format!(
+            "`{text}` is no duration; write for example 10s, 500ms, 1.5m, 2h, 7d or plain seconds"
+        )
+    })
+}
+
+/// A duration in seconds.
+pub fn seconds(text: &str) -> Result<f64, String> {
+    duration(text).map(|duration| duration.as_secs_f64())
+}
+
+/// Reads a time as RFC 3339 has it, in ns since the Unix epoch. Without a zone, as in `2026-11-22`, it is of UTC; `30d` was so long ago.
+pub fn instant(text: &str) -> anyhow::Result<i64> {
+    let utc = || {
+        let civil: jiff::civil::DateTime = text.parse().ok()?;
+        Some(civil.to_zoned(jiff::tz::TimeZone::UTC).ok()?.timestamp())
+    };
+    let ago = || {
+        let has_unit = text.ends_with(|c: char| c.is_ascii_alphabetic());
+        let ago = duration(text).ok().filter(|_| has_unit)?;
+        jiff::Timestamp::now().checked_sub(ago).ok()
+    };
+    let stamp = text.parse().ok().or_else(utc).or_else(ago);
+    let time = stamp.and_then(|stamp: jiff::Timestamp| i64::try_from(stamp.as_nanosecond()).ok());
+    Ok(time.ok_or_else(|| {
+        let what = "is no time: write RFC 3339, such as 2026-11-22T10:00:00Z, a day, or 30d for 30 days ago";
+        Usage(format!("`{text}` {what}"))
+    })?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn durations_as_typed() {
+        let ms = |text| duration(text).map(|d| d.as_millis());
+        assert_eq!(ms("10s"), Ok(10_000));
+        assert_eq!(ms("500ms"), Ok(500));
+        assert_eq!(ms("1.5m"), Ok(90_000));
+        assert_eq!(ms("7d"), Ok(604_800_000));
+        assert_eq!(ms("2w"), ms("14d"));
+        assert_eq!(ms("0"), Ok(0));
+        assert!(ms("soon").unwrap_err().contains("10s"));
+        assert!(ms("-1").is_err());
+    }
+
+    #[test]
+    fn times_as_typed() {
+        let day = 86_400_000_000_000;
+        let midnight = instant("2026-11-22T00:00:00Z").unwrap();
+        assert_eq!(midnight, 20_779 * day);
+        assert_eq!(instant("2026-11-22").unwrap(), midnight);
+        assert_eq!(instant("2026-11-22 01:30").unwrap(), midnight + day / 16);
+        let now = jiff::Timestamp::now().as_nanosecond() as i64;
+        assert!((now - 30 * day..now - 29 * day).contains(&instant("30d").unwrap()));
+        for wrong in ["30", "soon", "2026-13-01"] {
+            assert!(instant(wrong).unwrap_err().to_string().contains("30 days ago"), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! `tidewire alert`: alert rules, evaluated until stopped or once.
+
+use std::path::PathBuf;
+use std::sync::mpsc::channel;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tidewire_alert::{Alert, Rules, once};
+
+use crate::base::bus::Bus;
+use crate::base::error::{Told, Usage};
+use crate::base::output::{self, number};
+use crate::base::progress::Progress;
+use crate::base::time;
+use crate::base::node::{Counts, Stop};
+use crate::kinds::{alert, self};
+use crate::base::spec::NodeSpec;
+
+/// `tidewire alert`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:\n  tidewire alert rules.yaml -d plant --once\n  \
+                  tidewire alert rules.yaml -d plant\n  \
+                  tidewire alert rules.yaml -d plant --output alert --domain 42 --state alerts.json\n\n\
+                  A line is printed when an alert begins to fire and when it is resolved. The rules say who else is \
+                  told. `tidewire check rules.yaml` finds mistakes in them.\n\
+                  Exit code 1 if --once finds something that would fire.")]
+pub struct Args {
+    /// File of alert rules
+    #[arg(value_name = "RULES")]
+    pub rules: PathBuf,
+    /// Recording that queries are about; it may be written meanwhile
+    #[arg(short, long, value_name = "DIR")]
+    pub dir: Option<PathBuf>,
+    /// Ask each query once and print what would fire; rules about anomalies are left out
+    #[arg(long, conflicts_with_all = ["output", "state", "for_"])]
+    pub once: bool,
+    /// Topic the alerts go to; without it they do not go onto the bus
+    #[arg(long, value_name = "TOPIC")]
+    pub output: Option<String>,
+    /// File that keeps alerts over a restart, so that nobody is told of them again
+    #[arg(long, value_name = "FILE")]
+    pub state: Option<PathBuf>,
+    /// Stop after this time, e.g. 10s; 0: run until Ctrl-C
+    #[arg(long = "for", value_name = "TIME", value_parser = time::duration, default_value = "0")]
+    pub for_: Duration,
+    #[command(flatten)]
+    pub bus: Bus,
+}
+
+/// Evaluates the rules.
+pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    let rules = Rules::load(&args.rules)?;
+    if rules.ask_a_recording() && args.dir.is_none() {
+        let what = "the rules ask a recording: name its folder with -d DIR";
+        return Err(Usage(what.to_owned()).into());
+    }
+    if args.once { ask(args, &rules, json) } else { live(args, json) }
+}
+
+fn live(args: &Args, json: bool) -> anyhow::Result<()> {
+    let spec = NodeSpec {
+        name: args.bus.name.clone().unwrap_or_else(|| "alert".into()),
+        kind: "alert".into(),
+        domain: args.bus.domain,
+        network: args.bus.network.clone(),
+        qos: args.bus.qos.clone(),
+        params: json!({ "rules": args.rules, "dir": args.dir, "output": args.output, "state": args.state }),
+        ..NodeSpec::default()
+    };
+    let stop = Stop::at_keyboard()?;
+    let counts = Counts::default();
+    let mut progress = Progress::new(json);
+    let (sender, alerts) = channel::<Alert>();
+    let say = |alert: &Alert| match json {
+        true => output::say(&value(alert).to_string()),
+        false => output::say(&alert::line(alert)),
+    };
+    let node = || {
+        // Who hears it lives for as long as the node.
+        alert::watch(&spec, &stop, &counts, |alert| drop(sender.send(alert.clone())))
+    };
+    let outcome = kinds::watched(node, &stop, &counts, args.for_, |elapsed, report| {
+        for alert in alerts.try_iter() {
+            progress.clear();
+            say(&alert);
+        }
+        progress.show(|| format!("{:.0} s  {}", elapsed.as_secs_f64(), report.note));
+    });
+    progress.clear();
+    alerts.try_iter().for_each(|alert| say(&alert));
+    outcome
+}
+
+fn ask(args: &Args, rules: &Rules, json: bool) -> anyhow::Result<()> {
+    let found = once(rules, args.dir.as_deref());
+    let (asked, mut alerts) = (found.len(), Vec::new());
+    let mut failed = 0;
+    for found in found {
+        match found.alerts {
+            Ok(more) => alerts.extend(more),
+            Err(why) => {
+                failed += 1;
+                output::note(&format!(
+                    "error: the alert {} cannot be evaluated: {why}",
+                    found.rule
+                ));
+            }
+        }
+    }
+    if json {
+        output::json(&alerts.iter().map(value).collect::<Vec<_>>())?;
+    } else if alerts.is_empty() && failed == 0 {
+        output::say(&format!("{}: nothing would fire", number(asked as u64, "rule")));
+    } else if !alerts.is_empty() {
+        let labels = |alert: &Alert| {
+            let labels = alert.labels.iter().filter(|(name, _)| *name != "alertname");
+            labels.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(" ")
+        };
+        let rows = alerts.iter().map(|a| vec![a.rule().to_owned(), labels(a), a.text().to_owned()]);
+        output::print(&output::table(&["ALERT", "LABELS", "TEXT"], rows));
+    }
+    if alerts.is_empty() && failed == 0 { Ok(()) } else { Err(Told.into()) }
+}
+
+fn value(alert: &Alert) -> Value {
+    json!({
+        "rule": alert.rule(),
+        "id": alert.id(),
+        "state": alert.state(),
+        "start_ns": alert.starts,
+        "end_ns": alert.ends,
+        "text": alert.text(),
+        "labels": alert.labels,
+        "annotations": alert.annotations,
+        "values": alert.values,
+    })
+}

@@ -1,0 +1,235 @@
+//! `tidewire detect data.csv`: what is unlike everything before in a table, without a model.
+
+use std::path::Path;
+
+use anyhow::Context;
+use serde_json::{Value as Json, json};
+use tidewire_novelty::{FieldOptions, Finding, Kind, Likeness, Watch};
+
+use super::{Args, beside};
+use crate::cli::analytics::chart::{Mark, Page, Picture, page, terminal};
+use crate::base::output::{self, count, paint};
+use crate::base::progress::Progress;
+use crate::cli::analytics::series::{self, Table};
+
+/// Findings that are shown unless all are wanted.
+pub const MOST: usize = 20;
+
+/// Fields that are drawn in the terminal.
+const DRAWN: usize = 4;
+
+/// Rows around a finding that are drawn with it.
+const AROUND: usize = 60;
+
+/// Rows that are looked at together.
+const TOGETHER: usize = 64;
+
+/// Looks through one file and prints what it finds: the most unusual, or all.
+pub fn run(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
+    series::keep_apart(file, args.html.as_deref())?;
+    let table = series::read(file, &args.reading, &args.field, &args.point)?;
+    let mut found = look(&table, args.sensitivity, json);
+    let all = found.len();
+    if json && args.html.is_none() {
+        found.sort_by_key(|it| (it.start, it.kind));
+        return output::json(&found.iter().map(|it| object(it, &table)).collect::<Vec<_>>());
+    }
+    found.sort_by(|one, other| other.score.total_cmp(&one.score));
+    if !args.all && !json {
+        found.truncate(MOST);
+    }
+    if let Some(path) = &args.html {
+        let written = std::fs::write(path, page(&picture_book(file, &table, &found)));
+        written.with_context(|| format!("cannot write {}", path.display()))?;
+    }
+    if json {
+        found.sort_by_key(|it| (it.start, it.kind));
+        return output::json(&found.iter().map(|it| object(it, &table)).collect::<Vec<_>>());
+    }
+    table.notes.iter().for_each(|note| output::note(note));
+    if args.plot {
+        let width = crossterm::terminal::size().map_or(100, |(width, _)| usize::from(width));
+        for field in outstanding(&found).into_iter().take(DRAWN) {
+            output::say(&terminal(&overview(&table, field, &found), width.min(160), 8));
+        }
+    }
+    found.sort_by_key(|it| (it.start, it.kind));
+    if !found.is_empty() {
+        let likes = found.iter().filter_map(|it| {
+            let field = names(it, &table).into_iter().next()?;
+            Some((it.start, field, it.like.as_ref()?))
+        });
+        let all = output::table(&HEADERS, found.iter().map(|it| row(it, &table)));
+        output::print(&format!("{all}{}", beside(likes)));
+    }
+    let looked = format!(
+        "{} of {}: {} found",
+        output::number(table.rows.len() as u64, "row"),
+        output::number(table.fields() as u64, "field"),
+        count(all as u64)
+    );
+    output::say(&paint("2", &looked));
+    if found.len() < all {
+        output::note(&format!("these are the {MOST} most unusual: --all shows the others, too"));
+    }
+    if let Some(path) = &args.html {
+        output::note(&format!("open {} in a browser", path.display()));
+    }
+    let start = FieldOptions::default().start;
+    if (table.rows.len() as u64) <= start {
+        output::note(&format!("the first {start} rows are only learned: this file has no more"));
+    }
+    Ok(())
+}
+
+fn look(table: &Table, sensitivity: f64, quiet: bool) -> Vec<Finding> {
+    let (columns, points) = table.size();
+    let watch =
+        Watch::new(columns, FieldOptions::default()).with_alarms(sensitivity / points as f64);
+    let mut watches = vec![watch; points];
+    let (mut found, mut progress) = (Vec::new(), Progress::new(quiet));
+    // The fields of a point come after those of the ones before.
+    let place = |point: usize, mut finding: Finding| {
+        finding.fields.iter_mut().for_each(|field| *field += point * columns);
+        finding
+    };
+    let (mut at, all) = (0, table.rows.len() as u64);
+    let runs = table.rows.chunk_by(|one, other| one.point == other.point);
+    for rows in runs.flat_map(|run| run.chunks(TOGETHER)) {
+        let point = rows[0].point;
+        let values: Vec<(i64, &[f64])> = rows.iter().map(|row| (row.time, &*row.values)).collect();
+        watches[point].push_all(&values, |_, ended, _| {
+            found.extend(ended.into_iter().map(|finding| place(point, finding)));
+        });
+        at += rows.len() as u64;
+        progress.show(|| format!("row {} of {}", count(at), count(all)));
+    }
+    progress.clear();
+    for (point, watch) in watches.iter_mut().enumerate() {
+        found.extend(watch.end().into_iter().map(|finding| place(point, finding)));
+    }
+    found
+}
+
+const HEADERS: [&str; 6] = ["START", ">LASTS", "WHAT", ">SCORE", "WORST AT", "FIELDS"];
+
+fn row(it: &Finding, table: &Table) -> Vec<String> {
+    vec![
+        output::time(it.start),
+        lasts(it.end.saturating_sub(it.start)),
+        word(it.kind).to_owned(),
+        format!("{:.1}", it.score),
+        output::time(it.peak),
+        names(it, table).join(", "),
+    ]
+}
+
+fn names(it: &Finding, table: &Table) -> Vec<String> {
+    it.fields.iter().map(|at| table.name(*at)).collect()
+}
+
+fn object(it: &Finding, table: &Table) -> Json {
+    let fields = names(it, table);
+    let like = it.like.as_ref().zip(fields.first()).map(|(it, field)| like(field, it));
+    json!({
+        "kind": word(it.kind), "start_ns": it.start, "end_ns": it.end, "peak_ns": it.peak,
+        "score": it.score, "fields": fields, "like_ns": it.like.as_ref().map(|like| like.time),
+        "like": like,
+    })
+}
+
+/// What a field did, and what was most like it before.
+pub fn like(field: &str, like: &Likeness) -> Json {
+    json!({"field": field, "now": like.now, "then": like.then, "end_ns": like.time})
+}
+
+/// Fields that something was found in, the most unusual first.
+fn outstanding(found: &[Finding]) -> Vec<usize> {
+    let mut fields = Vec::new();
+    for field in found.iter().flat_map(|it| &it.fields) {
+        if !fields.contains(field) {
+            fields.push(*field);
+        }
+    }
+    fields
+}
+
+/// A field from the first row to the last, with what was found in it.
+fn overview(table: &Table, field: usize, found: &[Finding]) -> Picture {
+    let own = found.iter().filter(|it| it.fields.contains(&field));
+    let marks = own.map(|it| {
+        let text = format!("{}, {}, score {:.1}", output::time(it.start), word(it.kind), it.score);
+        Mark { start: it.start, end: it.end, text }
+    });
+    let title = table.name(field);
+    Picture { title, points: table.column(field), marks: marks.collect(), ..Picture::default() }
+}
+
+/// The surroundings of a finding, and the stretch before that was most like it.
+fn closeup(table: &Table, it: &Finding) -> (Picture, String) {
+    let rows = table.column(it.fields.first().copied().unwrap_or_default());
+    let at = |time: i64| rows.partition_point(|(row, _)| *row < time);
+    let (start, end) = (at(it.start).saturating_sub(AROUND), (at(it.end) + AROUND).min(rows.len()));
+    let points = rows[start..end].to_vec();
+    let peak = at(it.peak);
+    let beside = it.like.iter().flat_map(|like| {
+        let times = rows[..(peak + 1).min(rows.len())].iter().rev().map(|(time, _)| *time);
+        times.zip(like.then.iter().rev().copied())
+    });
+    let mut beside: Vec<(i64, f64)> = beside.collect();
+    beside.reverse();
+    let about = match &it.like {
+        Some(like) => {
+            let then = output::time(like.time);
+            format!("{}; dashed: what was most like it, at {then}", word(it.kind))
+        }
+        None => word(it.kind).to_owned(),
+    };
+    let title = format!(
+        "{} at {}, score {:.1}",
+        names(it, table).join(", "),
+        output::time(it.peak),
+        it.score
+    );
+    let marks = vec![Mark { start: it.start, end: it.end, text: title.clone() }];
+    (Picture { title, points, beside, marks, ..Picture::default() }, about)
+}
+
+/// All of it as a page. `found` begins with the most unusual.
+fn picture_book(file: &Path, table: &Table, found: &[Finding]) -> Page {
+    let mut fields = outstanding(found);
+    fields.extend((0..table.fields()).filter(|field| !fields.contains(field)).collect::<Vec<_>>());
+    let whole = fields.into_iter().map(|field| (overview(table, field, found), String::new()));
+    let near = found.iter().take(MOST).map(|it| closeup(table, it));
+    let mut notes = table.notes.clone();
+    notes.push(format!("{} found, the most unusual first", count(found.len() as u64)));
+    Page {
+        title: format!("What is unusual in {}", file.display()),
+        notes,
+        pictures: whole.chain(near).collect(),
+        table: (
+            HEADERS.map(|header| header.trim_start_matches('>').to_owned()).to_vec(),
+            found.iter().map(|it| row(it, table)).collect(),
+        ),
+    }
+}
+
+/// How long something lasts, in the unit that suits it.
+pub fn lasts(ns: i64) -> String {
+    let seconds = ns as f64 / 1e9;
+    let units = [(86_400.0, "days"), (3600.0, "h"), (60.0, "min")];
+    let unit = units.iter().find(|(unit, _)| seconds >= 2.0 * unit);
+    unit.map_or_else(
+        || format!("{seconds:.1} s"),
+        |(unit, name)| format!("{:.1} {name}", seconds / unit),
+    )
+}
+
+fn word(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Event => "unusual",
+        Kind::State => "another state",
+        Kind::Stuck => "stuck",
+        Kind::Silent => "silent",
+    }
+}

@@ -1,0 +1,440 @@
+//! `tidewire forecast`: what a file, a recording or a live topic is expected to do next.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::Context;
+use serde_json::{Value as Json, json};
+use tidewire_detect::{AheadOptions, DetectStats};
+use tidewire_forecast::{Earned, ForecastOptions, Forecaster};
+use tidewire_models::network::Mixer;
+use tidewire_types::event::Forecast;
+
+use crate::base::bus::Bus;
+use super::chart::{Ahead, Page, Picture, page, terminal};
+use crate::base::error::{self, Usage};
+use crate::base::output::{self, count};
+use crate::base::progress::Progress;
+use super::series::{self, Table};
+use crate::kinds::csv::CsvFormat;
+use crate::cli::recording::import_cache;
+use crate::base::time;
+use crate::base::node::{Counts, Stop};
+use crate::kinds::{forecast, self};
+use crate::base::spec::NodeSpec;
+
+/// `tidewire forecast`.
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Examples:\n  tidewire forecast data.csv --plot\n  tidewire forecast data.csv --field load --steps 48\n  \
+                  tidewire forecast --live temperature --every 1m\n  tidewire forecast -d recordings/run1 --topic cpu\n\n\
+                  Nine of ten values should lie within the band. ERROR is the mean error lately, beside that of\n\
+                  saying that the last value stays: 1 is no better than that."
+)]
+pub struct Args {
+    /// A CSV file
+    #[arg(value_name = "FILE")]
+    pub file: Option<PathBuf>,
+    /// A topic of the bus; patterns such as `*` will do (may be given again)
+    #[arg(long, value_name = "TOPIC", conflicts_with_all = ["file", "dir"])]
+    pub live: Vec<String>,
+    /// Look at this recording instead of live topics
+    #[arg(short, long, value_name = "DIR", conflicts_with = "file")]
+    pub dir: Option<PathBuf>,
+    /// Of a recording only this topic or table (may be given again)
+    #[arg(long, value_name = "TOPIC", requires = "dir")]
+    pub topic: Vec<String>,
+    /// Only this field (may be given again)
+    #[arg(long, value_name = "FIELD")]
+    pub field: Vec<String>,
+    /// How many values are foretold
+    #[arg(long, value_name = "N", default_value_t = 24, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    pub steps: u32,
+    /// Of topics and recordings, take means of so long where samples come more often
+    #[arg(long, value_name = "TIME", value_parser = time::duration, default_value = "1s")]
+    pub every: std::time::Duration,
+    /// Of a CSV file, also try a small neural network, which takes some seconds to train
+    #[arg(long)]
+    pub network: bool,
+    /// Of prices in a CSV file: say what acting on the forecasts would have earned if a trade costs so much
+    #[arg(long, value_name = "COST", value_parser = cost)]
+    pub cost: Option<f64>,
+    /// Draw the last values, and the next ones behind them
+    #[arg(long)]
+    pub plot: bool,
+    /// Of a CSV file, write a page with pictures
+    #[arg(long, value_name = "FILE")]
+    pub html: Option<PathBuf>,
+    /// Topic that forecasts of live topics go to
+    #[arg(long, default_value = "forecast")]
+    pub output: String,
+    /// Stop after this time, e.g. 10s; 0: run until Ctrl-C
+    #[arg(long = "for", value_name = "TIME", value_parser = time::duration, default_value = "0")]
+    pub for_: std::time::Duration,
+    #[command(flatten)]
+    pub reading: CsvFormat,
+    #[command(flatten)]
+    pub bus: Bus,
+}
+
+/// A cost as people type it.
+fn cost(text: &str) -> Result<f64, String> {
+    let number = text.parse().ok().filter(|cost: &f64| cost.is_finite() && *cost >= 0.0);
+    number.ok_or_else(|| "write a number in the unit of the prices, such as 0.0002".to_owned())
+}
+
+/// Foretells.
+pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    match (&args.file, &args.dir) {
+        (Some(file), _) => of_file(file, args, json),
+        (None, Some(dir)) => of_recording(dir, args, json),
+        (None, None) if args.live.is_empty() => {
+            Err(Usage("say what to look at: a CSV file, --live TOPIC, or -d RECORDING".into())
+                .into())
+        }
+        (None, None) => live(args, json),
+    }
+}
+
+impl Args {
+    fn options(&self) -> AheadOptions {
+        let mut topics = [&self.live[..], &self.topic].concat();
+        if topics.is_empty() {
+            topics.push("*".into());
+        }
+        AheadOptions {
+            topics,
+            fields: self.field.clone(),
+            steps: self.steps as usize,
+            every_ms: self.every.as_millis().try_into().unwrap_or(i64::MAX / 1_000_000),
+            output: self.output.clone(),
+            ..AheadOptions::default()
+        }
+    }
+}
+
+fn of_file(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
+    series::keep_apart(file, args.html.as_deref())?;
+    let mut table = series::read(file, &args.reading, &args.field, &[])?;
+    let (fields, all): (Vec<usize>, Vec<Forecast>) =
+        foretell(&mut table, args, json)?.into_iter().unzip();
+    let pictures = || fields.iter().zip(&all).map(|(field, next)| picture(&table, *field, next));
+    if let Some(path) = &args.html {
+        let about = Page {
+            title: format!("What comes next in {}", file.display()),
+            notes: table.notes.clone(),
+            pictures: pictures().zip(&all).map(|(picture, next)| (picture, about(next))).collect(),
+            table: (
+                HEADERS.map(|it| it.trim_start_matches('>').to_owned()).to_vec(),
+                all.iter().map(row).collect(),
+            ),
+        };
+        std::fs::write(path, page(&about))
+            .with_context(|| format!("cannot write {}", path.display()))?;
+    }
+    if json {
+        return output::json(&all.iter().map(object).collect::<Vec<_>>());
+    }
+    table.notes.iter().for_each(|note| output::note(note));
+    if args.plot {
+        let width = crossterm::terminal::size().map_or(100, |(width, _)| usize::from(width));
+        pictures().for_each(|picture| output::say(&terminal(&picture, width.min(160), 10)));
+    }
+    show(&all);
+    if let Some(path) = &args.html {
+        output::note(&format!("open {} in a browser", path.display()));
+    }
+    Ok(())
+}
+
+/// What comes after the last row, for each field that still has values.
+fn foretell(table: &mut Table, args: &Args, quiet: bool) -> anyhow::Result<Vec<(usize, Forecast)>> {
+    let (steps, mut progress) = (args.steps as usize, Progress::new(quiet));
+    let network = if args.network { train(table, steps, &mut progress)? } else { None };
+    let all = table.fields();
+    let mut found = Vec::new();
+    for field in 0..all {
+        progress.show(|| format!("field {} of {}", count(field as u64 + 1), count(all as u64)));
+        let rows = table.column(field);
+        let missing = rows.iter().rev().take_while(|(_, value)| !value.is_finite()).count();
+        if missing > steps.min(rows.len() - 1) {
+            table.notes.push(format!(
+                "{} is left out: its last {} have no value",
+                table.name(field),
+                output::number(missing as u64, "row")
+            ));
+            continue;
+        }
+        let mut forecaster =
+            Forecaster::new(ForecastOptions { steps, ..ForecastOptions::default() });
+        for (at, (_, value)) in rows.iter().enumerate() {
+            if at == learned(rows.len())
+                && let Some(network) = &network
+            {
+                let known: Vec<f64> = rows[..at].iter().map(|(_, value)| *value).collect();
+                network.of(&known).into_iter().for_each(|way| forecaster.try_too(way));
+            }
+            forecaster.push(*value);
+        }
+        if let Some(cost) = args.cost {
+            let Earned { forecasts, trades, paid, sum, chance } = forecaster.earned(cost);
+            table.notes.push(format!(
+                "{}: of {forecasts} forecasts {trades} promised more than {cost}; {paid} of them paid, and all together earned {sum:.4}. By chance it may be {chance:.4} more or less, and who says that the last value stays earns 0",
+                table.name(field)
+            ));
+        }
+        let next = forecaster.forecast();
+        let ends = |sign: f64| {
+            let ends = next.values.iter().zip(&next.widths);
+            ends.map(|(value, width)| value + sign * width).collect()
+        };
+        let forecast = Forecast {
+            field: table.name(field),
+            made_ns: rows.last().map_or(0, |(time, _)| *time),
+            step_ns: step(&rows),
+            low: ends(-1.0),
+            high: ends(1.0),
+            method: next.method.to_string(),
+            beside_last: next.beside_last.unwrap_or(f64::NAN),
+            values: next.values,
+            ..Forecast::default()
+        };
+        found.push((field, forecast));
+    }
+    progress.clear();
+    Ok(found)
+}
+
+/// Rows of a field that a network learns from, at most.
+const MOST: usize = 20_000;
+
+/// How many of some rows a network learns from. With the others it is compared.
+fn learned(rows: usize) -> usize {
+    rows / 10 * 7
+}
+
+/// A network for all fields together, from the first rows of the file.
+fn train(
+    table: &mut Table,
+    steps: usize,
+    progress: &mut Progress,
+) -> anyhow::Result<Option<Mixer>> {
+    let series = (0..table.fields()).map(|field| {
+        let rows = table.column(field);
+        let mut last = 0.0;
+        let end = learned(rows.len());
+        let values = rows[end.saturating_sub(MOST)..end].iter().map(|(_, value)| {
+            last = if value.is_finite() { *value } else { last };
+            last
+        });
+        values.collect()
+    });
+    let series: Vec<Vec<f64>> = series.collect();
+    let network = Mixer::train(&series, steps, 1, &mut |it| {
+        progress.show(|| {
+            format!("the network learns: {} of {}, loss {:.4}", it.epoch, it.epochs, it.loss)
+        });
+    })?;
+    if network.is_none() {
+        table.notes.push("there are too few rows for a network to learn from".into());
+    }
+    Ok(network)
+}
+
+/// The usual time from row to row. Where clocks are coarse, several rows have one time.
+fn step(rows: &[(i64, f64)]) -> i64 {
+    let mut between: Vec<i64> =
+        rows.windows(2).map(|pair| pair[1].0.saturating_sub(pair[0].0)).collect();
+    between.sort_unstable();
+    match (between.get(between.len() / 2), rows) {
+        (Some(0), [(first, _), .., (last, _)]) => {
+            last.saturating_sub(*first) / between.len() as i64
+        }
+        (step, _) => step.copied().unwrap_or(1_000_000_000),
+    }
+}
+
+/// The last values, and those that are expected behind them.
+fn picture(table: &Table, field: usize, next: &Forecast) -> Picture {
+    let shown = (6 * next.values.len()).max(100);
+    let points = table.column(field);
+    let points = points[points.len().saturating_sub(shown)..].to_vec();
+    Picture { title: next.field.clone(), points, ahead: ahead(next), ..Picture::default() }
+}
+
+fn ahead(next: &Forecast) -> Vec<Ahead> {
+    let end = |ends: &[f64], at: usize| ends.get(at).copied().unwrap_or(f64::NAN);
+    let values = next.values.iter().enumerate();
+    values
+        .map(|(at, value)| Ahead {
+            time: time_of(next, at),
+            value: *value,
+            low: end(&next.low, at),
+            high: end(&next.high, at),
+        })
+        .collect()
+}
+
+fn time_of(next: &Forecast, at: usize) -> i64 {
+    next.made_ns.saturating_add(next.step_ns.saturating_mul(at as i64 + 1))
+}
+
+const HEADERS: [&str; 8] =
+    ["FIELD", "FROM", ">NEXT", ">IN THE MIDDLE", ">LAST", "UNTIL", "BY", ">ERROR"];
+
+fn row(next: &Forecast) -> Vec<String> {
+    let digits = digits(next);
+    let value = |at: usize| {
+        let value = next.values.get(at).copied().unwrap_or(f64::NAN);
+        match next.high.get(at) {
+            Some(high) => format!("{value:.digits$} ± {:.digits$}", high - value),
+            None => format!("{value:.digits$}"),
+        }
+    };
+    let last = next.values.len().saturating_sub(1);
+    let name =
+        [&*next.topic, &*next.point, &*next.field].into_iter().filter(|part| !part.is_empty());
+    vec![
+        name.collect::<Vec<_>>().join(" "),
+        output::time(time_of(next, 0)),
+        value(0),
+        value(last / 2),
+        value(last),
+        output::time(time_of(next, last)),
+        next.method.clone(),
+        if next.beside_last.is_finite() {
+            format!("{:.2}", next.beside_last)
+        } else {
+            "unknown".into()
+        },
+    ]
+}
+
+/// Decimals that tell the values apart, and how sure they are.
+fn digits(next: &Forecast) -> usize {
+    let finite = || next.values.iter().copied().filter(|value| value.is_finite());
+    let spread = finite().fold(f64::MIN, f64::max) - finite().fold(f64::MAX, f64::min);
+    let widths = next.high.iter().zip(&next.values).map(|(high, value)| high - value);
+    let least = widths.chain([spread]).filter(|size| *size > 0.0).fold(f64::INFINITY, f64::min);
+    // Where nothing is known of that, five digits do.
+    let scale = match least.is_finite() {
+        true => least,
+        false => finite().fold(1.0, |_, value| value.abs().max(1e-9)) / 1e3,
+    };
+    (1.0 - scale.log10().floor()).clamp(0.0, 9.0) as usize
+}
+
+fn about(next: &Forecast) -> String {
+    let error = match next.beside_last {
+        error if error.is_finite() => {
+            format!("; mean error lately {error:.2} of that of the last value")
+        }
+        _ => String::new(),
+    };
+    format!("by {}{error}", next.method)
+}
+
+/// A line for each field; of a single one each value.
+fn show(all: &[Forecast]) {
+    output::print(&output::table(&HEADERS, all.iter().map(row)));
+    if let [next] = all {
+        let digits = digits(next);
+        let number = |value: f64| format!("{value:.digits$}");
+        let rows = ahead(next).into_iter().map(|it| {
+            let end = |end: f64| if end.is_finite() { number(end) } else { String::new() };
+            vec![output::time(it.time), number(it.value), end(it.low), end(it.high)]
+        });
+        output::say("");
+        output::print(&output::table(&["TIME", ">VALUE", ">LOW", ">HIGH"], rows));
+    }
+    if all.iter().any(|next| next.low.is_empty()) {
+        output::note("some fields have no band: too little is known of them yet");
+    }
+}
+
+fn object(next: &Forecast) -> Json {
+    let mut object = json!({
+        "field": next.field, "made_ns": next.made_ns, "step_ns": next.step_ns, "values": next.values,
+        "low": next.low, "high": next.high, "method": next.method,
+        "beside_last": next.beside_last.is_finite().then_some(next.beside_last),
+    });
+    if !next.topic.is_empty() {
+        object["topic"] = json!(next.topic);
+        object["point"] = json!(next.point);
+    }
+    object
+}
+
+fn of_recording(dir: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
+    anyhow::ensure!(!args.plot && args.html.is_none(), "--plot and --html are for CSV files");
+    let dir = &import_cache::folder(dir, json)?;
+    let stats = Arc::new(DetectStats::default());
+    let types = args.bus.registry()?;
+    let all = tidewire_detect::foretell_recorded(dir, &types, &args.options(), &stats)
+        .with_context(|| format!("cannot look through {}", dir.display()))?;
+    if all.is_empty() {
+        anyhow::bail!(
+            "{} has too little to go on: record for longer, or take a shorter --every",
+            dir.display()
+        );
+    }
+    match json {
+        true => output::json(&all.iter().map(object).collect::<Vec<_>>())?,
+        false => show(&all),
+    }
+    error::left_out(stats.snapshot().damaged, dir)
+}
+
+fn live(args: &Args, json: bool) -> anyhow::Result<()> {
+    anyhow::ensure!(!args.plot && args.html.is_none(), "--plot and --html are for CSV files");
+    let spec = NodeSpec::of(&args.bus, "forecast", "forecast", json!(args.options()));
+    let stop = Stop::at_keyboard()?;
+    let counts = Counts::default();
+    let mut progress = Progress::new(json);
+    let (tell, told) = std::sync::mpsc::channel();
+    let node = || {
+        let tell = tell;
+        forecast::run(&spec, &stop, &counts, |next| {
+            let _ = tell.send(next.clone());
+        })
+    };
+    let mut latest: Vec<Forecast> = Vec::new();
+    let mut screen = crate::base::screen::Screen::new();
+    let outcome = kinds::watched(node, &stop, &counts, args.for_, |elapsed, report| {
+        let mut is_new = false;
+        for next in told.try_iter() {
+            is_new = true;
+            if json {
+                output::say(&object(&next).to_string());
+                continue;
+            }
+            let same = |it: &Forecast| {
+                (&it.topic, &it.point, &it.field) == (&next.topic, &next.point, &next.field)
+            };
+            match latest.iter_mut().find(|it| same(it)) {
+                Some(old) => *old = next,
+                None => latest.push(next),
+            }
+        }
+        if is_new && !json && screen.live() {
+            screen.put(&output::table(&HEADERS, latest.iter().map(row)));
+        }
+        if latest.is_empty() || !screen.live() {
+            progress.show(|| {
+                let said: u64 = report.topics.values().map(|topic| topic.written).sum();
+                format!(
+                    "{:.0} s  {} written  {}",
+                    elapsed.as_secs_f64(),
+                    output::number(said, "forecast"),
+                    report.note
+                )
+            });
+        }
+    });
+    progress.clear();
+    outcome?;
+    if !json && !screen.live() {
+        show(&latest);
+    }
+    Ok(())
+}

@@ -1,0 +1,140 @@
+//! `tidewire model`: model files, and changing them under running detectors.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use clap::Subcommand;
+use serde_json::json;
+use tidewire_models::Model;
+
+use crate::base::output;
+
+/// What to do with model files.
+#[derive(Debug, Subcommand)]
+#[command(after_help = "Examples:\n  tidewire model show vibration.twm\n  \
+                  tidewire model swap vibration.twm new.twm\n  tidewire model back vibration.twm\n\n\
+                  A detector that runs with the file takes the new one between two samples.")]
+pub enum Command {
+    /// Say what models look at, and what they were trained on
+    Show(Show),
+    /// Put a new model in the place of one that is in use; the old one is kept
+    Swap(Swap),
+    /// Take the model before it again
+    Back(Back),
+}
+
+/// `tidewire model show`.
+#[derive(Debug, clap::Args)]
+pub struct Show {
+    /// Model files
+    #[arg(required = true, value_name = "MODEL")]
+    pub models: Vec<PathBuf>,
+}
+
+/// `tidewire model swap`.
+#[derive(Debug, clap::Args)]
+pub struct Swap {
+    /// The file that detectors use
+    #[arg(value_name = "MODEL")]
+    pub model: PathBuf,
+    /// The new one
+    #[arg(value_name = "NEW")]
+    pub new: PathBuf,
+}
+
+/// `tidewire model back`.
+#[derive(Debug, clap::Args)]
+pub struct Back {
+    /// The file that detectors use
+    #[arg(value_name = "MODEL")]
+    pub model: PathBuf,
+}
+
+/// Looks at them, or changes them.
+pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
+    match command {
+        Command::Show(Show { models }) => show(models, json),
+        Command::Swap(Swap { model, new }) => {
+            let (old, next) = (Model::load(model)?, Model::load(new)?);
+            let header = next.header();
+            old.check_schema(&header.type_name, &header.fields).with_context(|| {
+                format!("{} cannot take the place of {}", new.display(), model.display())
+            })?;
+            anyhow::ensure!(
+                old.header().topic == header.topic,
+                "{} is for topic {}, and {} for {}",
+                new.display(),
+                header.topic,
+                model.display(),
+                old.header().topic
+            );
+            old.save(&previous(model))?;
+            next.save(model)?;
+            told(model, &next, json)
+        }
+        Command::Back(Back { model }) => {
+            let before = previous(model);
+            let old = Model::load(&before)
+                .with_context(|| format!("{} has had no other model", model.display()))?;
+            // Also one that cannot be read goes out of the way.
+            let (aside, failed) = (model.with_extension("twm.aside"), |error| {
+                format!("cannot move {}: {error}", model.display())
+            });
+            std::fs::rename(model, &aside).map_err(failed).map_err(anyhow::Error::msg)?;
+            std::fs::rename(&before, model).map_err(failed).map_err(anyhow::Error::msg)?;
+            std::fs::rename(&aside, &before).map_err(failed).map_err(anyhow::Error::msg)?;
+            told(model, &old, json)
+        }
+    }
+}
+
+/// Where the model is kept that was there before.
+fn previous(model: &Path) -> PathBuf {
+    let mut name = model.as_os_str().to_owned();
+    name.push(".previous");
+    name.into()
+}
+
+fn told(file: &Path, model: &Model, json: bool) -> anyhow::Result<()> {
+    if json {
+        return output::json(&json!({ "file": file, "model": model.header() }));
+    }
+    output::say(&format!("{} is {} now", file.display(), model.header().id));
+    output::note("detectors that use it take it within a second");
+    Ok(())
+}
+
+fn show(files: &[PathBuf], json: bool) -> anyhow::Result<()> {
+    let models = files.iter().map(|file| Model::load(file)).collect::<Result<Vec<_>, _>>()?;
+    if json {
+        let all = files.iter().zip(&models);
+        let all = all.map(|(file, model)| json!({ "file": file, "model": model.header() }));
+        return output::json(&all.collect::<Vec<_>>());
+    }
+    let rows = files.iter().zip(&models).map(|(file, model)| {
+        let header = model.header();
+        let training = &header.training;
+        vec![
+            file.display().to_string(),
+            header.id.clone(),
+            header.topic.clone(),
+            header.fields.join(", "),
+            output::time(training.start),
+            output::time(training.end),
+            output::count(training.rows),
+            some(&training.series),
+        ]
+    });
+    let headers = ["FILE", "MODEL", "TOPIC", "FIELDS", "TRAINED FROM", "TO", ">ROWS", "POINTS"];
+    output::print(&output::table(&headers, rows));
+    Ok(())
+}
+
+/// The first of many names, and how many others there are.
+fn some(names: &[String]) -> String {
+    const SHOWN: usize = 3;
+    match names.len().checked_sub(SHOWN + 1) {
+        Some(more) => format!("{} and {} others", names[..SHOWN].join(", "), more + 1),
+        None => names.join(", "),
+    }
+}

@@ -1,0 +1,203 @@
+//! The numbers of a CSV file over time, for commands that look at them without a bus.
+
+use std::collections::{BTreeSet, HashMap};
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+use anyhow::Context;
+use tidewire_csv::{Cell, CsvError, Kind, LABELS, Line};
+use tidewire_files::rows::{Imported, Rejected};
+
+use crate::cli::recording::import::rejected_notes;
+use crate::base::output;
+use crate::kinds::csv::CsvFormat;
+
+/// A table whose numbers are looked at.
+pub struct Table {
+    /// Names of the columns.
+    columns: Vec<String>,
+    /// Names of the collection points: each has fields of its own.
+    points: Vec<String>,
+    /// The places of their rows.
+    places: Vec<Vec<usize>>,
+    /// In order of time.
+    pub rows: Vec<Row>,
+    /// What was guessed, and what is not looked at.
+    pub notes: Vec<String>,
+}
+
+/// One line of it.
+pub struct Row {
+    /// In ns since the Unix epoch.
+    pub time: i64,
+    /// Its collection point, by its place.
+    pub point: usize,
+    /// A value for each column; NaN where there is none.
+    pub values: Vec<f64>,
+}
+
+/// Rows that are told of one by one.
+const TOLD: usize = 10;
+
+/// The column that tells collection points apart.
+const POINT: &str = "point";
+
+/// Whether a path is that of a table, not of a model.
+pub fn is_table(path: &Path) -> bool {
+    let extension = path.extension().and_then(|it| it.to_str()).unwrap_or_default();
+    let known = ["csv", "tsv", "txt"].iter().any(|known| extension.eq_ignore_ascii_case(known));
+    // What is read of a pipe is gone.
+    let is_pipe = path.metadata().is_ok_and(|it| !it.is_file() && !it.is_dir());
+    let mut head = [0; 8];
+    let read = |mut file: File| file.read(&mut head).map(|_| ());
+    known
+        || is_pipe
+        || extension != "twm" && File::open(path).and_then(read).is_ok() && head != *b"TWMODEL\n"
+}
+
+/// Refuses to write a page in the place of the table that it is about.
+pub fn keep_apart(file: &Path, page: Option<&Path>) -> anyhow::Result<()> {
+    let place = |path: &Path| path.canonicalize().ok();
+    if page.is_some_and(|page| place(page).is_some() && place(page) == place(file)) {
+        anyhow::bail!("--html would take the place of {}: give another file", file.display());
+    }
+    Ok(())
+}
+
+/// Refuses a file where a recording is meant.
+pub fn is_folder(dir: &Path) -> anyhow::Result<()> {
+    anyhow::ensure!(!dir.is_file(), "{} is a file, not a recording: leave out -d", dir.display());
+    Ok(())
+}
+
+/// Reads a file. Rows that are wrong are left out, and told. Of its columns all are taken but labels, or those that are `wanted`, and
+/// of its collection points `only` some.
+pub fn read(
+    file: &Path,
+    reading: &CsvFormat,
+    wanted: &[String],
+    only: &[String],
+) -> anyhow::Result<Table> {
+    anyhow::ensure!(
+        !file.is_dir(),
+        "{0} is a folder: for a recording write -d {0}",
+        file.display()
+    );
+    let failed = || format!("cannot look through {}", file.display());
+    let mut source = tidewire_csv::Reading::open(file, &reading.options()).with_context(failed)?;
+    let of_points = source.columns().iter().position(|it| it.name.eq_ignore_ascii_case(POINT));
+    of_points.iter().for_each(|at| source.take_as_text(*at));
+    let columns = source.columns().to_vec();
+    let is_label = |name: &str| LABELS.iter().any(|label| label.eq_ignore_ascii_case(name));
+    let numbers = (0..columns.len()).filter(|at| columns[*at].kind != Kind::Text);
+    let (labels, mut fields): (Vec<usize>, Vec<usize>) =
+        numbers.partition(|at| is_label(&columns[*at].name));
+    if !wanted.is_empty() {
+        let all = [&fields[..], &labels].concat();
+        let place = |name: &String| {
+            let at = all.iter().find(|at| columns[**at].name == *name);
+            at.copied().with_context(|| {
+                let names = all.iter().map(|at| &*columns[*at].name).collect::<Vec<_>>();
+                format!(
+                    "{} has no column of numbers `{name}`; choose from: {}",
+                    file.display(),
+                    names.join(", ")
+                )
+            })
+        };
+        fields = wanted.iter().map(place).collect::<anyhow::Result<Vec<_>>>()?;
+        fields.sort_unstable();
+        fields.dedup();
+    }
+    anyhow::ensure!(!fields.is_empty(), "{} has no column of numbers", file.display());
+    let (mut points, mut known): (Vec<String>, HashMap<String, usize>) = Default::default();
+    let (mut rows, mut others, mut wrong) = (Vec::new(), BTreeSet::new(), Imported::default());
+    let below = source.each(&mut |line| {
+        let row = match line {
+            Line::Row(row, _) => row,
+            Line::Wrong { line, what, .. } => {
+                wrong.rejected += 1;
+                if wrong.rejections.len() < TOLD {
+                    wrong.rejections.push(Rejected { line, reason: what });
+                }
+                return Ok(());
+            }
+        };
+        let point = match of_points.map(|at| &row.cells[at]) {
+            Some(Cell::Text(point)) => point.as_str(),
+            _ => "",
+        };
+        if !only.is_empty() && !only.iter().any(|only| only == point) {
+            others.insert(point.to_owned());
+            return Ok(());
+        }
+        let at = known.get(point).copied().unwrap_or_else(|| {
+            points.push(point.to_owned());
+            known.insert(point.to_owned(), points.len() - 1);
+            points.len() - 1
+        });
+        let values = fields.iter().map(|at| match row.cells[*at] {
+            Cell::Number(number) => number,
+            Cell::Flag(flag) => f64::from(u8::from(flag)),
+            Cell::Text(_) => f64::NAN,
+        });
+        rows.push(Row { time: row.time_ns, point: at, values: values.collect() });
+        Ok::<_, CsvError>(())
+    });
+    let below = below.with_context(failed)?;
+    rejected_notes(&wrong).iter().for_each(|note| output::note(note));
+    if rows.is_empty() {
+        let file = file.display();
+        anyhow::ensure!(of_points.is_some(), "{file} has no column `point`: leave out --point");
+        anyhow::bail!(
+            "{file} has no row of that point; choose from: {}",
+            Vec::from_iter(others).join(", ")
+        );
+    }
+    rows.sort_by_key(|row| row.time);
+    let mut places = vec![Vec::new(); points.len()];
+    rows.iter().enumerate().for_each(|(at, row)| places[row.point].push(at));
+    let mut notes = source.guesses().to_vec();
+    notes.extend(below);
+    let texts = columns.iter().enumerate().filter(|(at, _)| Some(*at) != of_points);
+    let texts = texts.filter(|(_, column)| column.kind == Kind::Text);
+    let texts: Vec<&str> = texts.map(|(_, column)| &*column.name).collect();
+    if !texts.is_empty() {
+        notes.push(format!("text is not looked at: {}", texts.join(", ")));
+    }
+    let empty = rows.iter().flat_map(|row| &row.values).filter(|value| !value.is_finite()).count();
+    if empty > 0 {
+        notes.push(format!("{} without a number skipped", output::number(empty as u64, "cell")));
+    }
+    let columns = fields.iter().map(|at| columns[*at].name.clone()).collect();
+    Ok(Table { columns, points, places, rows, notes })
+}
+
+impl Table {
+    /// How many series there are: each column of each collection point.
+    pub fn fields(&self) -> usize {
+        self.columns.len() * self.points.len()
+    }
+
+    /// How many columns and collection points there are.
+    pub fn size(&self) -> (usize, usize) {
+        (self.columns.len(), self.points.len())
+    }
+
+    /// What a series is called.
+    pub fn name(&self, field: usize) -> String {
+        let column = &self.columns[field % self.columns.len()];
+        match &self.points[..] {
+            [_] => column.clone(),
+            points => format!("{}/{column}", points[field / self.columns.len()]),
+        }
+    }
+
+    /// A series over time.
+    pub fn column(&self, field: usize) -> Vec<(i64, f64)> {
+        let (point, column) = (field / self.columns.len(), field % self.columns.len());
+        let own = self.places[point].iter().map(|place| &self.rows[*place]);
+        own.map(|row| (row.time, row.values[column])).collect()
+    }
+}

@@ -1,0 +1,189 @@
+//! `tidewire view`: samples and anomalies in Rerun, live or from a recording.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::json;
+use tidewire_replay::ReplayOptions;
+use tidewire_viewer::Recorded;
+
+use crate::base::bus::{Bus, Network};
+use crate::base::error::Usage;
+use crate::base::output;
+use crate::base::node::{Counts, Stop};
+use crate::kinds;
+use crate::kinds::shared::rerun;
+use crate::base::control::Report;
+use crate::base::spec::NodeSpec;
+
+/// `tidewire view`.
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Examples:\n  tidewire view --domain 42\n  tidewire view --site plant=42 --site exchange=43\n  \
+                  tidewire view --ros\n  tidewire view bag.mcap\n  tidewire view -d run1 --save run1.rrd\n\n\
+                  Opens an installed Rerun viewer of the right version, else hosts Rerun's web viewer on 127.0.0.1 \
+                  and prints\nthe link."
+)]
+pub struct Args {
+    /// A recording, an MCAP file or a bag to play and show, instead of a live domain
+    #[arg(value_name = "RECORDING", group = "recorded")]
+    pub recording: Option<PathBuf>,
+    /// The same as RECORDING
+    #[arg(short, long, value_name = "DIR", group = "recorded")]
+    pub dir: Option<PathBuf>,
+    /// How many times faster than recorded to play it; `inf`: at once
+    #[arg(long, default_value_t = 1.0, requires = "recorded")]
+    pub rate: f64,
+    /// A site to show, may be given again [default: the one of --domain]
+    #[arg(long, value_name = "NAME=DOMAIN", conflicts_with = "recorded")]
+    pub site: Vec<String>,
+    /// Write an .rrd file instead
+    #[arg(long, value_name = "FILE", group = "target")]
+    pub save: Option<PathBuf>,
+    /// Host the web viewer even where a native one is installed
+    #[arg(long, group = "target")]
+    pub web: bool,
+    /// Open the native viewer or fail
+    #[arg(long, group = "target")]
+    pub spawn: bool,
+    /// A viewer that runs already
+    #[arg(long, value_name = "URL", group = "target")]
+    pub connect: Option<String>,
+    /// Port of the data server, 0: any
+    #[arg(long, default_value_t = 0)]
+    pub port: u16,
+    /// Port of the web page, 0: any
+    #[arg(long, default_value_t = 0)]
+    pub web_port: u16,
+    /// Topics to leave out
+    #[arg(short = 'x', long, value_name = "TOPIC")]
+    pub exclude: Vec<String>,
+    #[command(flatten)]
+    pub names: crate::cli::bus::ros::Names,
+    #[command(flatten)]
+    pub bus: Bus,
+}
+
+/// Shows until Ctrl-C; with `--save` until the recording has been played.
+pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    if args.rate.is_nan() || args.rate <= 0.0 {
+        return Err(Usage(format!(
+            "--rate {} makes no sense: give how many times faster than recorded",
+            args.rate
+        ))
+        .into());
+    }
+    let path = args.recording.as_ref().or(args.dir.as_ref());
+    let dir = path.map(|path| crate::cli::recording::import_cache::folder(path, json)).transpose()?;
+    let name = path.map(|path| {
+        rerun::name(&if path.is_file() { path.with_extension("") } else { path.clone() })
+    });
+    let name = name.unwrap_or_default();
+    if let (Some(dir), Some(file)) = (&dir, &args.save) {
+        return save((dir, &name), file, args, json);
+    }
+    let stop = Stop::at_keyboard()?;
+    let counts = Counts::default();
+    let sites = match &dir {
+        // Nobody but this process is there.
+        Some(_) => {
+            vec![json!({ "name": name, "domain": private_domain(), "peers": [] })]
+        }
+        None => args.site.iter().map(|s| site(s)).collect::<Result<_, _>>()?,
+    };
+    let target = match (&args.save, &args.connect) {
+        (Some(file), _) => json!(format!("save:{}", file.display())),
+        (_, Some(url)) => json!(format!("connect:{url}")),
+        _ if args.web => json!("web"),
+        _ if args.spawn => json!("spawn"),
+        _ => json!("auto"),
+    };
+    let spec = NodeSpec::of(
+        &args.bus,
+        "view",
+        "view",
+        json!({
+            "sites": sites, "target": target, "port": args.port, "web_port": args.web_port, "exclude": args.exclude,
+            "name": args.bus.name,
+        }),
+    );
+    match &dir {
+        Some(dir) => play(&spec, dir, args, &stop, &counts)?,
+        None => kinds::run(&spec, &stop, &counts)?,
+    }
+    if json {
+        output::json(&counts.get())?;
+    }
+    Ok(())
+}
+
+/// A file needs nobody to play it.
+fn save((dir, name): (&Path, &str), file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
+    let recording = tidewire_store::StoreReader::open(dir)?;
+    let sees = |topic: &str| {
+        !args.exclude.iter().any(|other| tidewire_qos::names::is_called(topic, other))
+    };
+    let types = args.bus.registry()?;
+    let unknown = Recorded { sees: &sees, types, ..Recorded::all(name) }.save(&recording, file)?;
+    let mut note = format!("wrote {}", file.display());
+    if unknown > 0 {
+        note.push_str(&format!(
+            " ({unknown} samples not shown: they are malformed, or their types are unknown and need --types)"
+        ));
+    }
+    output::note(&note);
+    if json {
+        output::json(&Report { ready: true, note, ..Report::default() })?;
+    }
+    Ok(())
+}
+
+/// A recording is shown by playing it on a domain nobody else is in.
+fn play(
+    spec: &NodeSpec,
+    dir: &Path,
+    args: &Args,
+    stop: &Stop,
+    counts: &Counts,
+) -> anyhow::Result<()> {
+    // Before anything opens: a folder that is no recording is the likeliest mistake.
+    tidewire_store::StoreReader::open(dir)?;
+    std::thread::scope(|scope| {
+        let viewer = scope.spawn(|| kinds::run(spec, stop, counts));
+        stop.wait_or(|| viewer.is_finished() || counts.get().ready);
+        if !viewer.is_finished() && !stop.is_set() {
+            let options = ReplayOptions {
+                rate: args.rate,
+                keep_timestamps: true,
+                wait: 10.0,
+                ..ReplayOptions::new(dir)
+            };
+            let network = Network { peers: Vec::new(), ..args.bus.network.clone() };
+            let participant = crate::base::bus::join(private_domain(), "view-replay", &network, None)?;
+            let played = tidewire_replay::run(&participant, &options, stop.flag(), &mut |_| {});
+            if let Err(error) = played {
+                stop.set();
+                return Err(error.into());
+            }
+            if !stop.is_set() {
+                output::note("played to the end; Ctrl-C closes the viewer");
+            }
+        }
+        viewer.join().map_err(|_| anyhow::anyhow!("the viewer panicked"))?
+    })
+}
+
+/// High domains are seldom used; the process id keeps two viewers apart.
+fn private_domain() -> u16 {
+    190 + (std::process::id() % 40) as u16
+}
+
+fn site(text: &str) -> Result<serde_json::Value, Usage> {
+    let wrong = || {
+        Usage(format!(
+            "`{text}` is no site: write NAME=DOMAIN with a domain of 0 to 232, such as plant=42"
+        ))
+    };
+    let (name, domain) = text.split_once('=').ok_or_else(wrong)?;
+    let domain: u16 = domain.parse().ok().filter(|d| *d <= 232).ok_or_else(wrong)?;
+    Ok(json!({ "name": name, "domain": domain }))
+}

@@ -1,0 +1,67 @@
+//! `tidewire demo`: the demo graph, out of the binary.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+
+use super::up::{self, Run};
+
+/// `launch/demo.yaml` and the files it names, by their paths beside it.
+const FILES: [(&str, &[u8]); 7] = [
+    ("demo.yaml", include_bytes!("../../demo.yaml")),
+    ("boards/plant/pumps.yaml", include_bytes!("../../boards/plant/pumps.yaml")),
+    ("boards/exchange/quotes.yaml", include_bytes!("../../boards/exchange/quotes.yaml")),
+    ("models/current.twm", include_bytes!("../../models/current.twm")),
+    ("models/quotes.twm", include_bytes!("../../models/quotes.twm")),
+    ("models/temperature.twm", include_bytes!("../../models/temperature.twm")),
+    ("models/vibration.twm", include_bytes!("../../models/vibration.twm")),
+];
+
+/// `tidewire demo`.
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Examples:\n  tidewire demo\n  tidewire demo --for 0\n  tidewire demo rate:=8000 view:=false -o /tmp/demo\n\n\
+                  Its launch file lies in the run's folder, to read, change and start with `tidewire up`."
+)]
+pub struct Args {
+    #[command(flatten)]
+    run: Run,
+}
+
+/// Writes the launch file and its models into the run's folder, unless they lie there, and runs it from there.
+pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    let output = args.run.output.clone().unwrap_or_else(|| up::fresh(Path::new("demo.yaml")));
+    let launch = output.join("launch");
+    write(&launch).with_context(|| {
+        format!(
+            "cannot write to {}; name a folder that you may write to: tidewire demo -o DIR",
+            launch.display()
+        )
+    })?;
+    up::launch(&launch.join("demo.yaml"), &output, &args.run, json)
+}
+
+fn write(folder: &Path) -> std::io::Result<()> {
+    for (name, content) in FILES {
+        let path: PathBuf = folder.join(name);
+        std::fs::create_dir_all(path.parent().unwrap_or(folder))?;
+        // Somebody may have changed it.
+        if !path.exists() {
+            std::fs::write(path, content)?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_launch_file_finds_its_models() {
+        let folder = tempfile::tempdir().unwrap();
+        write(folder.path()).unwrap();
+        let graph = crate::cli::launch::check::load(&folder.path().join("demo.yaml"), &[]).unwrap();
+        assert_eq!(graph.graph.sites.len(), 2);
+    }
+}

@@ -1,0 +1,316 @@
+//! `tidewire up`: runs a launch file.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde_json::json;
+use tidewire_graph::Graph;
+use tidewire_store::{StoreReader, TopicSummary};
+
+use crate::base::error::Told;
+use crate::base::output::{self, count, paint, plain};
+use super::latency;
+use crate::base::time;
+use crate::up::file_staging::Folders;
+use crate::up::protocol::Management;
+use crate::up::plan::Plan;
+use crate::up::run::{self, Outcome};
+use crate::up::supervisor::STEPS;
+
+const DAY_S: i64 = 86_400;
+
+/// `tidewire up`.
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Examples:\n  tidewire up launch/demo.yaml\n  tidewire up launch/demo.yaml --for 0\n  \
+                  tidewire up launch/demo.yaml --for 10s --json\n  tidewire up launch/demo.yaml rate:=8000 -o /data/run1\n\n\
+                  Exit code 1 if a node failed or if written, received, recorded and queried samples do not agree."
+)]
+pub struct Args {
+    /// The launch file
+    pub file: PathBuf,
+    #[command(flatten)]
+    run: Run,
+}
+
+/// What every run of a launch file takes.
+#[derive(Debug, clap::Args)]
+pub struct Run {
+    /// Values for the file's arguments
+    #[arg(value_name = "NAME:=VALUE")]
+    pub args: Vec<String>,
+    /// How long to run; 0: until Ctrl-C
+    #[arg(long = "for", value_name = "TIME", value_parser = time::duration, default_value = "60s")]
+    pub for_: Duration,
+    /// Folder of the recordings and logs [default: recordings/<file>-<time>]
+    #[arg(short, long, value_name = "DIR")]
+    pub output: Option<PathBuf>,
+    /// Folder with IDL (*.idl) or ROS 2 (*.msg, *.srv, *.action) types for all nodes; may be given again
+    #[arg(long, value_name = "DIR")]
+    pub types: Vec<PathBuf>,
+    /// Samples lost while a recorder was restarting are told but do not fail the run
+    #[arg(long)]
+    pub allow_gaps: bool,
+    /// Give nodes the resources that they declare, and do not adapt them to the load
+    #[arg(long)]
+    pub frozen: bool,
+    /// Manage no resources at all, for comparison
+    #[arg(long, conflicts_with = "frozen")]
+    pub unmanaged: bool,
+    /// Print at the end how long samples took, stage by stage
+    #[arg(long)]
+    pub latency: bool,
+}
+
+/// Runs the graph and tells how it went.
+pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    let output = args.run.output.clone().unwrap_or_else(|| fresh(&args.file));
+    launch(&args.file, &output, &args.run, json)
+}
+
+/// Runs a launch file; recordings and logs go to `output`.
+pub fn launch(file: &Path, output: &Path, args: &Run, json: bool) -> anyhow::Result<()> {
+    let all = super::check::load(file, &args.args)?;
+    let management = match (args.unmanaged, args.frozen) {
+        (true, _) => Management::Off,
+        (_, true) => Management::Frozen,
+        _ => Management::Adaptive,
+    };
+    let launch = std::path::absolute(file)?.parent().map(Path::to_owned).unwrap_or_default();
+    let plan = Plan::new(
+        &all,
+        Folders { launch, output: output.to_owned(), abroad: fresh(file) },
+        &args.types,
+        management,
+    );
+    let graph = &all.graph;
+    if !json {
+        let files = if args.for_.is_zero() {
+            "until Ctrl-C".to_owned()
+        } else {
+            format!("for {:.0} s", args.for_.as_secs_f64())
+        };
+        output::say(&format!(
+            "{} nodes at {} site(s) {files}; recordings and logs in {}",
+            graph.nodes.len(),
+            graph.sites.len().max(1),
+            output.display()
+        ));
+    }
+    let outcome = run::run(plan, management, args.for_, json)?;
+    latency::save(&outcome.latencies, output)
+        .unwrap_or_else(|error| output::note(&format!("warning: {error:#}")));
+    if json {
+        let mut summary = json!(outcome.summary);
+        summary["nodes"] = json!(outcome.nodes);
+        summary["steps"] = json!(outcome.changes);
+        if args.latency {
+            summary["latency"] = json!(outcome.latencies.lines());
+        }
+        output::say(&summary.to_string());
+        for line in notes(&outcome) {
+            output::note(&line);
+        }
+    } else {
+        if args.latency {
+            output::print(&format!("\n{}", latency::table(&outcome.latencies)));
+        }
+        tell(&outcome, graph, output);
+    }
+    let unbalanced = outcome.unbalanced().any(|book| {
+        // A gap explains a shortfall at its site, nothing else.
+        let gap =
+            outcome.gaps.iter().any(|g| args.allow_gaps && g.node.starts_with(book.site.as_str()));
+        !(gap && book.recorded == book.queried)
+    });
+    if unbalanced || !outcome.failures.is_empty() || !outcome.problems.is_empty() {
+        return Err(Told.into());
+    }
+    Ok(())
+}
+
+/// `recordings/demo-20261122-001530`.
+pub fn fresh(file: &Path) -> PathBuf {
+    let stem = file.file_stem().map_or_else(|| "run".into(), |s| s.to_string_lossy().into_owned());
+    let now = jiff::Zoned::now().strftime("%Y%m%d-%H%M%S").to_string();
+    PathBuf::from("recordings").join(format!("{stem}-{now}"))
+}
+
+fn notes(outcome: &Outcome) -> Vec<String> {
+    let mut lines = Vec::new();
+    for gap in &outcome.gaps {
+        let again = match gap.again {
+            0 => String::new(),
+            n => format!(", {} recorded twice (TRANSIENT_LOCAL history)", count(n)),
+        };
+        lines.push(format!(
+            "{} was down for {:.1} s: {} samples not recorded{again}",
+            gap.node,
+            gap.down.as_secs_f64(),
+            count(gap.missing)
+        ));
+    }
+    lines.extend(outcome.troubles.iter().cloned());
+    for line in outcome.latencies.lines() {
+        let Some(missed) = line.missed.filter(|missed| *missed > 0) else { continue };
+        let what = if line.topic.is_empty() {
+            "turns".to_owned()
+        } else {
+            format!("samples of {}", line.topic)
+        };
+        lines.push(format!(
+            "{} missed its deadline for {} of {} {what}",
+            line.node,
+            count(missed),
+            count(line.samples)
+        ));
+    }
+    lines.extend(outcome.failures.iter().cloned());
+    lines.extend(outcome.problems.iter().map(|p| format!("could not be asked: {p}")));
+    lines
+}
+
+fn tell(outcome: &Outcome, graph: &Graph, folder: &Path) {
+    let summary = &outcome.summary;
+    let rows = summary.topics.iter().map(|b| {
+        let verdict = if b.balances() { paint("32", "balanced") } else { paint("31", "OFF") };
+        vec![
+            b.site.clone(),
+            plain(&b.topic).into_owned(),
+            count(b.written),
+            count(b.received),
+            count(b.recorded),
+            count(b.queried),
+            verdict,
+        ]
+    });
+    let headers = ["SITE", "TOPIC", ">WRITTEN", ">RECEIVED", ">RECORDED", ">QUERIED", ""];
+    output::print(&format!("\n{}", output::painted_table(&headers, rows)));
+    let score = &summary.anomalies;
+    let delay =
+        score.delay_ms_p50.map_or_else(String::new, |ms| format!(", median delay {ms:.0} ms"));
+    output::say(&format!(
+        "\n{:.0} samples/s, {:.1} bytes per sample on disk",
+        summary.samples_per_s, summary.bytes_per_sample,
+    ));
+    output::say(&match score.injected {
+        // Data with labels of its own, or no data at all: nothing here is false or missed.
+        0 => format!("{} anomalies; no injected fault to compare them with", score.false_alarms),
+        injected => format!(
+            "{injected} faults injected: {} found, {} missed; {} false alarms{delay}",
+            score.found, score.missed, score.false_alarms,
+        ),
+    });
+    for line in notes(outcome) {
+        output::say(&paint("33", &output::plain_lines(&line)));
+    }
+    for line in &outcome.served {
+        output::say(&plain(line));
+    }
+    if outcome.changes > 0 {
+        let steps = output::number(outcome.changes, "step");
+        output::say(&format!(
+            "the resource manager made {steps} after the start: {}",
+            folder.join(STEPS).display()
+        ));
+    }
+    if !outcome.latencies.lines().is_empty() {
+        output::say(&format!("how long samples took: {}", folder.join(latency::PAGE).display()));
+    }
+    let off = outcome.unbalanced().count();
+    if summary.topics.is_empty() {
+        output::say("No samples were written.");
+        return;
+    }
+    if off == 0 {
+        let kept = match summary.topics.iter().any(|book| book.snapshots) {
+            true => "received, and those of the snapshots were recorded and found",
+            false => "received, recorded and found",
+        };
+        output::say(&paint("32", &format!("The books balance: every sample written was {kept}.")));
+    } else {
+        output::say(&paint("31", &format!("The books of {off} topic(s) do not balance.")));
+    }
+    if let Some((site, dir)) = outcome.recordings.first() {
+        // So that the replay printed goes where the data came from.
+        let known = graph.nodes.iter().find(|node| {
+            node.site.as_deref().unwrap_or_default() == site && node.command.label() == "record"
+        });
+        let interfaces = known.iter().flat_map(|node| &node.interfaces);
+        let interfaces: String =
+            interfaces.map(|name| format!(" --interface {}", shell_word(name))).collect();
+        let domain = known.map_or(0, |node| node.domain);
+        let topics = StoreReader::open(dir).map(|reader| reader.topics()).unwrap_or_default();
+        let stretch = stretch(&topics);
+        // A viewer shows reports at the time that they speak of, once it has them.
+        let rate = if stretch.is_empty() { "" } else { " --rate inf" };
+        let dir = shell_word(&dir.display().to_string());
+        let topic = summary.topics.iter().filter(|b| b.site == *site).max_by_key(|b| b.recorded);
+        let topic = topic.map_or("vibration", |b| b.topic.as_str());
+        let anomaly = summary.topics.iter().any(|b| b.site == *site && b.topic == "anomaly");
+        let table = plain(if anomaly { "anomaly" } else { topic });
+        // All columns of an anomaly are too wide for most terminals.
+        let columns = if anomaly { "time, point, topic, score" } else { "*" };
+        let sql = shell_word(&format!("SELECT {columns} FROM \"{table}\" LIMIT 10"));
+        output::say(&format!(
+            "\nTry next:\n  tidewire query -d {dir} {sql}\n  \
+             tidewire replay {dir} --domain {domain}{interfaces}{stretch}\n  tidewire view -d {dir}{rate}"
+        ));
+    }
+}
+
+/// Options that keep a replay to the time of the busiest topic, where others lie more than a day from it: what a
+/// detector says today of a file from another year would come after years.
+fn stretch(topics: &[TopicSummary]) -> String {
+    let busiest = topics.iter().max_by_key(|t| t.samples).and_then(|t| t.first.zip(t.last));
+    let begin = topics.iter().filter_map(|t| t.first).min();
+    let end = topics.iter().filter_map(|t| t.last).max();
+    let (Some((first, last)), Some(begin), Some(end)) = (busiest, begin, end) else {
+        return String::new();
+    };
+    let seconds = |from: i64, to: i64| to.saturating_sub(from) / 1_000_000_000;
+    let mut options = String::new();
+    if seconds(begin, first) > DAY_S {
+        options.push_str(&format!(" --start-offset {}", seconds(begin, first)));
+    }
+    if seconds(last, end) > DAY_S {
+        options.push_str(&format!(" --end-offset {}", seconds(begin, last) + 1));
+    }
+    options
+}
+
+/// A word as a shell takes it, in quotes where it needs them.
+pub fn shell_word(text: &str) -> String {
+    let plain = |c: char| c.is_alphanumeric() || "_-./:=@%+,".contains(c);
+    if !text.is_empty() && text.chars().all(plain) {
+        text.to_owned()
+    } else {
+        format!("'{}'", text.replace('\'', "'\\''"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use tidewire_store::TopicMeta;
+
+    use super::*;
+
+    fn topic(samples: u64, seconds: [i64; 2]) -> TopicSummary {
+        let [first, last] = seconds.map(|second| Some(second * 1_000_000_000));
+        let meta = Arc::new(TopicMeta::raw("topic", "Type"));
+        TopicSummary { meta, samples, alive: samples, bytes: 0, first, last, points: Vec::new() }
+    }
+
+    #[test]
+    fn the_replay_to_try_next_waits_for_no_other_year() {
+        let year = 365 * DAY_S;
+        let (file, report) = (topic(900, [0, 600]), topic(5, [year, year + 9]));
+        assert_eq!(stretch(&[file.clone(), topic(5, [300, 700])]), "");
+        assert_eq!(stretch(&[report, file]), " --end-offset 601");
+        let (old, live) = (topic(5, [0, 9]), topic(900, [year, year + 600]));
+        assert_eq!(stretch(&[old, live]), format!(" --start-offset {year}"));
+        assert_eq!(stretch(&[]), "");
+    }
+}

@@ -1,0 +1,116 @@
+//! Answers on a terminal: one value in a line, and pictures.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+use serde_json::Value;
+use tidewire_query::Table;
+use tidewire_query::arrow::datatypes::DataType;
+
+use crate::cli::analytics::chart::{Picture, terminal};
+use crate::base::error::Usage;
+use crate::base::output::{plain, plain_lines};
+
+/// Pictures that are drawn at once.
+const MOST: usize = 6;
+
+/// Each row as lines of a name and a value.
+pub fn expanded(table: &Table) -> String {
+    let width = table.columns().iter().map(|name| name.chars().count()).max().unwrap_or(0);
+    let mut out = String::new();
+    for (at, row) in table.rows().enumerate() {
+        let _ = writeln!(out, "─[ row {} ]{}", at + 1, "─".repeat(width));
+        for (name, value) in table.columns().iter().zip(&row) {
+            let _ = writeln!(out, "{:width$} │ {}", plain(name), plain_lines(&text(value)));
+        }
+    }
+    let _ = writeln!(out, "({})", crate::base::output::number(table.len() as u64, "row"));
+    out
+}
+
+fn text(value: &Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    }
+}
+
+/// A column of numbers over time: the one that is named, or the first. Rows whose texts differ get pictures of their own.
+pub fn chart(table: &Table, column: &str) -> Result<String, Usage> {
+    let kinds = table.schema().fields().iter().map(|field| field.data_type());
+    let kinds: Vec<&DataType> = kinds.collect();
+    let time = kinds.iter().position(|kind| matches!(kind, DataType::Timestamp(..)));
+    let time =
+        time.ok_or_else(|| Usage("a chart needs the time of each value: select time, too".into()))?;
+    let is_wanted = |at: &usize| match column {
+        "" => kinds[*at].is_numeric(),
+        name => table.columns()[*at].eq_ignore_ascii_case(name.trim_matches('"')),
+    };
+    let value = (0..kinds.len()).find(is_wanted).filter(|at| kinds[*at].is_numeric());
+    let value = value.ok_or_else(|| {
+        let numbers = (0..kinds.len()).filter(|at| kinds[*at].is_numeric());
+        let numbers: Vec<&str> = numbers.map(|at| &*table.columns()[at]).collect();
+        Usage(match &numbers[..] {
+            [] => "a chart needs a column of numbers".into(),
+            names => {
+                format!("there is no column {column:?} of numbers; there are {}", names.join(", "))
+            }
+        })
+    })?;
+    let mut pictures: BTreeMap<Vec<String>, Vec<(i64, f64)>> = BTreeMap::new();
+    for row in table.rows() {
+        let at = row[time].as_str().and_then(moment);
+        let Some(at) = at else { continue };
+        let texts =
+            row.iter().enumerate().filter(|(at, _)| !kinds[*at].is_numeric() && *at != time);
+        let key = texts.map(|(_, value)| text(value)).collect();
+        pictures.entry(key).or_default().push((at, row[value].as_f64().unwrap_or(f64::NAN)));
+    }
+    let width = crossterm::terminal::size().map_or(100, |(width, _)| usize::from(width));
+    let (all, mut out) = (pictures.len(), String::new());
+    let moments = || pictures.values().take(MOST).flatten().map(|(time, _)| *time);
+    let times = moments().min().zip(moments().max());
+    for (key, mut points) in pictures.into_iter().take(MOST) {
+        points.sort_by_key(|(time, _)| *time);
+        let title = std::iter::once(table.columns()[value].clone()).chain(key);
+        let title = title.collect::<Vec<_>>().join(", ");
+        out +=
+            &terminal(&Picture { title, points, times, ..Picture::default() }, width.min(160), 8);
+    }
+    if all > MOST {
+        let _ = writeln!(out, "({MOST} of {all} charts shown: choose in WHERE)");
+    }
+    Ok(out)
+}
+
+/// A time as answers write it, in ns.
+fn moment(text: &str) -> Option<i64> {
+    let whole: jiff::Timestamp = match text.parse() {
+        Ok(time) => time,
+        // Without a zone.
+        Err(_) => format!("{text}Z").parse().ok()?,
+    };
+    i64::try_from(whole.as_nanosecond()).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn charts_of_several_series_have_the_same_times() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = tidewire_store::Store::open(dir.path(), Default::default()).unwrap();
+        store.close().unwrap();
+        let rows = "(1, 'a', 1.0), (3600, 'a', 2.0), (1800, 'b', 1.0), (1801, 'b', 2.0)";
+        let sql = format!(
+            "SELECT to_timestamp(t) AS time, k, v FROM (VALUES {rows}) AS all_rows(t, k, v)"
+        );
+        let table = tidewire_query::Engine::open(dir.path()).unwrap().sql_blocking(&sql).unwrap();
+        let drawn = chart(&table, "").unwrap();
+        let axes: Vec<&str> = drawn.lines().filter(|line| line.contains("01:00:00")).collect();
+        assert_eq!(axes.len(), 2, "{drawn}");
+        assert_eq!(axes[0], axes[1], "{drawn}");
+    }
+}

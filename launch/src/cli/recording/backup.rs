@@ -1,0 +1,175 @@
+//! `tidewire backup` and `tidewire restore`.
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use serde_json::{Value, json};
+use tidewire_backup::{Backup, Repository};
+use tidewire_cluster::BackupClient;
+use tidewire_store::volumes::Lend;
+
+use crate::base::error::Told;
+use crate::base::output::{self, bytes};
+use crate::base::progress::Progress;
+use super::verify;
+use crate::kinds::shared::cluster::SECRET;
+
+/// `tidewire backup`.
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Examples:\n  tidewire backup -d plant --to /mnt/backups/plant\n  tidewire backup -d plant --to s3://backups/plant\n\n\
+                  The server or recorder may run meanwhile. Only what the place lacks is copied. In a cluster, back up any one\n\
+                  recorder, with TIDEWIRE_CLUSTER_SECRET set. Exit code 1 also if the backup was made of a damaged recording."
+)]
+pub struct BackupArgs {
+    /// Folder of the recording
+    #[arg(short, long, value_name = "DIR")]
+    pub dir: PathBuf,
+    /// Where the backups are: a folder, or s3://bucket/prefix
+    #[arg(long, value_name = "PLACE")]
+    pub to: String,
+}
+
+/// `tidewire restore`.
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Examples:\n  tidewire restore --from /mnt/backups/plant -d plant\n  tidewire restore --from /mnt/backups/plant --list\n  \
+                  tidewire restore --from s3://backups/plant --id 20261226T183000.123Z --dry-run\n\n\
+                  For a cluster: restore one folder, start it with --cluster, and let the others join with empty folders."
+)]
+pub struct RestoreArgs {
+    /// Where the backups are: a folder, or s3://bucket/prefix
+    #[arg(long, value_name = "PLACE")]
+    pub from: String,
+    /// New or empty folder for the recording
+    #[arg(short, long, value_name = "DIR", required_unless_present_any = ["list", "dry_run"])]
+    pub dir: Option<PathBuf>,
+    /// Which backup [default: the latest]
+    #[arg(long)]
+    pub id: Option<String>,
+    /// List the backups
+    #[arg(long, conflicts_with_all = ["dir", "id", "dry_run"])]
+    pub list: bool,
+    /// Read the whole backup and compare its checksums; write nothing
+    #[arg(long)]
+    pub dry_run: bool,
+}
+
+fn show(line: &mut Progress) -> impl FnMut(tidewire_backup::Progress) {
+    |it| line.show(|| format!("{} of {}", bytes(it.done), bytes(it.total)))
+}
+
+fn object(backup: &Backup) -> Value {
+    json!({ "id": backup.id, "source": backup.source, "bytes": backup.bytes(), "damage": backup.damage })
+}
+
+/// Makes a backup.
+pub fn backup(args: &BackupArgs, json: bool) -> anyhow::Result<()> {
+    let (repository, mut line) = (Repository::open(&args.to)?, Progress::new(json));
+    let client = BackupClient::of(&args.dir, &std::env::var(SECRET).unwrap_or_default())?;
+    let warning = client.as_ref().map(|client| catch_up(client, &args.dir)).transpose()?.flatten();
+    let lender = client.as_ref().map(|client| client as &dyn Lend);
+    let made = repository.back_up(&args.dir, lender, &mut show(&mut line));
+    line.clear();
+    let made = made.with_context(|| format!("cannot back up {}", args.dir.display()))?;
+    let backup = &made.backup;
+    if json {
+        let mut said = object(backup);
+        said["new_bytes"] = made.new_bytes.into();
+        said["warning"] = json!(warning);
+        output::json(&said)?;
+    } else {
+        let (all, new) = (bytes(backup.bytes()), bytes(made.new_bytes));
+        output::say(&format!(
+            "backup {} is in {}: {all}, of which {new} are new",
+            backup.id,
+            repository.address()
+        ));
+        warning.iter().for_each(|warning| output::note(&format!("warning: {warning}")));
+        backup
+            .damage
+            .iter()
+            .for_each(|damage| output::note(&format!("damaged, and backed up as it is: {damage}")));
+    }
+    if backup.damage.is_empty() { Ok(()) } else { Err(Told.into()) }
+}
+
+/// Has the recorder take in what its cluster has acknowledged. Returns a warning if it cannot.
+fn catch_up(client: &BackupClient, dir: &Path) -> anyhow::Result<Option<String>> {
+    let why = match client.flush() {
+        Ok(()) => return Ok(None),
+        Err(error) if error.to_string().contains("unknown variant") => {
+            "its recorder is of an earlier release".to_owned()
+        }
+        Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
+            "its recorder does not run".to_owned()
+        }
+        Err(error) if error.kind() == ErrorKind::ResourceBusy => error.to_string(),
+        Err(error) => {
+            return Err(error).with_context(|| {
+                format!("cannot reach the recorder of {}; set {SECRET} as it has it", dir.display())
+            });
+        }
+    };
+    Ok(Some(format!("the backup may lack the newest rows of the cluster: {why}")))
+}
+
+/// Restores, checks or lists.
+pub fn restore(args: &RestoreArgs, json: bool) -> anyhow::Result<()> {
+    let (repository, mut line) = (Repository::open(&args.from)?, Progress::new(json));
+    if args.list {
+        return list(&repository, json);
+    }
+    let backup = repository.find(args.id.as_deref())?;
+    let dir = args.dir.as_ref().filter(|_| !args.dry_run);
+    let done = match dir {
+        Some(dir) => repository.restore(&backup, dir, &mut show(&mut line)),
+        None => repository.check(&backup, &mut show(&mut line)).map(|()| Vec::new()),
+    };
+    line.clear();
+    let problems = done.with_context(|| format!("cannot restore backup {}", backup.id))?;
+    if json {
+        let mut said = object(&backup);
+        said["dir"] = json!(dir);
+        said["problems"] = problems.iter().map(verify::object).collect();
+        output::json(&said)?;
+    } else {
+        let place =
+            dir.map_or_else(|| "whole".to_owned(), |dir| format!("restored in {}", dir.display()));
+        output::say(&format!("backup {} is {place}: {}", backup.id, bytes(backup.bytes())));
+        problems.iter().for_each(|problem| output::note(&problem.to_string()));
+        if problems.is_empty() {
+            backup
+                .damage
+                .iter()
+                .for_each(|it| output::note(&format!("damaged before the backup: {it}")));
+        }
+    }
+    if problems.is_empty() && backup.damage.is_empty() { Ok(()) } else { Err(Told.into()) }
+}
+
+fn list(repository: &Repository, json: bool) -> anyhow::Result<()> {
+    let (mut objects, mut rows, mut is_whole) = (Vec::new(), Vec::new(), true);
+    for id in repository.ids()? {
+        match repository.read(&id) {
+            Ok(backup) => {
+                objects.push(object(&backup));
+                let source = output::plain(&backup.source).into_owned();
+                rows.push(vec![id, bytes(backup.bytes()), backup.damage.len().to_string(), source]);
+            }
+            Err(error) => {
+                is_whole = false;
+                output::note(&error.to_string());
+            }
+        }
+    }
+    if json {
+        output::json(&json!({ "backups": objects }))?;
+    } else if rows.is_empty() {
+        output::say(&format!("{} has no backup", repository.address()));
+    } else {
+        output::print(&output::table(&["ID", "SIZE", "DAMAGED FILES", "RECORDING"], rows));
+    }
+    if is_whole { Ok(()) } else { Err(Told.into()) }
+}

@@ -1,0 +1,167 @@
+//! `tidewire delete`: removes rows of a table or samples of a topic from a recording.
+
+use std::ops::RangeInclusive;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, anyhow};
+use serde_json::json;
+use tidewire_influxql::statement::Which;
+use tidewire_influxql::{Statement, parse};
+use tidewire_query::influx::deletion_from;
+use tidewire_store::deletion::Deletion;
+use tidewire_store::{Store, StoreError, StoreOptions, StoreReader, TableName};
+
+use crate::cli::server::cluster::alone;
+use crate::base::error::{Remedy, Usage};
+use crate::base::output::{self, number};
+use crate::base::time::instant;
+
+/// `tidewire delete`.
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Examples:\n  tidewire delete -d run1 --table cpu --where \"host = 'test'\" --dry-run\n  \
+                  tidewire delete -d run1 --table vibration --before 2026-11-22T10:00:00Z\n  \
+                  tidewire delete -d run1 --table vibration --before 30d\n  \
+                  tidewire delete -d run1 --table scratch --all"
+)]
+pub struct Args {
+    /// Folder of the recording
+    #[arg(short, long, value_name = "DIR")]
+    pub dir: PathBuf,
+    /// Table or topic, as `tidewire info` calls it
+    #[arg(long, value_name = "NAME")]
+    pub table: String,
+    /// Only rows with these tags, as InfluxQL has it: "host = 'a' AND site != 'b'"; a topic's tags are `point` and its key
+    #[arg(long, value_name = "TAGS")]
+    pub r#where: Option<String>,
+    /// Only what is before this time, such as 2026-11-22T10:00:00Z, 2026-11-22, or 30d for 30 days ago
+    #[arg(long, value_name = "TIME")]
+    pub before: Option<String>,
+    /// Only what is from this time on
+    #[arg(long, value_name = "TIME")]
+    pub after: Option<String>,
+    /// Everything, and the table itself
+    #[arg(long, conflicts_with_all = ["where", "before", "after"])]
+    pub all: bool,
+    /// Only say how much would go
+    #[arg(long)]
+    pub dry_run: bool,
+}
+
+/// Removes it, and says how much there was.
+pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    let Args { dir, table: name, .. } = args;
+    if !args.all && args.r#where.is_none() && args.before.is_none() && args.after.is_none() {
+        let what = format!(
+            "this would delete all of `{name}`: say --all, or which part with --where, --before or --after"
+        );
+        return Err(Usage(what).into());
+    }
+    let first = args.after.as_deref().map(instant).transpose()?.unwrap_or(i64::MIN);
+    let last =
+        args.before.as_deref().map(instant).transpose()?.map(|before| before.saturating_sub(1));
+    let times = first..=last.unwrap_or(i64::MAX);
+    if times.is_empty() {
+        return Err(Usage("no time is from --after on and before --before".into()).into());
+    }
+    let failed = || format!("cannot delete from {}", dir.display());
+    let reader = StoreReader::open(dir).with_context(failed)?;
+    let (table, is_topic) = find(&reader, name)?;
+    drop(reader);
+    let store = match args.dry_run {
+        true => None,
+        false => {
+            alone(dir, "ask one of its recorders: DELETE FROM … WHERE …, over HTTP")?;
+            Some(open(dir).with_context(failed)?)
+        }
+    };
+    let deletion = deletion(args, (&table, is_topic), &times)?;
+    let (count, windows) = counts(dir, &deletion, (&table, is_topic)).with_context(failed)?;
+    if let Some(store) = store {
+        let deleted = match args.all && !is_topic {
+            true => store.drop_table(&table),
+            false => store.delete_where(&deletion),
+        };
+        deleted.and_then(|()| store.close()).with_context(failed)?;
+    }
+    let thing = if is_topic { "sample" } else { "row" };
+    if json {
+        let key = format!("{thing}s");
+        return output::json(
+            &json!({"dir": dir, "table": name, key: count, "rollup_windows": windows, "dry_run": args.dry_run}),
+        );
+    }
+    let done = if args.dry_run { "would go from" } else { "deleted from" };
+    let more = match windows {
+        0 => String::new(),
+        _ => format!(", and {} of its rollups", number(windows, "window")),
+    };
+    output::say(&format!("{} {done} {}{more}", number(count, thing), output::plain(name)));
+    Ok(())
+}
+
+/// The rows or samples that are meant, and the windows of their rollups.
+fn counts(
+    dir: &Path,
+    deletion: &Deletion,
+    (table, is_topic): (&TableName, bool),
+) -> Result<(u64, u64), StoreError> {
+    let reader = StoreReader::open(dir)?;
+    let rollups =
+        if is_topic { reader.coverage(&table.name)? } else { reader.tables().coverage(table)? };
+    let windows = rollups.iter().map(|rollup| deletion.count(&reader, (&rollup.table, false)));
+    Ok((deletion.count(&reader, (table, is_topic))?, windows.sum::<Result<_, _>>()?))
+}
+
+/// The topic or table that is called so, and whether it is a topic.
+fn find(reader: &StoreReader, name: &str) -> anyhow::Result<(TableName, bool)> {
+    let (topics, tables) = (reader.topics(), reader.tables());
+    let named = tables.catalog().named(topics.iter().map(|topic| &*topic.meta.name));
+    if let Some(table) = named.iter().find(|table| table.title == name) {
+        return Ok((table.name.clone(), false));
+    }
+    if let Some(topic) = tidewire_qos::names::find(topics.iter().map(|it| &*it.meta.name), name) {
+        return Ok((TableName::new(topic), true));
+    }
+    let mut known: Vec<&str> = named.iter().map(|table| &*table.title).collect();
+    known.extend(topics.iter().map(|topic| &*topic.meta.name));
+    known.sort_unstable();
+    known.dedup();
+    Err(anyhow!("there is no `{name}`; the recording has: {}", known.join(", ")))
+}
+
+fn open(dir: &Path) -> anyhow::Result<Store> {
+    let store = Store::open(dir, StoreOptions::default());
+    if matches!(store, Err(StoreError::Locked { .. })) {
+        return store
+            .remedy("if it is `tidewire serve`, ask that: DELETE FROM … WHERE …, over HTTP");
+    }
+    Ok(store?)
+}
+
+/// The options as an InfluxQL `DELETE`.
+fn deletion(
+    args: &Args,
+    (table, is_topic): (&TableName, bool),
+    times: &RangeInclusive<i64>,
+) -> anyhow::Result<Deletion> {
+    let mut conditions: Vec<String> = args.r#where.iter().map(|tags| format!("({tags})")).collect();
+    conditions.extend((*times.start() > i64::MIN).then(|| format!("time >= {}", times.start())));
+    conditions.extend((*times.end() < i64::MAX).then(|| format!("time <= {}", times.end())));
+    let mut text = "DELETE FROM t".to_owned();
+    if !conditions.is_empty() {
+        text += &format!(" WHERE {}", conditions.join(" AND "));
+    }
+    let wrong = |what: String| anyhow::Error::from(Usage(format!("--where: {what}")));
+    let mut statements = parse(&text).map_err(|error| wrong(error.to_string()))?;
+    let [Statement::Delete(delete)] = &mut statements[..] else {
+        return Err(wrong("write conditions on tags, such as \"host = 'a'\"".into()));
+    };
+    // Not every name can be written in a statement.
+    for from in &mut delete.from {
+        from.which = Which::Name(table.name.clone());
+        from.policy = (!is_topic).then(|| table.policy.clone());
+    }
+    deletion_from(&args.dir, (table, is_topic), &statements[0])
+        .map_err(|error| wrong(error.to_string()))
+}

@@ -1,0 +1,168 @@
+//! `tidewire export`: topics and tables of a recording into files that others read.
+
+mod encode;
+mod lines;
+mod rows;
+
+use std::path::PathBuf;
+
+use anyhow::Context;
+use parking_lot::Mutex;
+use serde_json::json;
+use tidewire_files::Export;
+use tidewire_qos::names::is_called;
+use tidewire_store::StoreReader;
+use tidewire_viewer::Recorded;
+
+use super::import::{left, tell};
+use crate::base::output::{self, count};
+use super::period::Period;
+use crate::base::progress::Progress;
+use super::import_cache;
+use encode::Format;
+
+/// `tidewire export`.
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = "Examples:\n  tidewire export -d run1 -o run1.mcap\n  \
+                  tidewire export -d run1 -o arm.mcap --topic imu --topic joint_states\n  \
+                  tidewire export -d run1 -o incident --bag --from 2026-11-22T10:00:00Z --to 2026-11-22T10:05:00Z\n  \
+                  tidewire export -d run1 -o tank.parquet --table tank\n  \
+                  tidewire export -d run1 -o all --format parquet\n  \
+                  tidewire export -d run1 -o high.csv --sql 'SELECT time, level FROM tank WHERE level > 4'\n\n\
+                  Foxglove, Lichtblick, Rerun and `ros2 bag` open MCAP files; pandas, DuckDB and Excel the others.")]
+pub struct Args {
+    /// Folder of the recording, or a file that can be imported
+    #[arg(short, long, value_name = "DIR")]
+    pub dir: PathBuf,
+    /// The file to write. Its name says what it is: .mcap, .rrd, .parquet, .arrow, .csv, .json, .jsonl or .lp
+    #[arg(short, long, value_name = "FILE")]
+    pub output: PathBuf,
+    /// Only this topic or table; may be given again
+    #[arg(long, visible_alias = "table", value_name = "TOPIC")]
+    pub topic: Vec<String>,
+    /// Write the answer to this SQL statement
+    #[arg(long, value_name = "STATEMENT", conflicts_with_all = ["topic", "from", "to", "order"])]
+    pub sql: Option<String>,
+    /// Write each topic and table to a file of its own, in the folder that --output names
+    #[arg(long, value_enum, conflicts_with = "sql")]
+    pub format: Option<Format>,
+    /// Write a bag of ROS 2: --output names a new folder for an MCAP file and metadata.yaml
+    #[arg(long, conflicts_with_all = ["sql", "format"])]
+    pub bag: bool,
+    #[command(flatten)]
+    pub period: Period,
+}
+
+/// Writes it.
+pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    let args = &Args { dir: import_cache::folder(&args.dir, json)?, ..args.clone() };
+    match (args.format, Format::of(&args.output)) {
+        _ if args.bag => messages(args, json),
+        (Some(format), _) => rows::all(args, format, json),
+        (None, Some(format)) => rows::one(args, format, json),
+        (None, None) if args.sql.is_some() => anyhow::bail!(
+            "{}: a name that ends in .parquet, .arrow, .csv, .json or .jsonl says how to write the answer",
+            args.output.display()
+        ),
+        (None, None)
+            if args.output.extension().is_some_and(|it| it.eq_ignore_ascii_case("rrd")) =>
+        {
+            curves(args, json)
+        }
+        (None, None) => {
+            let ending = args.output.extension().unwrap_or_default();
+            anyhow::ensure!(
+                ending.is_empty() || ending.eq_ignore_ascii_case("mcap"),
+                "{}: its ending does not say what to write: take .mcap for topics, .rrd for Rerun, and .parquet, .arrow, .csv, .json, .jsonl or .lp for tables",
+                args.output.display()
+            );
+            messages(args, json)
+        }
+    }
+}
+
+/// Every number as a point of a curve in Rerun, and the messages of ROS 2 as what they are.
+fn curves(args: &Args, json: bool) -> anyhow::Result<()> {
+    let (reader, file, (from, to)) = (open(args)?, &args.output, args.period.times()?);
+    let chosen = rows::chosen(&reader, &args.topic)?;
+    let name = crate::kinds::shared::rerun::name(&args.dir);
+    let progress = Mutex::new(Progress::new(json));
+    let all = Recorded {
+        sees: &|title| chosen.iter().any(|source| source.title == title),
+        times: from.unwrap_or(i64::MIN)..=to.map_or(i64::MAX, |to| to - 1),
+        max_hz: 0.0,
+        goes_on: &|points| {
+            progress.lock().show(|| format!("{} points", count(points as u64)));
+            true
+        },
+        ..Recorded::all(&name)
+    };
+    let unknown = all.save(&reader, file);
+    progress.lock().clear();
+    let unknown = unknown.with_context(|| format!("cannot export {}", args.dir.display()))?;
+    if json {
+        return output::json(&json!({"file": file, "left_out": unknown}));
+    }
+    let what = chosen.iter().map(|source| &*source.title).collect::<Vec<_>>().join(", ");
+    let how = if reader.topics().iter().any(|it| it.meta.is_ros()) {
+        ", or as pictures and shapes"
+    } else {
+        ""
+    };
+    output::say(&format!(
+        "{}: the numbers of {}, as curves{how}",
+        file.display(),
+        output::plain(&what)
+    ));
+    output::note(
+        "texts and long sequences that Rerun cannot show are left out: MCAP and Parquet files have all",
+    );
+    if unknown > 0 {
+        output::note(&format!(
+            "{} of unknown type or encoding left out",
+            output::number(unknown, "sample")
+        ));
+    }
+    Ok(())
+}
+
+/// The recording, in the order of the options.
+fn open(args: &Args) -> anyhow::Result<StoreReader> {
+    let mut reader = StoreReader::open(&args.dir)?;
+    let is_meant =
+        |topic: &str| args.topic.is_empty() || args.topic.iter().any(|name| is_called(topic, name));
+    reader.set_order(args.period.order().unwrap_or_else(|| reader.usual_order(is_meant)));
+    Ok(reader)
+}
+
+fn messages(args: &Args, json: bool) -> anyhow::Result<()> {
+    let (Args { dir, output: file, topic, .. }, (start, end)) = (args, args.period.times()?);
+    let (reader, what) = (open(args)?, Export { topics: topic.clone(), start, end });
+    let export = if args.bag { tidewire_files::export_bag } else { tidewire_files::export };
+    let mut progress = Progress::new(json);
+    let written = export(&reader, file, &what, &mut |written| {
+        progress.show(|| format!("{} messages", count(written)));
+    });
+    progress.clear();
+    let written = written.with_context(|| format!("cannot export {}", dir.display()))?;
+    let tables = if topic.is_empty() { reader.tables().catalog().tables.len() as u64 } else { 0 };
+    if json {
+        return output::json(&json!({
+            "file": file, "messages": written.messages, "left_out": left(&written.left_out),
+        }));
+    }
+    output::say(&format!("{}: {}", file.display(), output::number(written.messages, "message")));
+    tell(&written.left_out);
+    if written.messages == 0 && (start.is_some() || end.is_some()) {
+        output::note(
+            "nothing was recorded then; topics of ROS 2 go by their time of reception, unless --order says otherwise",
+        );
+    }
+    if tables > 0 {
+        output::note(&format!(
+            "{} left out: an MCAP file has topics only; `--format parquet -o DIR` writes tables, too",
+            output::number(tables, "table")
+        ));
+    }
+    Ok(())
+}

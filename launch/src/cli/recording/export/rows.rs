@@ -1,0 +1,241 @@
+//! Tables, topics and answers as tables of other programs.
+
+use std::collections::{BTreeSet, HashSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::{Context, bail};
+use serde_json::json;
+use tidewire_files::Draft;
+use tidewire_qos::names::find;
+use tidewire_query::arrow::datatypes::{Field, Schema, SchemaRef};
+use tidewire_query::{Engine, Sight};
+use tidewire_store::{Order, StoreReader, TableName};
+
+use super::Args;
+use super::encode::{Format, Writer};
+use crate::base::error;
+use crate::base::output::{self, count};
+use crate::base::progress::Progress;
+
+/// How InfluxDB 3 says that a column is a tag.
+const TAG: (&str, &str) = ("iox::column::type", "iox::column_type::tag");
+
+/// What can be written.
+pub struct Source {
+    /// As SQL calls it.
+    pub title: String,
+    /// The table, if it is no topic.
+    table: Option<TableName>,
+}
+
+/// What was written.
+struct Written {
+    file: PathBuf,
+    table: Option<String>,
+    rows: u64,
+    left_out: u64,
+    /// Parts of the recording that could not be read.
+    damaged: u64,
+    /// Tags that the file does not tell from other texts.
+    tags: Vec<String>,
+}
+
+/// One table, topic or answer.
+pub fn one(args: &Args, format: Format, json: bool) -> anyhow::Result<()> {
+    let reader = StoreReader::open(&args.dir)?;
+    let source = match &args.sql {
+        Some(_) => None,
+        None => {
+            let mut some = chosen(&reader, &args.topic)?;
+            if some.len() > 1 {
+                let names = some.iter().map(|source| &*source.title).collect::<Vec<_>>().join(", ");
+                bail!(
+                    "{} takes one table: choose it with --table, or write a folder of files with `--format {} -o DIR`; there are: {names}",
+                    args.output.display(),
+                    format.ending()
+                );
+            }
+            some.pop()
+        }
+    };
+    if source.is_none() && args.sql.is_none() {
+        bail!("{} has no topics and no tables", args.dir.display());
+    }
+    let engine = Engine::open(&args.dir)?;
+    let mut progress = Progress::new(json);
+    let written =
+        write(&engine, &reader, source.as_ref(), args, format, &args.output, &mut progress)?;
+    tell(&[written], &args.dir, json)
+}
+
+/// Each table and topic in a file of its own.
+pub fn all(args: &Args, format: Format, json: bool) -> anyhow::Result<()> {
+    let dir = &args.output;
+    fs::create_dir_all(dir).with_context(|| format!("cannot make the folder {}", dir.display()))?;
+    let reader = StoreReader::open(&args.dir)?;
+    let engine = Engine::open(&args.dir)?;
+    let (mut progress, mut all, mut names) = (Progress::new(json), Vec::new(), HashSet::new());
+    for source in chosen(&reader, &args.topic)? {
+        let plain = |c: char| if c.is_alphanumeric() || matches!(c, '-' | '_') { c } else { '_' };
+        let mut name: String = source.title.chars().map(plain).collect();
+        while !names.insert(name.to_lowercase()) {
+            name.push('_');
+        }
+        let file = dir.join(format!("{name}.{}", format.ending()));
+        all.push(write(&engine, &reader, Some(&source), args, format, &file, &mut progress)?);
+    }
+    tell(&all, &args.dir, json)
+}
+
+/// The tables and topics of these names; all if there are none.
+pub fn chosen(reader: &StoreReader, names: &[String]) -> anyhow::Result<Vec<Source>> {
+    let (topics, catalog) = (reader.topics(), reader.tables().catalog().clone());
+    let on_bus = |name: &String| {
+        let topic = find(topics.iter().map(|it| &*it.meta.name), name);
+        topic
+            .filter(|_| !catalog.tables.contains(&TableName::new(&**name)))
+            .unwrap_or(name)
+            .to_owned()
+    };
+    let names: Vec<String> = names.iter().map(on_bus).collect();
+    let topics =
+        topics.iter().filter(|topic| topic.samples > 0 || names.contains(&topic.meta.name));
+    let topics: Vec<String> = topics.map(|topic| topic.meta.name.clone()).collect();
+    let tables = catalog.named(topics.iter().map(String::as_str));
+    let tables =
+        tables.into_iter().map(|named| Source { title: named.title, table: Some(named.name) });
+    let topics = topics.into_iter().map(|title| Source { title, table: None });
+    let mut all: Vec<Source> = topics.chain(tables).collect();
+    if names.is_empty() {
+        return Ok(all);
+    }
+    if let Some(missing) =
+        names.iter().find(|name| !all.iter().any(|source| source.title == **name))
+    {
+        let there = all.iter().map(|source| &*source.title).collect::<Vec<_>>().join(", ");
+        bail!("there is no topic and no table `{missing}`; there are: {there}");
+    }
+    all.retain(|source| names.contains(&source.title));
+    Ok(all)
+}
+
+fn write(
+    engine: &Engine,
+    reader: &StoreReader,
+    source: Option<&Source>,
+    args: &Args,
+    format: Format,
+    file: &Path,
+    progress: &mut Progress,
+) -> anyhow::Result<Written> {
+    if args.period.order() == Some(Order::Reception) {
+        bail!("rows are written by their column `time`: leave out --order, or use --sql");
+    }
+    let (from, to) = args.period.times()?;
+    let limits = [(">=", from), ("<", to)].into_iter();
+    let limits: Vec<String> = limits
+        .filter_map(|(op, time)| Some(format!("time {op} to_timestamp_nanos({})", time?)))
+        .collect();
+    let period =
+        if limits.is_empty() { String::new() } else { format!(" WHERE {}", limits.join(" AND ")) };
+    let (sql, tags) = match (source, args.sql.as_deref()) {
+        (Some(source), _) => (
+            format!("SELECT * FROM {}{period} ORDER BY time", output::quoted(&source.title)),
+            tags(engine, reader, source)?,
+        ),
+        (None, sql) => (sql.unwrap_or_default().to_owned(), BTreeSet::new()),
+    };
+    let what = || format!("cannot write {}", file.display());
+    let draft = Draft::new(file).with_context(what)?;
+    let runtime = tokio::runtime::Builder::new_current_thread().build()?;
+    let mut answer = runtime.block_on(engine.start(&sql, &Sight::all()))?;
+    answer.notes().iter().for_each(|note| output::note(note));
+    let schema = marked(answer.schema(), &tags);
+    let measurement = source.map_or("answer", |source| {
+        source.table.as_ref().map_or(&*source.title, |table| &*table.name)
+    });
+    let mut writer =
+        Writer::new(format, draft.file().try_clone()?, &schema, measurement).with_context(what)?;
+    let (mut rows, mut left_out) = (0, 0);
+    while let Some(batch) = runtime.block_on(answer.next())? {
+        rows += batch.num_rows() as u64;
+        left_out += writer.put(&batch.with_schema(schema.clone())?).with_context(what)?;
+        progress.show(|| format!("{}: {} rows", file.display(), count(rows)));
+    }
+    writer.end().with_context(what)?;
+    draft.finish().with_context(what)?;
+    progress.clear();
+    let damaged = answer.damaged().len() as u64;
+    let tags = if format.has_tags() {
+        Vec::new()
+    } else {
+        tags.into_iter().filter(|tag| tag != "point").collect()
+    };
+    Ok(Written {
+        file: file.to_owned(),
+        table: source.map(|source| source.title.clone()),
+        rows: rows - left_out,
+        left_out,
+        damaged,
+        tags,
+    })
+}
+
+/// The columns that tell series apart.
+fn tags(
+    engine: &Engine,
+    reader: &StoreReader,
+    source: &Source,
+) -> anyhow::Result<BTreeSet<String>> {
+    if let Some(table) = &source.table {
+        let view = reader.tables().view(table, &(0..=0))?;
+        return Ok(view
+            .iter()
+            .flat_map(|view| view.all_series().tags().map(|tag| tag.to_string()))
+            .collect());
+    }
+    let name = source.title.replace('\\', "\\\\").replace('"', "\\\"");
+    let keys = engine.influxql(&format!("SHOW TAG KEYS FROM \"{name}\""))?;
+    let key = |row: usize| Some(keys.value(row, "tagKey")?.as_str()?.to_owned());
+    Ok((0..keys.len()).filter_map(key).collect())
+}
+
+/// The same columns, with a mark on those that are tags.
+fn marked(schema: &SchemaRef, tags: &BTreeSet<String>) -> SchemaRef {
+    let fields = schema.fields().iter().map(|field| {
+        let mut field = Field::clone(field);
+        if tags.contains(field.name()) {
+            field.metadata_mut().insert(TAG.0.to_owned(), TAG.1.to_owned());
+        }
+        field
+    });
+    Arc::new(Schema::new(fields.collect::<Vec<_>>()))
+}
+
+/// Whether a column has that mark.
+pub fn is_tag(field: &Field) -> bool {
+    field.metadata().get(TAG.0).is_some_and(|role| role == TAG.1)
+}
+
+fn tell(all: &[Written], dir: &Path, json: bool) -> anyhow::Result<()> {
+    let damaged = all.iter().map(|it| it.damaged).sum();
+    if json {
+        let files = all.iter().map(|it| {
+            json!({"file": it.file, "table": it.table, "rows": it.rows, "left_out": it.left_out})
+        });
+        output::json(&json!({"files": files.collect::<Vec<_>>()}))?;
+        return error::left_out(damaged, dir);
+    }
+    for Written { file, rows, left_out, tags, .. } in all {
+        output::say(&format!("{}: {}", file.display(), output::number(*rows, "row")));
+        if *left_out > 0 {
+            output::note(&format!("{} without a value left out", output::number(*left_out, "row")));
+        }
+        if !tags.is_empty() {
+            output::note(&format!("to import it again say --tag {}", tags.join(" --tag ")));
+        }
+    }
+    error::left_out(damaged, dir)
+}

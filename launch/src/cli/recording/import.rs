@@ -1,0 +1,286 @@
+//! `tidewire import`: messages of MCAP files and ROS 2 bags, and tables, into a recording.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use serde_json::json;
+use tidewire_files::rows::{self, Kind, Rejects, RowsError};
+use tidewire_files::{FilesError, Import, Imported, LeftOut};
+use tidewire_store::{Store, StoreOptions};
+
+use crate::base::bus;
+use crate::base::error::{self, Told};
+use super::interrupt;
+use crate::base::output::{self, count};
+use crate::base::progress::Progress;
+use crate::kinds::csv::CsvFormat;
+use crate::kinds::shared::rules::Watch;
+
+/// `tidewire import`.
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Examples:\n  tidewire import drive.mcap -d run1\n  tidewire import rosbag2_2026_03_01 -d run1\n  \
+                  tidewire import tank.csv weather.parquet -d run1\n  \
+                  tidewire import pumps.csv -d run1 --table pump --tag site --zone Europe/Berlin\n\n\
+                  What the recording has from a file already does not come again: an import that was interrupted goes on.\n\
+                  What is wrong with one file costs only that."
+)]
+pub struct Args {
+    /// MCAP files, ROS 2 bags (`.db3` or their folders), and tables: CSV, Parquet, Arrow, JSON lines, line protocol, MDF 4, Rerun's `.rrd`
+    #[arg(required = true, value_name = "FILE")]
+    pub files: Vec<PathBuf>,
+    /// Folder of the recording; made if it is not there
+    #[arg(short, long, value_name = "DIR")]
+    pub dir: PathBuf,
+    /// Collection point of messages that name none [default: the name of the file or folder]
+    #[arg(long, value_name = "POINT")]
+    pub point: Option<String>,
+    /// Folder or file with your types (`.idl`, `.msg`, `.srv`, `.action`), for files that do not define them; may be given again
+    #[arg(long, value_name = "DIR")]
+    pub types: Vec<PathBuf>,
+    /// Table that rows go to [default: the file's name]
+    #[arg(long, value_name = "NAME")]
+    pub table: Option<String>,
+    /// Column that tells series apart, such as a site or a machine (may be given again)
+    #[arg(long, value_name = "COLUMN")]
+    pub tag: Vec<String>,
+    /// Put values in the place of others that the recording has for the same rows
+    #[arg(long)]
+    pub replace: bool,
+    /// Write the rows that are rejected to this CSV file, with their lines and the reasons
+    #[arg(long, value_name = "FILE")]
+    pub rejected: Option<PathBuf>,
+    /// Check rows and messages and put rows right by the rules in this file, before they are recorded
+    #[arg(long, value_name = "FILE")]
+    pub rules: Option<PathBuf>,
+    #[command(flatten)]
+    pub reading: CsvFormat,
+}
+
+/// What came out of a file.
+pub enum Taken {
+    Messages(Imported),
+    Rows(rows::Imported),
+}
+
+impl Taken {
+    /// What is not as in the file, or could be meant otherwise.
+    pub fn notes(&self) -> Vec<String> {
+        match self {
+            Self::Messages(taken) => taken.left_out.iter().map(left_note).collect(),
+            Self::Rows(taken) => taken.notes.iter().cloned().chain(rejected_notes(taken)).collect(),
+        }
+    }
+}
+
+/// Takes them in, one after the other.
+pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    let Args { files, dir, point, types, .. } = args;
+    if let Some(missing) = files.iter().find(|file| !file.exists()) {
+        anyhow::bail!("there is no {}", missing.display());
+    }
+    let how = Import { point: point.clone(), types: Some(bus::registry(types)?) };
+    let options = rows::Options {
+        table: args.table.clone(),
+        tags: args.tag.clone(),
+        replace: args.replace,
+        reading: args.reading.options(),
+    };
+    let mut rejects = match &args.rejected {
+        Some(path) if files.iter().any(|file| is_same(file, path)) => {
+            anyhow::bail!(
+                "--rejected would take the place of {}: give another file",
+                path.display()
+            )
+        }
+        path => path.as_deref().map(Rejects::create).transpose()?,
+    };
+    let rules = Watch::load(args.rules.as_ref())?;
+    let store = Store::open(dir, StoreOptions::default());
+    let store = store.with_context(|| format!("cannot import into {}", dir.display()))?;
+    rules.guard(&store);
+    interrupt::tell("what came so far is recorded: the same command goes on from there")?;
+    let (mut progress, mut all) = (Progress::new(json), Vec::new());
+    for (at, file) in files.iter().enumerate() {
+        let name = file.display();
+        let taken = take(file, &store, &options, &how, rejects.as_mut(), &mut progress);
+        progress.clear();
+        let taken = taken.with_context(|| format!("cannot import {name}"));
+        let taken = match taken {
+            Err(error) if files.len() == 1 => return Err(error),
+            Err(error) if is_of_recording(&error) => {
+                let rest = files[at + 1..].iter().map(|file| format!("{}", file.display()));
+                let rest = rest.collect::<Vec<_>>().join(", ");
+                return Err(match rest.is_empty() {
+                    true => error,
+                    false => {
+                        error.context(format!("stopped, and these files were not read: {rest}"))
+                    }
+                });
+            }
+            Err(error) => {
+                error::report(&error);
+                Err(format!("{error:#}"))
+            }
+            Ok(taken) => Ok(taken),
+        };
+        match &taken {
+            _ if json => {}
+            Err(_) => {}
+            Ok(Taken::Messages(taken)) => say(taken, &name.to_string()),
+            Ok(Taken::Rows(taken)) => say_rows(taken, &name.to_string(), args.rejected.as_deref()),
+        }
+        all.push((file, taken));
+    }
+    store.close()?;
+    crate::cli::server::rules::told(&rules.details(), dir);
+    let is_whole = all.iter().all(|(_, taken)| match taken {
+        Ok(Taken::Rows(taken)) => taken.rejected == 0,
+        Ok(Taken::Messages(_)) => true,
+        Err(_) => false,
+    });
+    if json {
+        let all = all.iter().map(|(file, taken)| match taken {
+            Ok(Taken::Messages(taken)) => object(&file.display().to_string(), taken),
+            Ok(Taken::Rows(taken)) => object_of_rows(&file.display().to_string(), taken),
+            Err(error) => json!({"file": file, "error": error}),
+        });
+        output::json(&all.collect::<Vec<_>>())?;
+    } else {
+        output::note(&format!("ask for them: tidewire info {}", dir.display()));
+    }
+    if is_whole { Ok(()) } else { Err(Told.into()) }
+}
+
+/// Whether it is the recording that refuses: then it refuses the next file, too.
+fn is_of_recording(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(RowsError::Store(_)))
+        || matches!(error.downcast_ref(), Some(FilesError::Store(_)))
+}
+
+/// Takes one in, whatever it is.
+pub fn take(
+    file: &Path,
+    store: &Store,
+    options: &rows::Options,
+    how: &Import,
+    rejects: Option<&mut Rejects>,
+    progress: &mut Progress,
+) -> anyhow::Result<Taken> {
+    let name = file.display();
+    let mut told = |what: &str, read| progress.show(|| format!("{name}: {} {what}", count(read)));
+    Ok(match Kind::of(file)? {
+        Some(_) => Taken::Rows(rows::import(file, store, options, rejects, &mut |read| {
+            told("rows", read)
+        })?),
+        None => Taken::Messages(tidewire_files::import_with(file, store, how, &mut |read| {
+            told("messages", read)
+        })?),
+    })
+}
+
+fn is_same(one: &Path, other: &Path) -> bool {
+    let place = |path: &Path| path.canonicalize().ok();
+    place(one).is_some() && place(one) == place(other)
+}
+
+fn say(taken: &Imported, file: &str) {
+    let rows = taken
+        .topics
+        .iter()
+        .map(|topic| vec![topic.name.clone(), topic.type_name.clone(), count(topic.messages)]);
+    if !taken.topics.is_empty() {
+        output::print(&output::table(&["TOPIC", "TYPE", ">MESSAGES"], rows));
+    }
+    output::say(&format!(
+        "{}: {}{}",
+        output::plain(file),
+        output::number(taken.messages, "message"),
+        known(taken.known)
+    ));
+    for topic in &taken.topics {
+        if let Some(why) = &topic.opaque {
+            output::note(&format!("{}: its fields are not known: {why}", topic.name));
+        }
+    }
+    tell(&taken.left_out);
+}
+
+fn say_rows(taken: &rows::Imported, file: &str, rejected: Option<&Path>) {
+    if !taken.tables.is_empty() {
+        let rows = taken.tables.iter().map(|table| vec![table.name.clone(), count(table.rows)]);
+        output::print(&output::table(&["TABLE", ">ROWS"], rows));
+    }
+    output::say(&format!(
+        "{}: {}{}",
+        output::plain(file),
+        output::number(taken.rows, "row"),
+        known(taken.known)
+    ));
+    for (name, fact) in &taken.facts {
+        output::say(&format!("  {name}: {}", output::plain(fact)));
+    }
+    taken.notes.iter().chain(&rejected_notes(taken)).for_each(|note| output::note(note));
+    match rejected {
+        _ if taken.rejected == 0 => {}
+        Some(path) => output::note(&format!("all of them are in {}", path.display())),
+        None => output::note("`--rejected FILE` writes all of them to a file"),
+    }
+}
+
+/// Rows that stay in the file: how many, and the first of them.
+pub fn rejected_notes(taken: &rows::Imported) -> Vec<String> {
+    let count = (taken.rejected > 0)
+        .then(|| format!("{} rejected:", output::number(taken.rejected, "row")));
+    let first = taken.rejections.iter().map(|it| format!("  line {}: {}", it.line, it.reason));
+    count.into_iter().chain(first).collect()
+}
+
+fn known(known: u64) -> String {
+    match known {
+        0 => String::new(),
+        known => format!(", {} were there already", count(known)),
+    }
+}
+
+/// What a file or a recording cannot have.
+pub fn tell(left_out: &[LeftOut]) {
+    left_out.iter().for_each(|left| output::note(&left_note(left)));
+}
+
+fn left_note(LeftOut { topic, messages, why }: &LeftOut) -> String {
+    match (&**topic, messages) {
+        ("", 0) => why.clone(),
+        (topic, messages) => {
+            format!("{topic}: {} left out: {why}", output::number(*messages, "message"))
+        }
+    }
+}
+
+/// The same for machines.
+pub fn left(left_out: &[LeftOut]) -> Vec<serde_json::Value> {
+    let left = |it: &LeftOut| json!({"topic": it.topic, "messages": it.messages, "why": it.why});
+    left_out.iter().map(left).collect()
+}
+
+fn object(file: &str, taken: &Imported) -> serde_json::Value {
+    let topics = taken.topics.iter().map(|topic| {
+        json!({"topic": topic.name, "type": topic.type_name, "messages": topic.messages, "opaque": topic.opaque})
+    });
+    json!({
+        "file": file, "messages": taken.messages, "known": taken.known,
+        "topics": topics.collect::<Vec<_>>(), "left_out": left(&taken.left_out),
+    })
+}
+
+fn object_of_rows(file: &str, taken: &rows::Imported) -> serde_json::Value {
+    let tables = taken.tables.iter().map(|table| json!({"table": table.name, "rows": table.rows}));
+    let rejections =
+        taken.rejections.iter().map(|it| json!({"line": it.line, "reason": it.reason}));
+    let facts = taken.facts.iter().map(|(name, fact)| ((*name).to_owned(), json!(fact)));
+    json!({
+        "file": file, "rows": taken.rows, "known": taken.known, "tables": tables.collect::<Vec<_>>(),
+        "rejected": taken.rejected, "rejections": rejections.collect::<Vec<_>>(),
+        "reading": facts.collect::<serde_json::Map<_, _>>(), "notes": taken.notes,
+    })
+}

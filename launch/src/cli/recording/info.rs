@@ -1,0 +1,144 @@
+//! `tidewire info`: what a recording holds.
+
+use std::path::PathBuf;
+
+use anyhow::{Context, anyhow};
+use serde_json::json;
+use tidewire_store::{StoreError, StoreReader, TopicSummary};
+
+use crate::base::output::{self, bytes, count};
+use super::tables::{self, TableSummary};
+use super::tier;
+
+/// `tidewire info`.
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Examples:\n  tidewire info run1\n  tidewire info run1 --json\n\nWorks while the recording grows, too."
+)]
+pub struct Args {
+    /// Folder of the recording
+    pub dir: PathBuf,
+}
+
+/// Prints topics and tables with their counts and times.
+pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    let reader = StoreReader::open(&args.dir)
+        .with_context(|| format!("cannot read {}", args.dir.display()))?;
+    let topics = reader.topics();
+    let (tables, unread) = tables::list(&reader);
+    let moved = tier::held(&args.dir)?;
+    if json {
+        let list: Vec<_> = topics
+            .iter()
+            .map(|t| {
+                json!({
+                    "topic": t.meta.name,
+                    "type": t.meta.type_name,
+                    "keyed": t.meta.keyed,
+                    "type_known": t.meta.descriptor.is_some(),
+                    "samples": t.samples,
+                    "bytes": t.bytes,
+                    "first": t.first,
+                    "last": t.last,
+                    "points": t.points,
+                })
+            })
+            .collect();
+        output::json(
+            &json!({ "dir": args.dir, "topics": list, "tables": tables, "moved": moved }),
+        )?;
+        return damage(&reader, unread);
+    }
+    let first = topics.iter().map(|t| t.first).chain(tables.iter().map(|t| t.first));
+    let last = topics.iter().map(|t| t.last).chain(tables.iter().map(|t| t.last));
+    let (first, last) = (first.flatten().min(), last.flatten().max());
+    output::say(&format!("recording: {}", args.dir.display()));
+    if let Some((first, last)) = first.zip(last) {
+        let seconds = last.saturating_sub(first) as f64 / 1e9;
+        output::say(&format!(
+            "time:      {} to {} ({seconds:.1} s)",
+            output::time(first),
+            output::time(last)
+        ));
+    }
+    if !topics.is_empty() || tables.is_empty() {
+        output::say(&format!(
+            "samples:   {} in {} of payload",
+            count(topics.iter().map(|t| t.samples).sum()),
+            bytes(topics.iter().map(|t| t.bytes).sum()),
+        ));
+        output::print(&format!("\n{}", of_topics(&topics)));
+    }
+    if !tables.is_empty() {
+        output::print(&format!("\n{}", of_tables(&tables)));
+    }
+    if !moved.is_empty() {
+        output::print(&format!("\n{}", tier::of_places(&moved)));
+    }
+    damage(&reader, unread)
+}
+
+fn of_topics(topics: &[TopicSummary]) -> String {
+    let rows = topics.iter().map(|t| {
+        let seconds = t.first.zip(t.last).map_or(0, |(a, b)| b.saturating_sub(a)) as f64 / 1e9;
+        let rate = if seconds > 0.0 {
+            format!("{:.1}/s", (t.samples.saturating_sub(1)) as f64 / seconds)
+        } else {
+            "-".into()
+        };
+        let unknown = if t.meta.descriptor.is_some() { "" } else { " (unknown)" };
+        vec![
+            t.meta.name.clone(),
+            format!("{}{unknown}", t.meta.type_name),
+            count(t.samples),
+            rate,
+            bytes(t.bytes),
+            some(&t.points),
+        ]
+    });
+    output::table(&["TOPIC", "TYPE", ">SAMPLES", ">RATE", ">PAYLOAD", "POINTS"], rows)
+}
+
+fn of_tables(tables: &[TableSummary]) -> String {
+    let rows = tables.iter().map(|t| {
+        let time = |time: Option<i64>| time.map_or_else(|| "-".into(), output::time);
+        let fields: Vec<String> = t.fields.keys().cloned().collect();
+        vec![
+            t.name.clone(),
+            count(t.rows),
+            count(t.series as u64),
+            some(&t.tags),
+            some(&fields),
+            time(t.first),
+            time(t.last),
+        ]
+    });
+    output::table(&["TABLE", ">ROWS", ">SERIES", "TAGS", "FIELDS", "FIRST", "LAST"], rows)
+}
+
+/// What cannot be read is missing from the counts: then they are no answer to rely on.
+fn damage(reader: &StoreReader, unread: Vec<String>) -> anyhow::Result<()> {
+    let mut problems: Vec<_> =
+        reader.problems().iter().map(ToString::to_string).chain(unread).collect();
+    // What others keep is no damage, and is missing all the same.
+    let topics = reader.topics();
+    let whole = topics.first().map_or(Ok(()), |topic| reader.require_whole(&topic.meta.name));
+    if let Err(error @ StoreError::Away { .. }) = whole
+        && !problems.contains(&error.to_string())
+    {
+        problems.push(error.to_string());
+    }
+    if problems.is_empty() {
+        Ok(())
+    } else {
+        Err(anyhow!("not all can be read: {}", problems.join("\n  ")))
+    }
+}
+
+fn some(names: &[String]) -> String {
+    if names.len() <= 4 {
+        names.join(", ")
+    } else {
+        format!("{}, … {} in all", names[..3].join(", "), names.len())
+    }
+}

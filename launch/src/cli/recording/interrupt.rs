@@ -1,0 +1,19 @@
+//! A word for who ends a command at the keyboard.
+
+use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::iterator::Signals;
+use signal_hook::low_level::emulate_default_handler;
+
+use crate::base::output;
+
+/// Ends as without it, but says something before.
+pub fn tell(what: &'static str) -> anyhow::Result<()> {
+    let mut signals = Signals::new([SIGINT, SIGTERM])?;
+    std::thread::spawn(move || {
+        for signal in signals.forever() {
+            output::note(&format!("\n{what}"));
+            let _ = emulate_default_handler(signal);
+        }
+    });
+    Ok(())
+}

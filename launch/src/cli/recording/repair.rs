@@ -1,0 +1,100 @@
+//! `tidewire repair`: makes a damaged recording whole again with all that can be read.
+
+use std::path::PathBuf;
+
+use anyhow::Context;
+use serde_json::json;
+use tidewire_idl::TypeDescriptor;
+use tidewire_store::repair::{Damage, RepairOptions, repair};
+
+use crate::base::bus::registry;
+use crate::cli::server::cluster::alone;
+use crate::base::error::Told;
+use crate::base::output::{self, number, paint, time};
+use crate::base::progress::Progress;
+
+/// `tidewire repair`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:\n  tidewire repair run1 --dry-run\n  tidewire repair run1\n\n\
+                  What can be read stays. Damaged files are kept as they were, in the folder `damaged` of the recording.\n\
+                  Exit code 1 if something is lost; 0 if nothing is, or nothing was damaged.")]
+pub struct Args {
+    /// Folder of the recording
+    pub dir: PathBuf,
+    /// Only say what is damaged and what would be lost
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Folder with IDL or ROS 2 types, for topics whose types are lost; may be given again
+    #[arg(long, value_name = "DIR")]
+    pub types: Vec<PathBuf>,
+}
+
+/// Repairs it, and tells of each damaged place.
+pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    let dir = args.dir.display();
+    if !args.dry_run {
+        alone(&args.dir, "start this recorder with an empty folder: the others have all of it")?;
+    }
+    let registry = registry(&args.types)?;
+    let types = registry.names().into_iter().filter_map(|name| registry.get(&name));
+    let options = RepairOptions {
+        dry_run: args.dry_run,
+        types: types.map(|ty| TypeDescriptor::clone(&ty)).collect(),
+    };
+    let mut line = Progress::new(json);
+    let repaired = repair(&args.dir, &options, |p| {
+        line.show(|| format!("{} of {} read", output::bytes(p.done), output::bytes(p.total)));
+    });
+    line.clear();
+    let mut repaired = repaired.with_context(|| format!("cannot repair {dir}"))?;
+    repaired.left.extend(super::verify::moved(&args.dir, &mut line)?);
+    let is_whole = repaired.damage.iter().all(Damage::is_mended) && repaired.left.is_empty();
+    if json {
+        output::json(&json!({
+            "dir": args.dir,
+            "ok": is_whole,
+            "dry_run": args.dry_run,
+            "damage": repaired.damage,
+            "aside": repaired.aside,
+            "left": repaired.left.iter().map(super::verify::object).collect::<Vec<_>>(),
+        }))?;
+    } else {
+        for damage in &repaired.damage {
+            let style = if damage.is_mended() { "33" } else { "31" };
+            output::say(&paint(style, &output::plain(&told(damage))));
+        }
+        for problem in &repaired.left {
+            output::say(&paint("31", &output::plain(&format!("still there: {problem}"))));
+        }
+        output::say(&match (&repaired.aside, repaired.damage.len()) {
+            (_, 0) if is_whole => paint("32", "no damage"),
+            (_, 0) => "nothing else is damaged".to_owned(),
+            (None, _) => format!("nothing was written: `tidewire repair {dir}` repairs it"),
+            (Some(aside), _) => {
+                format!("the damaged files are in {}, as they were", aside.display())
+            }
+        });
+    }
+    if is_whole { Ok(()) } else { Err(Told.into()) }
+}
+
+/// A damaged place, and what is lost there.
+fn told(damage: &Damage) -> String {
+    let Damage { file, offset, what, names, samples, rows, values, uncounted, first, last } =
+        damage;
+    let lost = [(*samples, "sample"), (*rows, "row"), (*values, "value")];
+    let lost = lost.into_iter().filter(|(count, _)| *count > 0);
+    let mut lost: Vec<String> = lost.map(|(count, thing)| number(count, thing)).collect();
+    lost.extend(uncounted.then(|| "nobody can tell how much".to_owned()));
+    let mut text = format!("{}, offset {offset}: {what}", file.display());
+    if !lost.is_empty() {
+        text += &format!("; lost: {}", lost.join(", "));
+        if !names.is_empty() {
+            text += &format!(" of {}", names.join(", "));
+        }
+        if let (Some(first), Some(last)) = (first, last) {
+            text += &format!(", {} to {}", time(*first), time(*last));
+        }
+    }
+    text
+}

@@ -1,0 +1,173 @@
+//! Keys that steer a running replay, those of `ros2 bag play` among them.
+
+use std::io::{IsTerminal, stdin};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{JoinHandle, spawn};
+use std::time::{Duration, Instant};
+
+use crossterm::event::{self, Event, KeyCode, KeyEventKind};
+use rustix::process::getpgrp;
+use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcgetpgrp, tcsetattr};
+use signal_hook::consts::{SIGINT, SIGQUIT, SIGTERM, SIGTSTP};
+use signal_hook::iterator::{Handle, Signals};
+use signal_hook::low_level::{emulate_default_handler, exit};
+use tidewire_replay::{Command, Controls};
+
+use crate::base::node::Stop;
+
+/// What the keys do, in a line.
+pub const HELP: &str = "space: pause; up, down: rate; left, right: 5 s, PgUp, PgDn: 1 min; in a pause s or right: next sample";
+
+/// A tenth faster or slower.
+const FASTER: f64 = 1.1;
+/// Seconds that an arrow goes.
+const FAR: f64 = 5.0;
+/// Seconds that a page goes.
+const PAGE: f64 = 60.0;
+
+/// Between two looks at whether it is over, or whether the terminal is ours.
+const LOOK: Duration = Duration::from_millis(50);
+
+/// Reads keys as they are pressed. Dropping it leaves the terminal as it was.
+pub struct Keyboard {
+    stop: Stop,
+    terminal: Arc<Terminal>,
+    ended: Arc<AtomicBool>,
+    signals: Handle,
+    threads: Vec<JoinHandle<()>>,
+}
+
+impl Keyboard {
+    /// `None` where standard input is no terminal. `paused` says how the replay is.
+    pub fn new(controls: &Controls, paused: &Arc<AtomicBool>) -> anyhow::Result<Option<Self>> {
+        let Some(terminal) = Terminal::of_input() else { return Ok(None) };
+        let terminal = Arc::new(terminal);
+        let mut signals = Signals::new([SIGINT, SIGQUIT, SIGTERM, SIGTSTP])?;
+        let ended = Arc::new(AtomicBool::new(false));
+        let stop = Stop::default();
+        let mut keyboard = Self {
+            stop: stop.clone(),
+            terminal: terminal.clone(),
+            ended: ended.clone(),
+            signals: signals.handle(),
+            threads: Vec::new(),
+        };
+        let (controls, paused) = (controls.clone(), paused.clone());
+        keyboard.threads.push(spawn({
+            let terminal = terminal.clone();
+            move || {
+                while !ended.load(Ordering::Relaxed) {
+                    // After Ctrl-Z it may go on in the background, or come back.
+                    if !terminal.is_ours() {
+                        std::thread::sleep(LOOK);
+                        continue;
+                    }
+                    terminal.take();
+                    if let Some(command) = pressed().and_then(|key| command(key, &paused)) {
+                        controls.send(command);
+                    }
+                }
+            }
+        }));
+        keyboard.threads.push(spawn(move || {
+            for signal in signals.forever() {
+                match signal {
+                    SIGTSTP | SIGQUIT => {
+                        terminal.give_back();
+                        let _ = emulate_default_handler(signal);
+                    }
+                    _ if stop.is_set() => {
+                        terminal.give_back();
+                        exit(130);
+                    }
+                    _ => stop.set(),
+                }
+            }
+        }));
+        Ok(Some(keyboard))
+    }
+
+    /// Set by the first Ctrl-C; the second one ends the process at once, with the terminal as it was.
+    pub fn stop(&self) -> Stop {
+        self.stop.clone()
+    }
+}
+
+impl Drop for Keyboard {
+    fn drop(&mut self) {
+        self.ended.store(true, Ordering::Relaxed);
+        self.signals.close();
+        // Half a key has its reader wait for the rest, however long that takes.
+        let until = Instant::now() + 4 * LOOK;
+        while Instant::now() < until && !self.threads.iter().all(JoinHandle::is_finished) {
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        self.terminal.give_back();
+    }
+}
+
+/// The terminal of standard input, and how it was.
+struct Terminal(Termios);
+
+impl Terminal {
+    fn of_input() -> Option<Self> {
+        if !stdin().is_terminal() {
+            return None;
+        }
+        tcgetattr(stdin()).ok().map(Self)
+    }
+
+    /// Whether this process may read from it: others are stopped when they try.
+    fn is_ours(&self) -> bool {
+        tcgetpgrp(stdin()).is_ok_and(|group| group == getpgrp())
+    }
+
+    /// Keys come at once and are not shown. Ctrl-C and the end of lines stay what they are.
+    fn take(&self) {
+        let Ok(mut now) = tcgetattr(stdin()) else { return };
+        let line_by_line = LocalModes::ICANON | LocalModes::ECHO;
+        if now.local_modes.intersects(line_by_line) {
+            now.local_modes.remove(line_by_line);
+            let _ = tcsetattr(stdin(), OptionalActions::Now, &now);
+        }
+    }
+
+    fn give_back(&self) {
+        if self.is_ours() {
+            let _ = tcsetattr(stdin(), OptionalActions::Now, &self.0);
+        }
+    }
+}
+
+/// A key, if one was pressed lately.
+fn pressed() -> Option<KeyCode> {
+    match event::poll(LOOK) {
+        Ok(true) => {}
+        Ok(false) => return None,
+        // The terminal has gone, perhaps: it must not keep a processor busy.
+        Err(_) => {
+            std::thread::sleep(LOOK);
+            return None;
+        }
+    }
+    match event::read() {
+        Ok(Event::Key(key)) if key.kind != KeyEventKind::Release => Some(key.code),
+        _ => None,
+    }
+}
+
+fn command(key: KeyCode, paused: &AtomicBool) -> Option<Command> {
+    Some(match key {
+        KeyCode::Char(' ') => Command::Toggle,
+        KeyCode::Char('s') => Command::Step(1),
+        KeyCode::Right if paused.load(Ordering::Relaxed) => Command::Step(1),
+        KeyCode::Right => Command::SeekBy(FAR),
+        KeyCode::Left => Command::SeekBy(-FAR),
+        KeyCode::PageDown => Command::SeekBy(PAGE),
+        KeyCode::PageUp => Command::SeekBy(-PAGE),
+        KeyCode::Up => Command::RateBy(FASTER),
+        KeyCode::Down => Command::RateBy(1.0 / FASTER),
+        _ => return None,
+    })
+}

@@ -1,0 +1,230 @@
+//! `tidewire tier`: moves what is old out of a recording, and back.
+
+use std::path::{Path, PathBuf};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use anyhow::Context;
+use serde::Serialize;
+use serde_json::json;
+use tidewire_store::volumes::VolumeState;
+use tidewire_store::{Store, StoreOptions};
+use tidewire_tiers::{Manifest, Moved, Place, bring_back, send};
+
+use crate::cli::server::cluster::alone;
+use crate::base::error::Usage;
+use crate::base::output::{self, bytes, count, number};
+use crate::base::progress::Progress;
+use crate::kinds::shared::retention;
+
+/// `tidewire tier`.
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Examples:\n  tidewire tier -d run1 --to s3://plant/line1 --older 30d\n  tidewire tier -d run1                 # what is where\n  \
+                  tidewire tier -d run1 --back\n\n\
+                  Queries, exports and replays of the recording read what was moved as before. A recorder does the same by\n\
+                  itself with --tier. Credentials and endpoint of a bucket come from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY,\n\
+                  AWS_REGION and AWS_ENDPOINT_URL. A command that was interrupted goes on when it is started again."
+)]
+pub struct Args {
+    /// Folder of the recording
+    #[arg(short, long, value_name = "DIR")]
+    pub dir: PathBuf,
+    /// Move old rows and samples there: a folder, or s3://bucket/prefix
+    #[arg(long, value_name = "PLACE", requires = "older")]
+    pub to: Option<String>,
+    /// What is older goes, e.g. 30d
+    #[arg(long, value_name = "AGE", requires = "to")]
+    pub older: Option<String>,
+    /// Bring everything back, and remove it there
+    #[arg(long, conflicts_with = "to")]
+    pub back: bool,
+    /// Go on without the objects that are missing or damaged there
+    #[arg(long, conflicts_with_all = ["to", "back"])]
+    pub give_up: bool,
+    /// Own the objects again after the recording was moved to another disk; a copy deletes none
+    #[arg(long, conflicts_with_all = ["to", "back", "give_up"])]
+    pub adopt: bool,
+}
+
+/// What a recording has in one place.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Held {
+    /// Its address.
+    pub place: String,
+    pub rows: u64,
+    pub samples: u64,
+    pub objects: u64,
+    pub bytes: u64,
+    /// ns since the Unix epoch.
+    pub first: i64,
+    pub last: i64,
+}
+
+/// Moves, brings back, or tells what is where.
+pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    let Args { dir, to, older, back, give_up, adopt } = args;
+    if *adopt {
+        tidewire_tiers::adopt(dir)?;
+        output::note(&format!(
+            "{} owns its objects: no other copy of it may be used any more",
+            dir.display()
+        ));
+    }
+    if *give_up {
+        return without_lost(dir, json);
+    }
+    let wrong = |what: String| Usage(format!("--older: {what}"));
+    let older = older.as_deref().map(retention::age).transpose().map_err(wrong)?;
+    let mut line = Progress::new(json);
+    let told = &mut |moved: &Moved| {
+        line.show(|| format!("{}: {}, {}", moved.day, what(moved), bytes(moved.bytes)));
+    };
+    let (moved, place) = match (to, older) {
+        (Some(to), Some(older)) => {
+            let place = Place::open(to)?;
+            let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+            let until = i64::try_from(now.saturating_sub(older).as_nanos()).unwrap_or(i64::MAX);
+            let failed = || format!("cannot move all that is old from {}", dir.display());
+            let store = open(dir).with_context(failed)?;
+            let moved = store.seal().and_then(|()| store.flush()).map_err(Into::into);
+            let moved = moved.and_then(|()| send(&store, &place, until, &|| false, told));
+            let moved = moved.with_context(failed)?;
+            let is_stuck =
+                |own: &VolumeState| own.volume.away.is_none() && own.volume.until > until;
+            let stuck = store.volumes().into_iter().find(is_stuck);
+            store.close().with_context(failed)?;
+            if let Some(own) = stuck {
+                output::note(&format!(
+                    "what is here from before {} was put together for an earlier move, and goes only as a whole: say a shorter --older",
+                    output::time(own.volume.until)
+                ));
+            }
+            (moved, Some(place.address().to_owned()))
+        }
+        _ if *back => {
+            let failed = || format!("cannot bring all back to {}", dir.display());
+            let store = open(dir).with_context(failed)?;
+            let moved = bring_back(&store, told).with_context(failed)?;
+            store.close().with_context(failed)?;
+            (moved, None)
+        }
+        _ => return list(dir, json),
+    };
+    line.clear();
+    if json {
+        let Moved { rows, samples, objects, bytes, .. } = moved;
+        return output::json(&json!({
+            "dir": dir, "to": place, "rows": rows, "samples": samples, "objects": objects, "bytes": bytes,
+        }));
+    }
+    let (what, size) = (what(&moved), bytes(moved.bytes));
+    let objects = number(moved.objects, "object");
+    output::say(&match (&place, moved.objects) {
+        (Some(place), 0) => format!("nothing was left to move to {place}"),
+        (None, 0) => format!("{} has everything already", dir.display()),
+        (Some(place), _) => format!("{what} moved to {place}: {objects}, {size}"),
+        (None, _) => format!("{what} brought back to {}", dir.display()),
+    });
+    Ok(())
+}
+
+fn without_lost(dir: &Path, json: bool) -> anyhow::Result<()> {
+    let (store, mut line) = (open(dir)?, Progress::new(json));
+    let lost = tidewire_tiers::give_up(&store, &mut |read| {
+        line.show(|| format!("{} read", number(read, "object")))
+    });
+    line.clear();
+    let lost = lost.context("nothing is given up while its place does not answer for it")?;
+    store.close()?;
+    if json {
+        let each = lost
+            .iter()
+            .map(|it| json!({"object": it.name, "table": it.title(), "rows": it.item.rows}));
+        return output::json(&json!({"dir": dir, "given_up": each.collect::<Vec<_>>()}));
+    }
+    for object in &lost {
+        let what = number(object.item.rows, if object.item.samples { "sample" } else { "row" });
+        output::say(&format!("given up: {what} in {}", output::plain(&object.name)));
+    }
+    if lost.is_empty() {
+        output::say("every object is as it was written");
+    }
+    Ok(())
+}
+
+fn open(dir: &Path) -> anyhow::Result<Store> {
+    alone(dir, "its recorders keep old rows and samples for each other")?;
+    // A folder that is no recording does not become one.
+    tidewire_store::Manifest::read(dir)?;
+    Ok(Store::open(dir, StoreOptions::default())?)
+}
+
+fn what(moved: &Moved) -> String {
+    let (rows, samples) = (number(moved.rows, "row"), number(moved.samples, "sample"));
+    match (moved.rows, moved.samples) {
+        (_, 0) => rows,
+        (0, _) => samples,
+        _ => format!("{rows} and {samples}"),
+    }
+}
+
+/// What a recording has elsewhere, by place.
+pub fn held(dir: &Path) -> anyhow::Result<Vec<Held>> {
+    let mut all: Vec<Held> = Vec::new();
+    for manifest in Manifest::all(dir)? {
+        let (content, objects) = (manifest.content(), manifest.objects.len() as u64);
+        if objects == 0 {
+            continue;
+        }
+        match all.iter_mut().find(|held| held.place == manifest.place) {
+            Some(held) => {
+                held.rows += content.rows;
+                held.samples += content.samples;
+                held.objects += objects;
+                held.bytes += content.bytes;
+                held.first = held.first.min(content.first);
+                held.last = held.last.max(content.last);
+            }
+            None => all.push(Held {
+                place: manifest.place,
+                rows: content.rows,
+                samples: content.samples,
+                objects,
+                bytes: content.bytes,
+                first: content.first,
+                last: content.last,
+            }),
+        }
+    }
+    Ok(all)
+}
+
+fn list(dir: &Path, json: bool) -> anyhow::Result<()> {
+    tidewire_store::Manifest::read(dir)?;
+    let held = held(dir)?;
+    if json {
+        return output::json(&json!({ "dir": dir, "places": held }));
+    }
+    if held.is_empty() {
+        output::say(&format!("{} has everything itself", dir.display()));
+        return Ok(());
+    }
+    output::print(&of_places(&held));
+    Ok(())
+}
+
+/// A table of places.
+pub fn of_places(held: &[Held]) -> String {
+    let rows = held.iter().map(|held| {
+        vec![
+            held.place.clone(),
+            count(held.rows),
+            count(held.samples),
+            count(held.objects),
+            bytes(held.bytes),
+            output::time(held.first),
+            output::time(held.last),
+        ]
+    });
+    output::table(&["MOVED TO", ">ROWS", ">SAMPLES", ">OBJECTS", ">SIZE", "FIRST", "LAST"], rows)
+}

@@ -1,0 +1,432 @@
+//! `tidewire cluster`: the recorders that keep the same rows.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, anyhow};
+use clap::Subcommand;
+use serde::Deserialize;
+use serde_json::json;
+use tidewire_client::{Client, Precision};
+use tidewire_store::agree::{Member, Share, Shares};
+
+use crate::base::error::{Remedy, Told};
+use crate::base::output::{self, shell_word};
+use crate::kinds::ingress::upstream::Upstream;
+
+/// Where a recorder answers unless told.
+const USUAL: &str = "http://127.0.0.1:8080";
+
+/// What to do with a cluster.
+#[derive(Debug, Subcommand)]
+#[command(after_help = "Examples:\n  tidewire cluster status --server http://127.0.0.1:8081\n  \
+                  tidewire cluster add n4\n  \
+                  tidewire cluster copies 2 --after 7d\n  \
+                  tidewire cluster drain 127.0.0.1:9003\n  \
+                  tidewire cluster remove 127.0.0.1:9003 --server http://127.0.0.1:8081")]
+pub enum Command {
+    /// Say which recorders there are; the exit code is 1 if one is missing
+    Status(Server),
+    /// Say with which command one more recorder joins, on this machine or another
+    Add(Add),
+    /// Say who keeps old rows and samples: where there are many recorders, only some do
+    Volumes(Server),
+    /// Say how many recorders keep old rows and samples, and what is old
+    Copies(Copies),
+    /// Have others take over what a recorder keeps, since it is to leave
+    Drain(Drain),
+    /// Have a recorder keep a volume instead of another one
+    Move(Move),
+    /// Give up a volume that nobody has any more, so that questions no longer fail for it
+    GiveUp(GiveUp),
+    /// Go on without a recorder that has stopped for good
+    Remove(Remove),
+}
+
+/// Any recorder of the cluster.
+#[derive(Debug, clap::Args)]
+pub struct Server {
+    /// Where a recorder of the cluster answers over HTTP
+    #[arg(long, value_name = "URL", default_value = USUAL)]
+    pub server: String,
+    /// File that holds the token for it
+    #[arg(long, value_name = "FILE")]
+    pub token_file: Option<PathBuf>,
+    /// Certificates (PEM) that may sign the server's [default: the public authorities]
+    #[arg(long, value_name = "FILE")]
+    pub ca_file: Option<PathBuf>,
+}
+
+/// `tidewire cluster add`.
+#[derive(Debug, clap::Args)]
+pub struct Add {
+    /// Folder for its recording, on its machine
+    #[arg(default_value = "recording")]
+    pub dir: String,
+    #[command(flatten)]
+    pub server: Server,
+}
+
+/// `tidewire cluster copies`.
+#[derive(Debug, clap::Args)]
+pub struct Copies {
+    /// Recorders that keep each volume
+    #[arg(value_parser = copies)]
+    pub copies: u64,
+    /// Age from which on rows and samples are old, such as 7d [default: as it is, 1d at first]
+    #[arg(long, value_name = "DURATION", value_parser = crate::base::time::duration)]
+    pub after: Option<Duration>,
+    #[command(flatten)]
+    pub server: Server,
+}
+
+/// `tidewire cluster drain`.
+#[derive(Debug, clap::Args)]
+pub struct Drain {
+    /// Its address, as `status` shows it
+    pub address: String,
+    /// It stays after all
+    #[arg(long)]
+    pub stop: bool,
+    #[command(flatten)]
+    pub server: Server,
+}
+
+/// `tidewire cluster move`.
+#[derive(Debug, clap::Args)]
+pub struct Move {
+    /// Its number, as `volumes` shows it
+    pub volume: u64,
+    /// Address of the recorder that lets go of it, once the other one has it
+    pub from: String,
+    /// Address of the recorder that takes it
+    pub to: String,
+    #[command(flatten)]
+    pub server: Server,
+}
+
+/// `tidewire cluster give-up`.
+#[derive(Debug, clap::Args)]
+pub struct GiveUp {
+    /// Its number, as `volumes` shows it
+    pub volume: u64,
+    #[command(flatten)]
+    pub server: Server,
+}
+
+/// `tidewire cluster remove`.
+#[derive(Debug, clap::Args)]
+pub struct Remove {
+    /// Its address, as `status` shows it
+    pub address: String,
+    #[command(flatten)]
+    pub server: Server,
+}
+
+/// What the server says.
+#[derive(Deserialize)]
+struct Cluster {
+    recorders: Vec<Recorder>,
+    #[serde(flatten)]
+    shares: Option<Shares>,
+}
+
+#[derive(Deserialize, serde::Serialize)]
+struct Recorder {
+    #[serde(flatten)]
+    member: Member,
+    #[serde(default)]
+    damaged_files: u64,
+}
+
+impl Cluster {
+    fn members(&self) -> Vec<Member> {
+        self.recorders.iter().map(|recorder| recorder.member.clone()).collect()
+    }
+}
+
+/// A number of copies as people type it.
+fn copies(text: &str) -> Result<u64, String> {
+    let number = text.parse().ok().filter(|copies| (1..=1000).contains(copies));
+    number.ok_or_else(|| "write a whole number from 1 to 1000, such as 3".to_owned())
+}
+
+impl Server {
+    fn client(&self) -> anyhow::Result<Client> {
+        let Self { server, token_file, ca_file } = self;
+        let (token_file, ca_file) = (token_file.clone(), ca_file.clone());
+        let upstream =
+            Upstream { server: server.clone(), token_file, ca_file, ..Upstream::default() };
+        upstream.client(Precision::default(), Duration::ZERO)
+    }
+
+    /// What it says of its cluster.
+    fn ask(&self) -> anyhow::Result<Cluster> {
+        let remedy = "each recorder says at its start where programs write and ask: give that address with --server";
+        let text = self.client()?.get("/api/v1/cluster").remedy(remedy)?;
+        serde_json::from_str(&text)
+            .with_context(|| format!("{} answers as no Tidewire does", self.server))
+    }
+
+    /// Changes who keeps what.
+    fn arrange(&self, parameters: &[(&str, &str)], done: &str, json: bool) -> anyhow::Result<()> {
+        self.client()?.post("/api/v1/cluster", parameters)?;
+        if json {
+            let number =
+                |text: &str| text.parse::<u64>().map_or_else(|_| json!(text), |n| json!(n));
+            let done = parameters.iter().map(|(name, value)| (*name, number(value)));
+            return output::json(&done.collect::<BTreeMap<_, _>>());
+        }
+        output::say(done);
+        output::note(&format!(
+            "the files follow in the background: tidewire cluster status{}",
+            self.option()
+        ));
+        Ok(())
+    }
+
+    /// How a command finds the same server.
+    fn option(&self) -> String {
+        match self.server.as_str() {
+            USUAL => String::new(),
+            other => format!(" --server {}", output::plain(other)),
+        }
+    }
+}
+
+/// Asks or changes.
+pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
+    match command {
+        Command::Status(server) => status(server, json),
+        Command::Add(Add { dir, server }) => add(dir, server, json),
+        Command::Volumes(server) => volumes(server, json),
+        Command::Copies(Copies { copies, after, server }) => {
+            let copies = copies.to_string();
+            let after = after.map(|after| after.as_secs().to_string());
+            let mut parameters = vec![("copies", copies.as_str())];
+            parameters.extend(after.as_deref().map(|after| ("after", after)));
+            let done = match &*copies {
+                "1" => "one recorder keeps each part of what is old: if its disk dies, that part is lost".into(),
+                _ => format!("{copies} recorders keep what is old, or all if there are no more"),
+            };
+            server.arrange(&parameters, &done, json)
+        }
+        Command::Drain(Drain { address, stop: false, server }) => server.arrange(
+            &[("drain", address)],
+            &format!("others take over what {address} keeps"),
+            json,
+        ),
+        Command::Drain(Drain { address, stop: true, server }) => {
+            server.arrange(&[("stay", address)], &format!("{address} stays"), json)
+        }
+        Command::Move(Move { volume, from, to, server }) => {
+            let number = volume.to_string();
+            let parameters = [("volume", number.as_str()), ("from", from), ("to", to)];
+            server.arrange(&parameters, &format!("{to} takes volume {volume} from {from}"), json)
+        }
+        Command::GiveUp(GiveUp { volume, server }) => {
+            let number = volume.to_string();
+            server.arrange(&[("lost", &number)], &format!("volume {volume} is given up"), json)
+        }
+        Command::Remove(Remove { address, server }) => {
+            let shares = server.ask()?.shares.unwrap_or_default();
+            let lone = |share: &&Share| share.keepers.iter().all(|keeper| keeper == address);
+            let lone = shares.volumes.iter().filter(lone).count() as u64;
+            server.client()?.delete("/api/v1/cluster", &[("address", address)])?;
+            if lone > 0 {
+                let lone = output::number(lone, "volume");
+                output::note(&format!(
+                    "it alone has {lone}: unless its disk is lost, start it again before you forget it"
+                ));
+            }
+            if json {
+                return output::json(&json!({ "removed": address }));
+            }
+            output::say(&format!("the cluster goes on without {address}"));
+            Ok(())
+        }
+    }
+}
+
+fn status(server: &Server, json: bool) -> anyhow::Result<()> {
+    let cluster = server.ask()?;
+    let recorders = cluster.members();
+    let has_volumes = cluster.shares.is_some_and(|shares| !shares.volumes.is_empty());
+    if json {
+        output::json(&json!({ "recorders": cluster.recorders }))?;
+    } else if recorders.is_empty() {
+        output::say("this server is in no cluster");
+    } else {
+        let mut titles = vec!["RECORDER", "STATE", "BEHIND", "ON DISK", "PROGRAMS ASK"];
+        if has_volumes {
+            titles.push("VOLUMES");
+        }
+        let row = |member| {
+            let mut row = row(member);
+            if has_volumes {
+                row.push(kept(member));
+            }
+            row
+        };
+        output::print(&output::table(&titles, recorders.iter().map(row)));
+    }
+    let voters = || recorders.iter().filter(|member| member.votes);
+    let (here, all) = (voters().filter(|member| member.answers).count(), voters().count());
+    if 2 * here <= all && all > 0 {
+        output::note(&format!("{here} of {all} answer: nothing can be written until more do"));
+    }
+    let at = server.option();
+    for member in recorders.iter().filter(|member| !member.answers) {
+        let address = output::plain(&member.address);
+        output::note(&format!(
+            "if {address} is gone for good: tidewire cluster remove {address}{at}"
+        ));
+    }
+    let is_free = |it: &&Member| it.leaves && it.answers && it.moving == 0 && it.volumes == Some(0);
+    for member in recorders.iter().filter(is_free) {
+        let address = output::plain(&member.address);
+        output::note(&format!(
+            "others have all that {address} has: stop it, then tidewire cluster remove {address}{at}; if it is to stay: \
+             tidewire cluster drain {address} --stop{at}"
+        ));
+    }
+    let damaged: Vec<&Recorder> =
+        cluster.recorders.iter().filter(|it| it.damaged_files > 0).collect();
+    for Recorder { member, damaged_files } in &damaged {
+        output::note(&format!(
+            "{} has {}: its log names them. Data files are replaced from a replica",
+            output::plain(&member.address),
+            output::number(*damaged_files, "damaged file")
+        ));
+    }
+    if here == recorders.len() && damaged.is_empty() { Ok(()) } else { Err(Told.into()) }
+}
+
+/// Says how one more recorder is started. Nobody can do that for another machine.
+fn add(dir: &str, server: &Server, json: bool) -> anyhow::Result<()> {
+    let recorders = server.ask()?.members();
+    let there: Vec<&str> =
+        recorders.iter().filter(|it| it.answers).map(|it| &*it.address).take(3).collect();
+    if there.is_empty() {
+        let what = "this server is in no cluster: start it again with --cluster ADDRESS, and others join it there";
+        return Err(anyhow::anyhow!(what));
+    }
+    let voters = || recorders.iter().filter(|member| member.votes);
+    let (here, all) = (voters().filter(|member| member.answers).count(), voters().count());
+    if 2 * here <= all {
+        output::note(&format!("{here} of {all} answer: nobody can join until more do"));
+    }
+    let command = ["tidewire", "serve", "-d", dir, "--join", &there.join(",")];
+    if json {
+        return output::json(&json!({ "command": command }));
+    }
+    let words: Vec<_> = command.iter().map(|word| shell_word(&output::plain(word))).collect();
+    output::say(&words.join(" "));
+    let is_local = |address: &&str| {
+        let host = address.rsplit_once(':').map_or(*address, |(host, _)| host);
+        let host = host.trim_matches(['[', ']']);
+        host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+    };
+    output::note(match there.iter().all(is_local) {
+        true => "run it on this machine: others do not reach these addresses",
+        false => {
+            "run it where it is to be, with --cluster and its own address, and the TIDEWIRE_CLUSTER_SECRET of the others"
+        }
+    });
+    Ok(())
+}
+
+/// Volumes that a recorder keeps.
+fn kept(member: &Member) -> String {
+    match member {
+        Member { answers: false, .. } => String::new(),
+        Member { leaves: true, moving: 0, volumes: Some(0), .. } => {
+            "none left: it may go".to_owned()
+        }
+        Member { volumes, moving: 0, .. } => output::count(volumes.unwrap_or_default()),
+        Member { volumes, moving, .. } => {
+            let volumes = output::count(volumes.unwrap_or_default());
+            format!("{volumes}, {} on their way", output::count(*moving))
+        }
+    }
+}
+
+fn volumes(server: &Server, json: bool) -> anyhow::Result<()> {
+    let Cluster { recorders, shares } = server.ask()?;
+    let shares = shares.unwrap_or_default();
+    if json {
+        return output::json(&shares);
+    }
+    let Shares { copies, after_s, volumes } = shares;
+    let age = match after_s {
+        days if days >= 86_400 && days % 86_400 == 0 => output::number(days / 86_400, "day"),
+        other => output::number(other, "second"),
+    };
+    match (recorders.len(), volumes.is_empty()) {
+        (0, _) => output::say("this server is in no cluster"),
+        (all, true) if all <= copies => output::say(&format!(
+            "all recorders keep everything: there are no more than {copies}, which is how many copies are wanted"
+        )),
+        (_, true) => output::say(&format!(
+            "hardly anything is older than {age} yet: all recorders keep everything"
+        )),
+        (..) => {
+            let row = |share: &Share| {
+                let keepers: Vec<_> = share.keepers.iter().map(|it| output::plain(it)).collect();
+                let time = |time| {
+                    if share.first > share.last { String::new() } else { output::time(time) }
+                };
+                vec![
+                    share.volume.to_string(),
+                    time(share.first),
+                    time(share.last),
+                    output::count(share.rows + share.samples),
+                    output::bytes(share.bytes),
+                    keepers.join(" "),
+                ]
+            };
+            let titles = ["VOLUME", "FROM", "TO", "ROWS", "ON DISK", "KEPT BY"];
+            output::print(&output::table(&titles, volumes.iter().map(row)));
+            output::note(&format!("all recorders keep what is newer than {age}"));
+        }
+    }
+    Ok(())
+}
+
+/// Refuses to change the recording of one recorder where others keep the same. `instead` says what to do.
+pub fn alone(dir: &Path, instead: &str) -> anyhow::Result<()> {
+    if !dir.join("cluster/node.json").exists() {
+        return Ok(());
+    }
+    let what = format!(
+        "{} is the copy of one recorder of a cluster, and would differ from the others",
+        dir.display()
+    );
+    Err(anyhow!(what)).remedy(instead)
+}
+
+fn row(member: &Member) -> Vec<String> {
+    let Member { address, http, bytes_on_disk, behind, .. } = member;
+    let mut row = vec![output::plain(address).into_owned(), state(member).to_owned()];
+    if member.answers {
+        row.extend([output::count(*behind), output::bytes(*bytes_on_disk)]);
+        row.push(output::plain(http).into_owned());
+    }
+    row.resize(5, String::new());
+    row
+}
+
+fn state(member: &Member) -> &'static str {
+    match member {
+        Member { answers: false, .. } => "does not answer",
+        Member { full: true, .. } => "has a full disk",
+        Member { leaves: true, leads: true, .. } => "leads, is to leave",
+        Member { leaves: true, .. } => "is to leave",
+        Member { leads: true, .. } => "leads",
+        Member { votes: false, here: true, .. } => "is joining",
+        Member { votes: false, .. } => "catches up",
+        _ => "follows",
+    }
+}

@@ -1,0 +1,153 @@
+//! `tidewire token`: who may use a recording's server from other machines.
+
+use std::path::PathBuf;
+
+use anyhow::Context;
+use clap::Subcommand;
+use serde_json::json;
+use tidewire_server::tokens::{Scope, Tokens};
+use tidewire_store::{Store, StoreOptions};
+
+use crate::base::error::Usage;
+use crate::base::output;
+
+/// What to do with tokens.
+#[derive(Debug, Subcommand)]
+#[command(
+    after_help = "Examples:\n  tidewire token add telegraf -d plant --write\n  tidewire token add grafana -d plant --read 'cpu*' --read disk\n  \
+                  tidewire token revoke telegraf -d plant\n\n\
+                  Programs send the token as `Authorization: Bearer …`, or as the password of any user."
+)]
+pub enum Command {
+    /// Make a token and print it; it is shown only now
+    Add(Add),
+    /// Say which tokens there are
+    List(Folder),
+    /// Make a token worthless
+    Revoke(Revoke),
+}
+
+/// Whose tokens.
+#[derive(Debug, clap::Args)]
+pub struct Folder {
+    /// Folder of the recording
+    #[arg(short, long, value_name = "DIR")]
+    pub dir: PathBuf,
+}
+
+/// `tidewire token add`.
+#[derive(Debug, clap::Args)]
+pub struct Add {
+    /// What to call it, such as the program that gets it
+    pub name: String,
+    /// Topics and tables that it may ask: names or patterns with `*`; without a name all
+    #[arg(long, value_name = "TABLE", num_args = 0..=1, default_missing_value = "*")]
+    pub read: Vec<String>,
+    /// Tables that it may write; without a name all
+    #[arg(long, value_name = "TABLE", num_args = 0..=1, default_missing_value = "*")]
+    pub write: Vec<String>,
+    /// Allow everything, also to create, drop and delete
+    #[arg(long, conflicts_with_all = ["read", "write"])]
+    pub admin: bool,
+    #[command(flatten)]
+    pub folder: Folder,
+}
+
+/// `tidewire token revoke`.
+#[derive(Debug, clap::Args)]
+pub struct Revoke {
+    /// The token's name
+    pub name: String,
+    #[command(flatten)]
+    pub folder: Folder,
+}
+
+/// Adds, lists or revokes.
+pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
+    match command {
+        Command::Add(args) => add(args, json),
+        Command::List(folder) => list(folder, json),
+        Command::Revoke(args) => {
+            let tokens = Tokens::of(&args.folder.dir);
+            if !tokens.revoke(&args.name)? {
+                let names: Vec<String> =
+                    tokens.list()?.into_iter().map(|token| token.name).collect();
+                let known = if names.is_empty() { "none".into() } else { names.join(", ") };
+                return Err(
+                    Usage(format!("there is no token `{}`; there is {known}", args.name)).into()
+                );
+            }
+            if json {
+                return output::json(&json!({ "revoked": args.name }));
+            }
+            output::say(&format!("{} is revoked", args.name));
+            Ok(())
+        }
+    }
+}
+
+fn of(folder: &Folder) -> anyhow::Result<Tokens> {
+    // Of a recording that is not there yet, too: its server may start later.
+    if !folder.dir.join("tidewire.json").exists() {
+        output::note(&format!("note: {} is a new recording", folder.dir.display()));
+        Store::open(&folder.dir, StoreOptions::default())
+            .and_then(Store::close)
+            .with_context(|| format!("cannot make a recording in {}", folder.dir.display()))?;
+    }
+    Ok(Tokens::of(&folder.dir))
+}
+
+fn add(args: &Add, json: bool) -> anyhow::Result<()> {
+    let scope = Scope { read: args.read.clone(), write: args.write.clone(), admin: args.admin };
+    if scope == Scope::default() {
+        return Err(
+            Usage("say what the token may do: --read, --write, both, or --admin".into()).into()
+        );
+    }
+    for pattern in args.read.iter().chain(&args.write) {
+        if pattern.is_empty() || pattern.contains(',') {
+            let remedy = "one name or pattern stands behind each --read and --write: `--read cpu --read 'disk*'`";
+            return Err(Usage(format!("{pattern:?} is no name of a table; {remedy}")).into());
+        }
+    }
+    let text = of(&args.folder)?.add(&args.name, scope)?;
+    if json {
+        return output::json(&json!({ "name": args.name, "token": text }));
+    }
+    output::say(&text);
+    output::note("keep it: it is shown only now");
+    Ok(())
+}
+
+fn list(folder: &Folder, json: bool) -> anyhow::Result<()> {
+    let dir = &folder.dir;
+    if !dir.is_dir() {
+        return Err(Usage(format!("there is no folder {}", dir.display())).into());
+    }
+    let tokens = Tokens::of(dir).list()?;
+    if json {
+        let token = |token: &tidewire_server::tokens::Token| {
+            json!({
+                "name": token.name,
+                "created": token.created,
+                "read": token.scope.read,
+                "write": token.scope.write,
+                "admin": token.scope.admin,
+            })
+        };
+        return output::json(&tokens.iter().map(token).collect::<Vec<_>>());
+    }
+    if tokens.is_empty() {
+        output::say("there are no tokens");
+        return Ok(());
+    }
+    let rows = tokens.iter().map(|token| {
+        let scope = &token.scope;
+        let all =
+            |patterns: &[String]| if scope.admin { "*".to_owned() } else { patterns.join(", ") };
+        let admin = if scope.admin { "yes" } else { "" };
+        vec![token.name.clone(), all(&scope.read), all(&scope.write), admin.to_owned()]
+    });
+    output::print(&output::table(&["NAME", "READS", "WRITES", "ADMIN"], rows));
+    Ok(())
+}

@@ -1,0 +1,180 @@
+//! `tidewire write`: line protocol from files or standard input to a server.
+
+mod texts;
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use anyhow::anyhow;
+use serde_json::json;
+use tidewire_client::{Buffer, Status};
+
+use crate::base::error::{Remedy, Told};
+use crate::kinds::ingress::Precision;
+use crate::base::progress::Progress;
+use crate::kinds::ingress::upstream::{Sending, Upstream};
+use crate::base::{output, time};
+use texts::Texts;
+
+/// Refusals that are told one by one.
+const TOLD: usize = 100;
+/// How often a folder is asked how it does.
+const NAP: Duration = Duration::from_millis(20);
+
+/// `tidewire write`.
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Examples:\n  tidewire write points.txt --server http://plant.example:8080 --db plant\n  \
+                  echo 'pump,site=oslo flow=1.5' | tidewire write\n  \
+                  tail -f points.txt | tidewire write --server http://plant.example:8080 --buffer waiting\n\n\
+                  Lines that the server refuses are told on standard error, and the exit code is 1. The others are stored.\n\
+                  With --buffer lines wait in a folder while the server is away. The next `write` with it sends them."
+)]
+pub struct Args {
+    /// Files with line protocol; `-` or none: standard input
+    #[arg(value_name = "FILE")]
+    pub files: Vec<PathBuf>,
+    /// Unit of timestamps
+    #[arg(long, value_enum, default_value_t = Precision::Ns)]
+    pub precision: Precision,
+    /// How long to try again while the server does not take lines
+    #[arg(long, value_name = "TIME", value_parser = time::duration, default_value = "30s")]
+    pub timeout: Duration,
+    /// The server's address
+    #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:8080")]
+    pub server: String,
+    #[command(flatten)]
+    pub sending: Sending,
+}
+
+/// What became of the lines.
+#[derive(Debug, Default)]
+struct Outcome {
+    stored: u64,
+    refused: u64,
+    waiting: u64,
+    /// Because the folder was full.
+    dropped: u64,
+}
+
+/// Sends everything, or says what is missing.
+pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    let upstream = args.sending.upstream(&args.server);
+    let texts = Texts::open(&args.files)?;
+    let mut progress = Progress::new(json);
+    let outcome = match &upstream.buffer {
+        Some(dir) => through_folder(args, &upstream, dir, texts, &mut progress),
+        None => at_once(args, &upstream, texts, &mut progress),
+    };
+    progress.clear();
+    let Outcome { stored, refused, waiting, dropped } = outcome?;
+    let server = &upstream.server;
+    if json {
+        let counts = json!({
+            "server": server, "stored": stored, "refused": refused, "waiting": waiting,
+            "dropped": dropped,
+        });
+        output::json(&counts)?;
+    } else {
+        output::say(&format!("{} written to {server}", output::number(stored, "line")));
+    }
+    if refused > 0 {
+        output::note(&format!("error: {} refused", output::number(refused, "line")));
+    }
+    if dropped > 0 {
+        let lines = output::number(dropped, "line");
+        output::note(&format!("error: {lines} dropped, the oldest, as the folder was full"));
+    }
+    if let Some(dir) = upstream.buffer.as_ref().filter(|_| waiting > 0) {
+        let dir = dir.display();
+        return Err(anyhow!("{} wait in {dir}", output::number(waiting, "line"))).remedy(format!(
+            "send them later: tidewire write /dev/null --buffer {dir} {}",
+            upstream.words()
+        ));
+    }
+    if refused + dropped > 0 { Err(Told.into()) } else { Ok(()) }
+}
+
+/// Each text is stored before the next is sent.
+fn at_once(
+    args: &Args,
+    upstream: &Upstream,
+    mut texts: Texts,
+    progress: &mut Progress,
+) -> anyhow::Result<Outcome> {
+    let client = upstream.client(args.precision.into(), args.timeout)?;
+    let (mut outcome, mut told) = (Outcome::default(), 0);
+    while let Some(text) = texts.next()? {
+        let written = client.write(&text.bytes).remedy(format!(
+            "{} were stored before; with --buffer DIR the others wait until the server takes them",
+            output::number(outcome.stored, "line")
+        ))?;
+        for mistake in written.mistakes.iter().take(TOLD - told) {
+            progress.clear();
+            let (source, reason) = (&text.source, &mistake.reason);
+            let line = mistake.line.map(|line| format!(":{}", text.line + line - 1));
+            output::note(&format!("{source}{}: {reason}", line.unwrap_or_default()));
+            told += 1;
+        }
+        outcome.stored += written.stored;
+        outcome.refused += written.refused;
+        progress.show(|| format!("{} written", output::number(outcome.stored, "line")));
+    }
+    Ok(outcome)
+}
+
+/// The folder takes what comes, and sends it meanwhile.
+fn through_folder(
+    args: &Args,
+    upstream: &Upstream,
+    dir: &Path,
+    mut texts: Texts,
+    progress: &mut Progress,
+) -> anyhow::Result<Outcome> {
+    let buffer = upstream.open(dir, args.precision.into())?;
+    let most = upstream.piece();
+    while let Some(text) = texts.next()? {
+        for piece in texts::pieces(&text.bytes, most) {
+            loop {
+                match buffer.push(piece) {
+                    Err(full) if full.is_full() && goes_on(&buffer, args.timeout) => {
+                        std::thread::sleep(NAP);
+                    }
+                    taken => break taken?,
+                }
+                progress.show(|| upstream.note(&buffer.status()));
+            }
+        }
+        progress.show(|| upstream.note(&buffer.status()));
+    }
+    buffer.sync()?;
+    while goes_on(&buffer, args.timeout) {
+        progress.show(|| upstream.note(&buffer.status()));
+        std::thread::sleep(NAP);
+    }
+    let status = buffer.close(Duration::ZERO)?;
+    let Status { sent_lines, refused_lines, waiting_lines, dropped_lines, .. } = status;
+    let Status { last_refusal, away, .. } = status;
+    progress.clear();
+    if let Some(reason) = last_refusal {
+        output::note(&format!("refused: {reason}"));
+        output::note(&format!("{} has the lines", dir.join("refused.txt").display()));
+    }
+    if let Some(away) = away {
+        output::note(&format!("{}: {}", upstream.server, away.why));
+    }
+    Ok(Outcome {
+        stored: sent_lines,
+        refused: refused_lines,
+        waiting: waiting_lines,
+        dropped: dropped_lines,
+    })
+}
+
+/// Whether lines wait, and the server may still take them.
+fn goes_on(buffer: &Buffer, patience: Duration) -> bool {
+    let status = buffer.status();
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let away = |since: i64| now.saturating_sub(Duration::from_nanos(since.unsigned_abs()));
+    status.waiting_lines > 0 && status.away.is_none_or(|it| away(it.since) < patience)
+}

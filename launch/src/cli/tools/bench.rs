@@ -1,0 +1,207 @@
+//! `tidewire bench`: ourselves beside others, in one run.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use clap::ValueEnum;
+use tidewire_bench::Figure;
+
+use crate::base::error::{Remedy, Usage};
+use crate::base::progress::Progress;
+use crate::base::output;
+use super::tsdb;
+
+/// `tidewire bench`.
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Examples:\n  tidewire bench bus\n  tidewire bench dds --only '64 B'\n  tidewire bench store --json\n  tidewire bench ingress --runs 9\n  \
+                  tidewire bench tsdb --hosts 100000 --hours 0.5 --questions 0\n\n\
+                  Medians over interleaved runs; ratio = ours / theirs of neighbouring runs. Measure with the binary \
+                  of `make build` or of a\npackage: a plain `cargo build` is not optimised."
+)]
+pub struct Args {
+    /// What to measure
+    #[arg(value_enum)]
+    pub name: Name,
+    /// Be the second process of a bus benchmark
+    #[arg(long, hide = true, value_name = "JOB")]
+    pub far_end: Option<String>,
+    /// Interleaved runs, at least 5
+    #[arg(long, default_value_t = 5)]
+    pub runs: usize,
+    /// Only the figures whose name contains this, such as `64 B` (bus, dds, ingress, server, cluster, sites, path, tsdb, python)
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    pub only: String,
+    /// Cyclone DDS's own measuring program (dds) [default: that of deploy/ddsperf.sh, else of the system]
+    #[arg(long, value_name = "PROGRAM", env = "TIDEWIRE_DDSPERF")]
+    pub ddsperf: Option<PathBuf>,
+    /// Samples per run (store)
+    #[arg(long, default_value_t = 200_000)]
+    pub samples: usize,
+    /// Folder for scratch files (store, robot, files, server, cluster, sites, path, tsdb, python); its disk is what is measured
+    #[arg(long, value_name = "DIR", default_value = ".")]
+    pub dir: PathBuf,
+    /// Folder with the public data (detect)
+    #[arg(long, value_name = "DIR", env = "TIDEWIRE_DATA", default_value = ".")]
+    pub data: PathBuf,
+    #[command(flatten)]
+    pub tsdb: tsdb::Args,
+}
+
+/// The benchmarks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Name {
+    /// Latency and throughput beside raw iceoryx2, raw RustDDS and, if built in, raw Cyclone DDS
+    Bus,
+    /// The Cyclone backend, if built in, beside Cyclone DDS's own ddsperf
+    Dds,
+    /// Recording beside MCAP
+    Store,
+    /// A recorder of two 1080p cameras, a lidar and an IMU beside MCAP with zstd
+    Robot,
+    /// An import of MCAP beside reading alone
+    Files,
+    /// UDP by every way beside blocking recv, between network namespaces (takes root)
+    Ingress,
+    /// Points written over HTTP in each format beside InfluxDB, and with 200 subscribers
+    Server,
+    /// One recorder beside clusters of two and three, each with the same share of the processors (takes root)
+    Cluster,
+    /// Bridges between two sites beside raw zenoh, and catching up over a slow link
+    Sites,
+    /// The latency of the demo with and without the resource manager, alone and beside `stress-ng`
+    Path,
+    /// What `detect` and `forecast` find in public data (NAB, SKAB, ETT), beside something that does not look at them
+    Detect,
+    /// Rows written and asked over HTTP beside VictoriaMetrics and InfluxDB, which `apt-get install victoria-metrics influxdb` brings
+    Tsdb,
+    /// The Python package beside `cyclonedds` and `duckdb`: `pip install tidewire cyclonedds duckdb pandas`
+    Python,
+}
+
+/// All benchmarks but that of Python, which every build has.
+#[derive(Clone, Copy)]
+pub struct Benches(pub(crate) fn(&Args, bool) -> anyhow::Result<()>);
+
+/// Measures and prints one line per figure.
+pub fn run(args: &Args, json: bool, benches: Option<Benches>) -> anyhow::Result<()> {
+    if args.runs < 5 {
+        return Err(
+            Usage(format!("--runs {} is too few for a median: give 5 or more", args.runs)).into()
+        );
+    }
+    match (args.name, benches) {
+        (Name::Python, _) => python(args, json),
+        (_, Some(Benches(measure))) => measure(args, json),
+        (_, None) => Err(anyhow::anyhow!("the Python package has no benchmark but `python`"))
+            .remedy("build the binary, which has all: `make build` in a checkout"),
+    }
+}
+
+fn python(args: &Args, json: bool) -> anyhow::Result<()> {
+    let (python, mut line) = (crate::kinds::python::interpreter(), Progress::new(json));
+    let mut progress = |what: &str| line.show(|| what.to_owned());
+    let figures =
+        tidewire_bench::python::run(&python, &args.dir, args.runs, &args.only, &mut progress);
+    line.clear();
+    print(&figures?, json)
+}
+
+/// What [`Benches`] does.
+pub fn measure(args: &Args, json: bool) -> anyhow::Result<()> {
+    if let Some(job) = &args.far_end {
+        match args.name {
+            Name::Dds => tidewire_bench::dds::far_end(job)?,
+            Name::Robot => tidewire_bench::robot::write_mcap(job.as_ref())?,
+            _ => tidewire_bench::bus::far_end(job)?,
+        }
+        return Ok(());
+    }
+    let this = std::env::current_exe()?;
+    let name = if matches!(args.name, Name::Dds) { "dds" } else { "bus" };
+    let far = |job: &str| {
+        let mut command = Command::new(&this);
+        command.args(["bench", name, "--far-end", job]);
+        command
+    };
+    let mut line = Progress::new(json);
+    let mut progress = |what: &str| line.show(|| what.to_owned());
+    let figures = match args.name {
+        Name::Bus => tidewire_bench::bus::run(args.runs, &args.only, &far, &mut progress)?,
+        Name::Dds => {
+            let mut note = |what: &str| output::note(&format!("note: {what}"));
+            let ddsperf = args.ddsperf.as_deref();
+            let only = &args.only;
+            tidewire_bench::dds::run(args.runs, only, ddsperf, &far, &mut progress, &mut note)?
+        }
+        Name::Store => {
+            tidewire_bench::store::run(&args.dir, args.samples, args.runs, &mut progress)?
+        }
+        Name::Robot => tidewire_bench::robot::run(&this, &args.dir, args.runs, &mut progress)?,
+        Name::Files => tidewire_bench::files::run(&args.dir, args.runs, &mut progress)?,
+        Name::Ingress => {
+            let mut note = |what: &str| output::note(&format!("note: {what}"));
+            tidewire_bench::ingress::run(args.runs, &args.only, &mut progress, &mut note)?
+        }
+        Name::Server => tsdb::beside(&this, json, |programs, listener| {
+            tidewire_bench::server::run(args.runs, &args.only, programs, &args.dir, listener)
+        })?,
+        Name::Cluster => tsdb::beside(&this, json, |programs, listener| {
+            tidewire_bench::cluster::run(args.runs, &args.only, programs, &args.dir, listener)
+        })?,
+        Name::Sites => {
+            tidewire_bench::sites::run(&this, &args.dir, args.runs, &args.only, &mut progress)?
+        }
+        Name::Path => {
+            let mut note = |what: &str| output::note(&format!("note: {what}"));
+            tidewire_bench::path::run(
+                &this,
+                &args.dir,
+                args.runs,
+                &args.only,
+                &mut progress,
+                &mut note,
+            )?
+        }
+        Name::Detect => {
+            tidewire_bench::detect::run(&args.data, args.runs, &args.only, &mut progress)?
+        }
+        Name::Tsdb => return tsdb::run(args, &this, json),
+        Name::Python => return python(args, json),
+    };
+    line.clear();
+    print(&figures, json)
+}
+
+fn print(figures: &[Figure], json: bool) -> anyhow::Result<()> {
+    if json {
+        for figure in figures {
+            output::say(&serde_json::to_string(figure)?);
+        }
+        return Ok(());
+    }
+    let rows = figures.iter().map(|f| {
+        vec![
+            f.name.clone(),
+            f.unit.to_owned(),
+            measured(f.ours, digits(f)),
+            f.peer.to_owned(),
+            measured(f.theirs, digits(f)),
+            measured(f.ratio, 2),
+            f.ratio_range.map(|ratio| measured(ratio, 2)).join(" to "),
+        ]
+    });
+    let columns = ["WHAT", "UNIT", ">OURS", "PEER", ">THEIRS", ">RATIO", "HALF OF THE RUNS"];
+    output::print(&output::table(&columns, rows));
+    Ok(())
+}
+
+/// Decimals of a figure.
+fn digits(figure: &Figure) -> usize {
+    if figure.ours.abs() < 10.0 { 3 } else { 1 }
+}
+
+/// A figure, if there was somebody to measure.
+pub fn measured(value: f64, digits: usize) -> String {
+    if value.is_nan() { "not measured".into() } else { format!("{value:.digits$}") }
+}

@@ -1,0 +1,32 @@
+//! `tidewire man`: the manual pages, made from what `--help` says.
+
+use std::path::PathBuf;
+
+use anyhow::Context;
+use clap::CommandFactory;
+use serde_json::json;
+
+use crate::cli::Cli;
+use crate::base::output;
+
+/// `tidewire man`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  tidewire man ~/.local/share/man/man1 && man tidewire-record")]
+pub struct Args {
+    /// Folder, made if it is not there
+    #[arg(value_name = "DIR")]
+    pub folder: PathBuf,
+}
+
+/// Writes `tidewire.1` and a page for each command.
+pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    let folder = &args.folder;
+    std::fs::create_dir_all(folder)
+        .and_then(|()| clap_mangen::generate_to(Cli::command(), folder))
+        .with_context(|| format!("cannot write manual pages to {}", folder.display()))?;
+    if json {
+        return output::json(&json!({ "folder": folder }));
+    }
+    output::say(&format!("manual pages are in {}", folder.display()));
+    Ok(())
+}

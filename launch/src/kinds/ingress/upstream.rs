@@ -1,0 +1,216 @@
+//! A server elsewhere that takes lines, and the folder in which they wait for it.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::Context;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tidewire_client::{
+    Buffer, BufferError, BufferOptions, Client, ClientOptions, Precision, Status, WhenFull,
+};
+use tidewire_graph::{ParamSpec, ParamType};
+use tidewire_ingress::{Reason, Reject};
+
+use crate::kinds::shared::retention::Size;
+use crate::base::error::Usage;
+use crate::base::output;
+
+/// Where lines go, as command lines and launch files say it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Upstream {
+    /// Its address, such as `http://plant.example:8080`.
+    pub server: String,
+    /// Folder in which lines wait for it.
+    pub buffer: Option<PathBuf>,
+    /// Most that they take there.
+    pub buffer_size: Option<String>,
+    /// When the folder is full, the oldest lines go.
+    pub drop_oldest: bool,
+    /// Database.
+    pub db: Option<String>,
+    /// File that holds the token.
+    pub token_file: Option<PathBuf>,
+    /// File with the certificates that may sign the server's.
+    pub ca_file: Option<PathBuf>,
+    /// Lines without a time get one here.
+    pub stamp: bool,
+}
+
+/// The parameters of a node whose lines may go to a server.
+pub fn params() -> [ParamSpec; 8] {
+    use ParamType::{Bool, InputFile, Path, String as Text};
+    let optional = ParamSpec::optional;
+    [
+        optional("server", Text, "send lines to this server instead of the bus: http://HOST:8080"),
+        optional("buffer", Path, "folder in which they wait for it"),
+        optional("buffer_size", Text, "most that waits there; 1GiB if left out"),
+        optional("drop_oldest", Bool, "when so much waits, drop the oldest instead of waiting"),
+        optional("db", Text, "database on the server; `tidewire` if left out"),
+        optional("token_file", InputFile, "file with the token for the server"),
+        optional("ca_file", InputFile, "certificates that may sign the server's"),
+        optional("stamp", Bool, "give lines without a time that at which they come"),
+    ]
+}
+
+impl Upstream {
+    /// Takes these parameters out of those of a node; `None` if it names no server.
+    pub fn take(params: &mut Value) -> Result<Option<Self>, String> {
+        let Some(all) = params.as_object_mut() else { return Ok(None) };
+        let mut own = serde_json::Map::new();
+        for param in self::params() {
+            own.extend(all.remove_entry(param.name));
+        }
+        let says =
+            |value: &Value| !matches!(value, Value::Null | Value::Bool(false)) && value != "";
+        own.retain(|_, value| says(value));
+        let first = own.keys().next().cloned();
+        let upstream: Self =
+            serde_json::from_value(own.into()).map_err(|error| error.to_string())?;
+        match first {
+            None => Ok(None),
+            Some(param) if upstream.server.is_empty() => {
+                Err(format!("`{param}` is for lines that go to a server: name it with `server`"))
+            }
+            Some(_) => Ok(Some(upstream)),
+        }
+    }
+
+    /// Says what is wrong, without connecting.
+    pub fn check(&self) -> Result<(), String> {
+        self.buffer_options().map(drop)
+    }
+
+    /// The client. `patience`: how long it tries again to write something.
+    pub fn client(&self, precision: Precision, patience: Duration) -> anyhow::Result<Client> {
+        let usual = ClientOptions::default();
+        let options = ClientOptions {
+            server: self.server.clone(),
+            database: self.db.clone().unwrap_or(usual.database),
+            precision,
+            stamp: self.stamp,
+            token_file: self.token_file.clone(),
+            ca_file: self.ca_file.clone(),
+            patience,
+            ..usual
+        };
+        Client::new(options).map_err(|error| match error {
+            wrong @ tidewire_client::ClientError::Server { .. } => Usage(wrong.to_string()).into(),
+            other => other.into(),
+        })
+    }
+
+    /// Opens the folder and begins to send what waits there.
+    pub fn open(&self, dir: &Path, precision: Precision) -> anyhow::Result<Buffer> {
+        let options = self.buffer_options().map_err(Usage)?;
+        Buffer::open(dir, self.client(precision, Duration::ZERO)?, options)
+            .with_context(|| format!("lines for {} cannot wait", self.server))
+    }
+
+    /// So many bytes of lines are handed to the folder at once: a small one takes no large pieces.
+    pub fn piece(&self) -> usize {
+        let most = self.buffer_options().unwrap_or_default().max_bytes / 32;
+        usize::try_from(most).unwrap_or(usize::MAX)
+    }
+
+    /// The options of a command line that sends to the same server.
+    pub fn words(&self) -> String {
+        let files = [("--token-file", &self.token_file), ("--ca-file", &self.ca_file)];
+        let mut words = format!("--server {}", self.server);
+        for (option, file) in files {
+            words += &file
+                .as_ref()
+                .map(|file| format!(" {option} {}", file.display()))
+                .unwrap_or_default();
+        }
+        words
+    }
+
+    fn buffer_options(&self) -> Result<BufferOptions, String> {
+        let mut options = BufferOptions::default();
+        if let Some(size) = &self.buffer_size {
+            options.max_bytes = Size::try_from(size.clone())?.bytes();
+        }
+        if self.drop_oldest {
+            options.when_full = WhenFull::DropOldest;
+        }
+        Ok(options)
+    }
+
+    /// What a person should know.
+    pub fn note(&self, status: &Status) -> String {
+        let mut note =
+            format!("{} sent to {}", output::number(status.sent_lines, "line"), self.server);
+        for (count, what) in [
+            (status.waiting_lines, "wait"),
+            (status.refused_lines, "refused"),
+            (status.dropped_lines, "dropped"),
+        ] {
+            if count > 0 {
+                note += &format!(", {} {what}", output::count(count));
+            }
+        }
+        if let Some(away) = &status.away {
+            note += &format!(" (since {}: {})", output::time(away.since), away.why);
+        } else if let Some(why) = &status.last_refusal {
+            note += &format!(" (last: {why})");
+        }
+        note
+    }
+
+    /// The same for programs.
+    pub fn details(&self, status: &Status) -> Value {
+        let mut details = json!({ "server": self.server, "buffer": self.buffer });
+        if let (Some(all), Ok(Value::Object(status))) =
+            (details.as_object_mut(), serde_json::to_value(status))
+        {
+            all.extend(status);
+        }
+        details
+    }
+}
+
+/// Gives a line to a buffer, as an ingress does it.
+pub fn hand_over(buffer: &Buffer, line: &[u8]) -> Result<(), Reject> {
+    buffer.push(line).map_err(|error| {
+        let reason = match &error {
+            full if full.is_full() => Reason::Backpressure,
+            BufferError::TooLong { .. } => Reason::TooLarge,
+            _ => Reason::Bus,
+        };
+        Reject::new(reason, error.to_string())
+    })
+}
+
+/// How long a node that ends still sends.
+pub const FAREWELL: Duration = Duration::from_secs(3);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn its_parameters_need_a_server() {
+        let take = |mut params: Value| Upstream::take(&mut params).map(|found| (found, params));
+        assert_eq!(take(json!({"listen": []})), Ok((None, json!({"listen": []}))));
+        let given = json!({"listen": [], "server": "http://plant:8080", "db": null, "stamp": true});
+        let server = "http://plant:8080".to_owned();
+        let found = Upstream { server, stamp: true, ..Upstream::default() };
+        assert_eq!(take(given), Ok((Some(found), json!({"listen": []}))));
+        assert!(take(json!({"db": "plant"})).unwrap_err().contains("name it with `server`"));
+    }
+
+    #[test]
+    fn the_note_tells_what_waits_and_why() {
+        let upstream = Upstream { server: "http://plant".into(), ..Upstream::default() };
+        let away = tidewire_client::Away { since: 0, why: "it answers 503".into() };
+        let status =
+            Status { sent_lines: 1, waiting_lines: 2000, away: Some(away), ..Status::default() };
+        assert_eq!(
+            upstream.note(&status),
+            "1 line sent to http://plant, 2,000 wait (since 1970-01-01T00:00:00.000Z: it answers 503)"
+        );
+        assert_eq!(upstream.details(&status)["waiting_lines"], 2000);
+    }
+}

@@ -1,0 +1,253 @@
+//! What launch files and command lines say of a cluster.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket};
+use std::str::FromStr;
+use std::sync::Arc;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use anyhow::anyhow;
+use serde::{Deserialize, Serialize};
+use tidewire_cluster::{Cluster, ClusterOptions, Extensions, Gossip, Status, View};
+use tidewire_graph::{ParamSpec, ParamType};
+use tidewire_server::tokens::Tokens;
+use tidewire_store::{Store, StoreOptions};
+
+use super::retention::Size;
+use super::settings::Settings;
+use crate::base::output;
+
+/// The environment variable with what all recorders of a cluster know, and nobody else.
+pub const SECRET: &str = "TIDEWIRE_CLUSTER_SECRET";
+
+/// How long a name may be unknown: those of new machines take a moment.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Where others reach a recorder: an address such as `127.0.0.1:9001`, or a name with a port.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String")]
+pub struct Place(String);
+
+impl FromStr for Place {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        // A variable may be there and say nothing.
+        let is_one = text.is_empty()
+            || text.parse::<SocketAddr>().is_ok()
+            || text.rsplit_once(':').is_some_and(|(name, port)| {
+                let is_name = name.chars().all(|c| c.is_alphanumeric() || "-._".contains(c));
+                !name.is_empty() && is_name && port.parse::<u16>().is_ok_and(|port| port > 0)
+            });
+        match is_one {
+            true => Ok(Self(text.to_owned())),
+            false => {
+                Err(format!("`{text}` is no address: write 127.0.0.1:9001, or recorder1:9001"))
+            }
+        }
+    }
+}
+
+impl TryFrom<String> for Place {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        text.parse()
+    }
+}
+
+impl Place {
+    fn is_something(&self) -> bool {
+        !self.0.is_empty()
+    }
+
+    /// Where it is now, and what it is called if that is a name.
+    fn find(self) -> anyhow::Result<(SocketAddr, Option<String>)> {
+        if let Ok(address) = self.0.parse() {
+            return Ok((address, None));
+        }
+        let begun = Instant::now();
+        let mut told = false;
+        loop {
+            let error = match self.0.to_socket_addrs().map(|mut found| found.next()) {
+                // A name that has moved here may still be known at its old address.
+                Ok(Some(address)) => match UdpSocket::bind((address.ip(), 0)) {
+                    // Many systems know their own name so.
+                    Ok(_) if address.ip().is_loopback() && !self.0.starts_with("localhost:") => {
+                        anyhow!("here it is {}, where no other machine finds it", address.ip())
+                    }
+                    Ok(_) => return Ok((address, Some(self.0))),
+                    Err(_) => anyhow!("it is at {}, and this machine is not", address.ip()),
+                },
+                Ok(None) => anyhow!("it has no address"),
+                Err(error) => error.into(),
+            };
+            if begun.elapsed() >= PATIENCE {
+                let what = "which is to be this machine: give an address instead, or mend the name";
+                return Err(error.context(format!("cannot use {}, {what}", self.0)));
+            }
+            if !std::mem::replace(&mut told, true) {
+                tracing::warn!(%error, "waits until {} is known", self.0);
+            }
+            sleep(Duration::from_millis(500));
+        }
+    }
+}
+
+/// This machine's address on the way to others.
+fn near(others: &[String]) -> anyhow::Result<SocketAddr> {
+    let way = |other: &String| {
+        let there = other.to_socket_addrs().ok()?.next()?;
+        let here: IpAddr = match there {
+            SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+            SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+        };
+        let socket = UdpSocket::bind((here, 0)).ok()?;
+        // Nothing is sent.
+        socket.connect(there).ok()?;
+        Some((socket.local_addr().ok()?.ip(), 0).into())
+    };
+    others.iter().find_map(way).ok_or_else(|| {
+        let all = others.join(", ");
+        anyhow!("no way leads to {all}; say with `cluster` where others reach this recorder")
+    })
+}
+
+/// Where a recorder meets the others, as the parameters of its node say.
+#[derive(Clone, Debug, Default)]
+pub struct Meeting {
+    pub cluster: Option<Place>,
+    pub join: Vec<Place>,
+    pub keep_log: Option<Size>,
+    pub cluster_tls: bool,
+}
+
+impl Meeting {
+    /// The parameters.
+    pub fn params() -> [ParamSpec; 4] {
+        let optional = ParamSpec::optional;
+        [
+            optional(
+                "cluster",
+                ParamType::String,
+                "where other recorders of a cluster reach it; a free port if left out beside `join`",
+            ),
+            optional(
+                "join",
+                ParamType::List(&ParamType::String),
+                "recorders of the cluster to join",
+            ),
+            optional(
+                "keep_log",
+                ParamType::String,
+                "log kept for recorders that come back: 256MiB",
+            ),
+            optional("cluster_tls", ParamType::Bool, "encrypt all traffic with other recorders"),
+        ]
+    }
+
+    /// Whether there are no others.
+    pub fn is_alone(&self) -> bool {
+        !self.cluster.iter().chain(&self.join).any(Place::is_something)
+    }
+
+    /// Whether it joins others.
+    pub fn joins(&self) -> bool {
+        self.join.iter().any(Place::is_something)
+    }
+
+    /// How the store is opened. In a cluster a log of its own makes rows safe, so that the store's journal has time.
+    pub fn store(&self) -> StoreOptions {
+        let usual = StoreOptions::default();
+        match self.is_alone() {
+            true => usual,
+            false => StoreOptions {
+                commit_interval: Duration::from_millis(200),
+                commit_bytes: 16 << 20,
+                ..usual
+            },
+        }
+    }
+
+    /// Takes part, if there is a cluster.
+    pub fn begin(
+        self,
+        store: &Arc<Store>,
+        http: String,
+        settings: &Settings,
+    ) -> anyhow::Result<Option<Cluster>> {
+        if self.is_alone() {
+            let dir = store.dir().display();
+            anyhow::ensure!(
+                !Cluster::is_member(store.dir()),
+                "{dir} belongs to a cluster: say --cluster or --join as before; to go on with this recording alone, \
+                 remove {dir}/cluster"
+            );
+            return Ok(None);
+        }
+        let join: Vec<String> =
+            self.join.into_iter().filter(Place::is_something).map(|Place(text)| text).collect();
+        let (address, name) = match self.cluster.filter(Place::is_something) {
+            Some(place) => place.find()?,
+            None => (near(&join)?, None),
+        };
+        let mut options = ClusterOptions::new(address);
+        options.name = name;
+        (options.join, options.http) = (join, http);
+        options.secret = std::env::var(SECRET).ok().filter(|secret| !secret.is_empty());
+        options.keep_log_bytes = self.keep_log.map_or(options.keep_log_bytes, Size::bytes);
+        let mut extensions = Extensions::default();
+        extensions.encrypt = self.cluster_tls;
+        extensions.gossip.insert("tokens".into(), Arc::new(SharedTokens(Tokens::of(store.dir()))));
+        extensions.gossip.extend(settings.gossip().map(|shared| ("settings".into(), shared)));
+        Ok(Some(Cluster::start_with(store, options, extensions)?))
+    }
+}
+
+struct SharedTokens(Tokens);
+
+impl Gossip for SharedTokens {
+    fn state(&self) -> Result<Vec<u8>, String> {
+        self.0.export().map_err(|error| error.to_string())
+    }
+
+    fn merge(&self, other: &[u8]) -> Result<(), String> {
+        self.0.merge(other).map_err(|error| error.to_string())
+    }
+}
+
+/// What people want to know of it: how many there are, and which one leads.
+pub fn told(view: &View) -> Option<String> {
+    let Status { node: own, leader, nodes, .. } = view.status();
+    if nodes.is_empty() {
+        return None;
+    }
+    let place = |node| nodes.iter().find(|(other, _)| *other == node).map(|(_, address)| address);
+    let recorders = output::number(nodes.len() as u64, "recorder");
+    let own = place(own).map(|own| format!(", this one is {own}")).unwrap_or_default();
+    Some(match leader.and_then(place) {
+        Some(address) => format!("{recorders}, {address} leads{own}"),
+        None => format!(
+            "{recorders}, and none leads: too few of them answer, or they are about to agree on one"
+        ),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Meeting, Place};
+
+    #[test]
+    fn places_as_typed() {
+        for fine in ["127.0.0.1:9001", "[::1]:0", "localhost:9001", "tidewire-0.tidewire:9001"] {
+            assert!(fine.parse::<Place>().is_ok(), "{fine}");
+        }
+        // Variables that say nothing.
+        let empty = || "".parse::<Place>().unwrap();
+        let meeting = Meeting { cluster: Some(empty()), join: vec![empty()], ..Meeting::default() };
+        assert!(meeting.is_alone() && !meeting.joins());
+        for wrong in ["9001", "recorder", "http://recorder:9001", "recorder:0", ":9001", "a b:1"] {
+            assert!(wrong.parse::<Place>().unwrap_err().contains("127.0.0.1:9001"), "{wrong}");
+        }
+    }
+}

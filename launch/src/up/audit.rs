@@ -1,0 +1,135 @@
+//! Asks the recordings of a run what they hold: row counts, faults and anomalies.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use anyhow::Context;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tidewire_query::Engine;
+
+use super::summary::{Anomaly, Fault};
+use crate::base::output::quoted;
+
+/// What a recording holds.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Books {
+    /// Samples of each topic by the recording's own books.
+    pub recorded: BTreeMap<String, u64>,
+    /// Rows by `SELECT count(*)`, of its topics and of the tables that were asked for.
+    pub rows: BTreeMap<String, Result<u64, String>>,
+    pub faults: Vec<Fault>,
+    pub anomalies: Vec<Anomaly>,
+    /// What could not be asked, each after the name of its topic.
+    pub problems: Vec<String>,
+    /// Bytes on disk.
+    pub disk: u64,
+}
+
+impl Books {
+    /// Asks the recording in `dir`, also for those of `tables` that are no topics.
+    pub fn open(dir: &Path, tables: &[String]) -> anyhow::Result<Self> {
+        let ask =
+            Ask(Engine::open(dir).with_context(|| format!("cannot query {}", dir.display()))?);
+        let topics: Vec<String> =
+            ask.0.topics()?.into_iter().map(|it| it.meta.name.clone()).collect();
+        let mut books = Self { disk: size(dir), ..Self::default() };
+        for name in topics.iter().chain(tables) {
+            books
+                .rows
+                .entry(name.clone())
+                .or_insert_with(|| ask.count(name).map_err(|error| format!("{error:#}")));
+        }
+        for topic in topics {
+            let outcome = ask.0.count(&topic).map_err(anyhow::Error::from).and_then(|count| {
+                books.recorded.insert(topic.clone(), count);
+                match topic.rsplit('/').next().filter(|_| count > 0) {
+                    Some("truth") => books.faults.extend(ask.faults(&topic)?),
+                    Some("anomaly") => books.anomalies.extend(ask.anomalies(&topic)?),
+                    _ => {}
+                }
+                Ok(())
+            });
+            books.problems.extend(outcome.err().map(|error| format!("{topic}: {error:#}")));
+        }
+        Ok(books)
+    }
+}
+
+/// A recording open for questions.
+struct Ask(Engine);
+
+impl Ask {
+    /// Rows of a topic by `SELECT count(*)`.
+    fn count(&self, topic: &str) -> anyhow::Result<u64> {
+        let table = self.0.sql_blocking(&format!("SELECT count(*) FROM {}", quoted(topic)))?;
+        let first = table.rows().next().and_then(|row| row.first().and_then(number));
+        first
+            .and_then(|n| u64::try_from(n).ok())
+            .with_context(|| format!("no count came back for {topic}"))
+    }
+
+    /// The faults announced on `truth`, each once or twice.
+    fn faults(&self, truth: &str) -> anyhow::Result<Vec<Fault>> {
+        let sql = format!("SELECT point, topic, kind, id, start_ns, end_ns FROM {}", quoted(truth));
+        let table = self.0.sql_blocking(&sql)?;
+        Ok(table
+            .rows()
+            .filter_map(|row| {
+                Some(Fault {
+                    point: text(row.first()?)?,
+                    topic: text(row.get(1)?)?,
+                    kind: text(row.get(2)?)?,
+                    id: u64::try_from(number(row.get(3)?)?).ok()?,
+                    start_ns: number(row.get(4)?)?,
+                    end_ns: number(row.get(5)?)?,
+                })
+            })
+            .collect())
+    }
+
+    /// The anomalies announced on `anomaly`.
+    fn anomalies(&self, anomaly: &str) -> anyhow::Result<Vec<Anomaly>> {
+        // As an integer: a timestamp's text would have to be parsed again.
+        let sql = format!(
+            "SELECT point, topic, start_ns, end_ns, CAST(time AS BIGINT) FROM {}",
+            quoted(anomaly)
+        );
+        let table = self.0.sql_blocking(&sql)?;
+        Ok(table
+            .rows()
+            .filter_map(|row| {
+                Some(Anomaly {
+                    point: text(row.first()?)?,
+                    topic: text(row.get(1)?)?,
+                    start_ns: number(row.get(2)?)?,
+                    end_ns: number(row.get(3)?)?,
+                    said_ns: number(row.get(4)?)?,
+                })
+            })
+            .collect())
+    }
+}
+
+fn number(value: &Value) -> Option<i64> {
+    // Counts beyond 2^53 may come as text.
+    value.as_i64().or_else(|| value.as_str()?.parse().ok())
+}
+
+fn text(value: &Value) -> Option<String> {
+    value.as_str().map(str::to_owned)
+}
+
+/// Bytes a folder's files take on disk, holes not counted.
+fn size(dir: &Path) -> u64 {
+    use std::os::unix::fs::MetadataExt;
+    let Ok(entries) = std::fs::read_dir(dir) else { return 0 };
+    entries
+        .flatten()
+        .map(|entry| match entry.metadata() {
+            Ok(meta) if meta.is_dir() => size(&entry.path()),
+            Ok(meta) => meta.blocks() * 512,
+            Err(_) => 0,
+        })
+        .sum()
+}

@@ -1,0 +1,142 @@
+//! The controller's process, from outside. It is one of its own, so that whatever happens to it or to its buses ends no node.
+
+use std::collections::BTreeMap;
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
+
+use anyhow::Context;
+use crossbeam_channel::{Sender, unbounded};
+use rustix::process::Signal;
+use tidewire_resources::{Reading, Step};
+
+use super::{Event, process};
+use crate::up::controller_process::ToController;
+use crate::base::control;
+use crate::up::protocol::{Charter, Management};
+use crate::base::spec::BusSpec;
+
+/// Readings that it may leave unanswered, and that pass before it is started again.
+const SILENT: u32 = 30;
+const PAUSE: u32 = 3;
+
+pub(super) struct Controller {
+    charter: Charter,
+    events: Sender<Event>,
+    pid: Option<u32>,
+    /// It ends when this is dropped.
+    input: Option<Sender<ToController>>,
+    is_dismissed: bool,
+    /// Readings since the one that it owes an answer to, or since it has ended.
+    owes: Option<u32>,
+    /// What a new one has to know.
+    buses: Vec<BusSpec>,
+    last: BTreeMap<(String, String), Step>,
+}
+
+impl Controller {
+    /// It starts with the first reading.
+    pub fn new(charter: &Charter, events: Sender<Event>) -> Self {
+        let (buses, last) = Default::default();
+        Self {
+            charter: charter.clone(),
+            events,
+            pid: None,
+            input: None,
+            is_dismissed: false,
+            owes: None,
+            buses,
+            last,
+        }
+    }
+
+    pub fn runs(&self) -> bool {
+        self.pid.is_some()
+    }
+
+    /// One reading at a time: an answer to an old one would undo what has happened since.
+    pub fn ask(&mut self, reading: &Reading) {
+        match (self.pid, &mut self.owes) {
+            _ if self.is_dismissed => {}
+            (Some(pid), Some(SILENT)) => process::signal(pid, Signal::KILL),
+            (None, None | Some(PAUSE)) => {
+                self.owes = self
+                    .start()
+                    .inspect_err(|error| tracing::warn!("no controller: {error:#}"))
+                    .err()
+                    .map(|_| 0);
+            }
+            (_, Some(count)) => *count += 1,
+            (Some(_), None) if self.charter.management == Management::Frozen => {}
+            (Some(_), None) => {
+                self.owes = Some(0);
+                self.tell(ToController::Read(reading.clone()));
+            }
+        }
+    }
+
+    pub fn answered(&mut self) {
+        self.owes = None;
+    }
+
+    /// Returns whether it was still needed.
+    pub fn ended(&mut self) -> bool {
+        (self.pid, self.input, self.owes) = (None, None, Some(0));
+        !self.is_dismissed
+    }
+
+    pub fn dismiss(&mut self) {
+        (self.input, self.is_dismissed) = (None, true);
+    }
+
+    pub fn join(&mut self, bus: &BusSpec) {
+        if self.buses.iter().all(|known| known.domain != bus.domain) {
+            self.buses.push(bus.clone());
+            self.tell(ToController::Join(bus.clone()));
+        }
+    }
+
+    pub fn publish(&mut self, steps: &[Step]) {
+        self.last
+            .extend(steps.iter().map(|it| ((it.node.clone(), it.setting.clone()), it.clone())));
+        self.tell(ToController::Publish(steps.to_vec()));
+    }
+
+    fn tell(&self, message: ToController) {
+        // That it has ended is heard in another way.
+        let _ = self.input.as_ref().map(|input| input.send(message).is_ok());
+    }
+
+    fn start(&mut self) -> anyhow::Result<()> {
+        let mut command =
+            process::command(&self.charter, &super::log(&self.charter.logs, "@controller"))?;
+        let mut child =
+            command.args(["control", "--", &self.charter.host]).stdout(Stdio::piped()).spawn()?;
+        let (mut stdin, stdout) =
+            child.stdin.take().zip(child.stdout.take()).context("it has no pipes")?;
+        let (pid, (input, messages), events) = (child.id(), unbounded(), self.events.clone());
+        let thread = || std::thread::Builder::new().name("controller".into());
+        // Nobody else waits for one that does not listen.
+        thread().spawn(move || {
+            messages.iter().try_for_each(|message| control::send(&mut stdin, &message))
+        })?;
+        thread().spawn(move || {
+            let answers = BufReader::new(stdout)
+                .lines()
+                .map_while(Result::ok)
+                .filter_map(|line| serde_json::from_str(&line).ok());
+            // Nobody listens any more once the keeper is done.
+            answers.for_each(|decision| drop(events.send(Event::Decided(decision))));
+            let _ = (child.wait(), events.send(Event::ControllerEnded));
+        })?;
+        (self.pid, self.input) = (Some(pid), Some(input));
+        self.tell(ToController::Publish(self.last.values().cloned().collect()));
+        self.buses.iter().for_each(|bus| self.tell(ToController::Join(bus.clone())));
+        Ok(())
+    }
+}
+
+impl Drop for Controller {
+    fn drop(&mut self) {
+        self.pid.inspect(|pid| process::signal(*pid, Signal::KILL));
+    }
+}

@@ -1,0 +1,356 @@
+//! Runs the nodes of one host as it is told, and gives each its share of the host.
+//!
+//! One thread owns all state. Nodes are children of this very thread: the kernel ends them with it (`PR_SET_PDEATHSIG`).
+
+mod controller;
+mod process;
+pub mod session;
+mod socket;
+
+use std::collections::BTreeMap;
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+use crossbeam_channel::{Receiver, Sender, select, unbounded};
+use rustix::process::Signal;
+use tidewire_resources::{Act, Decision, Demand, Manager};
+
+use self::controller::Controller;
+pub use self::process::is_there;
+use self::process::{Orphans, Process};
+use self::socket::Socket;
+use super::audit::Books;
+use crate::base::control::{FromNode, ToNode};
+use super::file_staging;
+use super::protocol::{Charter, End, Management, News, Order, Start};
+
+/// Between two looks at memory, and between two readings.
+const LOOK: Duration = Duration::from_millis(100);
+const READ: Duration = Duration::from_secs(1);
+
+/// What the keeper's other threads tell it.
+enum Event {
+    Connected {
+        node: String,
+        pid: u32,
+        stream: UnixStream,
+    },
+    Said {
+        node: String,
+        pid: u32,
+        message: FromNode,
+    },
+    /// A node has said its last word.
+    Closed {
+        node: String,
+        pid: u32,
+    },
+    Ended {
+        node: String,
+        pid: u32,
+        status: ExitStatus,
+    },
+    /// The controller has answered a reading.
+    Decided(Option<Decision>),
+    ControllerEnded,
+}
+
+/// Log file of a node.
+pub fn log(logs: &Path, node: &str) -> PathBuf {
+    logs.join(format!("{}.log", node.replace('/', "-")))
+}
+
+/// The keeper at work.
+pub struct Keeper {
+    charter: Charter,
+    tell: Box<dyn Fn(News) + Send>,
+    processes: BTreeMap<String, Process>,
+    /// Each with the news of its node's end, which waits for them: the node's next process may need their ports.
+    orphans: Vec<(Orphans, News)>,
+    manager: Manager,
+    controller: Option<Controller>,
+    socket: Socket,
+    events: Receiver<Event>,
+    send: Sender<Event>,
+}
+
+impl Keeper {
+    /// Listens for nodes; starts nothing yet.
+    pub fn new(charter: Charter, tell: impl Fn(News) + Send + 'static) -> anyhow::Result<Self> {
+        let logs = &charter.logs;
+        std::fs::create_dir_all(logs).with_context(|| format!("cannot make {}", logs.display()))?;
+        let (send, events) = unbounded();
+        let socket = Socket::open(send.clone())?;
+        let controller = (charter.management != Management::Off)
+            .then(|| Controller::new(&charter, send.clone()));
+        let (tell, processes, manager) = (Box::new(tell), BTreeMap::new(), Manager::new());
+        Ok(Self {
+            charter,
+            tell,
+            processes,
+            orphans: Vec::new(),
+            manager,
+            controller,
+            socket,
+            events,
+            send,
+        })
+    }
+
+    /// Obeys until there are no more orders. No node outlives that.
+    pub fn run(mut self, orders: &Receiver<Order>) {
+        (self.tell)(News::Hello(self.manager.abilities().clone()));
+        // The first reading says soon how much room there is.
+        let (mut look, mut read) = (Instant::now(), Instant::now() + 2 * LOOK);
+        loop {
+            select! {
+                recv(orders) -> order => match order {
+                    Ok(order) => self.obey(order),
+                    Err(_) => break,
+                },
+                recv(self.events) -> event => event.into_iter().for_each(|event| self.take(event)),
+                default(look.saturating_duration_since(Instant::now())) => {}
+            }
+            let now = Instant::now();
+            if now >= look {
+                look = now + LOOK;
+                self.look();
+            }
+            if now >= read {
+                read = now + READ;
+                let reading = self.manager.read();
+                self.controller.iter_mut().for_each(|controller| controller.ask(&reading));
+                (self.tell)(News::Read(reading));
+            }
+            self.act();
+        }
+        self.end();
+    }
+
+    fn obey(&mut self, order: Order) {
+        match order {
+            Order::Start(start) => match self.start(&start) {
+                Ok(()) => (self.tell)(News::Started(start.node)),
+                Err(error) => (self.tell)(News::Refused(start.node, format!("{error:#}"))),
+            },
+            Order::Ready(node) => self.manager.ready(&node),
+            Order::Tell(node, message) => self.with(&node, |process| _ = process.tell(&message)),
+            Order::Stop(node) => {
+                self.manager.release(&node);
+                self.with(&node, Process::stop);
+            }
+            Order::Kill(node) => self.with(&node, |process| process.signal(Signal::KILL)),
+            Order::Rest => self.controller.iter_mut().for_each(Controller::dismiss),
+            Order::Audit(dir, tables) => (self.tell)(News::Audited(
+                Books::open(&dir, &tables).map_err(|error| format!("{error:#}")),
+            )),
+            Order::Beat => {}
+        }
+    }
+
+    fn with(&mut self, node: &str, work: impl FnOnce(&mut Process)) {
+        self.processes.get_mut(node).map(work);
+    }
+
+    fn start(&mut self, start: &Start) -> anyhow::Result<()> {
+        let is_managed = self.charter.management != Management::Off;
+        if let Some(why) = self.manager.refusal().filter(|_| is_managed) {
+            anyhow::bail!(
+                "{why}: free some, since a node that starts now would make the host swap"
+            );
+        }
+        file_staging::unpack(&start.luggage)?;
+        let (process, gate) = Process::start(start, &self.charter, self.socket.path(), &self.send)?;
+        let mut demand = start.demand.clone();
+        if !is_managed {
+            demand = Demand { pin: demand.pin, nice: demand.nice, ..Demand::default() };
+        }
+        self.manager.admit(&start.node, process.pid, demand);
+        drop(gate);
+        self.processes.insert(start.node.clone(), process);
+        if let Some((controller, bus)) = self.controller.as_mut().zip(start.bus.as_ref()) {
+            controller.join(bus);
+        }
+        Ok(())
+    }
+
+    fn take(&mut self, event: Event) {
+        let (node, pid) = match &event {
+            Event::Connected { node, pid, .. }
+            | Event::Said { node, pid, .. }
+            | Event::Closed { node, pid }
+            | Event::Ended { node, pid, .. } => (node.clone(), *pid),
+            Event::Decided(decision) => {
+                self.controller.iter_mut().for_each(Controller::answered);
+                return self.manager.obey(decision.clone());
+            }
+            Event::ControllerEnded => {
+                if self.controller.as_mut().is_some_and(Controller::ended) {
+                    self.manager.fall_back();
+                }
+                return;
+            }
+        };
+        // Late words of a process already replaced, or of a stranger.
+        let Some(process) = self.processes.get_mut(&node).filter(|it| it.pid == pid) else {
+            return;
+        };
+        match event {
+            Event::Connected { stream, .. } => process.connected(stream),
+            Event::Said { message, .. } => {
+                match &message {
+                    FromNode::Stats(report) => self.manager.lags(&node, report.lag_ms),
+                    FromNode::Latency(measured) => self.manager.timed(&node, measured),
+                    _ => {}
+                }
+                (self.tell)(News::Said(node.clone(), message));
+            }
+            Event::Closed { .. } => process.closed(),
+            Event::Ended { status, .. } => process.ended(status),
+            Event::Decided(_) | Event::ControllerEnded => {}
+        }
+        // Two threads tell of its words and of its end: its final counts come first.
+        let Some(end) = process.end() else { return };
+        let orphans = process.orphans();
+        self.pass_on_logs();
+        self.processes.remove(&node);
+        let forced =
+            self.manager.dismiss(&node).map(|how| End { how, is_forced: true, ..end.clone() });
+        self.act();
+        let news = News::Ended(node, forced.unwrap_or(end));
+        match orphans {
+            Some(orphans) => self.orphans.push((orphans, news)),
+            None => (self.tell)(news),
+        }
+    }
+
+    fn look_for_orphans(&mut self) {
+        for (_, news) in self.orphans.extract_if(.., |(orphans, _)| !orphans.linger()) {
+            (self.tell)(news);
+        }
+    }
+
+    fn look(&mut self) {
+        self.look_for_orphans();
+        if self.charter.management != Management::Off {
+            self.manager.guard();
+        }
+        self.pass_on_logs();
+    }
+
+    fn pass_on_logs(&mut self) {
+        for (node, process) in &mut self.processes {
+            process
+                .logged()
+                .into_iter()
+                .for_each(|text| (self.tell)(News::Logged(node.clone(), text)));
+        }
+    }
+
+    /// Does what the manager wants, and tells its steps.
+    fn act(&mut self) {
+        for (node, act) in self.manager.take_acts() {
+            match act {
+                Act::Tune(tuning) => {
+                    self.with(&node, |process| _ = process.tell(&ToNode::Tune(tuning)))
+                }
+                Act::Tidy => self.with(&node, |process| _ = process.tell(&ToNode::Tidy)),
+                Act::Restart => {
+                    self.manager.release(&node);
+                    self.with(&node, Process::stop);
+                }
+                Act::Kill(pids) => {
+                    pids.into_iter().for_each(|pid| process::signal(pid, Signal::KILL))
+                }
+            }
+        }
+        let steps = self.manager.take_steps();
+        if !steps.is_empty() {
+            self.controller.iter_mut().for_each(|controller| controller.publish(&steps));
+            (self.tell)(News::Steps(steps));
+        }
+    }
+
+    /// A launcher that is lost has not stopped the nodes: they may finish, as long as it cannot have started them elsewhere.
+    fn end(mut self) {
+        // IMPORTANT: a launcher that hears of these ends would take them for the nodes' own will, and not bring them back.
+        let tell = std::mem::replace(&mut self.tell, Box::new(drop));
+        self.tell = Box::new(move |news| match news {
+            News::Ended(..) => {}
+            news => tell(news),
+        });
+        self.controller.iter_mut().for_each(Controller::dismiss);
+        if let Some(timeout) = self.charter.timeout {
+            self.processes.values_mut().for_each(Process::stop);
+            self.await_all(timeout * 3 / 10);
+        }
+        self.processes.values().for_each(|process| process.signal(Signal::KILL));
+        self.await_all(Duration::from_secs(2));
+        while !self.orphans.is_empty() {
+            self.orphans.iter().for_each(|(orphans, _)| orphans.kill());
+            std::thread::sleep(LOOK / 5);
+            self.look_for_orphans();
+        }
+        // It leaves its buses in order.
+        let deadline = Instant::now() + Duration::from_secs(5);
+        while self.controller.as_ref().is_some_and(Controller::runs) {
+            let Ok(event) = self.events.recv_deadline(deadline) else { break };
+            self.take(event);
+        }
+    }
+
+    fn await_all(&mut self, patience: Duration) {
+        let deadline = Instant::now() + patience;
+        while !self.processes.is_empty() {
+            let Ok(event) = self.events.recv_deadline(deadline) else { return };
+            self.take(event);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::process::ExitStatusExt;
+
+    use super::*;
+    use crate::base::control::Report;
+
+    #[test]
+    fn final_counts_that_arrive_after_the_end_of_a_process_come_first() {
+        let (logs, (tell, news)) = (tempfile::tempdir().unwrap(), unbounded());
+        let (management, logs) = (Management::Off, logs.path().to_owned());
+        let charter = Charter {
+            host: "local".into(),
+            management,
+            logs,
+            backend: String::new(),
+            is_backend_default: true,
+            timeout: None,
+        };
+        let mut keeper = Keeper::new(charter, move |news| tell.send(news).unwrap()).unwrap();
+        // No process has this number: whatever happens here, nobody is signalled.
+        let (node, pid) = ("pump1".to_owned(), u32::MAX);
+        keeper.processes.insert(node.clone(), Process::of(pid));
+        let (stream, _other) = UnixStream::pair().unwrap();
+        keeper.take(Event::Connected { node: node.clone(), pid, stream });
+        keeper.take(Event::Ended { node: node.clone(), pid, status: ExitStatus::from_raw(0) });
+        assert!(news.is_empty(), "it has not been heard out");
+        keeper.take(Event::Said {
+            node: node.clone(),
+            pid,
+            message: FromNode::Final(Report::default()),
+        });
+        keeper.take(Event::Closed { node, pid });
+        let all: Vec<News> = news.try_iter().collect();
+        assert!(
+            matches!(
+                &all[..],
+                [News::Said(_, FromNode::Final(_)), News::Ended(_, End { code: Some(0), .. })]
+            ),
+            "{all:?}"
+        );
+    }
+}

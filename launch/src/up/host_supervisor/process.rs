@@ -1,0 +1,222 @@
+//! The process of a node.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{Read, Seek, SeekFrom};
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::Path;
+use std::process::{ChildStdin, Command, ExitStatus, Stdio};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+use crossbeam_channel::Sender;
+use rustix::process::{Pid, Signal, kill_process, kill_process_group, test_kill_process_group};
+use tidewire_bus::BACKEND_VARIABLE;
+
+use super::Event;
+use crate::base::control::{self, How, ToNode};
+use crate::up::protocol::{Charter, End, Start};
+use crate::up::plan::Program;
+
+/// Bytes of a log that go to another host at a time. Of a node that logs more the last ones do.
+const LOGGED: u64 = 256 << 10;
+
+pub(super) struct Process {
+    pub pid: u32,
+    stream: Option<UnixStream>,
+    /// It has said hello, and its last word is yet to come.
+    speaks: bool,
+    exit: Option<ExitStatus>,
+    /// It may start other processes.
+    is_program: bool,
+    is_told_to_stop: bool,
+    /// Its log, where the launcher cannot read it.
+    log: Option<File>,
+}
+
+/// `tidewire node …`, with its output in a log, and deaf to the terminal: Ctrl-C is for the launcher, which stops it in turn.
+pub(super) fn command(charter: &Charter, log: &Path) -> anyhow::Result<Command> {
+    let mut command = crate::base::process::again().context("cannot find the tidewire executable")?;
+    let log = File::options()
+        .create(true)
+        .append(true)
+        .open(log)
+        .with_context(|| format!("cannot write {}", log.display()))?;
+    command.arg("node").process_group(0);
+    if !charter.is_backend_default {
+        command.env(BACKEND_VARIABLE, &charter.backend);
+    }
+    command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log);
+    Ok(command)
+}
+
+/// Whether a program can be found the way `execvp` looks for it.
+pub fn is_there(program: &str, cwd: Option<&Path>, env: &[(String, String)]) -> bool {
+    let cwd = cwd.unwrap_or(Path::new("."));
+    if program.contains('/') {
+        return cwd.join(program).is_file();
+    }
+    let own = env.iter().find(|(name, _)| name == "PATH").map(|(_, path)| OsString::from(path));
+    let path = own.or_else(|| std::env::var_os("PATH")).unwrap_or("/bin:/usr/bin".into());
+    std::env::split_paths(&path).any(|folder| cwd.join(folder).join(program).is_file())
+}
+
+pub(super) fn signal(pid: u32, signal: Signal) {
+    if let Some(pid) = i32::try_from(pid).ok().and_then(Pid::from_raw) {
+        // It may have ended a moment ago.
+        let _ = kill_process(pid, signal);
+    }
+}
+
+impl Process {
+    pub fn of(pid: u32) -> Self {
+        Self {
+            pid,
+            stream: None,
+            speaks: false,
+            exit: None,
+            is_program: false,
+            is_told_to_stop: false,
+            log: None,
+        }
+    }
+
+    /// Ourselves for a built-in node, a wrapper of ours for any other, so that both end with the keeper. It does nothing until what is
+    /// returned beside it is dropped.
+    pub fn start(
+        start: &Start,
+        charter: &Charter,
+        socket: &Path,
+        events: &Sender<Event>,
+    ) -> anyhow::Result<(Self, Option<ChildStdin>)> {
+        let log = super::log(&charter.logs, &start.node);
+        let mut command = command(charter, &log)?;
+        match &start.program {
+            Program::Builtin(spec) => {
+                command.arg("run").arg(serde_json::to_string(spec)?);
+            }
+            Program::External { argv, cwd } => {
+                let program = argv.first().map_or("", String::as_str);
+                if let Some(cwd) = cwd {
+                    ensure!(cwd.is_dir(), "there is no folder {}", cwd.display());
+                    command.current_dir(cwd);
+                }
+                ensure!(
+                    is_there(program, cwd.as_deref(), &start.env),
+                    "there is no program `{program}`"
+                );
+                command.args(["exec", "--"]).args(argv);
+            }
+        }
+        let mut log = charter.timeout.map(|_| File::open(&log)).transpose()?;
+        log.as_mut().map(|log| log.seek(SeekFrom::End(0))).transpose()?;
+        command
+            .envs(start.env.iter().cloned())
+            .env(control::SOCKET_ENV, socket)
+            .env(control::NODE_ENV, &start.node);
+        let mut child = command.spawn().context("cannot start a process")?;
+        let (node, pid, gate, events) =
+            (start.node.clone(), child.id(), child.stdin.take(), events.clone());
+        std::thread::Builder::new().name(format!("wait {node}")).spawn(move || {
+            if let Ok(status) = child.wait() {
+                // Nobody listens any more once the keeper is done.
+                let _ = events.send(Event::Ended { node, pid, status });
+            }
+        })?;
+        let is_program = matches!(start.program, Program::External { .. });
+        Ok((Self { log, is_program, ..Self::of(pid) }, gate))
+    }
+
+    pub fn connected(&mut self, stream: UnixStream) {
+        (self.stream, self.speaks) = (Some(stream), true);
+    }
+
+    pub fn closed(&mut self) {
+        (self.stream, self.speaks) = (None, false);
+    }
+
+    pub fn ended(&mut self, status: ExitStatus) {
+        self.exit = Some(status);
+    }
+
+    /// How it has ended, once it has been heard out.
+    pub fn end(&self) -> Option<End> {
+        let status = self.exit.filter(|_| !self.speaks)?;
+        let how =
+            status.signal().map_or_else(|| status.to_string(), |signal| format!("signal {signal}"));
+        Some(End { code: status.code(), how, is_forced: false })
+    }
+
+    /// Tells what a program has left in its process group to end. One that has ended well by itself may have meant to leave it.
+    pub fn orphans(&self) -> Option<Orphans> {
+        let is_meant = !self.is_told_to_stop && self.exit?.success();
+        let group =
+            Pid::from_raw(self.pid.try_into().ok()?).filter(|_| self.is_program && !is_meant)?;
+        kill_process_group(group, Signal::TERM)
+            .ok()
+            .map(|()| Orphans { group, told: Instant::now() })
+    }
+
+    /// `None` if it does not listen.
+    pub fn tell(&mut self, message: &ToNode) -> Option<()> {
+        // Half a message may be on its way then: a signal has to stop it.
+        control::send(self.stream.as_ref()?, message).inspect_err(|_| self.stream = None).ok()
+    }
+
+    pub fn stop(&mut self) {
+        self.is_told_to_stop = true;
+        if self.tell(&ToNode::Stop(How::Drain)).is_none() {
+            self.signal(Signal::TERM);
+        }
+    }
+
+    pub fn signal(&self, which: Signal) {
+        // Once it has ended its number may be another's.
+        if self.exit.is_none() {
+            signal(self.pid, which);
+        }
+    }
+
+    /// What it has logged since the last call.
+    pub fn logged(&mut self) -> Option<String> {
+        let log = self.log.as_mut()?;
+        let skipped =
+            log.metadata().ok()?.len().saturating_sub(log.stream_position().ok()? + LOGGED);
+        log.seek_relative(skipped as i64).ok()?;
+        let mut bytes = Vec::new();
+        if skipped > 0 {
+            bytes.extend(
+                format!("\n[{skipped} bytes are in the log on the node's host only]\n").bytes(),
+            );
+        }
+        log.take(LOGGED).read_to_end(&mut bytes).ok()?;
+        (!bytes.is_empty()).then(|| String::from_utf8_lossy(&bytes).into_owned())
+    }
+}
+
+/// The processes that a node has left.
+pub(super) struct Orphans {
+    group: Pid,
+    told: Instant,
+}
+
+impl Orphans {
+    /// Kills them now.
+    pub fn kill(&self) {
+        // They may have ended.
+        let _ = kill_process_group(self.group, Signal::KILL);
+    }
+
+    /// Whether they are worth waiting for. After a second they are killed.
+    pub fn linger(&self) -> bool {
+        match self.told.elapsed() {
+            time if time < Duration::from_secs(1) => test_kill_process_group(self.group).is_ok(),
+            // Those that nobody reaps stay for ever.
+            time => {
+                kill_process_group(self.group, Signal::KILL).is_ok()
+                    && time < Duration::from_millis(1300)
+            }
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! The socket on which nodes speak with their keeper.
+
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{io, thread};
+
+use anyhow::Context;
+use crossbeam_channel::Sender;
+
+use super::Event;
+use crate::base::control::{self, FromNode};
+
+/// Longest wait for a node to take a message: the others need the keeper, too.
+const PATIENCE: Duration = Duration::from_millis(100);
+
+/// It is removed when dropped.
+pub(super) struct Socket {
+    path: PathBuf,
+    _dir: tempfile::TempDir,
+}
+
+impl Socket {
+    pub fn open(events: Sender<Event>) -> anyhow::Result<Self> {
+        let dir = tempfile::Builder::new().prefix("tidewire-up-").tempdir_in(run_base());
+        let dir = dir.context("cannot make a folder for the control socket")?;
+        let path = dir.path().join("control.sock");
+        let listener = UnixListener::bind(&path)
+            .with_context(|| format!("cannot listen on {}", path.display()))?;
+        thread::Builder::new().name("control".into()).spawn(move || accept(&listener, &events))?;
+        Ok(Self { path, _dir: dir })
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+}
+
+/// A short path: a socket's name holds 107 bytes.
+fn run_base() -> PathBuf {
+    let given = std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from);
+    given.filter(|dir| dir.is_dir() && writable(dir)).unwrap_or_else(std::env::temp_dir)
+}
+
+fn writable(dir: &Path) -> bool {
+    rustix::fs::access(dir, rustix::fs::Access::WRITE_OK).is_ok()
+}
+
+fn accept(listener: &UnixListener, events: &Sender<Event>) {
+    for stream in listener.incoming().flatten() {
+        let events = events.clone();
+        let spawned =
+            thread::Builder::new().name("control".into()).spawn(move || listen(stream, &events));
+        if let Err(error) = spawned {
+            tracing::error!(%error, "cannot listen to a node");
+        }
+    }
+}
+
+/// Hears one node out.
+fn listen(stream: UnixStream, events: &Sender<Event>) {
+    // Nobody listens any more once the keeper is done.
+    if let Some((node, pid)) = hear(stream, events) {
+        let _ = events.send(Event::Closed { node, pid });
+    }
+}
+
+/// Passes on what a node says until it is silent; a line that is no message ends the connection.
+fn hear(stream: UnixStream, events: &Sender<Event>) -> Option<(String, u32)> {
+    let answer = stream.try_clone().ok()?;
+    answer.set_write_timeout(Some(PATIENCE)).ok()?;
+    let mut messages = control::messages::<FromNode>(stream);
+    let Some(Ok(FromNode::Hello { node, pid })) = messages.next() else {
+        tracing::warn!("a process on the control socket did not say hello");
+        return None;
+    };
+    events.send(Event::Connected { node: node.clone(), pid, stream: answer }).ok()?;
+    for message in messages {
+        match message {
+            Ok(message) => events.send(Event::Said { node: node.clone(), pid, message }).ok()?,
+            Err(error) if error.kind() == io::ErrorKind::ConnectionReset => break,
+            Err(error) => {
+                tracing::warn!(node, %error, "not understood on the control socket");
+                break;
+            }
+        }
+    }
+    Some((node, pid))
+}
