@@ -6,17 +6,19 @@ use std::path::{Path, PathBuf};
 
 use clap::Parser;
 
-pub use crate::cli::tools::bench::Benches;
-pub use crate::base::bus::{Network, build as join, registry as types_of};
-pub use crate::cli::bus::topic::encoding;
-pub use crate::kinds::run as run_node;
-pub use crate::kinds::python::Interpreter;
-pub use crate::base::node::{Counts, Stop};
-pub use crate::base::control::Report;
-pub use crate::base::spec::NodeSpec;
 use crate::base::progress::Progress;
+use crate::base::{error, process};
 use crate::cli;
-use crate::base::{error, node, process};
+
+pub use crate::base::bus::encoding;
+pub use crate::base::bus::{Network, build as join, registry as types_of};
+pub use crate::base::control::Report;
+pub use crate::base::counts::Counts;
+pub use crate::base::spec::NodeSpec;
+pub use crate::base::stop::Stop;
+pub use crate::cli::tools::bench::Benches;
+pub use crate::kinds::python::Interpreter;
+pub use crate::kinds::run as run_node;
 
 /// What differs between them.
 pub struct Host {
@@ -30,19 +32,19 @@ pub struct Host {
 
 /// All benchmarks.
 pub fn benches() -> Benches {
-    Benches(cli::bench::measure)
+    Benches(cli::tools::bench::measure)
 }
 
 /// Runs a command line, which begins with the program's name, and returns its exit code. It takes over the signals of the process,
 /// and may end it.
 pub fn run(host: Host, args: Vec<OsString>) -> u8 {
-    node::memory::share();
-    process::comes_by(host.again);
-    node::python::runs_by(host.python);
-    let cli = cli::Cli::parse_from(cli::ros::with_environment(args));
+    crate::base::memory::share();
+    process::set_self_command(host.again);
+    crate::kinds::python::set_interpreter(host.python);
+    let cli = cli::Cli::parse_from(cli::bus::ros::with_environment(args));
     process::prepare(cli.verbose, cli.dds);
     let code = match cli.run(host.benches) {
-        Ok(()) => cli::output::is_incomplete().into(),
+        Ok(()) => crate::base::output::is_incomplete().into(),
         Err(error) => error::report(&error),
     };
     // Whoever has closed it wants no more.
@@ -69,7 +71,8 @@ pub fn explain(error: &anyhow::Error) -> String {
 /// The file cannot be read, or the cache not written.
 pub fn recording_of(
     path: &Path,
-    tell: impl FnMut(&str) + Send + 'static,
+    progress: impl FnMut(&str) + Send + 'static,
 ) -> anyhow::Result<(PathBuf, Vec<String>)> {
-    cli::recorded::kept(path, &mut Progress::to(tell)).map(|kept| (kept.folder, kept.notes))
+    cli::recording::import_cache::kept(path, &mut Progress::to(progress))
+        .map(|kept| (kept.folder, kept.notes))
 }

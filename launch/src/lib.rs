@@ -1,11 +1,16 @@
-//! The `tidewire` command: launch files, the command line, and the launcher behind `tidewire up`.
+//! The `tidewire` command: the command line, the built-in node kinds, and the launcher behind `tidewire up`.
 //!
-//! It composes the other crates and may use all of them. The binary and the Python package run it, by way of [`embed`]. Start at
-//! `cli::Command` for what it can do, at `up::supervisor` for how nodes are run, at `node::kinds` for what a built-in node is. Every
-//! built-in node is a subcommand, too.
+//! The binary and the Python package run it through [`embed`]. Imports run only downwards in this table.
+//!
+//! | module | contents | start at |
+//! |---|---|---|
+//! | `cli` | arguments and printing | `cli::Command` |
+//! | `up` | planning and supervision of a launch file's nodes | `up::supervisor` |
+//! | `kinds` | what each built-in node does, and its parameters | `kinds::kind::Kind` |
+//! | `base` | output, errors, bus options, `NodeSpec`, `Report` | |
 
+mod base;
 mod cli;
 pub mod embed;
-mod node;
-mod process;
+mod kinds;
 mod up;

@@ -35,13 +35,14 @@ pub struct Deployment {
     /// The hosts besides [`LOCAL`], in the order of the file.
     pub hosts: Vec<Host>,
     /// Of each node, by its name.
-    pub wishes: BTreeMap<String, Wishes>,
+    #[doc(alias = "placement")]
+    pub wishes: BTreeMap<String, Placement>,
 }
 
 /// Where a node wants to run, and with what.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
-pub struct Wishes {
+pub struct Placement {
     /// What `resources` says. Its `pin` is [`Node::cpu`](crate::Node::cpu).
     pub resources: Resources,
     /// Names of the hosts it may run on; empty if the file does not say.
@@ -129,3 +130,7 @@ pub enum Reach {
         key: PathBuf,
     },
 }
+
+#[doc(hidden)]
+#[deprecated(note = "use `Placement`")]
+pub type Wishes = Placement;

@@ -77,6 +77,7 @@
 //! around `${…}`; a number stays a number all the same. JSON is YAML, too.
 
 pub mod deployment;
+mod deprecated;
 mod document;
 pub mod draw;
 pub mod error;
@@ -84,7 +85,9 @@ pub mod graph;
 mod read;
 pub mod schema;
 
-pub use deployment::{Class, Deployment, Host, LOCAL, Reach, Resources, Wishes};
+pub use deployment::{Class, Deployment, Host, LOCAL, Placement, Reach, Resources};
+#[allow(deprecated)]
+pub use deprecated::*;
 pub use document::Document;
 pub use draw::{to_dot, to_mermaid};
 pub use error::GraphError;

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use anyhow::Context;
 use serde::{Deserialize, Serialize};
 use tidewire_bus::{Builder, Participant, Transports};
-use tidewire_idl::TypeRegistry;
-use tidewire_qos::Profile;
+use tidewire_idl::{Encoding, Endian, Representation, TypeRegistry};
+use tidewire_qos::{DataRepresentation, Profile, Qos};
 
 use super::error::Remedy;
 use super::output;
@@ -107,7 +107,7 @@ pub fn build(
 }
 
 /// Files of one folder that are named each when they cannot be used; of more only the number is told.
-const NAMED: usize = 10;
+const MAX_NAMED_FILES: usize = 10;
 
 /// The shipped types and those in `dirs`. A file that cannot be used costs only itself, and is named on
 /// standard error.
@@ -130,7 +130,7 @@ pub fn registry(dirs: &[PathBuf]) -> anyhow::Result<TypeRegistry> {
             // There is nothing else to go on with.
             unusable.next().map_or(Ok(()), Err).with_context(cannot)?;
         }
-        for error in unusable.by_ref().take(NAMED) {
+        for error in unusable.by_ref().take(MAX_NAMED_FILES) {
             output::note(&format!("warning: {}", error.brief()));
         }
         let more = unusable.len();
@@ -148,4 +148,13 @@ pub fn registry(dirs: &[PathBuf]) -> anyhow::Result<TypeRegistry> {
 pub fn profile(spec: Option<&str>) -> anyhow::Result<Option<Profile>> {
     spec.map(|spec| tidewire_qos::load(spec).with_context(|| format!("cannot use QoS `{spec}`")))
         .transpose()
+}
+
+/// The encoding that a writer's DATA_REPRESENTATION policy announces.
+pub fn encoding(qos: &Qos) -> Encoding {
+    let representation = match qos.representations().first() {
+        Some(DataRepresentation::Xcdr2) => Representation::Xcdr2,
+        _ => Representation::Xcdr1,
+    };
+    Encoding { representation, endian: Endian::Little }
 }

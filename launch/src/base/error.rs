@@ -52,15 +52,15 @@ impl<T, E: Into<anyhow::Error>> Remedy<T> for Result<T, E> {
 
 /// The work was done and its answer is no (a check found problems): exit code 1, already told.
 #[derive(Debug)]
-pub struct Told;
+pub struct AlreadyReported;
 
-impl fmt::Display for Told {
+impl fmt::Display for AlreadyReported {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("the problems above")
     }
 }
 
-impl std::error::Error for Told {}
+impl std::error::Error for AlreadyReported {}
 
 /// The work was done, but without damaged parts of a recording, of which warnings have told: exit code 1.
 pub fn left_out(damaged: u64, dir: &Path) -> anyhow::Result<()> {
@@ -75,7 +75,7 @@ pub fn left_out(damaged: u64, dir: &Path) -> anyhow::Result<()> {
 
 /// Prints an error the one way all commands do and returns the exit code.
 pub fn report(error: &anyhow::Error) -> u8 {
-    if error.is::<Told>() {
+    if error.is::<AlreadyReported>() {
         return 1;
     }
     output::note(render(error).trim_end());

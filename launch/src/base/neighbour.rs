@@ -88,12 +88,12 @@ fn of(node: &Neighbour) -> Vec<Figure> {
         one("node_memory_held_bytes", "Memory that it holds", node.memory as f64),
     ];
     let mut share = one("node_share", "1 for its host, class and priority", 1.0);
-    let told = [
+    let labels_of_share = [
         ("host", &*node.host),
         ("class", node.class.map_or("", Class::name)),
         ("priority", &node.priority),
     ];
-    share.labels.extend(told.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    share.labels.extend(labels_of_share.map(|(name, value)| (name.to_owned(), value.to_owned())));
     figures.push(share);
     if !node.page.is_empty() {
         let mut page = one("node_page", "1 for the address of its page", 1.0);

@@ -18,7 +18,7 @@ pub fn paint(style: &str, text: &str) -> String {
 }
 
 /// Whether the exit code is the answer.
-static VERDICT: AtomicBool = AtomicBool::new(false);
+static EXIT_CODE_IS_RESULT: AtomicBool = AtomicBool::new(false);
 
 /// Whether the reader of standard output has gone.
 static UNREAD: AtomicBool = AtomicBool::new(false);
@@ -28,8 +28,8 @@ static INCOMPLETE: AtomicBool = AtomicBool::new(false);
 
 /// The exit code is the answer of this command: it goes on to its end also where its text cannot be
 /// written.
-pub fn exit_code_is_the_answer() {
-    VERDICT.store(true, Ordering::Relaxed);
+pub fn set_exit_code_is_result() {
+    EXIT_CODE_IS_RESULT.store(true, Ordering::Relaxed);
 }
 
 /// Whether text could not be written, which is told and a failure.
@@ -38,7 +38,7 @@ pub fn is_incomplete() -> bool {
 }
 
 /// Prints to standard output. A closed pipe (`| head`) ends the program quietly, as is usual, and any
-/// other error, such as a full disk, with exit code 1; but see [`exit_code_is_the_answer`].
+/// other error, such as a full disk, with exit code 1; but see [`set_exit_code_is_result`].
 pub fn print(text: &str) {
     if UNREAD.load(Ordering::Relaxed) {
         return;
@@ -47,7 +47,7 @@ pub fn print(text: &str) {
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Ok(()) => {}
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
-            if !VERDICT.load(Ordering::Relaxed) {
+            if !EXIT_CODE_IS_RESULT.load(Ordering::Relaxed) {
                 std::process::exit(0);
             }
             UNREAD.store(true, Ordering::Relaxed);
@@ -56,7 +56,7 @@ pub fn print(text: &str) {
             if !INCOMPLETE.swap(true, Ordering::Relaxed) {
                 note(&format!("error: cannot write to standard output: {error}"));
             }
-            if !VERDICT.load(Ordering::Relaxed) {
+            if !EXIT_CODE_IS_RESULT.load(Ordering::Relaxed) {
                 std::process::exit(1);
             }
         }
@@ -207,6 +207,16 @@ pub fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
+/// A word as a shell takes it, in quotes where it needs them.
+pub fn shell_word(text: &str) -> String {
+    let plain = |c: char| c.is_alphanumeric() || "_-./:=@%+,".contains(c);
+    if !text.is_empty() && text.chars().all(plain) {
+        text.to_owned()
+    } else {
+        format!("'{}'", text.replace('\'', "'\\''"))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -218,8 +228,8 @@ mod tests {
         qos.partition = vec!["plant/east".into(), "plant/n*".into()];
         qos.user_data = b"serial 7\0".to_vec();
         qos.group_data = vec![1; 3000];
-        let told = ", partition `plant/east` `plant/n*`, user data \"serial 7\\x00\", group data of 2.9 KiB";
-        assert!(policies(&qos).ends_with(told), "{}", policies(&qos));
+        let suffix = ", partition `plant/east` `plant/n*`, user data \"serial 7\\x00\", group data of 2.9 KiB";
+        assert!(policies(&qos).ends_with(suffix), "{}", policies(&qos));
     }
 
     #[test]

@@ -7,10 +7,8 @@ use std::sync::{Once, OnceLock};
 use tidewire_bus::{BACKEND_VARIABLE, Backend};
 use tracing_subscriber::EnvFilter;
 
-use crate::cli;
-
 /// Program and arguments, where this is not a program of its own.
-static AGAIN: OnceLock<Vec<OsString>> = OnceLock::new();
+static SELF_COMMAND: OnceLock<Vec<OsString>> = OnceLock::new();
 
 /// What `--dds` or its variable says.
 static NAMED_BACKEND: OnceLock<Backend> = OnceLock::new();
@@ -20,19 +18,19 @@ pub fn named_backend() -> Option<Backend> {
     NAMED_BACKEND.get().copied()
 }
 
-/// Says how [`again`] comes here.
-pub fn comes_by(words: Vec<OsString>) {
-    AGAIN.get_or_init(|| words);
+/// Says how [`self_command`] comes here.
+pub fn set_self_command(words: Vec<OsString>) {
+    SELF_COMMAND.get_or_init(|| words);
 }
 
 /// The interpreter that this runs in, if it does.
 pub fn interpreter() -> Option<&'static OsString> {
-    AGAIN.get()?.first()
+    SELF_COMMAND.get()?.first()
 }
 
 /// `tidewire`, without arguments.
-pub fn again() -> std::io::Result<Command> {
-    let Some((program, args)) = AGAIN.get().and_then(|words| words.split_first()) else {
+pub fn self_command() -> std::io::Result<Command> {
+    let Some((program, args)) = SELF_COMMAND.get().and_then(|words| words.split_first()) else {
         return Ok(Command::new(std::env::current_exe()?));
     };
     let mut command = Command::new(program);
@@ -108,7 +106,7 @@ fn log(verbose: u8) {
         && std::env::var_os("NO_COLOR").is_none();
     tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(cli::live::log)
+        .with_writer(super::screen::log)
         .with_ansi(colours)
         .try_init()
         .ok();

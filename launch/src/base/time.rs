@@ -41,6 +41,11 @@ pub fn instant(text: &str) -> anyhow::Result<i64> {
     })?)
 }
 
+/// Parses a duration into milliseconds.
+pub fn millis(text: &str) -> Result<i64, String> {
+    duration(text).map(|duration| duration.as_millis().try_into().unwrap_or(i64::MAX / 1_000_000))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,71 +1,27 @@
-//! The command line: one file per command, all with the same manners.
+//! The command line: arguments and printing, with one folder per subject and one file per command.
 
-pub mod access;
-pub mod agent;
-pub mod alert;
-pub mod backup;
-pub mod bench;
-pub mod bridge;
+mod analytics;
 pub mod bus;
-pub mod chart;
-pub mod check;
-pub mod cluster;
-pub mod compact;
-pub mod completion;
-pub mod delete;
-pub mod demo;
-pub mod detect;
-pub mod doctor;
-pub mod export;
-pub mod failure;
-pub mod forecast;
-pub mod graph;
-pub mod head;
-pub mod idl;
-pub mod import;
-pub mod info;
-pub mod ingress;
-pub mod interrupt;
-pub mod latency;
-pub mod live;
-pub mod man;
-pub mod model;
-pub mod node;
-pub mod output;
-pub mod period;
-pub mod progress;
-pub mod qos;
-pub mod query;
-pub mod record;
-pub mod recorded;
-pub mod repair;
-pub mod replay;
-pub mod retention;
-pub mod ros;
-pub mod rules;
-pub mod series;
-pub mod serve;
-pub mod sim;
-pub mod snapshot;
-pub mod sql;
-pub mod stream;
-pub mod tables;
-pub mod tier;
-pub mod time;
-pub mod token;
-pub mod topic;
-pub mod train;
-pub mod tsdb;
-pub mod up;
-pub mod upstream;
-pub mod verify;
-pub mod view;
-pub mod why;
-pub mod write;
-pub mod written;
+mod foreground;
+mod launch;
+mod query;
+pub mod recording;
+mod server;
+pub mod tools;
 
 use clap::{Parser, Subcommand};
 use tidewire_bus::{BACKEND_VARIABLE, Backend, BusError};
+
+use self::analytics::{alert, detect, forecast, model, train, view};
+use self::bus::{bridge, idl, ingress, node, qos, sim, topic, why};
+use self::launch::{agent, check, demo, graph, latency, up};
+use self::query::{sql, stream};
+use self::recording::{
+    backup, compact, delete, export, import, info, record, repair, replay, tier, verify,
+};
+use self::server::{cluster, rules, serve, token, write};
+use self::tools::{bench, completion, doctor, man};
+use crate::base::output;
 
 /// Telemetry middleware for robots, plants and trading gateways: carry, record, query, detect,
 /// view and replay typed samples on a DDS bus.
@@ -202,7 +158,7 @@ pub enum Command {
 
 impl Command {
     /// Whether its exit code says yes or no.
-    fn answers_by_exit_code(&self) -> bool {
+    fn exit_code_is_result(&self) -> bool {
         match self {
             Self::Demo(_)
             | Self::Up(_)
@@ -227,8 +183,8 @@ impl Cli {
     /// Does what was asked.
     pub fn run(self, benches: Option<bench::Benches>) -> anyhow::Result<()> {
         let json = self.json;
-        if self.command.answers_by_exit_code() {
-            output::exit_code_is_the_answer();
+        if self.command.exit_code_is_result() {
+            output::set_exit_code_is_result();
         }
         match self.command {
             Command::Demo(args) => demo::run(&args, json),

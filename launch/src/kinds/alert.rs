@@ -1,83 +1,101 @@
-//! Alert rules as a node.
+//! The `alert` kind: evaluates alert rules.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use serde::Deserialize;
-use serde_json::json;
-use tidewire_alert::{Alert, AlertStats, Options, Rules, Status};
-use tidewire_graph::{KindSchema, ParamSpec, ParamType, TopicHint};
+use serde_json::{Value, json};
+use tidewire_alert::{Alert, AlertStats, Options, Rules, RulesError, Status};
+use tidewire_graph::{Problem, TopicHint};
 
-use crate::base::node::{Counts, Stop};
-use crate::kinds;
-use crate::base::{bus, output};
 use crate::base::control::{Report, TopicReport};
+use crate::base::counts::Counts;
+use crate::base::output;
 use crate::base::spec::NodeSpec;
+use crate::base::stop::Stop;
+use crate::kinds::kind::{Hooks, Kind, Launch, ParamMap, Phase, Placement, Profile};
+use crate::kinds::params::{self, Declared};
 
-/// Parameters of an `alert` node.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Params {
-    /// The file of rules.
-    pub rules: PathBuf,
-    /// Folder of the recording that queries are about; under `tidewire up` that of the site when left out.
-    #[serde(default)]
-    pub dir: Option<PathBuf>,
-    /// Topic the alerts go to; under `tidewire up` `alert` when left out.
-    #[serde(default)]
-    pub output: Option<String>,
-    /// File that keeps alerts over a restart; under `tidewire up` it is chosen when left out.
-    #[serde(default)]
-    pub state: Option<PathBuf>,
-}
+pub static KIND: Kind = Kind {
+    name: "alert",
+    summary: "Evaluates alert rules over a recording and anomalies",
+    command: Some("alert"),
+    params: Params::keys,
+    takes_types: false,
+    check: |params| params::check::<Params>(params).map(drop),
+    run: |spec, stop, counts| run(spec, stop, counts, |alert| output::say(&line(alert))),
+    stop_phase: Phase::Detector,
+    resources: Profile::ANALYSIS,
+    placement: Placement::WithRecorder,
+    reads: &[],
+    writes: &[TopicHint::ParamOr("output", DEFAULT_OUTPUT)],
+    hooks: Hooks { defaults, check_files, ..Hooks::NONE },
+};
 
-/// The topic that alerts go to.
-pub const OUTPUT: &str = "alert";
-
-/// What a launch file may say of it.
-pub fn schema() -> KindSchema {
-    let optional = ParamSpec::optional;
-    KindSchema {
-        name: "alert",
-        help: "evaluates alert rules over recordings and anomalies",
-        params: vec![
-            ParamSpec::required("rules", ParamType::InputFile, "the file of rules"),
-            optional(
-                "dir",
-                ParamType::Path,
-                "folder of the recording that queries are about; the site's own if left out",
-            ),
-            optional("output", ParamType::String, "topic the alerts go to"),
-            optional(
-                "state",
-                ParamType::Path,
-                "file that keeps alerts over a restart; chosen by `tidewire up` if left out",
-            ),
-        ],
-        reads: vec![],
-        writes: vec![TopicHint::ParamOr("output", OUTPUT)],
+params::declare! {
+    /// Parameters of an `alert` node.
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub struct Params {
+        /// File of alert rules
+        #[arg(value_name = "RULES")]
+        pub rules: PathBuf => required(InputFile),
+        /// Recording to query; it may be written meanwhile
+        #[arg(short, long, value_name = "DIR")]
+        pub dir: Option<PathBuf> => optional(Path)
+            .help("Recording to query [default: the site's]"),
+        /// Topic for the alerts; without it they are not published
+        #[arg(long, value_name = "TOPIC")]
+        pub output: Option<String> => optional(Text).help("Topic for the alerts [default: alert]"),
+        /// File that keeps alerts across restarts, so that receivers are not notified again
+        #[arg(long, value_name = "FILE")]
+        pub state: Option<PathBuf> => optional(Path)
+            .help("File that keeps alerts across restarts [default: in the run's folder]"),
     }
 }
 
-/// Evaluates rules until stopped; its log has a line for each change.
-pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
-    watch(spec, stop, counts, |alert| output::say(&line(alert)))
+const DEFAULT_OUTPUT: &str = "alert";
+
+fn defaults(launch: &Launch, params: &mut ParamMap) {
+    let state = format!("{}.alerts.json", launch.node.participant_name().replace('/', "-"));
+    params.entry("output").or_insert(DEFAULT_OUTPUT.into());
+    params.entry("state").or_insert(launch.output.join(state).display().to_string().into());
+    launch.default_dir(params);
+}
+
+/// Errors in the rules have their place in the rules' own file.
+fn check_files(launch: &Launch, params: &ParamMap) -> Vec<Problem> {
+    let Some(file) = params.get("rules").and_then(Value::as_str) else { return Vec::new() };
+    let has_recording = params.contains_key("dir") || launch.recording.is_some();
+    match Rules::load(file) {
+        Ok(rules) if rules.ask_a_recording() && !has_recording => {
+            let what = format!(
+                "the rules of `{}` query a recording, and its site has none",
+                launch.node.name
+            );
+            let remedy = "add a node of kind record or serve, or name a folder: `params: {dir: …}`";
+            vec![launch.problem(what, remedy)]
+        }
+        Ok(_) => Vec::new(),
+        Err(RulesError::Invalid { problems }) => problems,
+        Err(error @ RulesError::Read { .. }) => {
+            vec![launch.problem(error.to_string(), "paths start at the folder of the launch file")]
+        }
+    }
 }
 
 /// The same, with another ear for what changes.
-pub fn watch(
+pub fn run(
     spec: &NodeSpec,
     stop: &Stop,
     counts: &Counts,
-    tell: impl FnMut(&Alert),
+    emit: impl FnMut(&Alert),
 ) -> anyhow::Result<()> {
-    let params: Params = kinds::params(spec)?;
+    let params: Params = params::parse(spec)?;
     let rules = Rules::load(&params.rules)?;
-    let named = |topic: String| spec.remap.get(&topic).cloned().unwrap_or(topic);
-    let output = params.output.map(named);
+    let output = params.output.map(|topic| spec.topic(&topic));
     let on_bus = output.is_some() || rules.read_the_bus();
-    let join = || bus::join(spec.domain, &spec.name, &spec.network, spec.qos.as_deref());
-    let participant = on_bus.then(join).transpose()?;
+    let participant = on_bus.then(|| spec.join()).transpose()?;
     let stats = Arc::new(AlertStats::default());
     counts.provide({
         let (stats, output) = (stats.clone(), output.clone());
@@ -90,7 +108,7 @@ pub fn watch(
         qos: spec.qos.clone(),
         ..Options::new(rules)
     };
-    tidewire_alert::run(&options, participant.as_ref(), stop.flag(), &stats, tell)?;
+    tidewire_alert::run(&options, participant.as_ref(), stop.flag(), &stats, emit)?;
     Ok(())
 }
 

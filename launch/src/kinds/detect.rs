@@ -1,81 +1,100 @@
-//! The anomaly detector as a node.
+//! The `detect` kind: anomaly detection on live topics.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context, bail};
+use serde_json::Value;
 use tidewire_bus::Participant;
+use tidewire_detect::options::FALSE_ALARMS;
 use tidewire_detect::{DetectOptions, DetectStats, Detection, Near};
-use tidewire_graph::{KindSchema, ParamSpec, ParamType, TopicHint};
+use tidewire_graph::TopicHint;
 use tidewire_idl::nearest;
 
-use crate::base::node::{Counts, Stop};
-use crate::kinds;
-use crate::base::error::Remedy;
-use crate::base::{bus, output};
 use crate::base::control::{Report, TopicReport};
+use crate::base::counts::Counts;
+use crate::base::error::Remedy;
 use crate::base::spec::NodeSpec;
+use crate::base::stop::Stop;
+use crate::base::{bus, output};
+use crate::kinds::kind::{Hooks, Kind, Phase, Placement, Profile, Role};
+use crate::kinds::params::{self, Declared};
 
-/// Parameters of a `detect` node.
-pub type Params = DetectOptions;
+pub static KIND: Kind = Kind {
+    name: "detect",
+    summary: "Detects anomalies on live topics; needs `models` or `topics`",
+    command: Some("detect"),
+    params: Params::keys,
+    takes_types: true,
+    check: check,
+    run: |spec, stop, counts| run(spec, stop, counts, |_, _| {}),
+    stop_phase: Phase::Detector,
+    resources: Profile::ANALYSIS,
+    placement: Placement::AnyHost,
+    reads: &[],
+    writes: &[TopicHint::ParamOr("output", "anomaly")],
+    hooks: Hooks { role: Role::WritesAnomalies, ..Hooks::NONE },
+};
 
-/// What a launch file may say of a detector.
-pub fn schema() -> KindSchema {
-    let optional = ParamSpec::optional;
-    let files = ParamType::List(&ParamType::InputFile);
-    let strings = ParamType::List(&ParamType::String);
-    KindSchema {
-        name: "detect",
-        help: "runs anomaly models on live topics",
-        params: vec![
-            optional("models", files, "files made by `tidewire train`"),
-            optional("topics", strings, "topics to watch without a model, or patterns"),
-            optional("fields", strings, "of those topics only these fields"),
-            optional("false_alarms", ParamType::Float, "about how many a day, for each point"),
-            optional("points", ParamType::List(&ParamType::String), "only these collection points"),
-            optional("output", ParamType::String, "topic the anomalies go to"),
-            optional("depth", ParamType::Int, "samples a reader holds before it drops the oldest"),
-            optional("events", ParamType::Any, "when scores become events"),
-            optional("types", files, "folders with IDL of the topics' types"),
-        ],
-        reads: vec![],
-        writes: vec![TopicHint::ParamOr("output", "anomaly")],
+params::declare! {
+    /// Parameters of a `detect` node.
+    pub struct Params {
+        /// Model files from `tidewire train`, or one CSV file to scan without a model
+        #[arg(value_name = "MODEL")]
+        pub models: Vec<PathBuf> => optional(List(&InputFile))
+            .help("Model files from `tidewire train`"),
+        /// Live topic or pattern to watch without a model (repeatable)
+        #[arg(long = "live", value_name = "TOPIC")]
+        pub topics: Vec<String> => optional(List(&Text)),
+        /// Without a model: only this field (repeatable)
+        #[arg(long = "field", value_name = "FIELD")]
+        pub fields: Vec<String> => optional(List(&Text)),
+        /// Without a model: target false alarms per day and collection point
+        #[arg(long = "sensitivity", value_name = "N", value_parser = alarms, default_value_t = FALSE_ALARMS)]
+        pub false_alarms: f64 => optional(Float),
+        /// Only this collection point (repeatable)
+        #[arg(long = "point", value_name = "POINT")]
+        pub points: Vec<String> => optional(List(&Text)),
+        /// Topic for the anomalies
+        #[arg(long, default_value = "anomaly")]
+        pub output: String => optional(Text),
+        /// History depth of the readers [default: 4096]
+        #[arg(skip)]
+        pub depth: Option<u32> => optional(Int),
+        /// When scores open and close an anomaly
+        #[arg(skip)]
+        pub events: Option<Value> => optional(Any),
     }
 }
 
-/// There has to be something to look at.
-pub fn has_work(params: &serde_json::Value) -> Result<(), String> {
-    let is_empty = |name: &str| params[name].as_array().is_none_or(Vec::is_empty);
-    match is_empty("models") && is_empty("topics") {
+fn check(params: &Value) -> Result<(), String> {
+    let DetectOptions { models, topics, .. } = params::check(params)?;
+    match models.is_empty() && topics.is_empty() {
         true => Err("it needs `models`, or `topics` to watch without any".into()),
         false => Ok(()),
     }
 }
 
-/// Detects until stopped.
-pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
-    run_telling(spec, stop, counts, |_, _| {})
+/// Parses a number of false alarms per day.
+fn alarms(text: &str) -> Result<f64, String> {
+    let number = text.parse().ok().filter(|alarms| (0.001..=10_000.0).contains(alarms));
+    number.ok_or_else(|| "write a number of false alarms a day, such as 1 or 0.1".to_owned())
 }
 
 /// The same, and tells what is found.
-pub fn run_telling(
+pub fn run(
     spec: &NodeSpec,
     stop: &Stop,
     counts: &Counts,
-    tell: impl FnMut(&Detection, Option<&Near>),
+    emit: impl FnMut(&Detection, Option<&Near>),
 ) -> anyhow::Result<()> {
-    let mut options: Params = kinds::params(spec)?;
+    let mut options: DetectOptions = params::parse(spec)?;
     options.qos = spec.qos.clone().or(options.qos);
-    if let Some(name) = spec.remap.get(&options.output) {
-        options.output.clone_from(name);
-    }
-    for topic in &mut options.topics {
-        if let Some(name) = spec.remap.get(topic) {
-            topic.clone_from(name);
-        }
+    for topic in options.topics.iter_mut().chain([&mut options.output]) {
+        *topic = spec.topic(topic);
     }
     for model in &options.models {
-        there(&model.file)?;
+        check_model(&model.file)?;
     }
     let types = bus::registry(&spec.types)?;
     let participant = bus::join(spec.domain, &spec.name, &spec.network, options.qos.as_deref())?;
@@ -86,17 +105,17 @@ pub fn run_telling(
         let topics = options.topics.clone();
         move || report(&participant, &stats, &output, models, &topics)
     });
-    tidewire_detect::run_telling(&participant, &types, &options, stop.flag(), &stats, tell)?;
+    tidewire_detect::run_telling(&participant, &types, &options, stop.flag(), &stats, emit)?;
     Ok(())
 }
 
 /// A model that is missing is the likeliest mistake: said before anything starts.
-fn there(file: &PathBuf) -> anyhow::Result<()> {
-    let checked = if file.is_file() { Ok(()) } else { check(file) };
+fn check_model(file: &PathBuf) -> anyhow::Result<()> {
+    let checked = if file.is_file() { Ok(()) } else { check_is_file(file) };
     checked.remedy("train one with `tidewire train -d RECORDING --topic TOPIC -o FILE`")
 }
 
-fn check(file: &PathBuf) -> anyhow::Result<()> {
+fn check_is_file(file: &PathBuf) -> anyhow::Result<()> {
     std::fs::metadata(file).with_context(|| format!("no model at {}", file.display()))?;
     bail!("{} is no file", file.display())
 }

@@ -1,41 +1,56 @@
-//! What topics are expected to do next, as a node.
+//! The `forecast` kind: forecasts of live topics.
 
 use std::sync::Arc;
 
 use tidewire_detect::{AheadOptions, DetectStats};
-use tidewire_graph::{KindSchema, ParamSpec, ParamType, TopicHint};
+use tidewire_graph::TopicHint;
 use tidewire_types::event::Forecast;
 
-use crate::base::node::{Counts, Stop};
-use crate::kinds;
-use crate::base::bus;
 use crate::base::control::{Report, TopicReport};
+use crate::base::counts::Counts;
 use crate::base::spec::NodeSpec;
+use crate::base::stop::Stop;
+use crate::base::{bus, time};
+use crate::kinds::kind::{Hooks, Kind, Phase, Placement, Profile};
+use crate::kinds::params::{self, Declared};
 
-/// Parameters of a `forecast` node.
-pub type Params = AheadOptions;
+pub static KIND: Kind = Kind {
+    name: "forecast",
+    summary: "Forecasts live topics",
+    command: Some("forecast"),
+    params: Params::keys,
+    takes_types: false,
+    check: |params| params::check::<AheadOptions>(params).map(drop),
+    run: |spec, stop, counts| run(spec, stop, counts, |_| {}),
+    stop_phase: Phase::Detector,
+    resources: Profile::ANALYSIS,
+    placement: Placement::AnyHost,
+    reads: &[],
+    writes: &[TopicHint::ParamOr("output", "forecast")],
+    hooks: Hooks::NONE,
+};
 
-/// What a launch file may say of one.
-pub fn schema() -> KindSchema {
-    let optional = ParamSpec::optional;
-    let strings = ParamType::List(&ParamType::String);
-    KindSchema {
-        name: "forecast",
-        help: "says what live topics are expected to do next",
-        params: vec![
-            ParamSpec::required("topics", strings, "topics, or patterns"),
-            optional("fields", strings, "only these fields"),
-            optional("steps", ParamType::Int, "how many values are foretold"),
-            optional(
-                "every_ms",
-                ParamType::Int,
-                "means of so many ms are taken where samples come more often",
-            ),
-            optional("output", ParamType::String, "topic that the forecasts go to"),
-            optional("depth", ParamType::Int, "samples a reader holds before it drops the oldest"),
-        ],
-        reads: vec![],
-        writes: vec![TopicHint::ParamOr("output", "forecast")],
+params::declare! {
+    /// Parameters of a `forecast` node.
+    pub struct Params {
+        /// Live topic or pattern (repeatable)
+        #[arg(long = "live", value_name = "TOPIC")]
+        pub topics: Vec<String> => required(List(&Text)),
+        /// Only this field (repeatable)
+        #[arg(long = "field", value_name = "FIELD")]
+        pub fields: Vec<String> => optional(List(&Text)),
+        /// Number of values to forecast
+        #[arg(long, value_name = "N", default_value_t = 24, value_parser = clap::value_parser!(u32).range(1..=1000))]
+        pub steps: u32 => optional(Int),
+        /// Average faster topics and recordings over intervals of this length
+        #[arg(long = "every", value_name = "TIME", value_parser = time::millis, default_value = "1s")]
+        pub every_ms: i64 => optional(Int).help("Average faster topics over this many ms"),
+        /// Topic for the forecasts of live topics
+        #[arg(long, default_value = "forecast")]
+        pub output: String => optional(Text),
+        /// History depth of the readers [default: 4096]
+        #[arg(skip)]
+        pub depth: Option<u32> => optional(Int),
     }
 }
 
@@ -44,16 +59,14 @@ pub fn run(
     spec: &NodeSpec,
     stop: &Stop,
     counts: &Counts,
-    tell: impl FnMut(&Forecast),
+    emit: impl FnMut(&Forecast),
 ) -> anyhow::Result<()> {
-    let mut options: Params = kinds::params(spec)?;
+    let mut options: AheadOptions = params::parse(spec)?;
     for topic in options.topics.iter_mut().chain([&mut options.output]) {
-        if let Some(name) = spec.remap.get(topic) {
-            topic.clone_from(name);
-        }
+        *topic = spec.topic(topic);
     }
     let types = bus::registry(&spec.types)?;
-    let participant = bus::join(spec.domain, &spec.name, &spec.network, spec.qos.as_deref())?;
+    let participant = spec.join()?;
     let stats = Arc::new(DetectStats::default());
     counts.provide({
         let (stats, output) = (stats.clone(), options.output.clone());
@@ -80,6 +93,6 @@ pub fn run(
             }
         }
     });
-    tidewire_detect::foretell(&participant, &types, &options, stop.flag(), &stats, tell)?;
+    tidewire_detect::foretell(&participant, &types, &options, stop.flag(), &stats, emit)?;
     Ok(())
 }

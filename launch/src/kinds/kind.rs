@@ -1,213 +1,227 @@
-//! The built-in kinds as launch files see them: parameters, topics, and what follows from both.
+//! [`Kind`]: everything that the launcher and the command line know about a built-in kind of node.
 
-use std::path::PathBuf;
-use std::sync::LazyLock;
+use std::path::Path;
 
 use serde_json::{Map, Value};
-use tidewire_graph::{KindSchema, ParamSpec, ParamType, TopicHint};
+use tidewire_graph::{Class, Graph, KindSchema, Node, ParamSpec, ParamType, Problem, TopicHint};
 
-use ParamType::{Any, Bool, Choice, Float, InputFile, Int, List, Path, String as Text};
+use super::params::Key;
+use crate::base::counts::Counts;
+use crate::base::spec::NodeSpec;
+use crate::base::stop::Stop;
 
-const STRINGS: ParamType = List(&Text);
+/// The `params` of a node in a launch file.
+pub type ParamMap = Map<String, Value>;
 
-/// All built-in kinds.
-pub static KINDS: LazyLock<Vec<KindSchema>> = LazyLock::new(|| {
-    let optional = ParamSpec::optional;
-    let simulator = |name, help, writes: &[&'static str], more: Vec<ParamSpec>| KindSchema {
-        name,
-        help,
-        params: [
-            optional("point", Text, "collection point; the node's full name if left out"),
-            optional("seed", Int, "seed of noise and faults"),
-            optional("faults", Any, "what breaks: {kinds, first_s, every_s, lasts_s}"),
-        ]
-        .into_iter()
-        .chain(more)
-        .collect(),
-        reads: vec![],
-        writes: writes.iter().map(|topic| TopicHint::Named(topic)).collect(),
-    };
-    vec![
-        simulator(
-            "pump",
-            "a simulated pump: vibration 1 kHz, current 100 Hz, temperature 10 Hz",
-            &["vibration", "current", "temperature", "truth"],
-            vec![
-                optional("shaft_hz", Float, "nominal shaft frequency, Hz"),
-                optional("load", Float, "mean load, 0 to 1"),
-            ],
-        ),
-        simulator(
-            "arm",
-            "a simulated robot arm: IMU 200 Hz, joint states 100 Hz",
-            &["imu", "joint_states", "truth"],
-            vec![],
-        ),
-        simulator(
-            "gateway",
-            "a simulated trading gateway: quotes and trades of 20 symbols",
-            &["quotes", "trades", "truth"],
-            vec![
-                optional("rate", Float, "mean events a second"),
-                optional("trades", Float, "share of trades among them"),
-            ],
-        ),
-        KindSchema {
-            name: "csv",
-            help: "plays a CSV file, one sample per row",
-            params: vec![
-                ParamSpec::required("file", InputFile, "the file"),
-                optional("type", Text, "IDL type of a row; made from the header if left out"),
-                optional("types", List(&InputFile), "folders with its IDL"),
-                optional("topic", Text, "topic of the rows"),
-                optional("point", Text, "collection point; the node's full name if left out"),
-                optional("speed", Float, "times faster than recorded; 0: as fast as can be"),
-                optional("loop", Bool, "start over at the end"),
-                optional("labels", STRINGS, "columns that go to <topic>_label instead"),
-                optional("stamp", Choice(&["file", "now"]), "the time samples carry"),
-                optional("idl_out", Path, "writes the row type as IDL to this file"),
-                optional("time", STRINGS, "column of the time, or two: date and time of day"),
-                optional(
-                    "time_format",
-                    Text,
-                    "s, ms, us, ns, excel, day-first, month-first, year-first, or a pattern",
-                ),
-                optional("zone", Text, "zone of times that name none; UTC if left out"),
-                optional("decimal", Text, "decimal sign: `.` or `,`"),
-                optional("separator", Text, "what separates cells: one character, or tab"),
-                optional("encoding", Text, "encoding, if it is not Unicode"),
-                optional("missing", STRINGS, "words that stand for no value"),
-                optional("text", STRINGS, "columns to publish as text, whatever they hold"),
-            ],
-            reads: vec![],
-            writes: vec![TopicHint::ParamOr("topic", "rows")],
-        },
-        KindSchema {
-            name: "record",
-            help: "records topics",
-            params: vec![
-                optional(
-                    "dir",
-                    Path,
-                    "folder of the recording; chosen by `tidewire up` if left out",
-                ),
-                optional("topics", STRINGS, "names or patterns; all if left out"),
-                optional("exclude", STRINGS, "names or patterns not to record"),
-                optional("types", List(&InputFile), "folders with IDL of the topics' types"),
-                optional("commit_ms", Int, "longest wait for a group commit, ms"),
-                optional("durable", Bool, "serves late readers of TRANSIENT and PERSISTENT topics"),
-                optional(
-                    "durable_depth",
-                    Int,
-                    "samples to serve of each instance where the writers do not say",
-                ),
-                optional(
-                    "drain_ms",
-                    Int,
-                    "when told to stop: take samples that still come for so long, ms",
-                ),
-                optional("http", Text, "where the recording is also written and asked over HTTP"),
-                super::shared::rules::param(),
-            ]
-            .into_iter()
-            .chain(super::shared::http::params())
-            .chain(super::shared::retention::params())
-            .chain([super::shared::rollup::param(), super::shared::tier::param()])
-            .chain(super::record::snapshot::params())
-            .chain(super::shared::cluster::Meeting::params())
-            .collect(),
-            reads: vec![TopicHint::ParamOr("topics", "*")],
-            writes: vec![],
-        },
-        super::serve::schema(),
-        KindSchema {
-            name: "replay",
-            help: "plays a recording back",
-            params: vec![
-                ParamSpec::required("dir", InputFile, "folder of the recording"),
-                optional("rate", Float, "times faster than recorded"),
-                optional("loop", Bool, "begin again at the end"),
-                optional("start_offset", Float, "seconds to skip"),
-                optional("end_offset", Float, "seconds from the first sample to stop at"),
-                optional("topics", STRINGS, "play only these names or patterns"),
-                optional("regex", Text, "play topics in which this is found"),
-                optional("exclude", STRINGS, "names or patterns not to play"),
-                optional("remap", STRINGS, "from:=to"),
-                optional("keep_timestamps", Bool, "keep the recorded source times"),
-                optional("wait", Float, "longest wait for readers, s"),
-                optional(
-                    "with",
-                    List(&InputFile),
-                    "folders of recordings to merge with it by time",
-                ),
-                optional("lockstep", Bool, "wait for all RELIABLE readers after each sample"),
-                optional("clock", Float, "writes the recorded time, so often a second"),
-                optional("clock_topic", Text, "topic of the clock; rt/clock if left out"),
-                optional("control", Text, "topic that steers it"),
-                optional("start_paused", Bool, "begin in a pause"),
-                optional(
-                    "qos_profile_overrides_path",
-                    InputFile,
-                    "QoS by topic, as rosbag2 has it",
-                ),
-            ],
-            reads: vec![],
-            writes: vec![TopicHint::Param("topics")],
-        },
-        super::detect::schema(),
-        super::forecast::schema(),
-        super::stream::schema(),
-        super::alert::schema(),
-        KindSchema {
-            name: "bridge",
-            help: "carries topics to other sites over zenoh",
-            params: vec![
-                optional("site", Text, "name of this site; the node's own if left out"),
-                optional("mode", Choice(&["peer", "client"]), "peer, or client of a router"),
-                optional("listen", STRINGS, "endpoints to listen on, such as tcp/127.0.0.1:7447"),
-                optional("connect", STRINGS, "endpoints of the other sites or of a router"),
-                optional("scouting", Bool, "find other bridges by multicast"),
-                optional("allow", STRINGS, "topics that cross: names or patterns"),
-                optional("deny", STRINGS, "topics that never cross"),
-                optional("history_mib", Int, "kept for sites that join later, MiB"),
-                optional("types", List(&InputFile), "folders with IDL of the topics' types"),
-            ]
-            .into_iter()
-            .chain(super::bridge::durable::params())
-            .collect(),
-            reads: vec![TopicHint::ParamOr("allow", "*")],
-            writes: vec![TopicHint::ParamOr("allow", "*")],
-        },
-        super::python::schema(),
-        super::ingress::schema(),
-        super::view::schema(),
-    ]
-});
+/// A built-in kind of node.
+#[derive(Debug)]
+pub struct Kind {
+    /// Its name in launch files.
+    pub name: &'static str,
+    pub summary: &'static str,
+    /// The subcommand that runs it, such as `sim pump`.
+    pub command: Option<&'static str>,
+    /// `Params::keys`, of a struct that [`params::declare!`](super::params) declares.
+    pub params: fn() -> Vec<Key>,
+    /// Whether it takes the key `types`, which the launcher moves to [`NodeSpec::types`].
+    pub takes_types: bool,
+    /// Validates what the types of the keys cannot express, without starting anything.
+    pub check: fn(&Value) -> Result<(), String>,
+    /// Runs until the work is done or the flag is set.
+    pub run: fn(&NodeSpec, &Stop, &Counts) -> anyhow::Result<()>,
+    pub stop_phase: Phase,
+    pub resources: Profile,
+    pub placement: Placement,
+    pub reads: &'static [TopicHint],
+    pub writes: &'static [TopicHint],
+    pub hooks: Hooks,
+}
 
-/// The names a node has for the topics it writes: what remaps and namespaces change.
-pub fn topics(kind: &str, params: &Map<String, Value>) -> Vec<String> {
-    if kind == "csv" {
-        let topic = params.get("topic").and_then(Value::as_str).unwrap_or("rows");
-        return vec![topic.to_owned(), format!("{topic}_label")];
+impl Kind {
+    /// Its launch-file keys.
+    pub fn keys(&self) -> Vec<Key> {
+        let help = "Folders with IDL or ROS 2 types";
+        let spec = ParamSpec::optional(TYPES, ParamType::List(&ParamType::InputFile), help);
+        let mut keys = (self.params)();
+        keys.extend(self.takes_types.then_some(Key {
+            spec,
+            group: None,
+            option: Some(clap::Arg::new(TYPES).long(TYPES)),
+        }));
+        keys
     }
-    let schema = KINDS.iter().find(|k| k.name == kind);
-    let names = schema.into_iter().flat_map(|k| &k.writes).filter_map(|hint| match hint {
-        TopicHint::Named(name) => Some((*name).to_owned()),
-        TopicHint::ParamOr("output", usual) => {
-            Some(params.get("output").and_then(Value::as_str).unwrap_or(usual).to_owned())
+
+    /// What the parser of launch files needs.
+    pub fn schema(&self) -> KindSchema {
+        KindSchema {
+            name: self.name,
+            help: self.summary,
+            params: self.keys().into_iter().map(|key| key.spec).collect(),
+            reads: self.reads.to_vec(),
+            writes: self.writes.to_vec(),
         }
-        _ => None,
-    });
-    names.collect()
+    }
+
+    /// The topics that a launch file's `remap` and `namespace` rename for the running node.
+    pub fn remapped_topics(&self, params: &ParamMap) -> Vec<String> {
+        let names = self.writes.iter().filter_map(|hint| match *hint {
+            TopicHint::Named(name) => Some(name),
+            TopicHint::ParamOr(key @ "output", default) => {
+                Some(params.get(key).and_then(Value::as_str).unwrap_or(default))
+            }
+            _ => None,
+        });
+        names.map(str::to_owned).chain((self.hooks.remapped_topics)(params)).collect()
+    }
+
+    /// Where a user finds its parameters.
+    pub fn help_hint(&self) -> String {
+        match self.command {
+            Some(command) => {
+                format!("`tidewire {command} --help` lists what a {} node takes", self.name)
+            }
+            None => format!("docs/reference/node-kinds.md lists what a {} node takes", self.name),
+        }
+    }
 }
 
-/// Whether a kind has a collection point of its own.
-pub fn has_point(kind: &str) -> bool {
-    KINDS.iter().any(|k| k.name == kind && k.param("point").is_some())
+/// The key with a node's IDL search paths.
+pub const TYPES: &str = "types";
+
+/// When a node stops in a shutdown. Each phase waits for the one before, so the last samples still reach the recorders.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Phase {
+    /// Writes samples of its own. External programs stop in this phase.
+    Source,
+    /// Writes samples in response to those it reads.
+    Detector,
+    /// Forwards samples to other sites.
+    Bridge,
+    /// Writes a recording, in the folder that the launcher passes as `dir`.
+    Recorder,
+    /// Displays samples. It is asked to stop first and awaited last, since no node depends on it.
+    Viewer,
 }
 
-/// Takes the IDL search paths out of the parameters: they are the launcher's business.
-pub fn types(params: &mut Map<String, Value>) -> Vec<PathBuf> {
-    let list = params.remove("types").unwrap_or_default();
-    list.as_array().into_iter().flatten().filter_map(Value::as_str).map(PathBuf::from).collect()
+impl Phase {
+    /// The phases that stop one after the other.
+    pub const STEPS: [Self; 4] = [Self::Source, Self::Detector, Self::Bridge, Self::Recorder];
+}
+
+/// What the resource manager assumes about a kind.
+#[derive(Debug)]
+pub struct Profile {
+    /// The resource class, unless the launch file names one.
+    pub class: Class,
+    pub urgent_thread: UrgentThread,
+    /// The manager never limits the node to fewer bytes.
+    pub min_memory: u64,
+    /// The manager may choose how its readers wait.
+    pub tunes_waiting: bool,
+    /// The manager may have it display only every nth sample.
+    pub tunes_thinning: bool,
+}
+
+impl Profile {
+    pub const fn new(class: Class, urgent_thread: UrgentThread) -> Self {
+        Self {
+            class,
+            urgent_thread,
+            min_memory: 32 << 20,
+            tunes_waiting: false,
+            tunes_thinning: false,
+        }
+    }
+
+    /// Of a node that computes on the samples it reads.
+    pub const ANALYSIS: Self =
+        Self { tunes_waiting: true, ..Self::new(Class::Compute, UrgentThread::Main) };
+}
+
+/// The thread whose scheduling delay matters.
+#[derive(Debug)]
+pub enum UrgentThread {
+    Unknown,
+    Main,
+    Named(&'static str),
+}
+
+/// Where a node runs if its launch file names no `host`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Placement {
+    /// On any host: it keeps no files and listens on no address.
+    AnyHost,
+    /// On the launcher's host.
+    Local,
+    /// On the host of the recorder whose recording it reads; locally if it names a `dir`.
+    WithRecorder,
+}
+
+/// What only a few kinds need. Write `Hooks::NONE`, or `Hooks { …, ..Hooks::NONE }`.
+#[derive(Debug)]
+pub struct Hooks {
+    /// Adds the parameters whose defaults depend on the launch file.
+    pub defaults: fn(&Launch, &mut ParamMap),
+    /// Validates the files that the parameters name.
+    pub check_files: fn(&Launch, &ParamMap) -> Vec<Problem>,
+    /// More of [`Kind::remapped_topics`].
+    pub remapped_topics: fn(&ParamMap) -> Vec<String>,
+    /// Replaces the node's process with the interpreter that runs it.
+    pub exec: Option<fn(&NodeSpec) -> anyhow::Result<()>>,
+    pub role: Role,
+}
+
+impl Hooks {
+    pub const NONE: Self = Self {
+        defaults: |_, _| {},
+        check_files: |_, _| Vec::new(),
+        remapped_topics: |_| Vec::new(),
+        exec: None,
+        role: Role::Other,
+    };
+}
+
+/// How `tidewire up` treats the reports of a kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// Records the topics of its site: sources wait for it, and its recording is counted at the end.
+    RecordsTopics,
+    /// Stores rows: the summary prints its last note.
+    StoresRows,
+    /// Writes anomalies, which the status table counts.
+    WritesAnomalies,
+    /// Writes rows that carry the time of their window, so their age is no latency.
+    WritesWindows,
+    /// Runs the user's code: the summary prints its last note as a warning.
+    RunsUserCode,
+    Other,
+}
+
+/// A node's surroundings in its launch file.
+pub struct Launch<'a> {
+    pub graph: &'a Graph,
+    pub node: &'a Node,
+    /// The folder of the run's recordings and logs.
+    pub output: &'a Path,
+    /// The recording of a recorder that the node needs, else of the first recorder of its site.
+    pub recording: Option<&'a Path>,
+}
+
+impl Launch<'_> {
+    /// Defaults `point` to the node's full name.
+    pub fn default_point(&self, params: &mut ParamMap) {
+        params.entry("point").or_insert_with(|| self.node.participant_name().into());
+    }
+
+    /// Defaults `dir` to [`Launch::recording`].
+    pub fn default_dir(&self, params: &mut ParamMap) {
+        if let Some(dir) = self.recording {
+            params.entry("dir").or_insert_with(|| dir.display().to_string().into());
+        }
+    }
+
+    /// A problem at the node's place in the file.
+    pub fn problem(&self, what: String, remedy: &str) -> Problem {
+        Problem { span: self.node.origin.clone(), what, remedy: remedy.to_owned() }
+    }
 }

@@ -1,4 +1,4 @@
-//! A Python function as a node. The package's `_node.py` does the work; this is the way there.
+//! The `python` kind: calls a Python function for each sample. The package's `_node.py` does the work; this file starts it.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
@@ -9,11 +9,62 @@ use std::sync::OnceLock;
 use anyhow::Context;
 use serde::Deserialize;
 use serde_json::Value;
-use tidewire_graph::{KindSchema, ParamSpec, ParamType, TopicHint};
+use tidewire_graph::TopicHint;
 
-use crate::base::node::{Counts, Stop};
+use crate::base::counts::Counts;
 use crate::base::error::Remedy;
 use crate::base::spec::NodeSpec;
+use crate::base::stop::Stop;
+use crate::kinds::kind::{Hooks, Kind, ParamMap, Phase, Placement, Profile, Role};
+use crate::kinds::params::{self, Declared};
+
+pub static KIND: Kind = Kind {
+    name: "python",
+    summary: "Calls a Python function for each sample, to detect or to enrich",
+    command: None,
+    params: Params::keys,
+    takes_types: true,
+    check: check,
+    run,
+    stop_phase: Phase::Detector,
+    resources: Profile::ANALYSIS,
+    placement: Placement::Local,
+    reads: &[TopicHint::Param("topics")],
+    writes: &[TopicHint::ParamOr("output", "anomaly")],
+    hooks: Hooks { exec: Some(exec), role: Role::RunsUserCode, ..Hooks::NONE },
+};
+
+params::declare! {
+    /// Parameters of a `python` node.
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    pub struct Params {
+        /// The Python file
+        #[arg(skip)]
+        pub file: PathBuf => required(InputFile),
+        /// A function in it, or a class with callable instances
+        #[arg(skip)]
+        pub function: String => required(Text),
+        /// Topic names or patterns to read
+        #[arg(skip)]
+        pub topics: Vec<String> => required(List(&Text)),
+        /// Keyword arguments for the function or class
+        #[arg(skip)]
+        pub args: ParamMap => optional(Map(&Any)),
+        /// Topic for the results [default: anomaly]
+        #[arg(skip)]
+        pub output: Option<String> => optional(Text),
+        /// Scores above it are anomalies [default: 0]
+        #[arg(skip)]
+        pub threshold: Option<f64> => optional(Float),
+        /// Seconds without such a score that end an anomaly [default: 1]
+        #[arg(skip)]
+        pub calm_s: Option<f64> => optional(Float),
+        /// An interpreter that has the package tidewire
+        #[arg(skip)]
+        pub python: Option<PathBuf> => optional(Path),
+    }
+}
 
 /// Runs such a node in the interpreter that this process is.
 pub type Interpreter = fn(&NodeSpec, &Stop, &Counts) -> anyhow::Result<()>;
@@ -21,7 +72,7 @@ pub type Interpreter = fn(&NodeSpec, &Stop, &Counts) -> anyhow::Result<()>;
 static INTERPRETER: OnceLock<Option<Interpreter>> = OnceLock::new();
 
 /// Runs a command line in the package. Nothing is imported from the folder that it is started in.
-const ENTER: &str = "\
+const BOOTSTRAP: &str = "\
 import sys
 sys.path[:] = filter(None, sys.path)
 try:
@@ -30,41 +81,9 @@ except ImportError as error:
     sys.exit(f'error: {sys.executable} has no package tidewire ({error})\\n  try: pip install tidewire, or name another interpreter in the parameter `python`')
 sys.exit(main())";
 
-/// What a launch file may say of it.
-pub fn schema() -> KindSchema {
-    let (required, optional) = (ParamSpec::required, ParamSpec::optional);
-    let (text, float) = (ParamType::String, ParamType::Float);
-    KindSchema {
-        name: "python",
-        help: "calls a Python function for each sample, as a detector or an enrichment",
-        params: vec![
-            required("file", ParamType::InputFile, "the Python file"),
-            required("function", text, "a function in it, or a class whose objects are called"),
-            required("topics", ParamType::List(&ParamType::String), "names or patterns to read"),
-            optional("args", ParamType::Map(&ParamType::Any), "keywords for the function or class"),
-            optional("output", text, "topic that what it returns goes to"),
-            optional("threshold", float, "scores above it are anomalies; 0 if left out"),
-            optional("calm_s", float, "seconds without such a score that end one; 1 if left out"),
-            optional("python", ParamType::Path, "the interpreter, which has the package tidewire"),
-            optional("types", ParamType::List(&ParamType::InputFile), "folders with IDL"),
-        ],
-        reads: vec![TopicHint::Param("topics")],
-        writes: vec![TopicHint::ParamOr("output", "anomaly")],
-    }
-}
-
-/// Those whose values the schema cannot judge.
-#[derive(Deserialize)]
-struct Params {
-    file: PathBuf,
-    topics: Vec<String>,
-    calm_s: Option<f64>,
-    python: Option<PathBuf>,
-}
-
 /// Whether the parameters make sense.
-pub fn check(params: &Value) -> Result<(), String> {
-    let params = Params::deserialize(params).map_err(|error| error.to_string())?;
+fn check(params: &Value) -> Result<(), String> {
+    let params: Params = params::check(params)?;
     // One with a whole path may be on the node's host alone.
     if params.file.is_relative() && !params.file.is_file() {
         return Err(format!("there is no file {} beside the launch file", params.file.display()));
@@ -78,7 +97,7 @@ pub fn check(params: &Value) -> Result<(), String> {
 }
 
 /// Says whether this process is an interpreter.
-pub fn runs_by(interpreter: Option<Interpreter>) {
+pub fn set_interpreter(interpreter: Option<Interpreter>) {
     INTERPRETER.get_or_init(|| interpreter);
 }
 
@@ -88,7 +107,7 @@ pub fn interpreter() -> OsString {
 }
 
 /// Becomes the node's interpreter, and begins anew there, unless this process is that already.
-pub fn enter(spec: &NodeSpec) -> anyhow::Result<()> {
+fn exec(spec: &NodeSpec) -> anyhow::Result<()> {
     let named = Params::deserialize(&spec.params)?.python;
     if named.is_none() && matches!(INTERPRETER.get(), Some(Some(_))) {
         return Ok(());
@@ -96,14 +115,14 @@ pub fn enter(spec: &NodeSpec) -> anyhow::Result<()> {
     let python = named.map_or_else(interpreter, Into::into);
     let mut spec = spec.clone();
     spec.params.as_object_mut().and_then(|params| params.remove("python"));
-    let words = ["-c", ENTER, "node", "run", &serde_json::to_string(&spec)?];
+    let words = ["-c", BOOTSTRAP, "node", "run", &serde_json::to_string(&spec)?];
     Err(Command::new(&python).args(words).exec())
         .with_context(|| format!("cannot run {}", python.display()))
         .remedy("name an interpreter that has the package tidewire in the parameter `python`")
 }
 
 /// Calls the function until stopped.
-pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
+fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     let interpreter = INTERPRETER.get().copied().flatten();
     interpreter.context("this process is no Python interpreter")?(spec, stop, counts)
 }

@@ -1,20 +1,102 @@
-//! The player of a recording as a node.
+//! The `replay` kind: publishes a recording. Options are named as in `ros2 bag play`.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::ensure;
 use parking_lot::Mutex;
+use tidewire_graph::{Class, TopicHint};
+use tidewire_qos::names::ROS_CLOCK;
 use tidewire_replay::{Progress, ReplayOptions, Summary};
 
-use crate::base::node::{Counts, Stop};
-use crate::kinds;
-use crate::base::bus;
 use crate::base::control::{Report, TopicReport};
+use crate::base::counts::Counts;
 use crate::base::spec::NodeSpec;
+use crate::base::stop::Stop;
+use crate::base::{bus, time};
+use crate::kinds::kind::{Hooks, Kind, Phase, Placement, Profile, UrgentThread};
+use crate::kinds::params::{self, Declared};
+
+pub static KIND: Kind = Kind {
+    name: "replay",
+    summary: "Replays a recording onto the bus",
+    command: Some("replay"),
+    params: Params::keys,
+    takes_types: false,
+    check: |params| params::check::<ReplayOptions>(params).map(drop),
+    run,
+    stop_phase: Phase::Source,
+    resources: Profile::new(Class::Record, UrgentThread::Unknown),
+    placement: Placement::Local,
+    reads: &[],
+    writes: &[TopicHint::Param("topics")],
+    hooks: Hooks::NONE,
+};
+
+params::declare! {
+    /// Parameters of a `replay` node.
+    pub struct Params {
+        /// Folder of the recording
+        #[arg(skip)]
+        pub dir: PathBuf => required(InputFile),
+        /// More recordings, merged with it by time
+        #[arg(skip)]
+        pub with: Vec<PathBuf> => optional(List(&InputFile)),
+        /// Playback speed factor; `inf`: as fast as readers take samples
+        #[arg(short, long, default_value_t = 1.0)]
+        pub rate: f64 => optional(Float).help("Playback speed factor"),
+        /// Start over at the end
+        #[arg(short, long)]
+        pub r#loop: bool => optional(Bool),
+        /// Skip this many seconds; durable topics (`/tf_static`) start with their last samples
+        #[arg(long, default_value = "0", value_name = "S", value_parser = time::seconds)]
+        pub start_offset: f64 => optional(Float),
+        /// Stop this many seconds after the first sample
+        #[arg(long, value_name = "S", value_parser = time::seconds)]
+        pub end_offset: Option<f64> => optional(Float),
+        /// Play only these names or patterns
+        #[arg(long, num_args = 1.., value_name = "TOPIC")]
+        pub topics: Vec<String> => optional(List(&Text)),
+        /// Play topics that match this regular expression
+        #[arg(short = 'e', long)]
+        pub regex: Option<String> => optional(Text),
+        /// Names or patterns not to play
+        #[arg(short = 'x', long, num_args = 1.., value_name = "TOPIC")]
+        pub exclude: Vec<String> => optional(List(&Text)),
+        /// Rename a topic: `from:=to`
+        #[arg(short = 'm', long, num_args = 1.., value_name = "FROM:=TO")]
+        pub remap: Vec<String> => optional(List(&Text)),
+        /// Keep the recorded source timestamps
+        #[arg(long)]
+        pub keep_timestamps: bool => optional(Bool),
+        /// Seconds to wait until every topic has a reader
+        #[arg(long, default_value_t = 2.0, value_name = "S")]
+        pub wait: f64 => optional(Float),
+        /// Start paused
+        #[arg(short = 'p', long)]
+        pub start_paused: bool => optional(Bool).help("Start paused; requires `control`"),
+        /// Accept tidewire::replay::Control on this topic, and publish the state on TOPIC/status
+        #[arg(long, value_name = "TOPIC")]
+        pub control: Option<String> => optional(Text),
+        /// Publish the recorded time at this rate, for ROS 2 nodes with use_sim_time [default: 40]
+        #[arg(long, num_args = 0..=1, default_missing_value = "40", value_name = "HZ")]
+        pub clock: Option<f64> => optional(Float)
+            .help("Publish the recorded time at this rate, Hz"),
+        /// Topic of the clock
+        #[arg(long, default_value = ROS_CLOCK, value_name = "TOPIC")]
+        pub clock_topic: String => optional(Text),
+        /// Wait for all RELIABLE readers after each sample
+        #[arg(long)]
+        pub lockstep: bool => optional(Bool),
+        /// QoS per topic, in the YAML format of `ros2 bag play`
+        #[arg(long, value_name = "FILE")]
+        pub qos_profile_overrides_path: Option<PathBuf> => optional(InputFile),
+    }
+}
 
 /// Plays until the end, or until stopped.
-pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
-    let mut options: ReplayOptions = kinds::params(spec)?;
+fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
+    let mut options: ReplayOptions = params::parse(spec)?;
     options.qos = spec.qos.clone().or(options.qos);
     ensure!(
         !options.start_paused || options.control.is_some(),

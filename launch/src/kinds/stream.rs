@@ -1,4 +1,4 @@
-//! SQL whose answer goes on, as a node.
+//! The `stream` kind: a continuous SQL query.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -6,63 +6,82 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use serde::Deserialize;
-use tidewire_graph::{KindSchema, ParamSpec, ParamType, TopicHint};
+use serde_json::Value;
+use tidewire_graph::{Class, TopicHint};
 use tidewire_standing::{Options, Row, Stats};
 
-use crate::base::node::{Counts, Stop};
-use crate::kinds;
-use crate::base::{bus, output};
 use crate::base::control::{Report, TopicReport};
+use crate::base::counts::Counts;
 use crate::base::spec::NodeSpec;
+use crate::base::stop::Stop;
+use crate::base::{output, time};
+use crate::kinds::kind::{Hooks, Kind, Phase, Placement, Profile, Role, UrgentThread};
+use crate::kinds::params::{self, Declared};
 
-/// Parameters of a `stream` node.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Params {
-    /// The statement.
-    pub sql: String,
-    /// Topic for the rows.
-    #[serde(default)]
-    pub output: Option<String>,
-    /// Folder of the recording; under `tidewire up` that of the site when left out.
-    #[serde(default)]
-    pub dir: PathBuf,
-    /// How late a sample may come, ms.
-    #[serde(default)]
-    pub late_ms: Option<u64>,
-    /// The recording begins in the middle of what is to be told.
-    #[serde(default)]
-    pub begins: bool,
-    /// Only windows from this time on, ns since the Unix epoch.
-    #[serde(default)]
-    pub since_ns: Option<i64>,
-}
+pub static KIND: Kind = Kind {
+    name: "stream",
+    summary: "Runs a continuous SQL query",
+    command: Some("stream"),
+    params: Params::keys,
+    takes_types: false,
+    check: check,
+    run: |spec, stop, counts| run(spec, stop, counts, |_| {}),
+    stop_phase: Phase::Detector,
+    resources: Profile::new(Class::Compute, UrgentThread::Main),
+    placement: Placement::WithRecorder,
+    reads: &[],
+    writes: &[TopicHint::Param("output")],
+    hooks: Hooks {
+        defaults: |launch, params| launch.default_dir(params),
+        role: Role::WritesWindows,
+        ..Hooks::NONE
+    },
+};
 
-/// How late a sample may come, unless told.
-pub const LATE: Duration = Duration::from_secs(60);
-
-/// What a launch file may say of it.
-pub fn schema() -> KindSchema {
-    let optional = ParamSpec::optional;
-    KindSchema {
-        name: "stream",
-        help: "answers SQL as time goes on",
-        params: vec![
-            ParamSpec::required("sql", ParamType::String, "the statement"),
-            ParamSpec::required("output", ParamType::String, "topic and table for the rows"),
-            optional("dir", ParamType::Path, "folder of the recording; the site's own if left out"),
-            optional("late_ms", ParamType::Int, "how late a sample may come"),
-            optional("since_ns", ParamType::Int, "only windows from this time on"),
-        ],
-        reads: vec![],
-        writes: vec![TopicHint::Param("output")],
+params::declare! {
+    /// Parameters of a `stream` node.
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub struct Params {
+        /// The statement; its rows need a time
+        #[arg(value_name = "SQL")]
+        pub sql: String => required(Text),
+        /// A recording that is being written; without it the domain is recorded in a temporary folder
+        #[arg(short, long, value_name = "DIR")]
+        pub dir: Option<PathBuf> => optional(Path)
+            .help("Recording to query [default: the site's]"),
+        /// Publish the rows on this topic, which a recorder stores as a table
+        #[arg(long, value_name = "TOPIC")]
+        pub output: Option<String> => required(Text),
+        /// Allowed lateness: how late a sample may still change a row
+        #[arg(long = "late", value_name = "TIME", value_parser = lateness, default_value = "1m")]
+        pub late_ms: Option<u64> => optional(Int).help("Allowed lateness of samples, ms"),
+        /// Start this long ago, not at the start of the recording
+        #[arg(long = "since", value_name = "TIME", value_parser = since)]
+        pub since_ns: Option<i64> => optional(Int).help("Only windows from this Unix time on, ns"),
+        /// The recording starts in the middle of the first window
+        #[arg(skip)]
+        #[serde(default)]
+        pub begins: bool,
     }
 }
 
+fn lateness(text: &str) -> Result<u64, String> {
+    time::millis(text).map(i64::unsigned_abs)
+}
+
+fn since(text: &str) -> Result<i64, String> {
+    time::duration(text).map(tidewire_standing::ago)
+}
+
+/// How late a sample may come, unless told.
+const DEFAULT_LATENESS: Duration = Duration::from_secs(60);
+
 /// The statement has to be one.
-pub fn check(params: &serde_json::Value) -> Result<(), String> {
-    let sql = params["sql"].as_str().unwrap_or_default();
-    tidewire_query::check_sql(sql).map(drop).map_err(|error| error.to_string())
+fn check(params: &Value) -> Result<(), String> {
+    tidewire_query::check_sql(&params::check::<Params>(params)?.sql)
+        .map(drop)
+        .map_err(|error| error.to_string())
 }
 
 /// Answers until stopped.
@@ -70,16 +89,16 @@ pub fn run(
     spec: &NodeSpec,
     stop: &Stop,
     counts: &Counts,
-    tell: impl FnMut(&Row),
+    emit: impl FnMut(&Row),
 ) -> anyhow::Result<()> {
-    let params: Params = kinds::params(spec)?;
-    if params.dir.as_os_str().is_empty() {
+    let params: Params = params::parse(spec)?;
+    let Some(dir) = params.dir.filter(|dir| !dir.as_os_str().is_empty()) else {
         anyhow::bail!(
             "it needs a recording: add a node of kind `record` to its site, or name one with `dir`"
         );
-    }
-    let output = params.output.map(|topic| spec.remap.get(&topic).cloned().unwrap_or(topic));
-    let join = |_: &String| bus::join(spec.domain, &spec.name, &spec.network, spec.qos.as_deref());
+    };
+    let output = params.output.map(|topic| spec.topic(&topic));
+    let join = |_: &String| spec.join();
     let participant = output.as_ref().map(join).transpose()?;
     let stats = Arc::new(Stats::default());
     counts.provide({
@@ -88,13 +107,13 @@ pub fn run(
     });
     let options = Options {
         sql: params.sql,
-        dir: params.dir,
+        dir,
         output,
-        late: params.late_ms.map_or(LATE, Duration::from_millis),
+        late: params.late_ms.map_or(DEFAULT_LATENESS, Duration::from_millis),
         begins: params.begins,
         since: params.since_ns,
     };
-    tidewire_standing::run(&options, participant.as_ref(), stop.flag(), &stats, tell)?;
+    tidewire_standing::run(&options, participant.as_ref(), stop.flag(), &stats, emit)?;
     Ok(())
 }
 

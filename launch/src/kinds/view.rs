@@ -1,52 +1,118 @@
-//! The Rerun viewer as a node.
+//! The `view` kind: shows samples and anomalies in Rerun.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use parking_lot::Mutex;
-use tidewire_graph::{KindSchema, ParamSpec, ParamType, TopicHint};
+use serde::{Serialize, Serializer};
+use serde_json::{Value, json};
+use tidewire_graph::{Class, TopicHint};
 use tidewire_viewer::{SiteSource, Target, ViewOptions, ViewStats};
 
-use crate::base::node::{Counts, Stop};
-use crate::kinds;
-use crate::base::{bus, output};
 use crate::base::control::Report;
+use crate::base::counts::Counts;
 use crate::base::spec::NodeSpec;
+use crate::base::stop::Stop;
+use crate::base::{bus, output};
+use crate::kinds::kind::{Hooks, Kind, Launch, ParamMap, Phase, Placement, Profile, UrgentThread};
+use crate::kinds::params::{self, Declared};
 
-/// Parameters of a `view` node; without `sites` it shows the domain it is in.
-pub type Params = ViewOptions;
+pub static KIND: Kind = Kind {
+    name: "view",
+    summary: "Shows samples and anomalies in Rerun",
+    command: Some("view"),
+    params: Params::keys,
+    takes_types: true,
+    check: |params| params::check::<ViewOptions>(params).map(drop),
+    run,
+    stop_phase: Phase::Viewer,
+    resources: Profile {
+        min_memory: 128 << 20,
+        tunes_thinning: true,
+        ..Profile::new(Class::View, UrgentThread::Main)
+    },
+    placement: Placement::Local,
+    reads: &[TopicHint::Named("*")],
+    writes: &[],
+    hooks: Hooks { defaults, ..Hooks::NONE },
+};
 
-/// What a launch file may say of a viewer.
-pub fn schema() -> KindSchema {
-    let optional = ParamSpec::optional;
-    KindSchema {
-        name: "view",
-        help: "shows samples and anomalies in Rerun",
-        params: vec![
-            optional(
-                "sites",
-                ParamType::Any,
-                "list of {name, domain, interfaces, peers}; all sites of the file if left out",
-            ),
-            optional("target", ParamType::Any, "auto, spawn, web, connect:URL or save:FILE"),
-            optional("port", ParamType::Int, "port of the data server, 0: any"),
-            optional("web_port", ParamType::Int, "port of the web page, 0: any"),
-            optional("max_hz", ParamType::Float, "points per second and curve"),
-            optional("exclude", ParamType::List(&ParamType::String), "topics to leave out"),
-            optional("memory_mib", ParamType::Int, "kept for viewers that connect late, MiB"),
-            optional(
-                "types",
-                ParamType::List(&ParamType::InputFile),
-                "folders with IDL of the topics' types",
-            ),
-        ],
-        reads: vec![TopicHint::Named("*")],
-        writes: vec![],
+params::declare! {
+    /// Parameters of a `view` node.
+    pub struct Params {
+        /// A site to show [default: that of --domain] (repeatable)
+        #[arg(long = "site", value_name = "NAME=DOMAIN", value_parser = site)]
+        pub sites: Vec<Value> => optional(Any)
+            .help("List of {name, domain, interfaces, peers} [default: all sites]"),
+        #[command(flatten)]
+        pub target: TargetOptions => optional(Any)
+            .help("auto, spawn, web, connect:URL or save:FILE [default: auto]"),
+        /// Port of the data server; 0: any
+        #[arg(long, default_value_t = 0)]
+        pub port: u16 => optional(Int),
+        /// Port of the web viewer; 0: any
+        #[arg(long, default_value_t = 0)]
+        pub web_port: u16 => optional(Int),
+        /// Topics not to show
+        #[arg(short = 'x', long, value_name = "TOPIC")]
+        pub exclude: Vec<String> => optional(List(&Text)),
+        /// Maximum data points per second and curve [default: 100]
+        #[arg(skip)]
+        pub max_hz: Option<f64> => optional(Float),
+        /// Buffer for viewers that connect late, MiB [default: 512]
+        #[arg(skip)]
+        pub memory_mib: Option<u64> => optional(Int),
     }
 }
 
+/// The options that make up the key `target`.
+#[derive(Clone, Debug, clap::Args)]
+#[group(multiple = false)]
+pub struct TargetOptions {
+    /// Write an .rrd file instead
+    #[arg(long, value_name = "FILE")]
+    pub save: Option<PathBuf>,
+    /// Serve the web viewer even if a native one is installed
+    #[arg(long)]
+    web: bool,
+    /// Open the native viewer or fail
+    #[arg(long)]
+    spawn: bool,
+    /// Connect to a running viewer
+    #[arg(long, value_name = "URL")]
+    connect: Option<String>,
+}
+
+impl Serialize for TargetOptions {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        match (&self.save, &self.connect) {
+            (Some(file), _) => to.collect_str(&format_args!("save:{}", file.display())),
+            (_, Some(url)) => to.collect_str(&format_args!("connect:{url}")),
+            _ if self.web => to.serialize_str("web"),
+            _ if self.spawn => to.serialize_str("spawn"),
+            _ => to.serialize_str("auto"),
+        }
+    }
+}
+
+fn site(text: &str) -> Result<Value, String> {
+    let site = text.split_once('=').and_then(|(name, domain)| {
+        let domain: u16 = domain.parse().ok().filter(|domain| *domain <= 232)?;
+        Some(json!({ "name": name, "domain": domain }))
+    });
+    site.ok_or_else(|| "write NAME=DOMAIN with a domain of 0 to 232, such as plant=42".to_owned())
+}
+
+fn defaults(launch: &Launch, params: &mut ParamMap) {
+    let sites = launch.graph.sites.iter().map(|s| {
+json!({ "name": s.name, "domain": s.domain, "interfaces": s.interfaces, "peers": s.peers })
+});
+    params.entry("sites").or_insert_with(|| sites.collect());
+}
+
 /// Shows until stopped.
-pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
+fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     let options = options(spec)?;
     if !matches!(options.target, Target::Save(_)) {
         end_soon_after(stop)?;
@@ -67,8 +133,8 @@ pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> 
 }
 
 /// Sites that do not say how others are found there are as the node's own.
-fn options(spec: &NodeSpec) -> anyhow::Result<Params> {
-    let mut options: Params = kinds::params(spec)?;
+fn options(spec: &NodeSpec) -> anyhow::Result<ViewOptions> {
+    let mut options: ViewOptions = params::parse(spec)?;
     options.qos = spec.qos.clone().or(options.qos);
     if options.sites.is_empty() {
         let name = spec.name.split('/').next().unwrap_or("bus").to_owned();

@@ -13,7 +13,7 @@ use crate::base::output::quoted;
 
 /// What a recording holds.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Books {
+pub struct Audit {
     /// Samples of each topic by the recording's own books.
     pub recorded: BTreeMap<String, u64>,
     /// Rows by `SELECT count(*)`, of its topics and of the tables that were asked for.
@@ -26,40 +26,40 @@ pub struct Books {
     pub disk: u64,
 }
 
-impl Books {
+impl Audit {
     /// Asks the recording in `dir`, also for those of `tables` that are no topics.
     pub fn open(dir: &Path, tables: &[String]) -> anyhow::Result<Self> {
-        let ask =
-            Ask(Engine::open(dir).with_context(|| format!("cannot query {}", dir.display()))?);
+        let query =
+            Queries(Engine::open(dir).with_context(|| format!("cannot query {}", dir.display()))?);
         let topics: Vec<String> =
-            ask.0.topics()?.into_iter().map(|it| it.meta.name.clone()).collect();
-        let mut books = Self { disk: size(dir), ..Self::default() };
+            query.0.topics()?.into_iter().map(|it| it.meta.name.clone()).collect();
+        let mut audits = Self { disk: size(dir), ..Self::default() };
         for name in topics.iter().chain(tables) {
-            books
+            audits
                 .rows
                 .entry(name.clone())
-                .or_insert_with(|| ask.count(name).map_err(|error| format!("{error:#}")));
+                .or_insert_with(|| query.count(name).map_err(|error| format!("{error:#}")));
         }
         for topic in topics {
-            let outcome = ask.0.count(&topic).map_err(anyhow::Error::from).and_then(|count| {
-                books.recorded.insert(topic.clone(), count);
+            let outcome = query.0.count(&topic).map_err(anyhow::Error::from).and_then(|count| {
+                audits.recorded.insert(topic.clone(), count);
                 match topic.rsplit('/').next().filter(|_| count > 0) {
-                    Some("truth") => books.faults.extend(ask.faults(&topic)?),
-                    Some("anomaly") => books.anomalies.extend(ask.anomalies(&topic)?),
+                    Some("truth") => audits.faults.extend(query.faults(&topic)?),
+                    Some("anomaly") => audits.anomalies.extend(query.anomalies(&topic)?),
                     _ => {}
                 }
                 Ok(())
             });
-            books.problems.extend(outcome.err().map(|error| format!("{topic}: {error:#}")));
+            audits.problems.extend(outcome.err().map(|error| format!("{topic}: {error:#}")));
         }
-        Ok(books)
+        Ok(audits)
     }
 }
 
 /// A recording open for questions.
-struct Ask(Engine);
+struct Queries(Engine);
 
-impl Ask {
+impl Queries {
     /// Rows of a topic by `SELECT count(*)`.
     fn count(&self, topic: &str) -> anyhow::Result<u64> {
         let table = self.0.sql_blocking(&format!("SELECT count(*) FROM {}", quoted(topic)))?;

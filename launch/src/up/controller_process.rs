@@ -10,8 +10,8 @@ use tidewire_qos::{Durability, History, Qos};
 use tidewire_resources::{Controller, Reading, Step};
 use tidewire_types::event;
 
-use crate::base::{bus, control};
 use crate::base::spec::BusSpec;
+use crate::base::{bus, control};
 
 /// From a keeper to its controller, which answers a reading with a [`Decision`](tidewire_resources::Decision) or `null`.
 #[derive(Debug, Serialize, Deserialize)]

@@ -10,14 +10,14 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 use tidewire_graph::ParamType;
 
-use super::protocol::Start;
 use super::plan::Program;
-use crate::kinds::kind;
+use super::protocol::Start;
+use crate::kinds;
 
 /// What one node may take along: bytes, files, and folders within folders.
-const MOST: u64 = 64 << 20;
-const FILES: usize = 10_000;
-const DEPTH: usize = 16;
+const MAX_BYTES: u64 = 64 << 20;
+const MAX_FILES: usize = 10_000;
+const MAX_DEPTH: usize = 16;
 
 /// The folders of a run.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -27,23 +27,23 @@ pub struct Folders {
     /// Of recordings and logs.
     pub output: PathBuf,
     /// The same on other hosts, from the folder of their agent.
-    pub abroad: PathBuf,
+    pub remote: PathBuf,
 }
 
 impl Folders {
     /// Where something of the run's folder is on another host. Other paths stay as they are.
-    pub fn abroad(&self, path: &Path) -> PathBuf {
+    pub fn remote(&self, path: &Path) -> PathBuf {
         path.strip_prefix(&self.output)
-            .map_or_else(|_| path.to_owned(), |rest| self.abroad.join(rest))
+            .map_or_else(|_| path.to_owned(), |rest| self.remote.join(rest))
     }
 
     /// Makes a start fit for another host. It takes along the files that it reads, unless an absolute path names them outside the
     /// launch file's folder.
     pub fn pack(&self, start: &mut Start) -> anyhow::Result<()> {
         let Program::Builtin(spec) = &mut start.program else { return Ok(()) };
-        let to = self.abroad.join("files").join(start.node.replace('/', "-"));
-        let mut bag = Bag { launch: &self.launch, to, files: Vec::new(), bytes: 0 };
-        let kind = kind::KINDS.iter().find(|kind| kind.name == spec.kind);
+        let to = self.remote.join("files").join(start.node.replace('/', "-"));
+        let mut staging = Staging { launch: &self.launch, to, files: Vec::new(), bytes: 0 };
+        let kind = kinds::SCHEMAS.iter().find(|kind| kind.name == spec.kind);
         for (name, value) in spec.params.as_object_mut().into_iter().flatten() {
             let ty = kind.and_then(|kind| kind.param(name)).map(|param| param.ty);
             let is_read =
@@ -55,35 +55,35 @@ impl Folders {
             for value in values {
                 let Some(path) = value.as_str().map(Path::new) else { continue };
                 if is_read {
-                    *value = bag.take(path)?.display().to_string().into();
+                    *value = staging.take(path)?.display().to_string().into();
                 } else if ["dir", "state"].contains(&name.as_str()) {
-                    *value = self.abroad(path).display().to_string().into();
+                    *value = self.remote(path).display().to_string().into();
                 }
             }
         }
         for path in &mut spec.types {
-            *path = bag.take(path)?;
+            *path = staging.take(path)?;
         }
         if let Some(qos) = &mut spec.qos
             && let Some(at) = qos.find(".xml")
         {
             let (file, profile) = qos.split_at(at + ".xml".len());
-            *qos = format!("{}{profile}", bag.take(file.as_ref())?.display());
+            *qos = format!("{}{profile}", staging.take(file.as_ref())?.display());
         }
         start.bus.iter_mut().for_each(|bus| bus.qos.clone_from(&spec.qos));
-        start.luggage = bag.files;
+        start.files = staging.files;
         Ok(())
     }
 }
 
-struct Bag<'a> {
+struct Staging<'a> {
     launch: &'a Path,
     to: PathBuf,
     files: Vec<(PathBuf, Option<String>)>,
     bytes: u64,
 }
 
-impl Bag<'_> {
+impl Staging<'_> {
     /// Returns where it is on the other host.
     fn take(&mut self, path: &Path) -> anyhow::Result<PathBuf> {
         if path.is_absolute() && !path.starts_with(self.launch) || !path.exists() {
@@ -104,7 +104,7 @@ impl Bag<'_> {
         let file = fs::metadata(path)?;
         self.bytes += if file.is_file() { file.len() } else { 0 };
         ensure!(
-            self.bytes <= MOST && self.files.len() < FILES && depth < DEPTH,
+            self.bytes <= MAX_BYTES && self.files.len() < MAX_FILES && depth < MAX_DEPTH,
             "a node takes at most 64 MiB in 10,000 files"
         );
         if file.is_file() {
@@ -121,8 +121,8 @@ impl Bag<'_> {
 }
 
 /// Puts the files in their places, for this user alone: keys may be among them.
-pub fn unpack(luggage: &[(PathBuf, Option<String>)]) -> anyhow::Result<()> {
-    luggage.iter().try_for_each(|(path, content)| {
+pub fn unpack(files: &[(PathBuf, Option<String>)]) -> anyhow::Result<()> {
+    files.iter().try_for_each(|(path, content)| {
         let write = || {
             let dir = path.parent().filter(|_| content.is_some()).unwrap_or(path);
             DirBuilder::new().recursive(true).mode(0o700).create(dir)?;

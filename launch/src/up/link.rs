@@ -20,39 +20,40 @@ use serde::Serialize;
 use tidewire_agent::Key;
 use tidewire_graph::{Host, Reach};
 
+use super::host_supervisor::HostSupervisor;
+use super::protocol::{Greeting, HostConfig, HostEvent, Request};
 use crate::base::control;
-use super::host_supervisor::Keeper;
-use super::protocol::{Charter, Greeting, News, Order};
 use crate::base::output::shell_word;
 
 /// Between two tries to reach a host.
-const RETRY: Duration = Duration::from_secs(2);
+const RECONNECT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The least time that a host has to answer at first.
-const GREETING: Duration = Duration::from_secs(10);
+const MIN_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What a link tells the supervisor.
-pub enum Word {
+pub enum LinkEvent {
     /// The keeper takes orders, until this is dropped.
-    Open(Sender<Order>),
-    News(News),
+    Open(Sender<Request>),
+    HostEvent(HostEvent),
     /// The keeper cannot be reached, and why.
     Lost(String),
 }
 
 /// Starts the keeper of this host.
 pub fn local(
-    charter: Charter,
-    tell: impl Fn(Word) -> bool + Clone + Send + 'static,
+    config: HostConfig,
+    emit: impl Fn(LinkEvent) -> bool + Clone + Send + 'static,
 ) -> anyhow::Result<JoinHandle<()>> {
-    let (send, orders) = unbounded();
-    tell(Word::Open(send));
-    let pass = tell.clone();
-    let keeper = Keeper::new(charter, move |news| _ = pass(Word::News(news)))?;
+    let (send, requests) = unbounded();
+    emit(LinkEvent::Open(send));
+    let pass = emit.clone();
+    let local_supervisor =
+        HostSupervisor::new(config, move |event| _ = pass(LinkEvent::HostEvent(event)))?;
     let work = move || {
         // Nobody may wait for the answer of one that has panicked.
-        if catch_unwind(AssertUnwindSafe(|| keeper.run(&orders))).is_err() {
-            tell(Word::Lost("its keeper has failed".to_owned()));
+        if catch_unwind(AssertUnwindSafe(|| local_supervisor.run(&requests))).is_err() {
+            emit(LinkEvent::Lost("its keeper has failed".to_owned()));
         }
     };
     Ok(thread::Builder::new().name("keeper".into()).spawn(work)?)
@@ -61,15 +62,15 @@ pub fn local(
 /// Keeps in touch with another host as long as `tell` finds a listener. What `ssh` says goes to `log`.
 pub fn remote(
     host: Host,
-    charter: Charter,
+    config: HostConfig,
     log: PathBuf,
-    tell: impl Fn(Word) -> bool + Send + 'static,
+    emit: impl Fn(LinkEvent) -> bool + Send + 'static,
 ) -> io::Result<()> {
     let work = move || {
         loop {
             let mut ssh = None;
             let mut why = match open(&host, &log, &mut ssh)
-                .and_then(|stream| talk(&host, &charter, &stream, &tell))
+                .and_then(|stream| talk(&host, &config, &stream, &emit))
             {
                 Ok(()) => "it has ended the connection".to_owned(),
                 Err(error) => format!("{error:#}"),
@@ -79,20 +80,20 @@ pub fn remote(
                 let said = super::supervisor::last_lines(&log, 3).join("; ");
                 why = if said.is_empty() { why } else { format!("{why}; ssh says: {said}") };
             }
-            if !tell(Word::Lost(why)) {
+            if !emit(LinkEvent::Lost(why)) {
                 return;
             }
-            thread::sleep(RETRY);
+            thread::sleep(RECONNECT_INTERVAL);
         }
     };
     thread::Builder::new().name("link".into()).spawn(work).map(drop)
 }
 
 fn open(host: &Host, log: &Path, ssh: &mut Option<Child>) -> anyhow::Result<UnixStream> {
-    let patience = host.timeout.max(GREETING);
+    let connect_timeout = host.timeout.max(MIN_CONNECT_TIMEOUT);
     let (destination, options, program, dir) = match &host.reach {
         Reach::Agent { address, key } => {
-            return Ok(tidewire_agent::connect(address, &Key::read(key)?, patience)?);
+            return Ok(tidewire_agent::connect(address, &Key::read(key)?, connect_timeout)?);
         }
         Reach::Ssh { destination, options, program, dir } => (destination, options, program, dir),
     };
@@ -110,7 +111,7 @@ fn open(host: &Host, log: &Path, ssh: &mut Option<Child>) -> anyhow::Result<Unix
         "-o",
         "BatchMode=yes",
         "-o",
-        &format!("ConnectTimeout={}", patience.as_secs() - 1),
+        &format!("ConnectTimeout={}", connect_timeout.as_secs() - 1),
     ]);
     command.args(["--", destination, &format!("exec {} agent --stdio{dir}", word(program))]);
     command
@@ -128,22 +129,22 @@ fn open(host: &Host, log: &Path, ssh: &mut Option<Child>) -> anyhow::Result<Unix
 
 fn talk(
     host: &Host,
-    charter: &Charter,
+    config: &HostConfig,
     stream: &UnixStream,
-    tell: &impl Fn(Word) -> bool,
+    emit: &impl Fn(LinkEvent) -> bool,
 ) -> anyhow::Result<()> {
     let silence = |error: io::Error, time: Duration| match error.kind() {
         ErrorKind::WouldBlock | ErrorKind::TimedOut => anyhow!("it has not answered for {time:?}"),
         _ => anyhow!("the connection is broken: {error}"),
     };
-    let patience = host.timeout.max(GREETING);
-    stream.set_read_timeout(Some(patience))?;
+    let connect_timeout = host.timeout.max(MIN_CONNECT_TIMEOUT);
+    stream.set_read_timeout(Some(connect_timeout))?;
     let mut lines = BufReader::new(stream).split(b'\n');
     let greeting: Greeting = loop {
         let line = lines
             .next()
             .context("no agent has started there")?
-            .map_err(|error| silence(error, patience))?;
+            .map_err(|error| silence(error, connect_timeout))?;
         if let Ok(greeting) = serde_json::from_slice(&line) {
             break greeting;
         }
@@ -153,16 +154,19 @@ fn talk(
         theirs == ours,
         "it has Tidewire {theirs}, and this is {ours}: install the same release on both"
     );
-    control::send(stream, charter)?;
+    control::send(stream, config)?;
     stream.set_read_timeout(Some(host.timeout))?;
-    let ((send, orders), out, timeout) = (unbounded(), stream.try_clone()?, host.timeout);
+    let ((send, requests), out, timeout) = (unbounded(), stream.try_clone()?, host.timeout);
     thread::Builder::new().name("orders".into()).spawn(move || {
-        let _ = (pump(&orders, &out, timeout, || Order::Beat), out.shutdown(Shutdown::Write));
+        let _ =
+            (pump(&requests, &out, timeout, || Request::Heartbeat), out.shutdown(Shutdown::Write));
     })?;
-    tell(Word::Open(send));
+    emit(LinkEvent::Open(send));
     let heard = lines.try_for_each(|line| {
         let line = line.map_err(|error| silence(error, timeout))?;
-        tell(Word::News(serde_json::from_slice(&line).context("its agent is not understood")?));
+        emit(LinkEvent::HostEvent(
+            serde_json::from_slice(&line).context("its agent is not understood")?,
+        ));
         Ok(())
     });
     let _ = stream.shutdown(Shutdown::Both);
@@ -186,9 +190,9 @@ pub fn pump<M: Serialize>(
 }
 
 /// A reader that notes when bytes came last: a long message on a slow link is no silence.
-pub struct Heard<R>(R, Arc<Mutex<Instant>>);
+pub struct ActivityReader<R>(R, Arc<Mutex<Instant>>);
 
-impl<R> Heard<R> {
+impl<R> ActivityReader<R> {
     pub fn new(reader: R) -> Self {
         Self(reader, Arc::new(Mutex::new(Instant::now())))
     }
@@ -198,7 +202,7 @@ impl<R> Heard<R> {
     }
 }
 
-impl<R: Read> Read for Heard<R> {
+impl<R: Read> Read for ActivityReader<R> {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         self.0.read(bytes).inspect(|_| *self.1.lock() = Instant::now())
     }

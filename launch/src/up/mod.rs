@@ -1,16 +1,20 @@
-//! `tidewire up`: a launch file's graph as processes, watched while it runs, balanced when it ends.
+//! `tidewire up`: runs the nodes of a launch file as processes, supervises them, and compares their sample counts at the end.
 //!
-//! The [`supervisor`] decides what runs where. Each host has a [`keeper`], which starts the processes and gives them their share.
-//! The two exchange [`orders`] and news over a [`link`]. Nodes speak [`control`] with their keeper.
+//! [`load`] reads the file and [`plan`] resolves it. The [`supervisor`] decides which node runs on which host. On each host a
+//! [`host_supervisor`] starts the processes and assigns their resources. The two speak the [`protocol`] over a [`link`]. Nodes speak
+//! [`control`](crate::base::control) with their host supervisor.
 
-pub mod books;
-pub mod control;
-pub mod keeper;
-pub mod link;
-pub mod luggage;
-pub mod orders;
+mod audit;
+pub mod controller_process;
+pub mod demand;
+pub mod file_staging;
+pub mod host_supervisor;
+mod link;
+pub mod load;
+pub mod node_process;
 pub mod plan;
+pub mod protocol;
 pub mod run;
-pub mod summary;
+mod status_table;
+mod summary;
 pub mod supervisor;
-pub mod table;

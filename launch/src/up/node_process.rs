@@ -11,29 +11,30 @@ use anyhow::Context;
 use rustix::process::{Signal, set_parent_process_death_signal};
 use tidewire_bus::latency;
 
-use crate::base::node::{Counts, Stop};
-use crate::kinds::{self, python};
-use crate::base::memory;
 use crate::base::control::{self, FromNode, NODE_ENV, SIGNALLED, SOCKET_ENV, ToNode};
+use crate::base::counts::Counts;
+use crate::base::memory;
 use crate::base::spec::NodeSpec;
+use crate::base::stop::Stop;
+use crate::kinds;
 
 /// How often counts go to the launcher.
-const REPORT_EVERY: Duration = Duration::from_millis(200);
+const REPORT_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How often what was timed does.
-const TIMES_EVERY: Duration = Duration::from_millis(500);
+const LATENCY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Signals to the launcher and to a node within this time are one.
-const SAME_SIGNAL: Duration = Duration::from_secs(1);
+const SAME_SIGNAL_WINDOW: Duration = Duration::from_secs(1);
 
 /// Runs the node of a JSON spec.
 pub fn run(spec: &str) -> anyhow::Result<()> {
     let spec: NodeSpec =
         serde_json::from_str(spec).context("the node's specification is not understood")?;
-    if spec.kind == "python" {
-        python::enter(&spec)?;
+    if let Some(exec) = kinds::find(&spec.kind).and_then(|kind| kind.hooks.exec) {
+        exec(&spec)?;
     }
-    await_share()?;
+    await_priority()?;
     if spec.resources.deadline.is_some() {
         memory::lock();
     }
@@ -76,14 +77,14 @@ pub fn run(spec: &str) -> anyhow::Result<()> {
 
 /// Becomes another program that ends with the launcher.
 pub fn exec(program: &[String]) -> anyhow::Result<()> {
-    await_share()?;
+    await_priority()?;
     let (program, args) = program.split_first().context("no program given")?;
     let error = Command::new(program).args(args).stdin(Stdio::null()).exec();
     Err(error).with_context(|| format!("cannot run {program}"))
 }
 
 /// Waits until the launcher has given this process its priority, which all threads and children inherit.
-fn await_share() -> anyhow::Result<()> {
+fn await_priority() -> anyhow::Result<()> {
     // Should the launcher be killed, this process drains and ends like on Ctrl-C.
     set_parent_process_death_signal(Some(Signal::TERM))
         .context("cannot tie this process to the launcher")?;
@@ -127,11 +128,12 @@ fn stop_on_own_signal(
 ) -> std::io::Result<()> {
     let watch = move || {
         while !stop.is_set() {
-            std::thread::sleep(REPORT_EVERY);
+            std::thread::sleep(REPORT_INTERVAL);
             if signalled.flag().swap(false, Ordering::AcqRel) {
                 let at = Instant::now();
-                stop.wait_or(|| stopping.get().is_some() || at.elapsed() >= SAME_SIGNAL);
-                if stopping.get().is_none_or(|since| at.duration_since(*since) > SAME_SIGNAL) {
+                stop.wait_or(|| stopping.get().is_some() || at.elapsed() >= SAME_SIGNAL_WINDOW);
+                if stopping.get().is_none_or(|since| at.duration_since(*since) > SAME_SIGNAL_WINDOW)
+                {
                     stop.set();
                 }
             }
@@ -148,7 +150,7 @@ fn send_times(launcher: &UnixStream) -> std::io::Result<()> {
 fn report(launcher: &UnixStream, counts: &Counts, signalled: &Stop, done: &Stop) {
     let (mut ready, mut timed) = (false, Instant::now());
     loop {
-        if timed.elapsed() >= TIMES_EVERY {
+        if timed.elapsed() >= LATENCY_INTERVAL {
             timed = Instant::now();
             // That the launcher is gone shows below.
             let _ = send_times(launcher);
@@ -168,7 +170,7 @@ fn report(launcher: &UnixStream, counts: &Counts, signalled: &Stop, done: &Stop)
         }
         let begun = Instant::now();
         // Short naps until ready: others wait for it.
-        let pause = if ready { REPORT_EVERY } else { REPORT_EVERY / 10 };
+        let pause = if ready { REPORT_INTERVAL } else { REPORT_INTERVAL / 10 };
         done.wait_or(|| begun.elapsed() >= pause || signalled.is_set() != was_signalled);
         if done.is_set() {
             return;

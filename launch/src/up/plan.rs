@@ -1,7 +1,6 @@
 //! What the launcher runs: a launch file's graph, resolved to processes.
 
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use crate::base::spec::{BusSpec, NodeSpec};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -11,64 +10,13 @@ use tidewire_graph::{
 };
 use tidewire_resources::Demand;
 
+use super::demand;
 use super::file_staging::Folders;
 use super::protocol::Management;
-use crate::base::bus::{Bus, Network};
-use crate::kinds::{alert, kind};
-use super::demand;
-
-/// Everything a built-in node needs to know; the launcher hands it over as JSON.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct NodeSpec {
-    /// Full name, its participant's name: `site/name`.
-    pub name: String,
-    /// Built-in kind.
-    pub kind: String,
-    /// DDS domain.
-    pub domain: u16,
-    /// Interfaces and peers.
-    pub network: Network,
-    /// IDL search paths.
-    pub types: Vec<PathBuf>,
-    /// `FILE[::PROFILE]`.
-    pub qos: Option<String>,
-    /// Topic name in code → on the bus.
-    pub remap: BTreeMap<String, String>,
-    /// Full names of participants that must read before the first sample is written.
-    pub wait_for: Vec<String>,
-    /// The kind's own options.
-    pub params: serde_json::Value,
-    /// What its launch file allows it, and asks of it.
-    pub resources: Resources,
-    /// Where its server was before it came back: open pages wait for it there. It is taken if any free port will do.
-    pub was_at: Option<SocketAddr>,
-}
-
-impl NodeSpec {
-    /// A node of a command, called `name` unless the arguments name it.
-    pub fn of(bus: &Bus, name: &str, kind: &str, params: serde_json::Value) -> Self {
-        Self {
-            name: bus.name.clone().unwrap_or_else(|| name.into()),
-            kind: kind.into(),
-            domain: bus.domain,
-            network: bus.network.clone(),
-            types: bus.types.clone(),
-            qos: bus.qos.clone(),
-            params,
-            ..Self::default()
-        }
-    }
-}
-
-/// A domain, and how it is joined.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct BusSpec {
-    pub domain: u16,
-    pub network: Network,
-    /// `FILE[::PROFILE]`.
-    pub qos: Option<String>,
-}
+use crate::base::bus::Network;
+use crate::kinds;
+use crate::kinds::kind::{self, Kind, Launch, ParamMap, Phase, Placement, Role};
+use crate::kinds::shared::cluster::is_clustered;
 
 /// What to start.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -84,41 +32,8 @@ pub enum Program {
     },
 }
 
-/// When a node stops in a shutdown: each phase waits for the one before, so that what the first
-/// ones said last still arrives at the last ones.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Phase {
-    /// Writes samples of its own.
-    Source,
-    /// Writes because of what it reads.
-    Detector,
-    /// Carries samples to other sites.
-    Bridge,
-    /// Keeps them.
-    Recorder,
-    /// Shows them.
-    Viewer,
-}
-
-impl Phase {
-    /// In the order of stopping. A viewer is told first and waited for last: nobody waits for what
-    /// it shows.
-    pub const STEPS: [Self; 4] = [Self::Source, Self::Detector, Self::Bridge, Self::Recorder];
-
-    /// The phase of a built-in kind; unknown kinds and executables count as sources.
-    pub fn of_kind(kind: &str) -> Self {
-        match kind {
-            "detect" | "forecast" | "stream" | "alert" | "python" => Self::Detector,
-            "bridge" => Self::Bridge,
-            "record" | "serve" => Self::Recorder,
-            "view" => Self::Viewer,
-            _ => Self::Source,
-        }
-    }
-}
-
 /// One node of the plan.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub struct NodePlan {
     /// Full name: `site/name`.
     pub name: String,
@@ -126,6 +41,8 @@ pub struct NodePlan {
     pub site: String,
     /// What to start.
     pub program: Program,
+    /// `None` for an external program.
+    pub kind: Option<&'static Kind>,
     /// When to stop.
     pub phase: Phase,
     /// Full names of nodes that must be ready before this one starts.
@@ -137,7 +54,7 @@ pub struct NodePlan {
     /// Environment variables on top of the launcher's.
     pub env: Vec<(String, String)>,
     /// From asking it to stop to killing it.
-    pub patience: Duration,
+    pub stop_timeout: Duration,
     /// Where the site's samples are recorded, for recorders.
     pub recording: Option<PathBuf>,
     /// What its launch file asks of its host.
@@ -153,7 +70,7 @@ pub struct NodePlan {
 }
 
 /// A launch file, resolved.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub struct Plan {
     /// Every node after those it needs.
     pub nodes: Vec<NodePlan>,
@@ -189,18 +106,11 @@ pub fn hosts(all: &Deployment, node: &Node) -> Vec<String> {
         None if !named.is_empty() => named,
         None => [LOCAL.to_owned()]
             .into_iter()
-            .chain(others.filter(|_| demand::may_move(node)))
+            .chain(others.filter(|_| {
+                kinds::of(node).is_none_or(|(kind, _)| kind.placement == Placement::AnyHost)
+            }))
             .collect(),
     }
-}
-
-/// The recorder that a node without a host of its own has to be with.
-fn beside<'g>(all: &'g Deployment, node: &Node) -> Option<&'g Node> {
-    let Command::Builtin { kind, params } = &node.command else { return None };
-    let is_free = all.wishes.get(&node.name).is_none_or(|it| it.hosts.is_empty());
-    recorder(&all.graph, node).filter(|_| {
-        is_free && ["alert", "stream"].contains(&&**kind) && !params.contains_key("dir")
-    })
 }
 
 fn plan(
@@ -223,57 +133,29 @@ fn plan(
     let site = node.site.clone().unwrap_or_default();
     let full =
         |name: &String| graph.node(name).map_or_else(|| name.clone(), Node::participant_name);
-    let mut recording = None;
-    let (program, phase) = match &node.command {
+    let kind = kinds::of(node).map(|(kind, _)| kind);
+    let recording = records_topics(node).then(|| folder(node, output));
+    let program = match &node.command {
         Command::Executable { argv, cwd } => {
-            (Program::External { argv: argv.clone(), cwd: cwd.clone() }, Phase::Source)
+            Program::External { argv: argv.clone(), cwd: cwd.clone() }
         }
-        Command::Builtin { kind, params } => {
-            let phase = Phase::of_kind(kind);
-            let mut params = params.clone();
-            if phase == Phase::Recorder {
-                let dir = folder(node, output);
-                params.insert("dir".into(), dir.display().to_string().into());
-                recording = (kind == "record").then_some(dir);
-            }
-            if kind == "alert" {
-                let mut usual = |name: &str, value: String| {
-                    params.entry(name).or_insert_with(|| value.into());
-                };
-                usual("output", alert::OUTPUT.to_owned());
-                let state = format!("{}.alerts.json", name.replace('/', "-"));
-                usual("state", output.join(state).display().to_string());
-                if let Some(recorder) = recorder(graph, node) {
-                    usual("dir", folder(recorder, output).display().to_string());
+        Command::Builtin { kind: kind_name, params } => {
+            let (mut params, mut written) = (params.clone(), Vec::new());
+            if let Some(kind) = kind {
+                if kind.stop_phase == Phase::Recorder {
+                    params.insert("dir".into(), folder(node, output).display().to_string().into());
                 }
+                let recording = recording_for(graph, node, output);
+                let launch = Launch { graph, node, output, recording: recording.as_deref() };
+                (kind.hooks.defaults)(&launch, &mut params);
+                written = kind.remapped_topics(&params);
             }
-            if kind == "stream"
-                && !params.contains_key("dir")
-                && let Some(recorder) = recorder(graph, node)
-            {
-                params.insert("dir".into(), folder(recorder, output).display().to_string().into());
-            }
-            if kind::has_point(kind) && !params.contains_key("point") {
-                params.insert("point".into(), name.clone().into());
-            }
-            if kind == "view" && !params.contains_key("sites") {
-                params.insert("sites".into(), sites(graph));
-            }
-            if kind == "ingress" && !params.contains_key("prefix") {
-                // What comes there has any name: all of them go under the namespace.
-                let namespace = &node.namespace;
-                let prefix =
-                    if namespace.is_empty() { String::new() } else { format!("{namespace}/") };
-                params.insert("prefix".into(), prefix.into());
-            }
-            // The simulators call their topics by plain names; a CSV player by its parameter.
-            let written = kind::topics(kind, &params);
             let spec = NodeSpec {
                 name: name.clone(),
-                kind: kind.clone(),
+                kind: kind_name.clone(),
                 domain: node.domain,
                 network,
-                types: types.iter().cloned().chain(kind::types(&mut params)).collect(),
+                types: types.iter().cloned().chain(take_types(&mut params)).collect(),
                 qos: node.qos.clone(),
                 remap: written
                     .into_iter()
@@ -288,21 +170,22 @@ fn plan(
                 },
                 was_at: None,
             };
-            (Program::Builtin(Box::new(spec)), phase)
+            Program::Builtin(Box::new(spec))
         }
     };
     NodePlan {
         name,
         site,
         program,
-        phase,
+        kind,
+        phase: kind.map_or(Phase::Source, |kind| kind.stop_phase),
         needs: node.needs.iter().map(full).collect(),
         readiness: node.readiness.clone(),
         respawn: node.respawn.clone(),
         env: node.env.clone(),
-        patience: node.stop_timeout,
+        stop_timeout: node.stop_timeout,
         recording,
-        demand: demand::usual(node, asked.clone()),
+        demand: demand::with_defaults(node, asked.clone()),
         asked,
         hosts: hosts(all, node),
         beside: beside(all, node).map(Node::participant_name),
@@ -310,51 +193,55 @@ fn plan(
     }
 }
 
-/// Where a node keeps its recording.
-fn folder(node: &Node, output: &Path) -> PathBuf {
-    // A site's recorder has the folder of its name; what else keeps something, one of its own.
-    let own = match (&node.command, &node.site) {
-        (Command::Builtin { kind, .. }, Some(site)) if kind == "record" => site,
-        _ => &node.name,
-    };
-    match &node.command {
-        Command::Builtin { params, .. } => params.get("dir").and_then(|dir| dir.as_str()),
-        Command::Executable { .. } => None,
-    }
-    .map_or_else(|| output.join(own), PathBuf::from)
+/// Removes a node's IDL search paths from its parameters.
+pub fn take_types(params: &mut ParamMap) -> Vec<PathBuf> {
+    let list = params.remove(kind::TYPES).unwrap_or_default();
+    list.as_array().into_iter().flatten().filter_map(|it| it.as_str()).map(PathBuf::from).collect()
 }
 
-/// The node whose recording another one asks: one that it needs, or else the first of its site.
-pub fn recorder<'g>(graph: &'g Graph, node: &Node) -> Option<&'g Node> {
-    let keeps = |other: &&Node| match &other.command {
-        Command::Builtin { kind, .. } => Phase::of_kind(kind) == Phase::Recorder,
-        Command::Executable { .. } => false,
+/// Whether a node records the topics of its site.
+pub fn records_topics(node: &Node) -> bool {
+    kinds::of(node).is_some_and(|(kind, _)| kind.hooks.role == Role::RecordsTopics)
+}
+
+/// The recorder whose host a node must share, unless the node names a host or a folder.
+fn beside<'g>(all: &'g Deployment, node: &Node) -> Option<&'g Node> {
+    let (kind, params) = kinds::of(node)?;
+    let is_free = all.wishes.get(&node.name).is_none_or(|it| it.hosts.is_empty());
+    let follows =
+        is_free && kind.placement == Placement::WithRecorder && !params.contains_key("dir");
+    recorder(&all.graph, node).filter(|_| follows)
+}
+
+/// The folder of a recorder's recording: its `dir`, else named after the site whose topics it records, else after the node.
+fn folder(node: &Node, output: &Path) -> PathBuf {
+    let name = node.site.as_ref().filter(|_| records_topics(node)).unwrap_or(&node.name);
+    let dir = kinds::of(node).and_then(|(_, params)| params.get("dir")?.as_str());
+    dir.map_or_else(|| output.join(name), PathBuf::from)
+}
+
+/// See [`Launch::recording`].
+pub fn recording_for(graph: &Graph, node: &Node, output: &Path) -> Option<PathBuf> {
+    recorder(graph, node).map(|recorder| folder(recorder, output))
+}
+
+/// The recorder that a node queries: one that it needs, else the first of its site.
+fn recorder<'g>(graph: &'g Graph, node: &Node) -> Option<&'g Node> {
+    let is_recorder = |other: &&Node| {
+        kinds::of(other).is_some_and(|(kind, _)| kind.stop_phase == Phase::Recorder)
     };
-    let mut recorders = graph.nodes.iter().filter(keeps);
+    let mut recorders = graph.nodes.iter().filter(is_recorder);
     let needed = recorders.clone().find(|other| node.needs.contains(&other.name));
     needed.or_else(|| recorders.find(|other| other.site == node.site))
 }
 
-/// All sites of the graph, as a viewer takes them.
-fn sites(graph: &Graph) -> serde_json::Value {
-    let site = |s: &tidewire_graph::Site| {
-        serde_json::json!({
-            "name": s.name, "domain": s.domain, "interfaces": s.interfaces, "peers": s.peers,
-        })
-    };
-    graph.sites.iter().map(site).collect()
-}
-
-/// The recorders a node needs: whatever it writes before they read is not in the books.
+/// The recorders that a node needs. Samples written before their readers exist would be missing from the recording.
 fn wait_for(graph: &Graph, node: &Node) -> Vec<String> {
-    let recorders = node.needs.iter().filter_map(|need| graph.node(need));
-    recorders
-        .filter(|n| {
-            let Command::Builtin { kind, params } = &n.command else { return false };
-            // Those of a cluster listen over DDS alone, where they have no name.
-            let alone = ["cluster", "join"].iter().all(|name| !params.contains_key(*name));
-            n.domain == node.domain && kind == "record" && alone
-        })
+    // Members of a cluster read over DDS only, where participants have no names.
+    let is_alone = |other: &Node| kinds::of(other).is_some_and(|(_, params)| !is_clustered(params));
+    let needed = node.needs.iter().filter_map(|need| graph.node(need));
+    needed
+        .filter(|other| other.domain == node.domain && records_topics(other) && is_alone(other))
         .map(Node::participant_name)
         .collect()
 }
@@ -365,9 +252,10 @@ mod tests {
 
     #[test]
     fn sources_stop_first_and_recorders_after_bridges() {
-        let order: Vec<_> = ["pump", "detect", "bridge", "record"].map(Phase::of_kind).into();
+        let phase = |kind| kinds::find(kind).unwrap().stop_phase;
+        let order: Vec<_> = ["pump", "detect", "bridge", "record"].map(phase).into();
         assert_eq!(order, Phase::STEPS);
-        assert_eq!(Phase::of_kind("view"), Phase::Viewer);
+        assert_eq!(phase("view"), Phase::Viewer);
     }
 
     #[test]
@@ -378,7 +266,7 @@ mod tests {
                       bell: {kind: alert, site: b, params: {rules: r.yaml}}\n  \
                       pump: {kind: pump, site: a}\n  \
                       eyes: {kind: view, site: a, host: any}\n";
-        let options = tidewire_graph::Options { kinds: &kind::KINDS, ..Default::default() };
+        let options = tidewire_graph::Options { kinds: &kinds::SCHEMAS, ..Default::default() };
         let all = Deployment::parse("a.yaml", text, &options).unwrap();
         let hosts: Vec<String> =
             all.graph.nodes.iter().map(|node| hosts(&all, node).join(" ")).collect();
@@ -396,7 +284,7 @@ mod tests {
                       bell: {kind: alert, site: plant, params: {rules: r.yaml}}\n  \
                       gong: {kind: alert, site: lab, needs: door, params: {rules: r.yaml, output: gong}}\n  \
                       other: {run: [sleep, '1'], site: lab}\n";
-        let options = tidewire_graph::Options { kinds: &kind::KINDS, ..Default::default() };
+        let options = tidewire_graph::Options { kinds: &kinds::SCHEMAS, ..Default::default() };
         let all = Deployment::parse("a.yaml", text, &options).unwrap();
         let plan = Plan::new(
             &all,

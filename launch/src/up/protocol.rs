@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 use tidewire_resources::host::Abilities;
 use tidewire_resources::{Demand, Reading, Step};
 
-use super::audit::Books;
+use super::audit::Audit;
+use super::plan::Program;
 use crate::base::control::{FromNode, ToNode};
 use crate::base::spec::BusSpec;
-use super::plan::Program;
 
 /// How far a keeper manages the resources of its host.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,7 +39,7 @@ impl Greeting {
 
 /// What a keeper is told first.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Charter {
+pub struct HostConfig {
     /// What the launch file calls its host.
     pub host: String,
     pub management: Management,
@@ -58,20 +58,23 @@ pub struct Charter {
 /// From the supervisor to a keeper.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Order {
+pub enum Request {
     Start(Box<Start>),
     /// The node works.
     Ready(String),
-    Tell(String, ToNode),
+    #[serde(rename = "tell")]
+    Forward(String, ToNode),
     /// Have the node finish.
     Stop(String),
     Kill(String),
     /// The run ends: change nothing any more.
-    Rest,
+    #[serde(rename = "rest")]
+    Freeze,
     /// Say what the recording in this folder holds, also in these tables.
     Audit(PathBuf, Vec<String>),
     /// The launcher is still there.
-    Beat,
+    #[serde(rename = "beat")]
+    Heartbeat,
 }
 
 /// A process to start.
@@ -85,13 +88,14 @@ pub struct Start {
     /// Where steps are published for it.
     pub bus: Option<BusSpec>,
     /// Files that it needs: where to put each, and what is in it, in Base64. A folder has nothing.
-    pub luggage: Vec<(PathBuf, Option<String>)>,
+    #[serde(rename = "luggage")]
+    pub files: Vec<(PathBuf, Option<String>)>,
 }
 
 /// From a keeper to the supervisor.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum News {
+pub enum HostEvent {
     /// The first word.
     Hello(Abilities),
     /// Once a second.
@@ -101,14 +105,16 @@ pub enum News {
     Started(String),
     /// A node cannot start here, and why.
     Refused(String, String),
-    Said(String, FromNode),
+    #[serde(rename = "said")]
+    Message(String, FromNode),
     /// What a node has logged, from another host.
     Logged(String, String),
     /// After all that the node has said.
     Ended(String, End),
-    Audited(Result<Books, String>),
+    Audited(Result<Audit, String>),
     /// The keeper is still there.
-    Beat,
+    #[serde(rename = "beat")]
+    Heartbeat,
 }
 
 /// How a process has ended.

@@ -9,14 +9,14 @@ use tidewire_graph::{Class, LOCAL};
 use tidewire_resources::host::Means;
 use tidewire_resources::report::Report as Latencies;
 
-use super::audit::Books;
-use super::protocol::Management;
-use crate::kinds::kind::Phase;
+use super::audit::Audit;
 use super::plan::Plan;
-use super::summary::{self, Book, Summary};
+use super::protocol::Management;
+use super::status_table::StatusTable;
+use super::summary::{self, Summary, TopicCounts};
 use super::supervisor::{Node, Supervisor};
-use super::status_table::Picture;
 use crate::base::output::{self, plain};
+use crate::kinds::kind::{Phase, Role};
 
 /// How a run ended.
 pub struct Outcome {
@@ -33,8 +33,8 @@ pub struct Outcome {
     /// What the nodes hold that were written over HTTP, and where other hosts have their recordings.
     pub served: Vec<String>,
     /// Nodes that were stopped against their will, and samples that Python functions have missed: a line each.
-    pub troubles: Vec<String>,
-    pub nodes: Vec<Whereabouts>,
+    pub warnings: Vec<String>,
+    pub nodes: Vec<NodeLocation>,
     /// Steps of the resource manager after each node's first one.
     pub changes: u64,
     pub latencies: Latencies,
@@ -42,7 +42,7 @@ pub struct Outcome {
 
 /// Where a node ran last, and as what.
 #[derive(serde::Serialize)]
-pub struct Whereabouts {
+pub struct NodeLocation {
     node: String,
     host: Option<String>,
     class: Option<Class>,
@@ -63,8 +63,8 @@ pub struct Gap {
 
 impl Outcome {
     /// Topics whose counts disagree.
-    pub fn unbalanced(&self) -> impl Iterator<Item = &Book> {
-        self.summary.topics.iter().filter(|b| !b.balances())
+    pub fn mismatched(&self) -> impl Iterator<Item = &TopicCounts> {
+        self.summary.topics.iter().filter(|b| !b.counts_match())
     }
 }
 
@@ -72,7 +72,7 @@ impl Outcome {
 pub fn run(
     plan: Plan,
     management: Management,
-    lasts: Duration,
+    limit: Duration,
     quiet: bool,
 ) -> anyhow::Result<Outcome> {
     for dir in
@@ -87,40 +87,40 @@ pub fn run(
         ));
     }
     let mut supervisor = Supervisor::new(plan, management)?;
-    let mut picture = Picture::new(quiet);
+    let mut table = StatusTable::new(quiet);
     let started = Instant::now();
-    let mut interrupted = supervisor.meet_hosts()?;
+    let mut interrupted = supervisor.await_hosts()?;
     while !interrupted && !supervisor.all_up() {
         interrupted = supervisor.turn(Duration::from_millis(20));
-        give_up_on_failures(&mut supervisor, &mut picture)?;
-        picture.draw(&supervisor, lasts);
+        give_up_on_failures(&mut supervisor, &mut table)?;
+        table.draw(&supervisor, limit);
     }
     if !interrupted {
-        picture.clear();
+        table.clear();
         show_hosts(&supervisor, management, quiet);
         show_places(&supervisor, quiet);
     }
-    picture.begin();
+    table.begin();
     // Who stops it before all are up, has seen those that were.
     let begun = if interrupted { started } else { Instant::now() };
-    while !interrupted && (lasts.is_zero() || begun.elapsed() < lasts) && supervisor.has_sources() {
+    while !interrupted && (limit.is_zero() || begun.elapsed() < limit) && supervisor.has_sources() {
         interrupted = supervisor.turn(Duration::from_millis(50));
-        picture.draw(&supervisor, lasts);
+        table.draw(&supervisor, limit);
     }
     let lasted = begun.elapsed();
-    picture.clear();
+    table.clear();
     supervisor.stop();
-    Ok(balance(&mut supervisor, lasted))
+    Ok(conclude(&mut supervisor, lasted))
 }
 
 /// Says which host has which nodes, and what they do not get there.
 fn show_hosts(supervisor: &Supervisor, management: Management, quiet: bool) {
-    let tell = if quiet { output::note } else { output::say };
+    let print = if quiet { output::note } else { output::say };
     for (at, host) in supervisor.hosts.iter().enumerate() {
         let nodes: Vec<&Node> =
             supervisor.nodes.iter().filter(|node| node.host == Some(at)).collect();
         if supervisor.hosts.len() > 1 && !nodes.is_empty() {
-            tell(&format!(
+            print(&format!(
                 "on {}: {}",
                 host.name,
                 nodes.iter().map(|it| &*it.plan.name).collect::<Vec<_>>().join(", ")
@@ -133,7 +133,7 @@ fn show_hosts(supervisor: &Supervisor, management: Management, quiet: bool) {
         let is_wanted = management != Management::Off
             && nodes.iter().any(|it| it.plan.demand.resources.class.is_some());
         if !quiet && is_wanted && !missing.is_empty() {
-            tell(&format!(
+            print(&format!(
                 "the host `{}` does not allow {}: see `tidewire doctor` there",
                 host.name,
                 missing.join(", ")
@@ -154,40 +154,40 @@ fn show_hosts(supervisor: &Supervisor, management: Management, quiet: bool) {
 
 /// Says where there is something to look at.
 fn show_places(supervisor: &Supervisor, quiet: bool) {
-    let tell = if quiet { output::note } else { output::say };
+    let print = if quiet { output::note } else { output::say };
     let several = supervisor.nodes.iter().filter(|node| node.page().is_some()).count() > 1;
     for node in &supervisor.nodes {
         if let Some(page) = node.page() {
             let of =
                 if several { format!("  ({})", plain(&node.plan.name)) } else { String::new() };
-            tell(&format!("look at it: {page}/{of}"));
+            print(&format!("look at it: {page}/{of}"));
         }
     }
     for node in supervisor.nodes.iter().filter(|node| node.plan.phase == Phase::Viewer) {
         if !node.report.note.is_empty() {
             let place = plain(&node.report.note);
             let place = place.strip_prefix("live view: ").unwrap_or(&place);
-            tell(&format!("in Rerun:   {place}"));
+            print(&format!("in Rerun:   {place}"));
         }
     }
 }
 
 /// A graph that never came up is worth nothing: its failure is told with the node's last words.
-fn give_up_on_failures(supervisor: &mut Supervisor, picture: &mut Picture) -> anyhow::Result<()> {
+fn give_up_on_failures(supervisor: &mut Supervisor, table: &mut StatusTable) -> anyhow::Result<()> {
     if let Err(error) = supervisor.check_hosts() {
-        picture.clear();
+        table.clear();
         supervisor.stop();
         return Err(error);
     }
     let Some(failed) = supervisor.failed().next().map(|n| n.plan.name.clone()) else {
         return Ok(());
     };
-    picture.clear();
+    table.clear();
     let log = supervisor.log(&failed);
     let mut words = supervisor.last_lines(&failed, 12);
     // Each try says the same.
-    let mut told = BTreeSet::new();
-    words.retain(|line| told.insert(line.clone()));
+    let mut seen = BTreeSet::new();
+    words.retain(|line| seen.insert(line.clone()));
     supervisor.stop();
     let mut text = format!("node `{failed}` failed to start; its log {} ends with", log.display());
     for line in &words {
@@ -200,13 +200,13 @@ fn give_up_on_failures(supervisor: &mut Supervisor, picture: &mut Picture) -> an
     bail!(text);
 }
 
-fn balance(supervisor: &mut Supervisor, lasted: Duration) -> Outcome {
+fn conclude(supervisor: &mut Supervisor, lasted: Duration) -> Outcome {
     let (mut topics, mut problems, mut faults, mut anomalies) =
         (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-    let (mut recordings, mut abroad) = (Vec::new(), Vec::new());
+    let (mut recordings, mut remote) = (Vec::new(), Vec::new());
     // Samples on disk: several recorders of a site may have the same ones.
     let (mut disk, mut samples) = (0, 0);
-    let mut sites: Vec<(String, Vec<Books>)> = Vec::new();
+    let mut sites: Vec<(String, Vec<Audit>)> = Vec::new();
     for index in 0..supervisor.nodes.len() {
         let node = &supervisor.nodes[index];
         let (site, Some(dir)) = (node.plan.site.clone(), node.plan.recording.clone()) else {
@@ -216,8 +216,8 @@ fn balance(supervisor: &mut Supervisor, lasted: Duration) -> Outcome {
         if !node.has_worked {
             continue;
         }
-        match supervisor.whereabouts(node, &dir) {
-            (Some(host), dir) => abroad.push(format!(
+        match supervisor.location(node, &dir) {
+            (Some(host), dir) => remote.push(format!(
                 "{} has recorded into {} on the host `{host}`",
                 node.plan.name,
                 dir.display()
@@ -230,34 +230,34 @@ fn balance(supervisor: &mut Supervisor, lasted: Duration) -> Outcome {
         });
         let names = at_site(supervisor, &site).flat_map(Node::topics).cloned().collect();
         match supervisor.audit(index, &dir, names) {
-            Ok(mut books) => {
-                disk += books.disk;
-                faults.append(&mut books.faults);
-                anomalies.append(&mut books.anomalies);
-                problems.extend(books.problems.iter().map(|problem| format!("{site} {problem}")));
-                sites[at].1.push(books);
+            Ok(mut audits) => {
+                disk += audits.disk;
+                faults.append(&mut audits.faults);
+                anomalies.append(&mut audits.anomalies);
+                problems.extend(audits.problems.iter().map(|problem| format!("{site} {problem}")));
+                sites[at].1.push(audits);
             }
             Err(problem) => problems.push(problem),
         }
     }
-    for (site, books) in &sites {
-        let recorded = books.iter().flat_map(|books| books.recorded.keys());
+    for (site, audits) in &sites {
+        let recorded = audits.iter().flat_map(|audits| audits.recorded.keys());
         let names: BTreeSet<String> =
             at_site(supervisor, site).flat_map(Node::topics).chain(recorded).cloned().collect();
         for topic in names {
-            let book = book(supervisor, site, &topic, books, &mut problems);
+            let counts = counts(supervisor, site, &topic, audits, &mut problems);
             let keep = recorders(supervisor, site).filter(|it| it.topic(&topic).recorded > 0);
-            samples += book.recorded * keep.count().max(1) as u64;
+            samples += counts.recorded * keep.count().max(1) as u64;
             // Topics that a node only offers, such as the output of a detector that saw nothing.
-            if book
-                != (Book {
-                    site: book.site.clone(),
-                    topic: book.topic.clone(),
-                    snapshots: book.snapshots,
-                    ..Book::default()
+            if counts
+                != (TopicCounts {
+                    site: counts.site.clone(),
+                    topic: counts.topic.clone(),
+                    snapshots: counts.snapshots,
+                    ..TopicCounts::default()
                 })
             {
-                topics.push(book);
+                topics.push(counts);
             }
         }
     }
@@ -271,9 +271,9 @@ fn balance(supervisor: &mut Supervisor, lasted: Duration) -> Outcome {
     Outcome {
         gaps: gaps(supervisor, &summary),
         failures: failures(supervisor),
-        served: [notes(supervisor, "serve"), abroad].concat(),
-        troubles: [forced(supervisor), notes(supervisor, "python")].concat(),
-        nodes: supervisor.nodes.iter().map(|node| whereabouts(supervisor, node)).collect(),
+        served: [notes(supervisor, Role::StoresRows), remote].concat(),
+        warnings: [forced(supervisor), notes(supervisor, Role::RunsUserCode)].concat(),
+        nodes: supervisor.nodes.iter().map(|node| location(supervisor, node)).collect(),
         changes: supervisor.changes,
         latencies: std::mem::take(&mut supervisor.latencies),
         summary,
@@ -282,50 +282,51 @@ fn balance(supervisor: &mut Supervisor, lasted: Duration) -> Outcome {
     }
 }
 
-fn book(
+fn counts(
     supervisor: &Supervisor,
     site: &str,
     topic: &str,
-    books: &[Books],
+    audits: &[Audit],
     problems: &mut Vec<String>,
-) -> Book {
-    let mut book = Book { site: site.to_owned(), topic: topic.to_owned(), ..Book::default() };
-    book.written = supervisor.written(site, topic);
+) -> TopicCounts {
+    let mut counts =
+        TopicCounts { site: site.to_owned(), topic: topic.to_owned(), ..TopicCounts::default() };
+    counts.written = supervisor.written(site, topic);
     // Each recorder that keeps the topic has to have all of it.
     let reports = || recorders(supervisor, site).map(|it| it.topic(topic));
     let kept = || reports().filter(|report| report.received > 0);
-    book.received = kept().map(|report| report.received).min().unwrap_or(0);
-    book.recorded = kept().map(|report| report.recorded).min().unwrap_or(0);
+    counts.received = kept().map(|report| report.received).min().unwrap_or(0);
+    counts.recorded = kept().map(|report| report.recorded).min().unwrap_or(0);
     // All others have to have everything.
     let waits = |node: &&Node| !node.report.details["snapshot"].is_null();
     let is_whole = |node: &Node| node.topic(topic).recorded == node.topic(topic).received;
     let (some, others): (Vec<&Node>, Vec<&Node>) = recorders(supervisor, site).partition(waits);
-    book.snapshots = !some.is_empty() && others.into_iter().all(is_whole);
-    let has = |books: &Books| books.recorded.contains_key(topic);
-    book.table = !books.is_empty() && !books.iter().any(has);
-    book.ruled = recorders(supervisor, site).any(|it| !it.report.details["rules"].is_null());
+    counts.snapshots = !some.is_empty() && others.into_iter().all(is_whole);
+    let has = |audits: &Audit| audits.recorded.contains_key(topic);
+    counts.table = !audits.is_empty() && !audits.iter().any(has);
+    counts.ruled = recorders(supervisor, site).any(|it| !it.report.details["rules"].is_null());
     let restarted = recorders(supervisor, site).any(|n| n.restarts > 0);
-    let recorded = books.iter().filter_map(|books| books.recorded.get(topic).copied()).min();
+    let recorded = audits.iter().filter_map(|audits| audits.recorded.get(topic).copied()).min();
     if restarted && let Some(recorded) = recorded {
         // What a killed recorder acknowledged after its last report is known to the recording only.
-        book.recorded = recorded;
-        book.received = book.received.max(recorded);
+        counts.recorded = recorded;
+        counts.received = counts.received.max(recorded);
     }
     let (mut rows, mut failed) = (Vec::new(), None);
-    for books in books {
-        match books.rows.get(topic) {
+    for audits in audits {
+        match audits.rows.get(topic) {
             Some(Ok(count)) => rows.push(*count),
-            Some(Err(error)) if has(books) => problems.push(format!("{site} {topic}: {error}")),
+            Some(Err(error)) if has(audits) => problems.push(format!("{site} {topic}: {error}")),
             // Not every recorder has to keep it.
             Some(Err(error)) => failed = Some(error),
             None => {}
         }
     }
-    if rows.is_empty() && book.recorded > 0 {
+    if rows.is_empty() && counts.recorded > 0 {
         problems.extend(failed.map(|error| format!("{site} {topic}: {error}")));
     }
-    book.queried = rows.into_iter().min().unwrap_or(0);
-    book
+    counts.queried = rows.into_iter().min().unwrap_or(0);
+    counts
 }
 
 fn at_site<'a>(supervisor: &'a Supervisor, site: &'a str) -> impl Iterator<Item = &'a Node> {
@@ -341,12 +342,12 @@ fn gaps(supervisor: &Supervisor, summary: &Summary) -> Vec<Gap> {
     let away =
         supervisor.nodes.iter().filter(|n| n.plan.phase == Phase::Recorder && n.restarts > 0);
     away.map(|n| {
-        let books = || summary.topics.iter().filter(|b| b.site == n.plan.site);
+        let audits = || summary.topics.iter().filter(|b| b.site == n.plan.site);
         Gap {
             node: n.plan.name.clone(),
             down: n.down,
-            missing: books().map(|b| b.written.saturating_sub(b.recorded)).sum(),
-            again: books().map(|b| b.recorded.saturating_sub(b.written)).sum(),
+            missing: audits().map(|b| b.written.saturating_sub(b.recorded)).sum(),
+            again: audits().map(|b| b.recorded.saturating_sub(b.written)).sum(),
         }
     })
     .collect()
@@ -369,8 +370,9 @@ fn failures(supervisor: &Supervisor) -> Vec<String> {
 }
 
 /// What the nodes of a kind have said last.
-fn notes(supervisor: &Supervisor, kind: &str) -> Vec<String> {
-    let nodes = supervisor.nodes.iter().filter(|it| it.is_of(kind) && !it.report.note.is_empty());
+fn notes(supervisor: &Supervisor, role: Role) -> Vec<String> {
+    let nodes =
+        supervisor.nodes.iter().filter(|it| it.has_role(role) && !it.report.note.is_empty());
     nodes.map(|node| format!("{}: {}", node.plan.name, node.report.note)).collect()
 }
 
@@ -386,8 +388,8 @@ fn forced(supervisor: &Supervisor) -> Vec<String> {
     supervisor.nodes.iter().filter_map(line).collect()
 }
 
-fn whereabouts(supervisor: &Supervisor, node: &Node) -> Whereabouts {
-    Whereabouts {
+fn location(supervisor: &Supervisor, node: &Node) -> NodeLocation {
+    NodeLocation {
         node: node.plan.name.clone(),
         host: node.host.map(|at| supervisor.hosts[at].name.clone()),
         class: node.plan.demand.resources.class,

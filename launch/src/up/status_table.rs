@@ -6,14 +6,14 @@ use std::time::{Duration, Instant};
 
 use tidewire_resources::Step;
 
-use crate::base::control::TopicReport;
-use crate::kinds::kind::Phase;
 use super::supervisor::{Host, Node, State, Supervisor};
-use crate::base::screen::Screen;
+use crate::base::control::TopicReport;
 use crate::base::output::{bytes, count, micros, paint, plain, table};
+use crate::base::screen::Screen;
+use crate::kinds::kind::{Phase, Role};
 
 /// Draws what the supervisor knows.
-pub struct Picture {
+pub struct StatusTable {
     screen: Screen,
     quiet: bool,
     drawn: Instant,
@@ -31,7 +31,7 @@ struct Row {
     kept: TopicReport,
 }
 
-impl Picture {
+impl StatusTable {
     /// A picture on standard output; none at all when `quiet`.
     pub fn new(quiet: bool) -> Self {
         let screen = Screen::new();
@@ -46,7 +46,7 @@ impl Picture {
     }
 
     /// Draws, if it is time.
-    pub fn draw(&mut self, supervisor: &Supervisor, lasts: Duration) {
+    pub fn draw(&mut self, supervisor: &Supervisor, limit: Duration) {
         let nodes = &supervisor.nodes;
         let since = self.drawn.elapsed();
         if self.quiet || since < self.every {
@@ -68,7 +68,7 @@ impl Picture {
         let text = if self.screen.live() {
             let hosts: String = supervisor.hosts.iter().map(host).collect();
             let below = paint("2", &[hosts, last(3)].concat());
-            [full(nodes, &rows, &rates, self.begun, lasts), below].concat()
+            [full(nodes, &rows, &rates, self.begun, limit), below].concat()
         } else {
             [last(new), brief(nodes, &rows, &rates, self.begun)].concat()
         };
@@ -99,7 +99,7 @@ fn rows(nodes: &[Node]) -> BTreeMap<(String, String), Row> {
         }
     }
     // Rows of windows are as old as their window: that is no time on the way.
-    for node in nodes.iter().filter(|node| node.is_of("stream")) {
+    for node in nodes.iter().filter(|node| node.has_role(Role::WritesWindows)) {
         for topic in node.topics() {
             if let Some(row) = rows.get_mut(&(node.plan.site.clone(), topic.clone())) {
                 row.kept.latency_us = None;
@@ -133,7 +133,7 @@ fn states(nodes: &[Node]) -> String {
     for node in nodes {
         match node.state {
             State::Failed => parts.push(paint("31", &format!("{} failed", node.plan.name))),
-            State::Resting(_) => parts.push(paint("33", &format!("{} restarts", node.plan.name))),
+            State::Backoff(_) => parts.push(paint("33", &format!("{} restarts", node.plan.name))),
             _ => {}
         }
     }
@@ -141,7 +141,7 @@ fn states(nodes: &[Node]) -> String {
 }
 
 fn anomalies(nodes: &[Node]) -> u64 {
-    let detectors = nodes.iter().filter(|node| node.is_of("detect"));
+    let detectors = nodes.iter().filter(|node| node.has_role(Role::WritesAnomalies));
     detectors.map(|n| n.topics().map(|t| n.topic(t).written).max().unwrap_or(0)).sum()
 }
 
@@ -153,12 +153,12 @@ fn disk(nodes: &[Node]) -> u64 {
     nodes.iter().map(|n| n.report.bytes_on_disk).sum()
 }
 
-fn clock(begun: Instant, lasts: Duration) -> String {
+fn clock(begun: Instant, limit: Duration) -> String {
     let now = begun.elapsed().as_secs_f64();
-    if lasts.is_zero() {
+    if limit.is_zero() {
         format!("{now:.0} s, Ctrl-C ends")
     } else {
-        format!("{now:.0} of {:.0} s", lasts.as_secs_f64())
+        format!("{now:.0} of {:.0} s", limit.as_secs_f64())
     }
 }
 
@@ -167,7 +167,7 @@ fn full(
     rows: &BTreeMap<(String, String), Row>,
     rates: &BTreeMap<(String, String), f64>,
     begun: Instant,
-    lasts: Duration,
+    limit: Duration,
 ) -> String {
     let cells = rows.iter().map(|(key, row)| {
         let (p50, p99) =
@@ -187,7 +187,7 @@ fn full(
     let mut text = table(&headers, cells);
     text.push_str(&format!(
         "\n{}  {}  {:.0} samples/s  {} on disk  lag {:.0} ms  {} anomalies\n",
-        clock(begun, lasts),
+        clock(begun, limit),
         states(nodes),
         rates.values().fold(0.0, |sum, rate| sum + rate),
         bytes(disk(nodes)),

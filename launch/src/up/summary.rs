@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Summary {
     /// One entry per site and topic.
-    pub topics: Vec<Book>,
+    pub topics: Vec<TopicCounts>,
     /// How the detectors did.
     pub anomalies: Score,
     /// Size of the recordings over the samples in them.
@@ -23,7 +23,7 @@ pub struct Summary {
 
 /// One topic at one site.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Book {
+pub struct TopicCounts {
     /// Namespace of the site in the launch file.
     pub site: String,
     /// Topic name.
@@ -47,9 +47,9 @@ pub struct Book {
     pub snapshots: bool,
 }
 
-impl Book {
+impl TopicCounts {
     /// Whether all four counts agree. What only programs outside the launch file write has no count of written samples.
-    pub fn balances(&self) -> bool {
+    pub fn counts_match(&self) -> bool {
         let found = match self.table {
             _ if self.ruled => self.queried <= self.recorded,
             true => self.queried <= self.recorded && (self.queried > 0) == (self.recorded > 0),
@@ -239,28 +239,36 @@ mod tests {
 
     #[test]
     fn books_balance_to_the_sample() {
-        let book = Book { written: 5, received: 5, recorded: 5, queried: 5, ..Book::default() };
-        assert!(book.balances() && Book { written: 0, ..book.clone() }.balances());
-        assert!(!Book { written: book.written + 1, ..book.clone() }.balances());
-        assert!(!Book { queried: 4, ..book.clone() }.balances());
-        assert!(Book { queried: 0, ruled: true, ..book.clone() }.balances());
-        let part = Book { recorded: 3, queried: 3, ..book.clone() };
-        assert!(!part.balances());
-        assert!(Book { snapshots: true, ..part.clone() }.balances());
-        assert!(!Book { snapshots: true, queried: 2, ..part }.balances());
-        let lines = Book { table: true, ..book };
-        assert!(Book { queried: 4, ..lines.clone() }.balances());
-        assert!(!Book { queried: 0, ..lines.clone() }.balances());
-        assert!(!Book { queried: 6, ..lines }.balances());
+        let counts = TopicCounts {
+            written: 5,
+            received: 5,
+            recorded: 5,
+            queried: 5,
+            ..TopicCounts::default()
+        };
+        assert!(
+            counts.counts_match() && TopicCounts { written: 0, ..counts.clone() }.counts_match()
+        );
+        assert!(!TopicCounts { written: counts.written + 1, ..counts.clone() }.counts_match());
+        assert!(!TopicCounts { queried: 4, ..counts.clone() }.counts_match());
+        assert!(TopicCounts { queried: 0, ruled: true, ..counts.clone() }.counts_match());
+        let part = TopicCounts { recorded: 3, queried: 3, ..counts.clone() };
+        assert!(!part.counts_match());
+        assert!(TopicCounts { snapshots: true, ..part.clone() }.counts_match());
+        assert!(!TopicCounts { snapshots: true, queried: 2, ..part }.counts_match());
+        let lines = TopicCounts { table: true, ..counts };
+        assert!(TopicCounts { queried: 4, ..lines.clone() }.counts_match());
+        assert!(!TopicCounts { queried: 0, ..lines.clone() }.counts_match());
+        assert!(!TopicCounts { queried: 6, ..lines }.counts_match());
     }
 
     #[test]
     fn the_json_is_what_scripts_rely_on() {
         let summary = Summary {
-            topics: vec![Book {
+            topics: vec![TopicCounts {
                 site: "plant".into(),
                 topic: "vibration".into(),
-                ..Book::default()
+                ..TopicCounts::default()
             }],
             anomalies: Score::default(),
             bytes_per_sample: 12.5,

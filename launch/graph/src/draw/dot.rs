@@ -2,14 +2,14 @@
 
 use std::fmt::Write;
 
-use super::Picture;
+use super::Diagram;
 use crate::graph::Graph;
 
 /// The graph in Graphviz' language: a box per node, an ellipse per topic, a cluster per site.
 pub fn to_dot(graph: &Graph) -> String {
-    let picture = Picture::new(graph);
+    let diagram = Diagram::new(graph);
     let mut out = String::from("digraph tidewire {\n  rankdir=LR;\n  node [shape=box];\n");
-    for (index, group) in picture.groups.iter().enumerate() {
+    for (index, group) in diagram.groups.iter().enumerate() {
         put(&mut out, format_args!("  subgraph cluster_{index} {{\n"));
         put(&mut out, format_args!("    label=\"{}\";\n", escape(&group.title)));
         for &node in &group.nodes {
@@ -18,12 +18,12 @@ pub fn to_dot(graph: &Graph) -> String {
             put(&mut out, format_args!("    n{node} [label=\"{label}\"];\n"));
         }
         for &topic in &group.topics {
-            let name = escape(&picture.topics[topic].name);
+            let name = escape(&diagram.topics[topic].name);
             put(&mut out, format_args!("    t{topic} [label=\"{name}\", shape=ellipse];\n"));
         }
         out.push_str("  }\n");
     }
-    for (index, topic) in picture.topics.iter().enumerate() {
+    for (index, topic) in diagram.topics.iter().enumerate() {
         for writer in &topic.writers {
             put(&mut out, format_args!("  n{writer} -> t{index};\n"));
         }
@@ -31,7 +31,7 @@ pub fn to_dot(graph: &Graph) -> String {
             put(&mut out, format_args!("  t{index} -> n{reader};\n"));
         }
     }
-    for (needed, needing) in picture.needs() {
+    for (needed, needing) in diagram.needs() {
         put(&mut out, format_args!("  n{needed} -> n{needing} [style=dashed];\n"));
     }
     out.push_str("}\n");

@@ -2,14 +2,14 @@
 
 use std::fmt::Write;
 
-use super::Picture;
+use super::Diagram;
 use crate::graph::Graph;
 
 /// The graph as a Mermaid flowchart: a box per node, a round one per topic, a frame per site.
 pub fn to_mermaid(graph: &Graph) -> String {
-    let picture = Picture::new(graph);
+    let diagram = Diagram::new(graph);
     let mut out = String::from("flowchart LR\n");
-    for (index, group) in picture.groups.iter().enumerate() {
+    for (index, group) in diagram.groups.iter().enumerate() {
         put(&mut out, format_args!("  subgraph g{index}[\"{}\"]\n", escape(&group.title)));
         for &node in &group.nodes {
             let n = &graph.nodes[node];
@@ -17,12 +17,12 @@ pub fn to_mermaid(graph: &Graph) -> String {
             put(&mut out, format_args!("    n{node}[\"{label}\"]\n"));
         }
         for &topic in &group.topics {
-            let name = escape(&picture.topics[topic].name);
+            let name = escape(&diagram.topics[topic].name);
             put(&mut out, format_args!("    t{topic}([\"{name}\"])\n"));
         }
         out.push_str("  end\n");
     }
-    for (index, topic) in picture.topics.iter().enumerate() {
+    for (index, topic) in diagram.topics.iter().enumerate() {
         for writer in &topic.writers {
             put(&mut out, format_args!("  n{writer} --> t{index}\n"));
         }
@@ -30,7 +30,7 @@ pub fn to_mermaid(graph: &Graph) -> String {
             put(&mut out, format_args!("  t{index} --> n{reader}\n"));
         }
     }
-    for (needed, needing) in picture.needs() {
+    for (needed, needing) in diagram.needs() {
         put(&mut out, format_args!("  n{needed} -.-> n{needing}\n"));
     }
     out

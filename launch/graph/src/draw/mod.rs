@@ -19,7 +19,7 @@ use tidewire_qos::names::matches;
 use crate::graph::Graph;
 
 /// What both pictures show.
-struct Picture<'g> {
+struct Diagram<'g> {
     graph: &'g Graph,
     topics: Vec<Topic>,
     groups: Vec<Group>,
@@ -40,7 +40,7 @@ struct Group {
     topics: Vec<usize>,
 }
 
-impl<'g> Picture<'g> {
+impl<'g> Diagram<'g> {
     fn new(graph: &'g Graph) -> Self {
         let mut topics: Vec<Topic> = Vec::new();
         let at = |topics: &mut Vec<Topic>, domain: u16, name: &str| {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use tidewire_yaml::{Problems, Span};
 
 use super::Options;
-use crate::deployment::{Host, Wishes};
+use crate::deployment::{Host, Placement};
 use crate::graph::{Arg, Node, Site};
 
 pub(super) struct Context<'a> {
@@ -36,7 +36,7 @@ pub(super) struct PendingNode {
     /// The name prefix of its include, where `needs` look first.
     pub prefix: String,
     pub topics: Option<TopicHints>,
-    pub wishes: Wishes,
+    pub wishes: Placement,
     pub hosts: Vec<(String, Span)>,
 }
 

@@ -7,9 +7,9 @@ use tidewire_yaml::{Fields, Key, Node, Span, suggest};
 use super::context::{Context, Scope};
 use crate::deployment::{Host, LOCAL, Reach};
 
-const OF_SSH: [&str; 3] = ["options", "program", "dir"];
+const SSH_KEYS: [&str; 3] = ["options", "program", "dir"];
 const KEYS: [&str; 7] = ["ssh", "options", "program", "dir", "agent", "key", "timeout"];
-const TIMEOUT: Duration = Duration::from_secs(10);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// `host: any`.
 const ANY: &str = "any";
@@ -71,7 +71,7 @@ impl Context<'_> {
         Some(Host {
             name,
             reach: reach?,
-            timeout: timeout.unwrap_or(TIMEOUT),
+            timeout: timeout.unwrap_or(DEFAULT_TIMEOUT),
             origin: key.span.clone(),
         })
     }
@@ -98,7 +98,7 @@ impl Context<'_> {
     }
 
     fn agent(&mut self, node: &Node, fields: &Fields, scope: &Scope) -> Option<Reach> {
-        for (key, _) in OF_SSH.iter().filter_map(|name| fields.entry(name)) {
+        for (key, _) in SSH_KEYS.iter().filter_map(|name| fields.entry(name)) {
             let what = format!("`{}` is for a host that `ssh` reaches", key.text);
             self.problem(&key.span, what, "remove it: `tidewire agent` has options of its own");
         }

@@ -8,7 +8,7 @@ use tidewire_yaml::{self as yaml, Fields, Span, Value, suggest};
 use super::context::{Context, Need, PendingNode, Scope, TopicHints, join};
 use super::file::set_env;
 use super::{params, words};
-use crate::deployment::Wishes;
+use crate::deployment::Placement;
 use crate::graph::{Command, Node, Readiness, ReadyWhen, Respawn, RespawnPolicy};
 
 const KEYS: [&str; 21] = [
@@ -145,7 +145,7 @@ impl Context<'_> {
             needs,
             prefix: scope.prefix.clone(),
             topics,
-            wishes: Wishes { resources, hosts: Vec::new(), origin },
+            wishes: Placement { resources, hosts: Vec::new(), origin },
             hosts,
         });
     }

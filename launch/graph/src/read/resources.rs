@@ -10,7 +10,7 @@ use crate::deployment::{Class, Resources};
 const KEYS: [&str; 5] = ["class", "cpu", "memory", "pin", "deadline"];
 
 /// No program starts in less.
-const LEAST_MEMORY: u64 = 1 << 20;
+const MIN_MEMORY_BYTES: u64 = 1 << 20;
 
 impl Context<'_> {
     /// What a node may take, and the CPUs that it is pinned to by either key.
@@ -30,7 +30,7 @@ impl Context<'_> {
         let classes = Class::ALL.map(|class| (class.name(), class));
         let resources = Resources {
             class: fields.get("class").and_then(|it| self.choice(it, "class", scope, &classes)),
-            cpu: fields.get("cpu").and_then(|it| self.processors(it, scope)),
+            cpu: fields.get("cpu").and_then(|it| self.cpu_limit(it, scope)),
             memory: fields.get("memory").and_then(|it| self.memory(it, scope)),
             deadline: fields.get("deadline").and_then(|it| self.deadline(it, scope)),
         };
@@ -38,7 +38,7 @@ impl Context<'_> {
     }
 
     /// `0.5`, `50%` or `500m`.
-    fn processors(&mut self, node: &Node, scope: &Scope) -> Option<f64> {
+    fn cpu_limit(&mut self, node: &Node, scope: &Scope) -> Option<f64> {
         let text = self.text(node, "`cpu` of `resources` (CPUs by number are `pin`)", scope)?;
         let units = [("%", 100.0), ("m", 1000.0), ("", 1.0)].into_iter();
         let mut read = units.filter_map(|(unit, parts)| {
@@ -55,7 +55,8 @@ impl Context<'_> {
 
     fn memory(&mut self, node: &Node, scope: &Scope) -> Option<u64> {
         let text = self.text(node, "`memory`", scope)?;
-        let bytes = parse_size(&text.text).filter(|bytes| (LEAST_MEMORY..1 << 50).contains(bytes));
+        let bytes =
+            parse_size(&text.text).filter(|bytes| (MIN_MEMORY_BYTES..1 << 50).contains(bytes));
         if bytes.is_none() {
             let what = format!("`{}` is no size of memory that a node can run in", text.text);
             self.problem(

@@ -1,20 +1,20 @@
 //! `tidewire alert`: alert rules, evaluated until stopped or once.
 
-use std::path::PathBuf;
 use std::sync::mpsc::channel;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidewire_alert::{Alert, Rules, once};
 
 use crate::base::bus::Bus;
-use crate::base::error::{Told, Usage};
+use crate::base::counts::Counts;
+use crate::base::error::{AlreadyReported, Usage};
 use crate::base::output::{self, number};
 use crate::base::progress::Progress;
-use crate::base::time;
-use crate::base::node::{Counts, Stop};
-use crate::kinds::{alert, self};
 use crate::base::spec::NodeSpec;
+use crate::base::stop::Stop;
+use crate::cli::foreground::{self, TimeLimit};
+use crate::kinds::alert;
+use crate::kinds::params::Declared;
 
 /// `tidewire alert`.
 #[derive(Debug, clap::Args)]
@@ -25,48 +25,29 @@ use crate::base::spec::NodeSpec;
                   told. `tidewire check rules.yaml` finds mistakes in them.\n\
                   Exit code 1 if --once finds something that would fire.")]
 pub struct Args {
-    /// File of alert rules
-    #[arg(value_name = "RULES")]
-    pub rules: PathBuf,
-    /// Recording that queries are about; it may be written meanwhile
-    #[arg(short, long, value_name = "DIR")]
-    pub dir: Option<PathBuf>,
+    #[command(flatten)]
+    pub params: alert::Params,
     /// Ask each query once and print what would fire; rules about anomalies are left out
     #[arg(long, conflicts_with_all = ["output", "state", "for_"])]
     pub once: bool,
-    /// Topic the alerts go to; without it they do not go onto the bus
-    #[arg(long, value_name = "TOPIC")]
-    pub output: Option<String>,
-    /// File that keeps alerts over a restart, so that nobody is told of them again
-    #[arg(long, value_name = "FILE")]
-    pub state: Option<PathBuf>,
-    /// Stop after this time, e.g. 10s; 0: run until Ctrl-C
-    #[arg(long = "for", value_name = "TIME", value_parser = time::duration, default_value = "0")]
-    pub for_: Duration,
+    #[command(flatten)]
+    pub limit: TimeLimit,
     #[command(flatten)]
     pub bus: Bus,
 }
 
 /// Evaluates the rules.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let rules = Rules::load(&args.rules)?;
-    if rules.ask_a_recording() && args.dir.is_none() {
+    let rules = Rules::load(&args.params.rules)?;
+    if rules.ask_a_recording() && args.params.dir.is_none() {
         let what = "the rules ask a recording: name its folder with -d DIR";
         return Err(Usage(what.to_owned()).into());
     }
-    if args.once { ask(args, &rules, json) } else { live(args, json) }
+    if args.once { evaluate_once(args, &rules, json) } else { live(args, json) }
 }
 
 fn live(args: &Args, json: bool) -> anyhow::Result<()> {
-    let spec = NodeSpec {
-        name: args.bus.name.clone().unwrap_or_else(|| "alert".into()),
-        kind: "alert".into(),
-        domain: args.bus.domain,
-        network: args.bus.network.clone(),
-        qos: args.bus.qos.clone(),
-        params: json!({ "rules": args.rules, "dir": args.dir, "output": args.output, "state": args.state }),
-        ..NodeSpec::default()
-    };
+    let spec = NodeSpec::of(&args.bus, "alert", alert::KIND.name, args.params.to_params()?);
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
     let mut progress = Progress::new(json);
@@ -77,9 +58,9 @@ fn live(args: &Args, json: bool) -> anyhow::Result<()> {
     };
     let node = || {
         // Who hears it lives for as long as the node.
-        alert::watch(&spec, &stop, &counts, |alert| drop(sender.send(alert.clone())))
+        alert::run(&spec, &stop, &counts, |alert| drop(sender.send(alert.clone())))
     };
-    let outcome = kinds::watched(node, &stop, &counts, args.for_, |elapsed, report| {
+    let outcome = foreground::run_with(node, &stop, &counts, args.limit.for_, |elapsed, report| {
         for alert in alerts.try_iter() {
             progress.clear();
             say(&alert);
@@ -91,8 +72,8 @@ fn live(args: &Args, json: bool) -> anyhow::Result<()> {
     outcome
 }
 
-fn ask(args: &Args, rules: &Rules, json: bool) -> anyhow::Result<()> {
-    let found = once(rules, args.dir.as_deref());
+fn evaluate_once(args: &Args, rules: &Rules, json: bool) -> anyhow::Result<()> {
+    let found = once(rules, args.params.dir.as_deref());
     let (asked, mut alerts) = (found.len(), Vec::new());
     let mut failed = 0;
     for found in found {
@@ -119,7 +100,7 @@ fn ask(args: &Args, rules: &Rules, json: bool) -> anyhow::Result<()> {
         let rows = alerts.iter().map(|a| vec![a.rule().to_owned(), labels(a), a.text().to_owned()]);
         output::print(&output::table(&["ALERT", "LABELS", "TEXT"], rows));
     }
-    if alerts.is_empty() && failed == 0 { Ok(()) } else { Err(Told.into()) }
+    if alerts.is_empty() && failed == 0 { Ok(()) } else { Err(AlreadyReported.into()) }
 }
 
 fn value(alert: &Alert) -> Value {

@@ -1,5 +1,6 @@
 //! `tidewire forecast`: what a file, a recording or a live topic is expected to do next.
 
+use crate::cli::analytics::chart::{page, terminal};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -10,18 +11,19 @@ use tidewire_forecast::{Earned, ForecastOptions, Forecaster};
 use tidewire_models::network::Mixer;
 use tidewire_types::event::Forecast;
 
+use super::chart::{Chart, Page, Prediction};
+use super::series::{self, Table};
 use crate::base::bus::Bus;
-use super::chart::{Ahead, Page, Picture, page, terminal};
+use crate::base::counts::Counts;
 use crate::base::error::{self, Usage};
 use crate::base::output::{self, count};
 use crate::base::progress::Progress;
-use super::series::{self, Table};
-use crate::kinds::csv::CsvFormat;
-use crate::cli::recording::import_cache;
-use crate::base::time;
-use crate::base::node::{Counts, Stop};
-use crate::kinds::{forecast, self};
 use crate::base::spec::NodeSpec;
+use crate::base::stop::Stop;
+use crate::cli::foreground::{self, TimeLimit};
+use crate::cli::recording::import_cache;
+use crate::kinds::csv::CsvFormat;
+use crate::kinds::forecast;
 
 /// `tidewire forecast`.
 #[derive(Debug, clap::Args)]
@@ -33,26 +35,16 @@ use crate::base::spec::NodeSpec;
 )]
 pub struct Args {
     /// A CSV file
-    #[arg(value_name = "FILE")]
+    #[arg(value_name = "FILE", conflicts_with = "topics")]
     pub file: Option<PathBuf>,
-    /// A topic of the bus; patterns such as `*` will do (may be given again)
-    #[arg(long, value_name = "TOPIC", conflicts_with_all = ["file", "dir"])]
-    pub live: Vec<String>,
+    #[command(flatten)]
+    pub params: forecast::Params,
     /// Look at this recording instead of live topics
-    #[arg(short, long, value_name = "DIR", conflicts_with = "file")]
+    #[arg(short, long, value_name = "DIR", conflicts_with_all = ["file", "topics"])]
     pub dir: Option<PathBuf>,
     /// Of a recording only this topic or table (may be given again)
     #[arg(long, value_name = "TOPIC", requires = "dir")]
     pub topic: Vec<String>,
-    /// Only this field (may be given again)
-    #[arg(long, value_name = "FIELD")]
-    pub field: Vec<String>,
-    /// How many values are foretold
-    #[arg(long, value_name = "N", default_value_t = 24, value_parser = clap::value_parser!(u32).range(1..=1000))]
-    pub steps: u32,
-    /// Of topics and recordings, take means of so long where samples come more often
-    #[arg(long, value_name = "TIME", value_parser = time::duration, default_value = "1s")]
-    pub every: std::time::Duration,
     /// Of a CSV file, also try a small neural network, which takes some seconds to train
     #[arg(long)]
     pub network: bool,
@@ -65,12 +57,8 @@ pub struct Args {
     /// Of a CSV file, write a page with pictures
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
-    /// Topic that forecasts of live topics go to
-    #[arg(long, default_value = "forecast")]
-    pub output: String,
-    /// Stop after this time, e.g. 10s; 0: run until Ctrl-C
-    #[arg(long = "for", value_name = "TIME", value_parser = time::duration, default_value = "0")]
-    pub for_: std::time::Duration,
+    #[command(flatten)]
+    pub limit: TimeLimit,
     #[command(flatten)]
     pub reading: CsvFormat,
     #[command(flatten)]
@@ -88,7 +76,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     match (&args.file, &args.dir) {
         (Some(file), _) => of_file(file, args, json),
         (None, Some(dir)) => of_recording(dir, args, json),
-        (None, None) if args.live.is_empty() => {
+        (None, None) if args.params.topics.is_empty() => {
             Err(Usage("say what to look at: a CSV file, --live TOPIC, or -d RECORDING".into())
                 .into())
         }
@@ -98,16 +86,16 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 
 impl Args {
     fn options(&self) -> AheadOptions {
-        let mut topics = [&self.live[..], &self.topic].concat();
+        let mut topics = [&self.params.topics[..], &self.topic].concat();
         if topics.is_empty() {
             topics.push("*".into());
         }
         AheadOptions {
             topics,
-            fields: self.field.clone(),
-            steps: self.steps as usize,
-            every_ms: self.every.as_millis().try_into().unwrap_or(i64::MAX / 1_000_000),
-            output: self.output.clone(),
+            fields: self.params.fields.clone(),
+            steps: self.params.steps as usize,
+            every_ms: self.params.every_ms,
+            output: self.params.output.clone(),
             ..AheadOptions::default()
         }
     }
@@ -115,15 +103,15 @@ impl Args {
 
 fn of_file(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     series::keep_apart(file, args.html.as_deref())?;
-    let mut table = series::read(file, &args.reading, &args.field, &[])?;
+    let mut table = series::read(file, &args.reading, &args.params.fields, &[])?;
     let (fields, all): (Vec<usize>, Vec<Forecast>) =
-        foretell(&mut table, args, json)?.into_iter().unzip();
-    let pictures = || fields.iter().zip(&all).map(|(field, next)| picture(&table, *field, next));
+        forecast_table(&mut table, args, json)?.into_iter().unzip();
+    let charts = || fields.iter().zip(&all).map(|(field, next)| chart(&table, *field, next));
     if let Some(path) = &args.html {
         let about = Page {
             title: format!("What comes next in {}", file.display()),
             notes: table.notes.clone(),
-            pictures: pictures().zip(&all).map(|(picture, next)| (picture, about(next))).collect(),
+            charts: charts().zip(&all).map(|(chart, next)| (chart, about(next))).collect(),
             table: (
                 HEADERS.map(|it| it.trim_start_matches('>').to_owned()).to_vec(),
                 all.iter().map(row).collect(),
@@ -138,7 +126,7 @@ fn of_file(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     table.notes.iter().for_each(|note| output::note(note));
     if args.plot {
         let width = crossterm::terminal::size().map_or(100, |(width, _)| usize::from(width));
-        pictures().for_each(|picture| output::say(&terminal(&picture, width.min(160), 10)));
+        charts().for_each(|chart| output::say(&terminal(&chart, width.min(160), 10)));
     }
     show(&all);
     if let Some(path) = &args.html {
@@ -148,8 +136,12 @@ fn of_file(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
 }
 
 /// What comes after the last row, for each field that still has values.
-fn foretell(table: &mut Table, args: &Args, quiet: bool) -> anyhow::Result<Vec<(usize, Forecast)>> {
-    let (steps, mut progress) = (args.steps as usize, Progress::new(quiet));
+fn forecast_table(
+    table: &mut Table,
+    args: &Args,
+    quiet: bool,
+) -> anyhow::Result<Vec<(usize, Forecast)>> {
+    let (steps, mut progress) = (args.params.steps as usize, Progress::new(quiet));
     let network = if args.network { train(table, steps, &mut progress)? } else { None };
     let all = table.fields();
     let mut found = Vec::new();
@@ -168,7 +160,7 @@ fn foretell(table: &mut Table, args: &Args, quiet: bool) -> anyhow::Result<Vec<(
         let mut forecaster =
             Forecaster::new(ForecastOptions { steps, ..ForecastOptions::default() });
         for (at, (_, value)) in rows.iter().enumerate() {
-            if at == learned(rows.len())
+            if at == training_rows(rows.len())
                 && let Some(network) = &network
             {
                 let known: Vec<f64> = rows[..at].iter().map(|(_, value)| *value).collect();
@@ -206,10 +198,10 @@ fn foretell(table: &mut Table, args: &Args, quiet: bool) -> anyhow::Result<Vec<(
 }
 
 /// Rows of a field that a network learns from, at most.
-const MOST: usize = 20_000;
+const MAX_TRAINING_ROWS: usize = 20_000;
 
 /// How many of some rows a network learns from. With the others it is compared.
-fn learned(rows: usize) -> usize {
+fn training_rows(rows: usize) -> usize {
     rows / 10 * 7
 }
 
@@ -222,8 +214,8 @@ fn train(
     let series = (0..table.fields()).map(|field| {
         let rows = table.column(field);
         let mut last = 0.0;
-        let end = learned(rows.len());
-        let values = rows[end.saturating_sub(MOST)..end].iter().map(|(_, value)| {
+        let end = training_rows(rows.len());
+        let values = rows[end.saturating_sub(MAX_TRAINING_ROWS)..end].iter().map(|(_, value)| {
             last = if value.is_finite() { *value } else { last };
             last
         });
@@ -255,18 +247,18 @@ fn step(rows: &[(i64, f64)]) -> i64 {
 }
 
 /// The last values, and those that are expected behind them.
-fn picture(table: &Table, field: usize, next: &Forecast) -> Picture {
+fn chart(table: &Table, field: usize, next: &Forecast) -> Chart {
     let shown = (6 * next.values.len()).max(100);
     let points = table.column(field);
     let points = points[points.len().saturating_sub(shown)..].to_vec();
-    Picture { title: next.field.clone(), points, ahead: ahead(next), ..Picture::default() }
+    Chart { title: next.field.clone(), points, predictions: predictions(next), ..Chart::default() }
 }
 
-fn ahead(next: &Forecast) -> Vec<Ahead> {
+fn predictions(next: &Forecast) -> Vec<Prediction> {
     let end = |ends: &[f64], at: usize| ends.get(at).copied().unwrap_or(f64::NAN);
     let values = next.values.iter().enumerate();
     values
-        .map(|(at, value)| Ahead {
+        .map(|(at, value)| Prediction {
             time: time_of(next, at),
             value: *value,
             low: end(&next.low, at),
@@ -340,7 +332,7 @@ fn show(all: &[Forecast]) {
     if let [next] = all {
         let digits = digits(next);
         let number = |value: f64| format!("{value:.digits$}");
-        let rows = ahead(next).into_iter().map(|it| {
+        let rows = predictions(next).into_iter().map(|it| {
             let end = |end: f64| if end.is_finite() { number(end) } else { String::new() };
             vec![output::time(it.time), number(it.value), end(it.low), end(it.high)]
         });
@@ -387,22 +379,22 @@ fn of_recording(dir: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
 
 fn live(args: &Args, json: bool) -> anyhow::Result<()> {
     anyhow::ensure!(!args.plot && args.html.is_none(), "--plot and --html are for CSV files");
-    let spec = NodeSpec::of(&args.bus, "forecast", "forecast", json!(args.options()));
+    let spec = NodeSpec::of(&args.bus, "forecast", forecast::KIND.name, json!(args.options()));
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
     let mut progress = Progress::new(json);
-    let (tell, told) = std::sync::mpsc::channel();
+    let (sender, received) = std::sync::mpsc::channel();
     let node = || {
-        let tell = tell;
+        let sender = sender;
         forecast::run(&spec, &stop, &counts, |next| {
-            let _ = tell.send(next.clone());
+            let _ = sender.send(next.clone());
         })
     };
     let mut latest: Vec<Forecast> = Vec::new();
     let mut screen = crate::base::screen::Screen::new();
-    let outcome = kinds::watched(node, &stop, &counts, args.for_, |elapsed, report| {
+    let outcome = foreground::run_with(node, &stop, &counts, args.limit.for_, |elapsed, report| {
         let mut is_new = false;
-        for next in told.try_iter() {
+        for next in received.try_iter() {
             is_new = true;
             if json {
                 output::say(&object(&next).to_string());

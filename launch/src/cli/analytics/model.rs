@@ -70,7 +70,7 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
             );
             old.save(&previous(model))?;
             next.save(model)?;
-            told(model, &next, json)
+            print_active(model, &next, json)
         }
         Command::Back(Back { model }) => {
             let before = previous(model);
@@ -83,7 +83,7 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
             std::fs::rename(model, &aside).map_err(failed).map_err(anyhow::Error::msg)?;
             std::fs::rename(&before, model).map_err(failed).map_err(anyhow::Error::msg)?;
             std::fs::rename(&aside, &before).map_err(failed).map_err(anyhow::Error::msg)?;
-            told(model, &old, json)
+            print_active(model, &old, json)
         }
     }
 }
@@ -95,7 +95,7 @@ fn previous(model: &Path) -> PathBuf {
     name.into()
 }
 
-fn told(file: &Path, model: &Model, json: bool) -> anyhow::Result<()> {
+fn print_active(file: &Path, model: &Model, json: bool) -> anyhow::Result<()> {
     if json {
         return output::json(&json!({ "file": file, "model": model.header() }));
     }
@@ -132,9 +132,9 @@ fn show(files: &[PathBuf], json: bool) -> anyhow::Result<()> {
 
 /// The first of many names, and how many others there are.
 fn some(names: &[String]) -> String {
-    const SHOWN: usize = 3;
-    match names.len().checked_sub(SHOWN + 1) {
-        Some(more) => format!("{} and {} others", names[..SHOWN].join(", "), more + 1),
+    const MAX_NAMES: usize = 3;
+    match names.len().checked_sub(MAX_NAMES + 1) {
+        Some(more) => format!("{} and {} others", names[..MAX_NAMES].join(", "), more + 1),
         None => names.join(", "),
     }
 }

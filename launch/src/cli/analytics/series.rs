@@ -9,8 +9,8 @@ use anyhow::Context;
 use tidewire_csv::{Cell, CsvError, Kind, LABELS, Line};
 use tidewire_files::rows::{Imported, Rejected};
 
-use crate::cli::recording::import::rejected_notes;
 use crate::base::output;
+use crate::cli::recording::import::rejected_notes;
 use crate::kinds::csv::CsvFormat;
 
 /// A table whose numbers are looked at.
@@ -38,7 +38,7 @@ pub struct Row {
 }
 
 /// Rows that are told of one by one.
-const TOLD: usize = 10;
+const MAX_REPORTED_ROWS: usize = 10;
 
 /// The column that tells collection points apart.
 const POINT: &str = "point";
@@ -118,7 +118,7 @@ pub fn read(
             Line::Row(row, _) => row,
             Line::Wrong { line, what, .. } => {
                 wrong.rejected += 1;
-                if wrong.rejections.len() < TOLD {
+                if wrong.rejections.len() < MAX_REPORTED_ROWS {
                     wrong.rejections.push(Rejected { line, reason: what });
                 }
                 return Ok(());

@@ -9,8 +9,8 @@ use tidewire_detect::{TrainOptions, Trained};
 use crate::base::error::{self, Usage};
 use crate::base::output;
 use crate::base::progress::Progress;
-use crate::cli::recording::import_cache;
 use crate::base::time::instant;
+use crate::cli::recording::import_cache;
 
 /// `tidewire train`.
 #[derive(Debug, clap::Args)]

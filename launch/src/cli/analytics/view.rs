@@ -7,13 +7,15 @@ use tidewire_replay::ReplayOptions;
 use tidewire_viewer::Recorded;
 
 use crate::base::bus::{Bus, Network};
+use crate::base::control::Report;
+use crate::base::counts::Counts;
 use crate::base::error::Usage;
 use crate::base::output;
-use crate::base::node::{Counts, Stop};
-use crate::kinds;
-use crate::kinds::shared::rerun;
-use crate::base::control::Report;
 use crate::base::spec::NodeSpec;
+use crate::base::stop::Stop;
+use crate::kinds::params::Declared;
+use crate::kinds::shared::rerun;
+use crate::kinds::{self, view};
 
 /// `tidewire view`.
 #[derive(Debug, clap::Args)]
@@ -25,38 +27,16 @@ use crate::base::spec::NodeSpec;
 )]
 pub struct Args {
     /// A recording, an MCAP file or a bag to play and show, instead of a live domain
-    #[arg(value_name = "RECORDING", group = "recorded")]
+    #[arg(value_name = "RECORDING", group = "recorded", conflicts_with = "sites")]
     pub recording: Option<PathBuf>,
     /// The same as RECORDING
-    #[arg(short, long, value_name = "DIR", group = "recorded")]
+    #[arg(short, long, value_name = "DIR", group = "recorded", conflicts_with = "sites")]
     pub dir: Option<PathBuf>,
     /// How many times faster than recorded to play it; `inf`: at once
     #[arg(long, default_value_t = 1.0, requires = "recorded")]
     pub rate: f64,
-    /// A site to show, may be given again [default: the one of --domain]
-    #[arg(long, value_name = "NAME=DOMAIN", conflicts_with = "recorded")]
-    pub site: Vec<String>,
-    /// Write an .rrd file instead
-    #[arg(long, value_name = "FILE", group = "target")]
-    pub save: Option<PathBuf>,
-    /// Host the web viewer even where a native one is installed
-    #[arg(long, group = "target")]
-    pub web: bool,
-    /// Open the native viewer or fail
-    #[arg(long, group = "target")]
-    pub spawn: bool,
-    /// A viewer that runs already
-    #[arg(long, value_name = "URL", group = "target")]
-    pub connect: Option<String>,
-    /// Port of the data server, 0: any
-    #[arg(long, default_value_t = 0)]
-    pub port: u16,
-    /// Port of the web page, 0: any
-    #[arg(long, default_value_t = 0)]
-    pub web_port: u16,
-    /// Topics to leave out
-    #[arg(short = 'x', long, value_name = "TOPIC")]
-    pub exclude: Vec<String>,
+    #[command(flatten)]
+    pub params: view::Params,
     #[command(flatten)]
     pub names: crate::cli::bus::ros::Names,
     #[command(flatten)]
@@ -73,39 +53,24 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         .into());
     }
     let path = args.recording.as_ref().or(args.dir.as_ref());
-    let dir = path.map(|path| crate::cli::recording::import_cache::folder(path, json)).transpose()?;
+    let dir =
+        path.map(|path| crate::cli::recording::import_cache::folder(path, json)).transpose()?;
     let name = path.map(|path| {
         rerun::name(&if path.is_file() { path.with_extension("") } else { path.clone() })
     });
     let name = name.unwrap_or_default();
-    if let (Some(dir), Some(file)) = (&dir, &args.save) {
+    if let (Some(dir), Some(file)) = (&dir, &args.params.target.save) {
         return save((dir, &name), file, args, json);
     }
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
-    let sites = match &dir {
-        // Nobody but this process is there.
-        Some(_) => {
-            vec![json!({ "name": name, "domain": private_domain(), "peers": [] })]
-        }
-        None => args.site.iter().map(|s| site(s)).collect::<Result<_, _>>()?,
-    };
-    let target = match (&args.save, &args.connect) {
-        (Some(file), _) => json!(format!("save:{}", file.display())),
-        (_, Some(url)) => json!(format!("connect:{url}")),
-        _ if args.web => json!("web"),
-        _ if args.spawn => json!("spawn"),
-        _ => json!("auto"),
-    };
-    let spec = NodeSpec::of(
-        &args.bus,
-        "view",
-        "view",
-        json!({
-            "sites": sites, "target": target, "port": args.port, "web_port": args.web_port, "exclude": args.exclude,
-            "name": args.bus.name,
-        }),
-    );
+    let mut params = args.params.to_params()?;
+    params["name"] = json!(args.bus.name);
+    if dir.is_some() {
+        // Only this process is in that domain.
+        params["sites"] = json!([{ "name": name, "domain": private_domain(), "peers": [] }]);
+    }
+    let spec = NodeSpec::of(&args.bus, "view", view::KIND.name, params);
     match &dir {
         Some(dir) => play(&spec, dir, args, &stop, &counts)?,
         None => kinds::run(&spec, &stop, &counts)?,
@@ -120,7 +85,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 fn save((dir, name): (&Path, &str), file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     let recording = tidewire_store::StoreReader::open(dir)?;
     let sees = |topic: &str| {
-        !args.exclude.iter().any(|other| tidewire_qos::names::is_called(topic, other))
+        !args.params.exclude.iter().any(|other| tidewire_qos::names::is_called(topic, other))
     };
     let types = args.bus.registry()?;
     let unknown = Recorded { sees: &sees, types, ..Recorded::all(name) }.save(&recording, file)?;
@@ -158,7 +123,8 @@ fn play(
                 ..ReplayOptions::new(dir)
             };
             let network = Network { peers: Vec::new(), ..args.bus.network.clone() };
-            let participant = crate::base::bus::join(private_domain(), "view-replay", &network, None)?;
+            let participant =
+                crate::base::bus::join(private_domain(), "view-replay", &network, None)?;
             let played = tidewire_replay::run(&participant, &options, stop.flag(), &mut |_| {});
             if let Err(error) = played {
                 stop.set();
@@ -175,15 +141,4 @@ fn play(
 /// High domains are seldom used; the process id keeps two viewers apart.
 fn private_domain() -> u16 {
     190 + (std::process::id() % 40) as u16
-}
-
-fn site(text: &str) -> Result<serde_json::Value, Usage> {
-    let wrong = || {
-        Usage(format!(
-            "`{text}` is no site: write NAME=DOMAIN with a domain of 0 to 232, such as plant=42"
-        ))
-    };
-    let (name, domain) = text.split_once('=').ok_or_else(wrong)?;
-    let domain: u16 = domain.parse().ok().filter(|d| *d <= 232).ok_or_else(wrong)?;
-    Ok(json!({ "name": name, "domain": domain }))
 }

@@ -7,7 +7,7 @@ use anyhow::Context;
 use serde_json::json;
 use tidewire_idl::IdlError;
 
-use crate::base::error::{Remedy, Told};
+use crate::base::error::{AlreadyReported, Remedy};
 use crate::base::output;
 
 /// `tidewire idl`.
@@ -47,7 +47,7 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
 fn check(paths: &[PathBuf], json: bool) -> anyhow::Result<()> {
     let mut results = Vec::new();
     let mut failed = false;
-    let mut told = HashSet::new();
+    let mut reported = HashSet::new();
     let mut shipped = tidewire_types::registry();
     for folder in paths.iter().filter(|path| path.is_dir()) {
         shipped.include_dir(folder);
@@ -55,13 +55,13 @@ fn check(paths: &[PathBuf], json: bool) -> anyhow::Result<()> {
     for path in paths {
         if json {
             // Each path has its own answer there.
-            told.clear();
+            reported.clear();
         }
         let (types, errors) = match shipped.clone().load(path) {
             Ok(loaded) => (loaded.types, loaded.unusable),
             Err(error) => (Vec::new(), vec![error]),
         };
-        let error = (!errors.is_empty()).then(|| mistakes(&errors, &mut told));
+        let error = (!errors.is_empty()).then(|| render_errors(&errors, &mut reported));
         failed |= error.is_some();
         if !json {
             match &error {
@@ -80,22 +80,30 @@ fn check(paths: &[PathBuf], json: bool) -> anyhow::Result<()> {
     if json {
         output::json(&results)?;
     }
-    if failed { Err(Told.into()) } else { Ok(()) }
+    if failed { Err(AlreadyReported.into()) } else { Ok(()) }
 }
 
 /// Each mistake once: one in an included file is found again with every file that includes it.
-fn mistakes(errors: &[IdlError], told: &mut HashSet<(PathBuf, usize, usize, String)>) -> String {
+fn render_errors(
+    errors: &[IdlError],
+    reported: &mut HashSet<(PathBuf, usize, usize, String)>,
+) -> String {
     let mut texts = Vec::new();
     for error in errors {
         if error.diagnostics().is_empty() {
             texts.push(error.to_string());
         }
-        for mistake in error.diagnostics() {
+        for diagnostic in error.diagnostics() {
             // The file of an include has its whole path, another one the path as given.
-            let file = Path::new(&mistake.file);
+            let file = Path::new(&diagnostic.file);
             let file = file.canonicalize().unwrap_or_else(|_| file.to_owned());
-            if told.insert((file, mistake.line, mistake.column, mistake.message.clone())) {
-                texts.push(mistake.to_string());
+            if reported.insert((
+                file,
+                diagnostic.line,
+                diagnostic.column,
+                diagnostic.message.clone(),
+            )) {
+                texts.push(diagnostic.to_string());
             }
         }
     }

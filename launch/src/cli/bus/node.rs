@@ -6,12 +6,12 @@ use anyhow::bail;
 use serde_json::{Value, json};
 use tidewire_bus::{EndpointInfo, Participant, ParticipantInfo, TopicInfo};
 
+use super::ros::{Graph, await_graph, read_graph};
+use super::topic::discovery;
 use crate::base::bus::Bus;
 use crate::base::output::{self, plain};
-use super::ros::{Graph, await_graph, read_graph};
+use crate::base::stop::Stop;
 use crate::base::time;
-use super::topic::discovery;
-use crate::base::node::Stop;
 
 /// The subcommands.
 #[derive(Debug, clap::Subcommand)]

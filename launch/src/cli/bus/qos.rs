@@ -4,7 +4,7 @@ use serde_json::json;
 use tidewire_qos::Qos;
 use tidewire_qos::support::{self, Entry, Support};
 
-use crate::base::error::{Told, Usage};
+use crate::base::error::{AlreadyReported, Usage};
 use crate::base::output::{self, paint};
 
 /// `tidewire qos`.
@@ -104,7 +104,7 @@ fn check(args: &Check, json: bool) -> anyhow::Result<()> {
             output::say(&format!("  {}", m.remedy));
         }
     }
-    if mismatches.is_empty() { Ok(()) } else { Err(Told.into()) }
+    if mismatches.is_empty() { Ok(()) } else { Err(AlreadyReported.into()) }
 }
 
 /// One line per value of a policy, one column per transport.
@@ -146,15 +146,15 @@ fn support(args: &SupportOf, json: bool) -> anyhow::Result<()> {
                 .copied()
                 .filter(|e| e.transport == *transport && title(e) == line)
                 .collect();
-            let told = of_cell.iter().filter(|e| e.support != Support::NotApplicable);
-            notes.extend(told.map(|e| e.note.as_str()).filter(|note| !note.is_empty()));
+            let printed = of_cell.iter().filter(|e| e.support != Support::NotApplicable);
+            notes.extend(printed.map(|e| e.note.as_str()).filter(|note| !note.is_empty()));
             cells += &paint(colour(&of_cell), &format!("{:20}", cell(&of_cell)));
         }
         output::say(&format!("{line:width$}  {}", cells.trim_end()));
-        let mut told: Vec<&str> = Vec::new();
+        let mut printed: Vec<&str> = Vec::new();
         for note in notes {
-            if !told.contains(&note) {
-                told.push(note);
+            if !printed.contains(&note) {
+                printed.push(note);
                 output::say(&paint("2", &format!("{:width$}  {note}", "")));
             }
         }

@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 use tidewire_bus::why::{self, Pair, Reason};
 use tidewire_bus::{EndpointInfo, Participant, TopicInfo};
 
-use crate::base::bus::Bus;
-use crate::base::error::Told;
-use crate::base::output::{self, paint, plain, plain_lines};
 use super::ros::Names;
-use crate::base::time;
 use super::topic::discovery;
-use crate::base::node::Stop;
+use crate::base::bus::Bus;
+use crate::base::error::AlreadyReported;
+use crate::base::output::{self, paint, plain, plain_lines};
+use crate::base::stop::Stop;
+use crate::base::time;
 
 /// `tidewire why`.
 #[derive(Debug, clap::Args)]
@@ -68,9 +68,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             "lookalikes": lookalikes.iter().map(|t| &t.name).collect::<Vec<_>>(),
         }))?;
     } else {
-        tell(topic, &pairs, missing.as_deref(), args.bus.domain, &participant, &topics);
+        print_report(topic, &pairs, missing.as_deref(), args.bus.domain, &participant, &topics);
     }
-    if fine { Ok(()) } else { Err(Told.into()) }
+    if fine { Ok(()) } else { Err(AlreadyReported.into()) }
 }
 
 /// Which side is not there, and who may be meant instead.
@@ -120,7 +120,7 @@ fn name(endpoint: &EndpointInfo) -> String {
     }
 }
 
-fn tell(
+fn print_report(
     topic: &TopicInfo,
     pairs: &[Pair<'_>],
     missing: Option<&str>,

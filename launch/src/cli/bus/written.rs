@@ -6,11 +6,11 @@ use crate::base::output;
 pub fn line(topic: &str, written: u64, unread: u64, domain: u16) -> String {
     let (topic, count) = (output::plain(topic), output::count(written));
     let samples = if written == 1 { "sample" } else { "samples" };
-    format!("{topic}: {count} {samples} written{}", unheard(&topic, written, unread, domain))
+    format!("{topic}: {count} {samples} written{}", unread_suffix(&topic, written, unread, domain))
 }
 
 /// What to say behind the number of samples written, of those that nobody read; nothing if there are none.
-pub fn unheard(topic: &str, written: u64, unread: u64, domain: u16) -> String {
+pub fn unread_suffix(topic: &str, written: u64, unread: u64, domain: u16) -> String {
     let which = match unread {
         0 => return String::new(),
         1 if written == 1 => "it".to_owned(),

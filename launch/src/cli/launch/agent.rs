@@ -46,9 +46,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         .with_context(|| format!("cannot work in {}", args.dir.display()))
         .remedy("name a folder that this user may write to")?;
     let Some((key, file)) = key.zip(args.key.as_ref()) else { return session::run() };
-    let door = Door::open(&args.listen, &key)
+    let listener = Door::open(&args.listen, &key)
         .remedy("name an address of this host, and a free port: --listen ADDRESS:PORT")?;
-    let address = door.address();
+    let address = listener.address();
     tidewire_resources::host::make_room();
     if json {
         output::say(&json!({ "listen": address, "key": file, "new_key": is_new }).to_string());
@@ -66,26 +66,27 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         };
         output::say(&format!("listening on {address}{only}"));
     }
-    door.serve(move |socket, from| {
-        welcome(socket, from, json).unwrap_or_else(|error| tracing::error!(%from, "{error:#}"))
+    listener.serve(move |socket, from| {
+        start_session(socket, from, json)
+            .unwrap_or_else(|error| tracing::error!(%from, "{error:#}"))
     })
 }
 
 /// Each launcher gets a process of its own. It stops its nodes when its socket closes, as it does when this one ends.
-fn welcome(socket: UnixStream, from: SocketAddr, json: bool) -> anyhow::Result<()> {
-    let mut command = crate::base::process::again()?;
+fn start_session(socket: UnixStream, from: SocketAddr, json: bool) -> anyhow::Result<()> {
+    let mut command = crate::base::process::self_command()?;
     command
         .args(["agent", "--stdio"])
         .stdin(OwnedFd::from(socket.try_clone()?))
         .stdout(OwnedFd::from(socket));
     let mut session = command.process_group(0).spawn().context("cannot serve a launcher")?;
-    let tell = move |what: &str| match json {
+    let log_event = move |what: &str| match json {
         true => output::say(&json!({ "launcher": from, "event": what }).to_string()),
         false => output::note(&format!("the launcher at {from} has {what}")),
     };
-    tell("come");
+    log_event("come");
     std::thread::Builder::new()
         .name("session".into())
-        .spawn(move || session.wait().map(|_| tell("gone")))?;
+        .spawn(move || session.wait().map(|_| log_event("gone")))?;
     Ok(())
 }

@@ -8,13 +8,13 @@ use super::up::{self, Run};
 
 /// `launch/demo.yaml` and the files it names, by their paths beside it.
 const FILES: [(&str, &[u8]); 7] = [
-    ("demo.yaml", include_bytes!("../../demo.yaml")),
-    ("boards/plant/pumps.yaml", include_bytes!("../../boards/plant/pumps.yaml")),
-    ("boards/exchange/quotes.yaml", include_bytes!("../../boards/exchange/quotes.yaml")),
-    ("models/current.twm", include_bytes!("../../models/current.twm")),
-    ("models/quotes.twm", include_bytes!("../../models/quotes.twm")),
-    ("models/temperature.twm", include_bytes!("../../models/temperature.twm")),
-    ("models/vibration.twm", include_bytes!("../../models/vibration.twm")),
+    ("demo.yaml", include_bytes!("../../../demo.yaml")),
+    ("boards/plant/pumps.yaml", include_bytes!("../../../boards/plant/pumps.yaml")),
+    ("boards/exchange/quotes.yaml", include_bytes!("../../../boards/exchange/quotes.yaml")),
+    ("models/current.twm", include_bytes!("../../../models/current.twm")),
+    ("models/quotes.twm", include_bytes!("../../../models/quotes.twm")),
+    ("models/temperature.twm", include_bytes!("../../../models/temperature.twm")),
+    ("models/vibration.twm", include_bytes!("../../../models/vibration.twm")),
 ];
 
 /// `tidewire demo`.
@@ -30,7 +30,8 @@ pub struct Args {
 
 /// Writes the launch file and its models into the run's folder, unless they lie there, and runs it from there.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let output = args.run.output.clone().unwrap_or_else(|| up::fresh(Path::new("demo.yaml")));
+    let output =
+        args.run.output.clone().unwrap_or_else(|| up::default_output(Path::new("demo.yaml")));
     let launch = output.join("launch");
     write(&launch).with_context(|| {
         format!(
@@ -61,7 +62,7 @@ mod tests {
     fn the_launch_file_finds_its_models() {
         let folder = tempfile::tempdir().unwrap();
         write(folder.path()).unwrap();
-        let graph = crate::cli::launch::check::load(&folder.path().join("demo.yaml"), &[]).unwrap();
+        let graph = crate::up::load::load(&folder.path().join("demo.yaml"), &[]).unwrap();
         assert_eq!(graph.graph.sites.len(), 2);
     }
 }

@@ -32,7 +32,7 @@ pub enum Format {
 
 /// Prints the picture; with `--json` the resolved graph.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let graph = super::check::load(&args.file, &args.args)?.graph;
+    let graph = crate::up::load::load(&args.file, &args.args)?.graph;
     if json {
         return output::json(&graph);
     }

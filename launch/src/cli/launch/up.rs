@@ -7,13 +7,14 @@ use serde_json::json;
 use tidewire_graph::Graph;
 use tidewire_store::{StoreReader, TopicSummary};
 
-use crate::base::error::Told;
-use crate::base::output::{self, count, paint, plain};
 use super::latency;
+use crate::base::error::AlreadyReported;
+use crate::base::output::{self, count, paint, plain, shell_word};
 use crate::base::time;
 use crate::up::file_staging::Folders;
+use crate::up::load;
+use crate::up::plan::{self, Plan};
 use crate::up::protocol::Management;
-use crate::up::plan::Plan;
 use crate::up::run::{self, Outcome};
 use crate::up::supervisor::STEPS;
 
@@ -64,13 +65,13 @@ pub struct Run {
 
 /// Runs the graph and tells how it went.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let output = args.run.output.clone().unwrap_or_else(|| fresh(&args.file));
+    let output = args.run.output.clone().unwrap_or_else(|| default_output(&args.file));
     launch(&args.file, &output, &args.run, json)
 }
 
 /// Runs a launch file; recordings and logs go to `output`.
 pub fn launch(file: &Path, output: &Path, args: &Run, json: bool) -> anyhow::Result<()> {
-    let all = super::check::load(file, &args.args)?;
+    let all = load::load(file, &args.args)?;
     let management = match (args.unmanaged, args.frozen) {
         (true, _) => Management::Off,
         (_, true) => Management::Frozen,
@@ -79,7 +80,7 @@ pub fn launch(file: &Path, output: &Path, args: &Run, json: bool) -> anyhow::Res
     let launch = std::path::absolute(file)?.parent().map(Path::to_owned).unwrap_or_default();
     let plan = Plan::new(
         &all,
-        Folders { launch, output: output.to_owned(), abroad: fresh(file) },
+        Folders { launch, output: output.to_owned(), remote: default_output(file) },
         &args.types,
         management,
     );
@@ -115,22 +116,24 @@ pub fn launch(file: &Path, output: &Path, args: &Run, json: bool) -> anyhow::Res
         if args.latency {
             output::print(&format!("\n{}", latency::table(&outcome.latencies)));
         }
-        tell(&outcome, graph, output);
+        print_summary(&outcome, graph, output);
     }
-    let unbalanced = outcome.unbalanced().any(|book| {
+    let mismatched = outcome.mismatched().any(|counts| {
         // A gap explains a shortfall at its site, nothing else.
-        let gap =
-            outcome.gaps.iter().any(|g| args.allow_gaps && g.node.starts_with(book.site.as_str()));
-        !(gap && book.recorded == book.queried)
+        let gap = outcome
+            .gaps
+            .iter()
+            .any(|g| args.allow_gaps && g.node.starts_with(counts.site.as_str()));
+        !(gap && counts.recorded == counts.queried)
     });
-    if unbalanced || !outcome.failures.is_empty() || !outcome.problems.is_empty() {
-        return Err(Told.into());
+    if mismatched || !outcome.failures.is_empty() || !outcome.problems.is_empty() {
+        return Err(AlreadyReported.into());
     }
     Ok(())
 }
 
 /// `recordings/demo-20261122-001530`.
-pub fn fresh(file: &Path) -> PathBuf {
+pub fn default_output(file: &Path) -> PathBuf {
     let stem = file.file_stem().map_or_else(|| "run".into(), |s| s.to_string_lossy().into_owned());
     let now = jiff::Zoned::now().strftime("%Y%m%d-%H%M%S").to_string();
     PathBuf::from("recordings").join(format!("{stem}-{now}"))
@@ -150,7 +153,7 @@ fn notes(outcome: &Outcome) -> Vec<String> {
             count(gap.missing)
         ));
     }
-    lines.extend(outcome.troubles.iter().cloned());
+    lines.extend(outcome.warnings.iter().cloned());
     for line in outcome.latencies.lines() {
         let Some(missed) = line.missed.filter(|missed| *missed > 0) else { continue };
         let what = if line.topic.is_empty() {
@@ -170,10 +173,10 @@ fn notes(outcome: &Outcome) -> Vec<String> {
     lines
 }
 
-fn tell(outcome: &Outcome, graph: &Graph, folder: &Path) {
+fn print_summary(outcome: &Outcome, graph: &Graph, folder: &Path) {
     let summary = &outcome.summary;
     let rows = summary.topics.iter().map(|b| {
-        let verdict = if b.balances() { paint("32", "balanced") } else { paint("31", "OFF") };
+        let verdict = if b.counts_match() { paint("32", "balanced") } else { paint("31", "OFF") };
         vec![
             b.site.clone(),
             plain(&b.topic).into_owned(),
@@ -217,13 +220,13 @@ fn tell(outcome: &Outcome, graph: &Graph, folder: &Path) {
     if !outcome.latencies.lines().is_empty() {
         output::say(&format!("how long samples took: {}", folder.join(latency::PAGE).display()));
     }
-    let off = outcome.unbalanced().count();
+    let off = outcome.mismatched().count();
     if summary.topics.is_empty() {
         output::say("No samples were written.");
         return;
     }
     if off == 0 {
-        let kept = match summary.topics.iter().any(|book| book.snapshots) {
+        let kept = match summary.topics.iter().any(|counts| counts.snapshots) {
             true => "received, and those of the snapshots were recorded and found",
             false => "received, recorded and found",
         };
@@ -234,16 +237,16 @@ fn tell(outcome: &Outcome, graph: &Graph, folder: &Path) {
     if let Some((site, dir)) = outcome.recordings.first() {
         // So that the replay printed goes where the data came from.
         let known = graph.nodes.iter().find(|node| {
-            node.site.as_deref().unwrap_or_default() == site && node.command.label() == "record"
+            node.site.as_deref().unwrap_or_default() == site && plan::records_topics(node)
         });
         let interfaces = known.iter().flat_map(|node| &node.interfaces);
         let interfaces: String =
             interfaces.map(|name| format!(" --interface {}", shell_word(name))).collect();
         let domain = known.map_or(0, |node| node.domain);
         let topics = StoreReader::open(dir).map(|reader| reader.topics()).unwrap_or_default();
-        let stretch = stretch(&topics);
+        let replay_offsets = replay_offsets(&topics);
         // A viewer shows reports at the time that they speak of, once it has them.
-        let rate = if stretch.is_empty() { "" } else { " --rate inf" };
+        let rate = if replay_offsets.is_empty() { "" } else { " --rate inf" };
         let dir = shell_word(&dir.display().to_string());
         let topic = summary.topics.iter().filter(|b| b.site == *site).max_by_key(|b| b.recorded);
         let topic = topic.map_or("vibration", |b| b.topic.as_str());
@@ -254,14 +257,14 @@ fn tell(outcome: &Outcome, graph: &Graph, folder: &Path) {
         let sql = shell_word(&format!("SELECT {columns} FROM \"{table}\" LIMIT 10"));
         output::say(&format!(
             "\nTry next:\n  tidewire query -d {dir} {sql}\n  \
-             tidewire replay {dir} --domain {domain}{interfaces}{stretch}\n  tidewire view -d {dir}{rate}"
+             tidewire replay {dir} --domain {domain}{interfaces}{replay_offsets}\n  tidewire view -d {dir}{rate}"
         ));
     }
 }
 
 /// Options that keep a replay to the time of the busiest topic, where others lie more than a day from it: what a
 /// detector says today of a file from another year would come after years.
-fn stretch(topics: &[TopicSummary]) -> String {
+fn replay_offsets(topics: &[TopicSummary]) -> String {
     let busiest = topics.iter().max_by_key(|t| t.samples).and_then(|t| t.first.zip(t.last));
     let begin = topics.iter().filter_map(|t| t.first).min();
     let end = topics.iter().filter_map(|t| t.last).max();
@@ -277,16 +280,6 @@ fn stretch(topics: &[TopicSummary]) -> String {
         options.push_str(&format!(" --end-offset {}", seconds(begin, last) + 1));
     }
     options
-}
-
-/// A word as a shell takes it, in quotes where it needs them.
-pub fn shell_word(text: &str) -> String {
-    let plain = |c: char| c.is_alphanumeric() || "_-./:=@%+,".contains(c);
-    if !text.is_empty() && text.chars().all(plain) {
-        text.to_owned()
-    } else {
-        format!("'{}'", text.replace('\'', "'\\''"))
-    }
 }
 
 #[cfg(test)]
@@ -307,10 +300,10 @@ mod tests {
     fn the_replay_to_try_next_waits_for_no_other_year() {
         let year = 365 * DAY_S;
         let (file, report) = (topic(900, [0, 600]), topic(5, [year, year + 9]));
-        assert_eq!(stretch(&[file.clone(), topic(5, [300, 700])]), "");
-        assert_eq!(stretch(&[report, file]), " --end-offset 601");
+        assert_eq!(replay_offsets(&[file.clone(), topic(5, [300, 700])]), "");
+        assert_eq!(replay_offsets(&[report, file]), " --end-offset 601");
         let (old, live) = (topic(5, [0, 9]), topic(900, [year, year + 600]));
-        assert_eq!(stretch(&[old, live]), format!(" --start-offset {year}"));
-        assert_eq!(stretch(&[]), "");
+        assert_eq!(replay_offsets(&[old, live]), format!(" --start-offset {year}"));
+        assert_eq!(replay_offsets(&[]), "");
     }
 }

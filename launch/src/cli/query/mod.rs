@@ -1,5 +1,8 @@
 //! `tidewire query`: SQL and InfluxQL over a recording, finished or growing.
 
+pub mod sql;
+pub mod stream;
+
 use std::io::{self, BufWriter, ErrorKind, IsTerminal, Read, Write};
 use std::sync::Arc;
 
@@ -9,9 +12,8 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 use tidewire_query::{Engine, QueryError};
 
+use self::sql::source::{self, Source, SourceArgs};
 use crate::base::error::Usage;
-use super::query::sql::self;
-use super::query::sql::source::{self, Source, Whom};
 
 /// `tidewire query`.
 #[derive(Debug, clap::Args)]
@@ -28,7 +30,7 @@ use super::query::sql::source::{self, Source, Whom};
                   'Europe/Berlin' in SQL, and end a statement of InfluxQL with tz('Europe/Berlin').")]
 pub struct Args {
     #[command(flatten)]
-    pub whom: Whom,
+    pub source_args: SourceArgs,
     /// One SQL statement; `-` reads it from standard input, and without one a terminal gets `tidewire sql`
     pub sql: Option<String>,
     /// One statement of InfluxQL in place of SQL; `-` reads it from standard input
@@ -67,7 +69,10 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let format = args.format.of(json);
     let Some(mut text) = args.influxql.clone().or(args.sql.clone()) else {
         if io::stdin().is_terminal() && io::stdout().is_terminal() {
-            return sql::run(&sql::Args { whom: args.whom.clone(), format: args.format }, json);
+            return sql::run(
+                &sql::Args { source_args: args.source_args.clone(), format: args.format },
+                json,
+            );
         }
         return Err(Usage("the statement is missing: write it behind the options, or `-` to read it from standard input".into()).into());
     };
@@ -80,12 +85,12 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     if text.trim().is_empty() {
         return Err(Usage("the statement is empty".into()).into());
     }
-    let source = args.whom.open(json)?;
+    let source = args.source_args.open(json)?;
     let mut out = BufWriter::new(io::stdout().lock());
     let written = match &source {
         Source::Server(client) => source::write(client, &text, format, &mut out),
         Source::Folder(engine) => {
-            end_tidily(engine, &[SIGINT, SIGTERM])?;
+            clean_up_on_signals(engine, &[SIGINT, SIGTERM])?;
             match args.influxql {
                 Some(_) => write_influxql(engine, &text, format, &mut out),
                 None => engine.write_blocking(&text, format, &mut out).map(drop),
@@ -119,7 +124,7 @@ fn write_influxql(
 }
 
 /// Ctrl-C ends a statement at once, but for its temporary files, which go first.
-pub fn end_tidily(engine: &Arc<Engine>, signals: &[i32]) -> anyhow::Result<()> {
+pub fn clean_up_on_signals(engine: &Arc<Engine>, signals: &[i32]) -> anyhow::Result<()> {
     let engine = Arc::downgrade(engine);
     let mut signals = Signals::new(signals)?;
     std::thread::spawn(move || {

@@ -1,19 +1,20 @@
 //! `tidewire stream`: SQL whose answer goes on.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidewire_standing::Row;
 
 use crate::base::bus::Bus;
+use crate::base::counts::Counts;
 use crate::base::output::{self, paint};
 use crate::base::progress::Progress;
-use crate::cli::analytics::series;
-use crate::base::time;
-use crate::base::node::{Counts, Stop};
-use crate::kinds::{self, stream};
 use crate::base::spec::NodeSpec;
+use crate::base::stop::Stop;
+use crate::cli::analytics::series;
+use crate::cli::foreground::{self, TimeLimit};
+use crate::kinds::params::Declared;
+use crate::kinds::{self, stream};
 
 /// `tidewire stream`.
 #[derive(Debug, clap::Args)]
@@ -26,60 +27,42 @@ use crate::base::spec::NodeSpec;
                   In the end they are the rows that the same SQL gives over the whole recording."
 )]
 pub struct Args {
-    /// The statement: its rows need a time
-    #[arg(value_name = "SQL")]
-    pub sql: String,
-    /// A recording that is being written; without it the domain is recorded in a temporary folder
-    #[arg(short, long, value_name = "DIR")]
-    pub dir: Option<PathBuf>,
-    /// Publish the rows on this topic, which a recorder keeps as a table
-    #[arg(long, value_name = "TOPIC")]
-    pub output: Option<String>,
-    /// How late a sample may come, and still change a row
-    #[arg(long, value_name = "TIME", value_parser = time::duration, default_value = "1m")]
-    pub late: Duration,
-    /// Begin so long ago, not where the recording begins
-    #[arg(long, value_name = "TIME", value_parser = time::duration)]
-    pub since: Option<Duration>,
-    /// Stop after this time, e.g. 10s; 0: run until Ctrl-C
-    #[arg(long = "for", value_name = "TIME", value_parser = time::duration, default_value = "0")]
-    pub for_: Duration,
+    #[command(flatten)]
+    pub params: stream::Params,
+    #[command(flatten)]
+    pub limit: TimeLimit,
     #[command(flatten)]
     pub bus: Bus,
 }
 
 /// Answers.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    args.dir.as_deref().map(series::is_folder).transpose()?;
+    args.params.dir.as_deref().map(series::is_folder).transpose()?;
     let stop = Stop::at_keyboard()?;
-    let scratch = match args.dir {
+    let scratch = match args.params.dir {
         Some(_) => None,
         None => {
-            remove_dead();
-            Some(tempfile::Builder::new().prefix(SCRATCH).tempdir()?)
+            remove_stale_recordings();
+            Some(tempfile::Builder::new().prefix(TEMP_PREFIX).tempdir()?)
         }
     };
-    let dir = match (&args.dir, &scratch) {
+    let dir = match (&args.params.dir, &scratch) {
         (Some(dir), _) => dir.clone(),
         (None, Some(scratch)) => scratch.path().join("recording"),
         (None, None) => PathBuf::new(),
     };
-    let params = json!({
-        "sql": args.sql, "dir": dir, "output": args.output,
-        "late_ms": args.late.as_millis() as u64,
-        "begins": scratch.is_some(),
-        "since_ns": args.since.map(tidewire_standing::ago),
-    });
-    let spec = NodeSpec::of(&args.bus, "stream", "stream", params);
+    let params =
+        stream::Params { dir: Some(dir.clone()), begins: scratch.is_some(), ..args.params.clone() };
+    let spec = NodeSpec::of(&args.bus, "stream", stream::KIND.name, params.to_params()?);
     let counts = Counts::default();
     let mut progress = Progress::new(json);
-    let (tell, told) = std::sync::mpsc::channel();
+    let (sender, received) = std::sync::mpsc::channel();
     std::thread::scope(|scope| {
         let recorder = scratch.as_ref().map(|_| {
             // Old samples are of no use here.
-            let keep = args.late.max(Duration::from_secs(3600)).as_secs();
+            let keep = (args.params.late_ms.unwrap_or_default() / 1000).max(3600);
             let params = json!({ "dir": dir, "keep": [format!("{keep}s")], "drain_ms": 0 });
-            let spec = NodeSpec::of(&args.bus, "stream-recorder", "record", params);
+            let spec = NodeSpec::of(&args.bus, "stream-recorder", kinds::record::KIND.name, params);
             let stop = &stop;
             scope.spawn(move || {
                 let outcome = kinds::run(&spec, stop, &Counts::default());
@@ -88,21 +71,22 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             })
         });
         let work = || {
-            let tell = tell;
+            let sender = sender;
             stream::run(&spec, &stop, &counts, |row| {
-                let _ = tell.send(row.clone());
+                let _ = sender.send(row.clone());
             })
         };
         let show = |progress: &mut Progress| {
-            for row in told.try_iter() {
+            for row in received.try_iter() {
                 progress.clear();
                 say(&row, json);
             }
         };
-        let outcome = kinds::watched(work, &stop, &counts, args.for_, |elapsed, report| {
-            show(&mut progress);
-            progress.show(|| format!("{:.0} s  {}", elapsed.as_secs_f64(), report.note));
-        });
+        let outcome =
+            foreground::run_with(work, &stop, &counts, args.limit.for_, |elapsed, report| {
+                show(&mut progress);
+                progress.show(|| format!("{:.0} s  {}", elapsed.as_secs_f64(), report.note));
+            });
         progress.clear();
         show(&mut progress);
         stop.set();
@@ -117,13 +101,13 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 }
 
 /// How folders of temporary recordings begin.
-const SCRATCH: &str = "tidewire-stream-";
+const TEMP_PREFIX: &str = "tidewire-stream-";
 
 /// Removes what is left of processes that were killed: nobody has such a recording open.
-fn remove_dead() {
+fn remove_stale_recordings() {
     let Ok(entries) = std::fs::read_dir(std::env::temp_dir()) else { return };
     for entry in entries.flatten() {
-        let is_ours = entry.file_name().to_str().is_some_and(|name| name.starts_with(SCRATCH));
+        let is_ours = entry.file_name().to_str().is_some_and(|name| name.starts_with(TEMP_PREFIX));
         let recording = entry.path().join("recording");
         if is_ours && recording.join("lock").exists() {
             // Somebody else's stays.

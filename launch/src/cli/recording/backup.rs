@@ -9,11 +9,11 @@ use tidewire_backup::{Backup, Repository};
 use tidewire_cluster::BackupClient;
 use tidewire_store::volumes::Lend;
 
-use crate::base::error::Told;
+use super::verify;
+use crate::base::error::AlreadyReported;
 use crate::base::output::{self, bytes};
 use crate::base::progress::Progress;
-use super::verify;
-use crate::kinds::shared::cluster::SECRET;
+use crate::kinds::shared::cluster::SECRET_ENV;
 
 /// `tidewire backup`.
 #[derive(Debug, clap::Args)]
@@ -67,7 +67,7 @@ fn object(backup: &Backup) -> Value {
 /// Makes a backup.
 pub fn backup(args: &BackupArgs, json: bool) -> anyhow::Result<()> {
     let (repository, mut line) = (Repository::open(&args.to)?, Progress::new(json));
-    let client = BackupClient::of(&args.dir, &std::env::var(SECRET).unwrap_or_default())?;
+    let client = BackupClient::of(&args.dir, &std::env::var(SECRET_ENV).unwrap_or_default())?;
     let warning = client.as_ref().map(|client| catch_up(client, &args.dir)).transpose()?.flatten();
     let lender = client.as_ref().map(|client| client as &dyn Lend);
     let made = repository.back_up(&args.dir, lender, &mut show(&mut line));
@@ -92,7 +92,7 @@ pub fn backup(args: &BackupArgs, json: bool) -> anyhow::Result<()> {
             .iter()
             .for_each(|damage| output::note(&format!("damaged, and backed up as it is: {damage}")));
     }
-    if backup.damage.is_empty() { Ok(()) } else { Err(Told.into()) }
+    if backup.damage.is_empty() { Ok(()) } else { Err(AlreadyReported.into()) }
 }
 
 /// Has the recorder take in what its cluster has acknowledged. Returns a warning if it cannot.
@@ -108,7 +108,10 @@ fn catch_up(client: &BackupClient, dir: &Path) -> anyhow::Result<Option<String>>
         Err(error) if error.kind() == ErrorKind::ResourceBusy => error.to_string(),
         Err(error) => {
             return Err(error).with_context(|| {
-                format!("cannot reach the recorder of {}; set {SECRET} as it has it", dir.display())
+                format!(
+                    "cannot reach the recorder of {}; set {SECRET_ENV} as it has it",
+                    dir.display()
+                )
             });
         }
     };
@@ -146,7 +149,11 @@ pub fn restore(args: &RestoreArgs, json: bool) -> anyhow::Result<()> {
                 .for_each(|it| output::note(&format!("damaged before the backup: {it}")));
         }
     }
-    if problems.is_empty() && backup.damage.is_empty() { Ok(()) } else { Err(Told.into()) }
+    if problems.is_empty() && backup.damage.is_empty() {
+        Ok(())
+    } else {
+        Err(AlreadyReported.into())
+    }
 }
 
 fn list(repository: &Repository, json: bool) -> anyhow::Result<()> {
@@ -171,5 +178,5 @@ fn list(repository: &Repository, json: bool) -> anyhow::Result<()> {
     } else {
         output::print(&output::table(&["ID", "SIZE", "DAMAGED FILES", "RECORDING"], rows));
     }
-    if is_whole { Ok(()) } else { Err(Told.into()) }
+    if is_whole { Ok(()) } else { Err(AlreadyReported.into()) }
 }

@@ -11,10 +11,10 @@ use tidewire_query::influx::deletion_from;
 use tidewire_store::deletion::Deletion;
 use tidewire_store::{Store, StoreError, StoreOptions, StoreReader, TableName};
 
-use crate::cli::server::cluster::alone;
 use crate::base::error::{Remedy, Usage};
 use crate::base::output::{self, number};
 use crate::base::time::instant;
+use crate::cli::server::cluster::ensure_standalone;
 
 /// `tidewire delete`.
 #[derive(Debug, clap::Args)]
@@ -71,7 +71,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let store = match args.dry_run {
         true => None,
         false => {
-            alone(dir, "ask one of its recorders: DELETE FROM … WHERE …, over HTTP")?;
+            ensure_standalone(dir, "ask one of its recorders: DELETE FROM … WHERE …, over HTTP")?;
             Some(open(dir).with_context(failed)?)
         }
     };

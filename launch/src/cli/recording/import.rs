@@ -8,13 +8,13 @@ use tidewire_files::rows::{self, Kind, Rejects, RowsError};
 use tidewire_files::{FilesError, Import, Imported, LeftOut};
 use tidewire_store::{Store, StoreOptions};
 
-use crate::base::bus;
-use crate::base::error::{self, Told};
 use super::interrupt;
+use crate::base::bus;
+use crate::base::error::{self, AlreadyReported};
 use crate::base::output::{self, count};
 use crate::base::progress::Progress;
 use crate::kinds::csv::CsvFormat;
-use crate::kinds::shared::rules::Watch;
+use crate::kinds::shared::rules::RowRules;
 
 /// `tidewire import`.
 #[derive(Debug, clap::Args)]
@@ -58,12 +58,12 @@ pub struct Args {
 }
 
 /// What came out of a file.
-pub enum Taken {
+pub enum FileImport {
     Messages(Imported),
     Rows(rows::Imported),
 }
 
-impl Taken {
+impl FileImport {
     /// What is not as in the file, or could be meant otherwise.
     pub fn notes(&self) -> Vec<String> {
         match self {
@@ -95,11 +95,11 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         }
         path => path.as_deref().map(Rejects::create).transpose()?,
     };
-    let rules = Watch::load(args.rules.as_ref())?;
+    let rules = RowRules::load(args.rules.as_ref())?;
     let store = Store::open(dir, StoreOptions::default());
     let store = store.with_context(|| format!("cannot import into {}", dir.display()))?;
     rules.guard(&store);
-    interrupt::tell("what came so far is recorded: the same command goes on from there")?;
+    interrupt::on_interrupt("what came so far is recorded: the same command goes on from there")?;
     let (mut progress, mut all) = (Progress::new(json), Vec::new());
     for (at, file) in files.iter().enumerate() {
         let name = file.display();
@@ -127,29 +127,31 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         match &taken {
             _ if json => {}
             Err(_) => {}
-            Ok(Taken::Messages(taken)) => say(taken, &name.to_string()),
-            Ok(Taken::Rows(taken)) => say_rows(taken, &name.to_string(), args.rejected.as_deref()),
+            Ok(FileImport::Messages(taken)) => say(taken, &name.to_string()),
+            Ok(FileImport::Rows(taken)) => {
+                say_rows(taken, &name.to_string(), args.rejected.as_deref())
+            }
         }
         all.push((file, taken));
     }
     store.close()?;
-    crate::cli::server::rules::told(&rules.details(), dir);
+    crate::cli::server::rules::report_failures(&rules.details(), dir);
     let is_whole = all.iter().all(|(_, taken)| match taken {
-        Ok(Taken::Rows(taken)) => taken.rejected == 0,
-        Ok(Taken::Messages(_)) => true,
+        Ok(FileImport::Rows(taken)) => taken.rejected == 0,
+        Ok(FileImport::Messages(_)) => true,
         Err(_) => false,
     });
     if json {
         let all = all.iter().map(|(file, taken)| match taken {
-            Ok(Taken::Messages(taken)) => object(&file.display().to_string(), taken),
-            Ok(Taken::Rows(taken)) => object_of_rows(&file.display().to_string(), taken),
+            Ok(FileImport::Messages(taken)) => object(&file.display().to_string(), taken),
+            Ok(FileImport::Rows(taken)) => object_of_rows(&file.display().to_string(), taken),
             Err(error) => json!({"file": file, "error": error}),
         });
         output::json(&all.collect::<Vec<_>>())?;
     } else {
         output::note(&format!("ask for them: tidewire info {}", dir.display()));
     }
-    if is_whole { Ok(()) } else { Err(Told.into()) }
+    if is_whole { Ok(()) } else { Err(AlreadyReported.into()) }
 }
 
 /// Whether it is the recording that refuses: then it refuses the next file, too.
@@ -166,15 +168,15 @@ pub fn take(
     how: &Import,
     rejects: Option<&mut Rejects>,
     progress: &mut Progress,
-) -> anyhow::Result<Taken> {
+) -> anyhow::Result<FileImport> {
     let name = file.display();
-    let mut told = |what: &str, read| progress.show(|| format!("{name}: {} {what}", count(read)));
+    let mut show = |what: &str, read| progress.show(|| format!("{name}: {} {what}", count(read)));
     Ok(match Kind::of(file)? {
-        Some(_) => Taken::Rows(rows::import(file, store, options, rejects, &mut |read| {
-            told("rows", read)
+        Some(_) => FileImport::Rows(rows::import(file, store, options, rejects, &mut |read| {
+            show("rows", read)
         })?),
-        None => Taken::Messages(tidewire_files::import_with(file, store, how, &mut |read| {
-            told("messages", read)
+        None => FileImport::Messages(tidewire_files::import_with(file, store, how, &mut |read| {
+            show("messages", read)
         })?),
     })
 }
@@ -203,7 +205,7 @@ fn say(taken: &Imported, file: &str) {
             output::note(&format!("{}: its fields are not known: {why}", topic.name));
         }
     }
-    tell(&taken.left_out);
+    print_left_out(&taken.left_out);
 }
 
 fn say_rows(taken: &rows::Imported, file: &str, rejected: Option<&Path>) {
@@ -244,7 +246,7 @@ fn known(known: u64) -> String {
 }
 
 /// What a file or a recording cannot have.
-pub fn tell(left_out: &[LeftOut]) {
+pub fn print_left_out(left_out: &[LeftOut]) {
     left_out.iter().for_each(|left| output::note(&left_note(left)));
 }
 

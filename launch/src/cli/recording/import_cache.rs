@@ -10,19 +10,19 @@ use tidewire_files::Import;
 use tidewire_files::rows::{Kind, Options};
 use tidewire_store::{Store, StoreOptions};
 
-use crate::base::error::Remedy;
 use super::import;
+use crate::base::error::Remedy;
 use crate::base::output;
 use crate::base::progress::Progress;
 
 /// Bytes that the cache may take.
-const MOST: u64 = 16 << 30;
+const MAX_CACHE_BYTES: u64 = 16 << 30;
 
 /// What was used since is kept, whatever it takes.
-const IN_USE: Duration = Duration::from_secs(24 * 3600);
+const MIN_AGE: Duration = Duration::from_secs(24 * 3600);
 
 /// What a file was before it changed goes sooner: it may grow all the time.
-const FORMER: Duration = Duration::from_secs(600);
+const MIN_AGE_OF_OUTDATED: Duration = Duration::from_secs(600);
 
 /// Another way to read a file needs another name.
 const VERSION: u32 = 4;
@@ -30,7 +30,7 @@ const VERSION: u32 = 4;
 /// The folder of a recording. If `path` is a file or a bag of ROS 2, that is a recording with what the file has. It is made when it is
 /// asked for first, and kept for the next time.
 pub fn folder(path: &Path, json: bool) -> anyhow::Result<PathBuf> {
-    let Kept { folder, notes, is_new } = kept(path, &mut Progress::new(json))?;
+    let Cached { folder, notes, is_new } = kept(path, &mut Progress::new(json))?;
     if let Some(own) = folder.parent().filter(|_| is_new) {
         output::note(&format!("{} is kept in {} for the next time", path.display(), own.display()));
     }
@@ -39,7 +39,7 @@ pub fn folder(path: &Path, json: bool) -> anyhow::Result<PathBuf> {
 }
 
 /// A recording, maybe of a file.
-pub struct Kept {
+pub struct Cached {
     pub folder: PathBuf,
     /// What is not as in the file.
     pub notes: Vec<String>,
@@ -47,10 +47,10 @@ pub struct Kept {
 }
 
 /// As [`folder`], but it says nothing by itself.
-pub fn kept(path: &Path, progress: &mut Progress) -> anyhow::Result<Kept> {
+pub fn kept(path: &Path, progress: &mut Progress) -> anyhow::Result<Cached> {
     let is_bag = || !path.join("tidewire.json").exists() && tidewire_files::is_bag(path);
     if !path.is_file() && !is_bag() {
-        return Ok(Kept { folder: path.to_owned(), notes: Vec::new(), is_new: false });
+        return Ok(Cached { folder: path.to_owned(), notes: Vec::new(), is_new: false });
     }
     let cache = cache()?;
     let own = cache.join(name(path).with_context(|| format!("cannot read {}", path.display()))?);
@@ -60,8 +60,8 @@ pub fn kept(path: &Path, progress: &mut Progress) -> anyhow::Result<Kept> {
         fs::create_dir_all(&cache).with_context(|| format!("cannot make {}", cache.display()))?;
         clean(&cache, &own);
         let part = tempfile::Builder::new().prefix(".part-").tempdir_in(&cache)?;
-        let told = make(path, &part.path().join("recording"), progress)?;
-        fs::write(part.path().join("notes"), told)?;
+        let notes_text = make(path, &part.path().join("recording"), progress)?;
+        fs::write(part.path().join("notes"), notes_text)?;
         // Another command may have been quicker.
         if let Err(error) = fs::rename(part.path(), &own)
             && !own.exists()
@@ -72,7 +72,7 @@ pub fn kept(path: &Path, progress: &mut Progress) -> anyhow::Result<Kept> {
     let notes = fs::read_to_string(&notes).unwrap_or_default().lines().map(Into::into).collect();
     // What was used last goes last.
     let _ = fs::File::open(&own).and_then(|own| own.set_modified(SystemTime::now()));
-    Ok(Kept { folder: recording, notes, is_new })
+    Ok(Cached { folder: recording, notes, is_new })
 }
 
 /// Makes a recording of a file, and tells what is not as in the file.
@@ -137,9 +137,12 @@ fn clean(cache: &Path, own: &Path) {
         let is_part =
             path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(".part-"));
         let is_former = !is_part && place(path) == place(own);
-        let kept = if is_former { FORMER } else { IN_USE };
+        let kept = if is_former { MIN_AGE_OF_OUTDATED } else { MIN_AGE };
         let is_old = used.elapsed().is_ok_and(|since| since > kept);
-        if is_old && (is_part || is_former || total > MOST) && fs::remove_dir_all(path).is_ok() {
+        if is_old
+            && (is_part || is_former || total > MAX_CACHE_BYTES)
+            && fs::remove_dir_all(path).is_ok()
+        {
             total -= size;
         }
     }

@@ -6,9 +6,9 @@ use anyhow::{Context, anyhow};
 use serde_json::json;
 use tidewire_store::{StoreError, StoreReader, TopicSummary};
 
-use crate::base::output::{self, bytes, count};
 use super::tables::{self, TableSummary};
 use super::tier;
+use crate::base::output::{self, bytes, count};
 
 /// `tidewire info`.
 #[derive(Debug, clap::Args)]

@@ -7,7 +7,7 @@ use signal_hook::low_level::emulate_default_handler;
 use crate::base::output;
 
 /// Ends as without it, but says something before.
-pub fn tell(what: &'static str) -> anyhow::Result<()> {
+pub fn on_interrupt(what: &'static str) -> anyhow::Result<()> {
     let mut signals = Signals::new([SIGINT, SIGTERM])?;
     std::thread::spawn(move || {
         for signal in signals.forever() {

@@ -1,24 +1,22 @@
 //! `tidewire record`: topics of a domain into a folder.
 
-use std::path::PathBuf;
-use std::time::Duration;
-
-use serde_json::{Value, json};
+use serde_json::Value;
 use tidewire_capture::{RateLimit, TopicFilter};
 
-use crate::kinds::shared::http::{Access, Http};
+use super::snapshot;
 use crate::base::bus::Bus;
+use crate::base::counts::Counts;
 use crate::base::error::Usage;
-use crate::base::{output, time};
+use crate::base::output;
 use crate::base::progress::Progress;
-use super::retention::Retention;
-use crate::cli::bus::ros::Names;
-use crate::cli::server::serve::{Meeting, meet, welcome};
-use super::snapshot::{self, Snapshots};
-use crate::cli::server::rules;
-use crate::base::node::{Counts, Stop};
-use crate::kinds;
 use crate::base::spec::NodeSpec;
+use crate::base::stop::Stop;
+use crate::cli::bus::ros::Names;
+use crate::cli::foreground::{self, TimeLimit};
+use crate::cli::server::rules;
+use crate::cli::server::serve::{print_address, report_cluster};
+use crate::kinds::params::Declared;
+use crate::kinds::record;
 
 /// Nobody has told the sources to stop: samples under way are still taken for so long.
 const DRAIN_MS: u64 = 250;
@@ -35,137 +33,75 @@ const DRAIN_MS: u64 = 250;
                   recording is continued."
 )]
 pub struct Args {
-    /// Topic names or patterns (`*`, `?`, `[ab]`) [default: all but rq/* and rr/*]
-    pub topics: Vec<String>,
-    /// Folder of the recording
-    #[arg(short, long, value_name = "DIR")]
-    pub output: PathBuf,
-    /// Topic names or patterns not to record
-    #[arg(long, value_name = "TOPIC")]
-    pub exclude: Vec<String>,
-    /// Record only samples of a topic for which the expression is true; may be given again
-    #[arg(long, value_name = "TOPIC:=EXPR")]
-    pub filter: Vec<String>,
-    /// Record at most so many samples a second of each writer and instance of a topic; may be given again
-    #[arg(long, value_name = "TOPIC:=HZ")]
-    pub max_hz: Vec<String>,
-    /// Record the time of ROS 2's /clock as reception time, and begin with its first message
-    #[arg(long, conflicts_with_all = ["snapshot_duration", "max_cache_size", "snapshot_on"])]
-    pub use_sim_time: bool,
-    /// Be the durability service: serve late readers of TRANSIENT and PERSISTENT topics
-    #[arg(long)]
-    pub durable: bool,
-    /// With --durable: samples to serve of each instance where neither the writers nor --qos say
-    #[arg(long, value_name = "N", requires = "durable", value_parser = clap::value_parser!(u32).range(1..))]
-    pub durable_depth: Option<u32>,
-    /// Also write and ask the recording over HTTP, as `tidewire serve` does, e.g. at 127.0.0.1:8080
-    #[arg(long, value_name = "ADDRESS")]
-    pub http: Option<Http>,
-    /// Check rows and put them right by the rules in this file, before they are recorded
-    #[arg(long, value_name = "FILE")]
-    pub rules: Option<PathBuf>,
-    /// Stop after this time, e.g. 10s; 0: run until Ctrl-C
-    #[arg(long = "for", value_name = "TIME", value_parser = time::duration, default_value = "0")]
-    pub for_: Duration,
+    #[command(flatten)]
+    pub params: record::Params,
+    #[command(flatten)]
+    pub limit: TimeLimit,
     #[command(flatten)]
     pub names: Names,
-    #[command(flatten)]
-    pub access: Access,
-    #[command(flatten)]
-    pub retention: Retention,
-    #[command(flatten)]
-    pub snapshots: Snapshots,
-    #[command(flatten)]
-    pub meeting: Meeting,
     #[command(flatten)]
     pub bus: Bus,
 }
 
 /// Records until the time is up or Ctrl-C.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    for filter in &args.filter {
+    for filter in &args.params.filters {
         let wrong = filter.parse::<TopicFilter>().err();
         if let Some(wrong) = wrong {
             let wrong = wrong.strip_prefix("error: ").unwrap_or(&wrong);
             return Err(Usage(format!("--filter: {wrong}")).into());
         }
     }
-    for limit in &args.max_hz {
+    for limit in &args.params.max_hz {
         limit.parse::<RateLimit>().map_err(|wrong| Usage(format!("--max-hz: {wrong}")))?;
     }
-    args.retention.check()?;
-    args.snapshots.check()?;
-    if args.access.boards.is_some() && args.http.is_none() {
+    args.params.retention.check_options()?;
+    args.params.snapshots.options().map_err(|what| Usage(format!("--max-cache-size: {what}")))?;
+    if args.params.access.boards.is_some() && args.params.http.is_none() {
         let text = "--boards needs a page to show them on: add --http 127.0.0.1:8080";
         return Err(Usage(text.to_owned()).into());
     }
-    let on_bus = |topics: &[String]| -> Vec<String> {
-        topics.iter().map(|topic| args.names.on_bus(topic)).collect()
-    };
-    let of_topic = |text: &String| match text.split_once(":=") {
-        Some((topic, rest)) => format!("{}:={rest}", args.names.on_bus(topic.trim())),
-        None => text.clone(),
-    };
-    let spec = NodeSpec::of(
-        &args.bus,
-        "record",
-        "record",
-        args.access.beside(json!({
-            "dir": args.output,
-            "topics": on_bus(&args.topics),
-            "exclude": on_bus(&args.exclude),
-            "filters": args.filter.iter().map(of_topic).collect::<Vec<_>>(),
-            "max_hz": args.max_hz.iter().map(of_topic).collect::<Vec<_>>(),
-            "use_sim_time": args.use_sim_time,
-            "drain_ms": DRAIN_MS,
-            "durable": args.durable,
-            "durable_depth": args.durable_depth,
-            "snapshot_duration": args.snapshots.snapshot_duration,
-            "max_cache_size": args.snapshots.max_cache_size,
-            "snapshot_on": on_bus(&args.snapshots.snapshot_on),
-            "http": args.http.map(|Http(address)| address),
-            "rules": args.rules,
-            "keep": args.retention.keep,
-            "max_size": args.retention.max_size,
-            "min_free": args.retention.min_free,
-            "rollup": args.retention.rollup,
-            "tier": args.retention.tier,
-            "cluster": args.meeting.cluster,
-            "join": args.meeting.join,
-            "keep_log": args.meeting.keep_log,
-            "cluster_tls": args.meeting.cluster_tls,
-        }))?,
-    );
+    let mut params = record::Params { drain_ms: Some(DRAIN_MS), ..args.params.clone() };
+    let topics = [&mut params.topics, &mut params.exclude, &mut params.snapshots.snapshot_on];
+    for topic in topics.into_iter().flatten() {
+        *topic = args.names.on_bus(topic);
+    }
+    for text in params.filters.iter_mut().chain(&mut params.max_hz) {
+        if let Some((topic, rest)) = text.split_once(":=") {
+            *text = format!("{}:={rest}", args.names.on_bus(topic.trim()));
+        }
+    }
+    let spec = NodeSpec::of(&args.bus, "record", record::KIND.name, params.to_params()?);
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
     let mut progress = Progress::new(json);
-    let mut told = String::new();
-    let mut listening = args.http.is_none();
+    let mut last_note = String::new();
+    let mut listening = args.params.http.is_none();
     let mut cluster = Value::Null;
-    let mut snapshots = snapshot::Told::default();
-    let outcome = kinds::run_with(&spec, &stop, &counts, args.for_, |elapsed, report| {
+    let mut snapshots = snapshot::Notices::default();
+    let outcome = foreground::run(&spec, &stop, &counts, args.limit.for_, |elapsed, report| {
         if !std::mem::replace(&mut listening, true) {
-            welcome(&report.details);
+            print_address(&report.details);
         }
-        meet(&report.details, &mut cluster, &mut progress);
-        if !report.note.is_empty() && report.note != told {
-            told.clone_from(&report.note);
+        report_cluster(&report.details, &mut cluster, &mut progress);
+        if !report.note.is_empty() && report.note != last_note {
+            last_note.clone_from(&report.note);
             if !json {
                 progress.clear();
-                output::note(&format!("note: {told}"));
+                output::note(&format!("note: {last_note}"));
             }
         }
-        if let Some(text) = snapshots.news(&report.details, &args.output)
+        if let Some(text) = snapshots.next(&report.details, &args.params.dir)
             && !json
         {
             progress.clear();
             output::note(&text);
         }
         progress.show(|| {
-            if let Some(held) = snapshot::held(&report.details) {
+            if let Some(held) = snapshot::buffered(&report.details) {
                 return format!("{:.0} s  {held}", elapsed.as_secs_f64());
             }
-            if args.use_sim_time && report.topics.is_empty() {
+            if args.params.use_sim_time && report.topics.is_empty() {
                 return format!("{:.0} s  waiting for /clock", elapsed.as_secs_f64());
             }
             let recorded: u64 = report.topics.values().map(|t| t.recorded).sum();
@@ -183,7 +119,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     if outcome.is_err() && report.topics.is_empty() {
         return outcome;
     }
-    for (flag, texts) in [("--filter", &args.filter), ("--max-hz", &args.max_hz)] {
+    for (flag, texts) in [("--filter", &args.params.filters), ("--max-hz", &args.params.max_hz)] {
         for (topic, _) in texts.iter().filter_map(|text| text.split_once(":=")) {
             let pattern = args.names.on_bus(topic.trim());
             if !report.topics.keys().any(|name| tidewire_qos::names::matches(&pattern, name)) {
@@ -198,11 +134,12 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         return outcome;
     }
     if report.topics.is_empty() {
-        let what = if args.use_sim_time { "message on /clock" } else { "topic with a writer" };
+        let what =
+            if args.params.use_sim_time { "message on /clock" } else { "topic with a writer" };
         output::say(&format!("no {what} appeared in domain {}: nothing recorded", args.bus.domain));
         return Ok(());
     }
-    let filtered = !args.filter.is_empty() || !args.max_hz.is_empty();
+    let filtered = !args.params.filters.is_empty() || !args.params.max_hz.is_empty();
     let refused = report.topics.values().any(|t| t.refused > 0);
     let rows = report.topics.iter().map(|(name, t)| {
         let mut row = vec![
@@ -228,9 +165,13 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         head.push(">REFUSED");
     }
     output::print(&output::table(&head, rows));
-    output::say(&format!("{} in {}", output::bytes(report.bytes_on_disk), args.output.display()));
-    rules::told(&report.details["rules"], &args.output);
-    if let Some(held) = snapshot::held(&report.details) {
+    output::say(&format!(
+        "{} in {}",
+        output::bytes(report.bytes_on_disk),
+        args.params.dir.display()
+    ));
+    rules::report_failures(&report.details["rules"], &args.params.dir);
+    if let Some(held) = snapshot::buffered(&report.details) {
         output::say(&format!("not written: {held}"));
     }
     outcome

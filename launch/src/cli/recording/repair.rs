@@ -8,10 +8,10 @@ use tidewire_idl::TypeDescriptor;
 use tidewire_store::repair::{Damage, RepairOptions, repair};
 
 use crate::base::bus::registry;
-use crate::cli::server::cluster::alone;
-use crate::base::error::Told;
+use crate::base::error::AlreadyReported;
 use crate::base::output::{self, number, paint, time};
 use crate::base::progress::Progress;
+use crate::cli::server::cluster::ensure_standalone;
 
 /// `tidewire repair`.
 #[derive(Debug, clap::Args)]
@@ -33,7 +33,10 @@ pub struct Args {
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let dir = args.dir.display();
     if !args.dry_run {
-        alone(&args.dir, "start this recorder with an empty folder: the others have all of it")?;
+        ensure_standalone(
+            &args.dir,
+            "start this recorder with an empty folder: the others have all of it",
+        )?;
     }
     let registry = registry(&args.types)?;
     let types = registry.names().into_iter().filter_map(|name| registry.get(&name));
@@ -61,7 +64,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     } else {
         for damage in &repaired.damage {
             let style = if damage.is_mended() { "33" } else { "31" };
-            output::say(&paint(style, &output::plain(&told(damage))));
+            output::say(&paint(style, &output::plain(&describe(damage))));
         }
         for problem in &repaired.left {
             output::say(&paint("31", &output::plain(&format!("still there: {problem}"))));
@@ -75,11 +78,11 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             }
         });
     }
-    if is_whole { Ok(()) } else { Err(Told.into()) }
+    if is_whole { Ok(()) } else { Err(AlreadyReported.into()) }
 }
 
 /// A damaged place, and what is lost there.
-fn told(damage: &Damage) -> String {
+fn describe(damage: &Damage) -> String {
     let Damage { file, offset, what, names, samples, rows, values, uncounted, first, last } =
         damage;
     let lost = [(*samples, "sample"), (*rows, "row"), (*values, "value")];

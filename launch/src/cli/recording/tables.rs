@@ -8,7 +8,7 @@ use tidewire_store::tables::Named;
 use tidewire_store::{StoreError, StoreReader, TableView};
 use tidewire_table::Layer;
 
-const ALWAYS: RangeInclusive<i64> = i64::MIN..=i64::MAX;
+const ALL_TIME: RangeInclusive<i64> = i64::MIN..=i64::MAX;
 
 /// One table, as `--json` tells of it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -34,22 +34,22 @@ pub fn list(reader: &StoreReader) -> (Vec<TableSummary>, Vec<String>) {
     let (tables, topics) = (reader.tables(), reader.topics());
     for named in tables.catalog().named(topics.iter().map(|topic| &*topic.meta.name)) {
         // Most of them have rows in the same files.
-        let mut tell = |what: String| {
+        let mut report = |what: String| {
             if !problems.contains(&what) {
                 problems.push(what);
             }
         };
-        let damaged = &mut |error: StoreError| tell(error.to_string());
-        let view = match tables.view_past_damage(&named.name, &ALWAYS, damaged) {
+        let damaged = &mut |error: StoreError| report(error.to_string());
+        let view = match tables.view_past_damage(&named.name, &ALL_TIME, damaged) {
             Ok(Some(view)) => view,
             Ok(None) => continue,
             Err(error) => {
-                tell(error.to_string());
+                report(error.to_string());
                 continue;
             }
         };
         let rows = view.count().unwrap_or_else(|error| {
-            tell(error.to_string());
+            report(error.to_string());
             stored(&view)
         });
         found.push(summary(named, &view, rows));
@@ -71,7 +71,7 @@ fn summary(named: Named, view: &TableView, rows: u64) -> TableSummary {
         policy: named.name.policy,
         table: named.name.name,
         rows,
-        series: view.series_in(&ALWAYS).len(),
+        series: view.series_in(&ALL_TIME).len(),
         tags,
         fields: view.fields().iter().map(|f| (f.name.to_string(), f.kind.name())).collect(),
         first: times.map(|(first, _)| first),

@@ -10,10 +10,10 @@ use tidewire_store::volumes::VolumeState;
 use tidewire_store::{Store, StoreOptions};
 use tidewire_tiers::{Manifest, Moved, Place, bring_back, send};
 
-use crate::cli::server::cluster::alone;
 use crate::base::error::Usage;
 use crate::base::output::{self, bytes, count, number};
 use crate::base::progress::Progress;
+use crate::cli::server::cluster::ensure_standalone;
 use crate::kinds::shared::retention;
 
 /// `tidewire tier`.
@@ -48,7 +48,7 @@ pub struct Args {
 
 /// What a recording has in one place.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Held {
+pub struct TierUsage {
     /// Its address.
     pub place: String,
     pub rows: u64,
@@ -76,7 +76,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let wrong = |what: String| Usage(format!("--older: {what}"));
     let older = older.as_deref().map(retention::age).transpose().map_err(wrong)?;
     let mut line = Progress::new(json);
-    let told = &mut |moved: &Moved| {
+    let progress = &mut |moved: &Moved| {
         line.show(|| format!("{}: {}, {}", moved.day, what(moved), bytes(moved.bytes)));
     };
     let (moved, place) = match (to, older) {
@@ -87,7 +87,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             let failed = || format!("cannot move all that is old from {}", dir.display());
             let store = open(dir).with_context(failed)?;
             let moved = store.seal().and_then(|()| store.flush()).map_err(Into::into);
-            let moved = moved.and_then(|()| send(&store, &place, until, &|| false, told));
+            let moved = moved.and_then(|()| send(&store, &place, until, &|| false, progress));
             let moved = moved.with_context(failed)?;
             let is_stuck =
                 |own: &VolumeState| own.volume.away.is_none() && own.volume.until > until;
@@ -104,7 +104,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         _ if *back => {
             let failed = || format!("cannot bring all back to {}", dir.display());
             let store = open(dir).with_context(failed)?;
-            let moved = bring_back(&store, told).with_context(failed)?;
+            let moved = bring_back(&store, progress).with_context(failed)?;
             store.close().with_context(failed)?;
             (moved, None)
         }
@@ -153,7 +153,7 @@ fn without_lost(dir: &Path, json: bool) -> anyhow::Result<()> {
 }
 
 fn open(dir: &Path) -> anyhow::Result<Store> {
-    alone(dir, "its recorders keep old rows and samples for each other")?;
+    ensure_standalone(dir, "its recorders keep old rows and samples for each other")?;
     // A folder that is no recording does not become one.
     tidewire_store::Manifest::read(dir)?;
     Ok(Store::open(dir, StoreOptions::default())?)
@@ -169,8 +169,8 @@ fn what(moved: &Moved) -> String {
 }
 
 /// What a recording has elsewhere, by place.
-pub fn held(dir: &Path) -> anyhow::Result<Vec<Held>> {
-    let mut all: Vec<Held> = Vec::new();
+pub fn held(dir: &Path) -> anyhow::Result<Vec<TierUsage>> {
+    let mut all: Vec<TierUsage> = Vec::new();
     for manifest in Manifest::all(dir)? {
         let (content, objects) = (manifest.content(), manifest.objects.len() as u64);
         if objects == 0 {
@@ -185,7 +185,7 @@ pub fn held(dir: &Path) -> anyhow::Result<Vec<Held>> {
                 held.first = held.first.min(content.first);
                 held.last = held.last.max(content.last);
             }
-            None => all.push(Held {
+            None => all.push(TierUsage {
                 place: manifest.place,
                 rows: content.rows,
                 samples: content.samples,
@@ -214,7 +214,7 @@ fn list(dir: &Path, json: bool) -> anyhow::Result<()> {
 }
 
 /// A table of places.
-pub fn of_places(held: &[Held]) -> String {
+pub fn of_places(held: &[TierUsage]) -> String {
     let rows = held.iter().map(|held| {
         vec![
             held.place.clone(),

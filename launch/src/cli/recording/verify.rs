@@ -6,10 +6,10 @@ use anyhow::Context;
 use serde_json::json;
 use tidewire_store::{Problem, StoreReader};
 
-use crate::base::error::Told;
+use super::tables;
+use crate::base::error::AlreadyReported;
 use crate::base::output::{self, count, paint};
 use crate::base::progress::Progress;
-use super::tables;
 
 /// `tidewire verify`.
 #[derive(Debug, clap::Args)]
@@ -68,7 +68,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             report.segments,
         ));
     }
-    if report.problems.is_empty() { Ok(()) } else { Err(Told.into()) }
+    if report.problems.is_empty() { Ok(()) } else { Err(AlreadyReported.into()) }
 }
 
 /// What is wrong with the objects that a recording has moved to a tier.

@@ -12,12 +12,12 @@ use serde_json::json;
 use tidewire_client::{Client, Precision};
 use tidewire_store::agree::{Member, Share, Shares};
 
-use crate::base::error::{Remedy, Told};
+use crate::base::error::{AlreadyReported, Remedy};
 use crate::base::output::{self, shell_word};
-use crate::kinds::ingress::upstream::Upstream;
+use crate::kinds::ingress::upstream::{Sending, Upstream};
 
 /// Where a recorder answers unless told.
-const USUAL: &str = "http://127.0.0.1:8080";
+const DEFAULT_SERVER: &str = "http://127.0.0.1:8080";
 
 /// What to do with a cluster.
 #[derive(Debug, Subcommand)]
@@ -49,7 +49,7 @@ pub enum Command {
 #[derive(Debug, clap::Args)]
 pub struct Server {
     /// Where a recorder of the cluster answers over HTTP
-    #[arg(long, value_name = "URL", default_value = USUAL)]
+    #[arg(long, value_name = "URL", default_value = DEFAULT_SERVER)]
     pub server: String,
     /// File that holds the token for it
     #[arg(long, value_name = "FILE")]
@@ -157,13 +157,13 @@ impl Server {
     fn client(&self) -> anyhow::Result<Client> {
         let Self { server, token_file, ca_file } = self;
         let (token_file, ca_file) = (token_file.clone(), ca_file.clone());
-        let upstream =
-            Upstream { server: server.clone(), token_file, ca_file, ..Upstream::default() };
+        let sending = Sending { token_file, ca_file, ..Sending::default() };
+        let upstream = Upstream { server: server.clone(), sending };
         upstream.client(Precision::default(), Duration::ZERO)
     }
 
     /// What it says of its cluster.
-    fn ask(&self) -> anyhow::Result<Cluster> {
+    fn fetch(&self) -> anyhow::Result<Cluster> {
         let remedy = "each recorder says at its start where programs write and ask: give that address with --server";
         let text = self.client()?.get("/api/v1/cluster").remedy(remedy)?;
         serde_json::from_str(&text)
@@ -190,7 +190,7 @@ impl Server {
     /// How a command finds the same server.
     fn option(&self) -> String {
         match self.server.as_str() {
-            USUAL => String::new(),
+            DEFAULT_SERVER => String::new(),
             other => format!(" --server {}", output::plain(other)),
         }
     }
@@ -231,7 +231,7 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
             server.arrange(&[("lost", &number)], &format!("volume {volume} is given up"), json)
         }
         Command::Remove(Remove { address, server }) => {
-            let shares = server.ask()?.shares.unwrap_or_default();
+            let shares = server.fetch()?.shares.unwrap_or_default();
             let lone = |share: &&Share| share.keepers.iter().all(|keeper| keeper == address);
             let lone = shares.volumes.iter().filter(lone).count() as u64;
             server.client()?.delete("/api/v1/cluster", &[("address", address)])?;
@@ -251,7 +251,7 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
 }
 
 fn status(server: &Server, json: bool) -> anyhow::Result<()> {
-    let cluster = server.ask()?;
+    let cluster = server.fetch()?;
     let recorders = cluster.members();
     let has_volumes = cluster.shares.is_some_and(|shares| !shares.volumes.is_empty());
     if json {
@@ -301,12 +301,12 @@ fn status(server: &Server, json: bool) -> anyhow::Result<()> {
             output::number(*damaged_files, "damaged file")
         ));
     }
-    if here == recorders.len() && damaged.is_empty() { Ok(()) } else { Err(Told.into()) }
+    if here == recorders.len() && damaged.is_empty() { Ok(()) } else { Err(AlreadyReported.into()) }
 }
 
 /// Says how one more recorder is started. Nobody can do that for another machine.
 fn add(dir: &str, server: &Server, json: bool) -> anyhow::Result<()> {
-    let recorders = server.ask()?.members();
+    let recorders = server.fetch()?.members();
     let there: Vec<&str> =
         recorders.iter().filter(|it| it.answers).map(|it| &*it.address).take(3).collect();
     if there.is_empty() {
@@ -354,7 +354,7 @@ fn kept(member: &Member) -> String {
 }
 
 fn volumes(server: &Server, json: bool) -> anyhow::Result<()> {
-    let Cluster { recorders, shares } = server.ask()?;
+    let Cluster { recorders, shares } = server.fetch()?;
     let shares = shares.unwrap_or_default();
     if json {
         return output::json(&shares);
@@ -396,7 +396,7 @@ fn volumes(server: &Server, json: bool) -> anyhow::Result<()> {
 }
 
 /// Refuses to change the recording of one recorder where others keep the same. `instead` says what to do.
-pub fn alone(dir: &Path, instead: &str) -> anyhow::Result<()> {
+pub fn ensure_standalone(dir: &Path, instead: &str) -> anyhow::Result<()> {
     if !dir.join("cluster/node.json").exists() {
         return Ok(());
     }

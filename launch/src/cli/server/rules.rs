@@ -12,13 +12,13 @@ use tidewire_points::{CsvOptions, Format, Heads, Reader, Report, Target};
 use tidewire_rules::{Keeper, Rules, Trial};
 use tidewire_store::{Batch, StoreReader, TopicSummary};
 
-use crate::base::error::Told;
+use crate::base::error::AlreadyReported;
 use crate::base::output::{self, number};
 use crate::kinds::csv::CsvFormat;
 use crate::kinds::shared::rules::object;
 
 /// Bytes that are read at once.
-const READ: usize = 1 << 20;
+const READ_BYTES: usize = 1 << 20;
 
 /// What to do with rules.
 #[derive(Debug, Subcommand)]
@@ -72,10 +72,10 @@ pub enum Form {
 /// Tries rules.
 pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     let Command::Test(args) = command;
-    let keeper = Arc::new(Keeper::new(&Rules::load(&args.rules)?));
+    let engine = Arc::new(Keeper::new(&Rules::load(&args.rules)?));
     let mut shown = Vec::new();
     let mut touched = 0;
-    let mut tell = |row: Trial| {
+    let mut on_row = |row: Trial| {
         if row.after.as_ref() != Some(&row.before) || !row.failures.is_empty() {
             touched += 1;
             if !json && touched <= args.rows {
@@ -86,12 +86,13 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
         }
     };
     let report = match &args.file {
-        Some(dir) if dir.is_dir() => read_recording(dir, &keeper, &mut tell)?,
-        _ => read(args, &keeper, &mut tell)?,
+        Some(dir) if dir.is_dir() => read_recording(dir, &engine, &mut on_row)?,
+        _ => read(args, &engine, &mut on_row)?,
     };
-    let counts = keeper.counts();
+    let counts = engine.counts();
     // Where no row can be read, the rules were not tried.
-    let done = if report.taken == 0 && report.refused > 0 { Err(Told.into()) } else { Ok(()) };
+    let done =
+        if report.taken == 0 && report.refused > 0 { Err(AlreadyReported.into()) } else { Ok(()) };
     if json {
         output::json(&json!({
             "read": report.taken,
@@ -138,7 +139,11 @@ fn as_options(words: &str) -> String {
 }
 
 /// Reads all rows, and has the rules look at them.
-fn read(args: &Test, keeper: &Arc<Keeper>, tell: &mut dyn FnMut(Trial)) -> anyhow::Result<Report> {
+fn read(
+    args: &Test,
+    engine: &Arc<Keeper>,
+    on_row: &mut dyn FnMut(Trial),
+) -> anyhow::Result<Report> {
     let mut input: Box<dyn Read> = match &args.file {
         Some(path) => {
             Box::new(File::open(path).with_context(|| format!("cannot read {}", path.display()))?)
@@ -150,42 +155,42 @@ fn read(args: &Test, keeper: &Arc<Keeper>, tell: &mut dyn FnMut(Trial)) -> anyho
             Box::new(std::io::stdin())
         }
     };
-    let (heads, registry) = (Heads::default(), keeper.registry());
+    let (heads, registry) = (Heads::default(), engine.registry());
     let empty = || Batch::new(registry.clone());
     let mut reader = Reader::new(&format(args), &heads, empty(), Target::default());
     let (mut bytes, mut last) = (Vec::new(), false);
     while !last {
-        last = input.by_ref().take(READ as u64).read_to_end(&mut bytes)? == 0;
+        last = input.by_ref().take(READ_BYTES as u64).read_to_end(&mut bytes)? == 0;
         let mut used = reader.read(&bytes, last);
         while reader.is_full() {
-            keeper.try_on(&mut reader.take(empty()), tell)?;
+            engine.try_on(&mut reader.take(empty()), on_row)?;
             used += reader.read(&bytes[used..], last);
         }
         bytes.drain(..used);
-        keeper.try_on(&mut reader.take(empty()), tell)?;
+        engine.try_on(&mut reader.take(empty()), on_row)?;
     }
     let (mut batch, report) = reader.end();
-    keeper.try_on(&mut batch, tell)?;
+    engine.try_on(&mut batch, on_row)?;
     Ok(report)
 }
 
 /// Has the rules look at the samples of a recording, topic by topic.
 fn read_recording(
     dir: &Path,
-    keeper: &Keeper,
-    tell: &mut dyn FnMut(Trial),
+    engine: &Keeper,
+    on_row: &mut dyn FnMut(Trial),
 ) -> anyhow::Result<Report> {
     let reader = StoreReader::open(dir)?;
     let (mut report, mut names) = (Report::default(), Vec::new());
     let mut is_meant = false;
     for TopicSummary { meta, .. } in reader.topics() {
         names.push(meta.name.clone());
-        let Some(mut look) = keeper.try_topic(&meta) else { continue };
+        let Some(mut look) = engine.try_topic(&meta) else { continue };
         is_meant = true;
         for sample in reader.merged(&[&meta.name], None, None)? {
             if let Some(trial) = look(&sample?.1) {
                 report.taken += 1;
-                tell(trial);
+                on_row(trial);
             }
         }
     }
@@ -201,12 +206,12 @@ fn read_recording(
 fn format(args: &Test) -> Format {
     let file = args.file.as_deref().unwrap_or(Path::new(""));
     let ending = file.extension().and_then(|it| it.to_str()).unwrap_or_default();
-    let told = args.format.unwrap_or(match ending.to_ascii_lowercase().as_str() {
+    let form = args.format.unwrap_or(match ending.to_ascii_lowercase().as_str() {
         "csv" | "tsv" => Form::Csv,
         "json" | "jsonl" | "ndjson" => Form::Json,
         _ => Form::Lines,
     });
-    match told {
+    match form {
         Form::Lines => Format::Lines,
         Form::Json => Format::Json,
         Form::Csv => {
@@ -252,7 +257,7 @@ fn value(row: &Trial) -> Value {
 }
 
 /// Says how many rows did not pass, and where they are. `counts` are those of a node's report.
-pub fn told(counts: &Value, dir: &Path) {
+pub fn report_failures(counts: &Value, dir: &Path) {
     let failed = |count: &Value| count["failed"].as_u64().unwrap_or(0);
     let failed: u64 = counts.as_array().into_iter().flatten().map(failed).sum();
     if failed > 0 {

@@ -1,20 +1,18 @@
 //! `tidewire serve`: a recording that programs write and ask over HTTP.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::kinds::shared::http::{Access, Http};
-use crate::base::{output, time};
-use crate::base::progress::Progress;
-use crate::cli::recording::retention::Retention;
 use super::rules;
-use crate::kinds::shared::cluster::Place;
-use crate::base::node::{Counts, Stop};
-use crate::kinds;
+use crate::base::counts::Counts;
+use crate::base::output;
+use crate::base::progress::Progress;
 use crate::base::spec::NodeSpec;
+use crate::base::stop::Stop;
+use crate::cli::foreground::{self, TimeLimit};
+use crate::kinds::params::Declared;
+use crate::kinds::serve;
 
 /// `tidewire serve`.
 #[derive(Debug, clap::Args)]
@@ -27,86 +25,43 @@ use crate::base::spec::NodeSpec;
                   An existing recording is continued. TIDEWIRE_CLUSTER_SECRET holds what all recorders of a cluster know."
 )]
 pub struct Args {
-    /// Folder of the recording, made if it is not there
-    #[arg(short, long, value_name = "DIR", env = "TIDEWIRE_DATA_DIR")]
-    pub dir: PathBuf,
-    /// Where to listen; port 0 takes a free one [default: 127.0.0.1:8080, or the next free port from 8081 on beside --join]
-    #[arg(long, value_name = "ADDRESS", env = "TIDEWIRE_BIND_ADDRESS")]
-    pub http: Option<Http>,
-    /// Check rows and put them right by the rules in this file, before they are recorded
-    #[arg(long, value_name = "FILE")]
-    pub rules: Option<PathBuf>,
-    /// Stop after this time, e.g. 10s; 0: run until Ctrl-C
-    #[arg(long = "for", value_name = "TIME", value_parser = time::duration, default_value = "0")]
-    pub for_: Duration,
     #[command(flatten)]
-    pub access: Access,
+    pub params: serve::Params,
     #[command(flatten)]
-    pub retention: Retention,
-    #[command(flatten)]
-    pub meeting: Meeting,
-}
-
-/// Recorders that keep the same rows.
-#[derive(Clone, Debug, Default, clap::Args)]
-#[command(next_help_heading = "In a cluster")]
-pub struct Meeting {
-    /// Keep the same rows as other recorders, which reach this one here [default: a free port beside --join]
-    #[arg(long, value_name = "ADDRESS", env = "TIDEWIRE_RAFT_ADDRESS")]
-    pub cluster: Option<Place>,
-    /// A recorder of the cluster to join; without it a new cluster begins
-    #[arg(long, value_name = "ADDRESS", env = "TIDEWIRE_JOIN_ADDRESS", value_delimiter = ',')]
-    pub join: Vec<Place>,
-    /// Log kept for recorders that come back; one that missed more gets all files anew
-    #[arg(long, value_name = "SIZE", default_value = "256MiB")]
-    pub keep_log: String,
-    /// Encrypt all traffic with other recorders, with a key derived from TIDEWIRE_CLUSTER_SECRET
-    #[arg(long)]
-    pub cluster_tls: bool,
+    pub limit: TimeLimit,
 }
 
 /// Serves until the time is up or Ctrl-C.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    args.retention.check()?;
+    args.params.retention.check_options()?;
     let spec = NodeSpec {
         name: "serve".into(),
-        kind: "serve".into(),
-        params: args.access.beside(json!({
-            "dir": args.dir,
-            "http": args.http.map(|Http(http)| http),
-            "rules": args.rules,
-            "keep": args.retention.keep,
-            "max_size": args.retention.max_size,
-            "min_free": args.retention.min_free,
-            "rollup": args.retention.rollup,
-            "tier": args.retention.tier,
-            "cluster": args.meeting.cluster,
-            "join": args.meeting.join,
-            "keep_log": args.meeting.keep_log,
-            "cluster_tls": args.meeting.cluster_tls,
-        }))?,
+        kind: serve::KIND.name.into(),
+        params: args.params.to_params()?,
         ..NodeSpec::default()
     };
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
     let mut progress = Progress::new(json);
     let mut listening = false;
-    let (mut told, mut cluster) = (Value::Null, Value::Null);
-    let outcome = kinds::run_with(&spec, &stop, &counts, args.for_, |elapsed, report| {
+    let (mut refusal, mut cluster) = (Value::Null, Value::Null);
+    let outcome = foreground::run(&spec, &stop, &counts, args.limit.for_, |elapsed, report| {
         let details = &report.details;
         if !std::mem::replace(&mut listening, true) {
             if json {
-                output::say(&json!({ "dir": args.dir, "http": details["http"] }).to_string());
+                output::say(
+                    &json!({ "dir": args.params.dir, "http": details["http"] }).to_string(),
+                );
             } else {
-                welcome(details);
+                print_address(details);
             }
         }
-        if details["refusing"] != told {
-            told = details["refusing"].clone();
+        if details["refusing"] != refusal {
+            refusal = details["refusing"].clone();
             progress.clear();
-            output::note(&format!("note: {}", told.as_str().unwrap_or("rows are taken again")));
+            output::note(&format!("note: {}", refusal.as_str().unwrap_or("rows are taken again")));
         }
-        meet(details, &mut cluster, &mut progress);
+        report_cluster(details, &mut cluster, &mut progress);
         progress.show(|| {
             format!(
                 "{:.0} s  {}, {:.0}/s, {} on disk{}",
@@ -114,7 +69,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
                 output::number(details["rows"].as_u64().unwrap_or(0), "row"),
                 details["rows_per_s"].as_f64().unwrap_or(0.0),
                 output::bytes(report.bytes_on_disk),
-                if told.is_null() { "" } else { ", new ones are refused" },
+                if refusal.is_null() { "" } else { ", new ones are refused" },
             )
         });
     });
@@ -124,13 +79,13 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let (tables, rows) = (&report.details["tables"], &report.details["rows"]);
     if json {
         let mut end = json!({
-            "dir": args.dir,
+            "dir": args.params.dir,
             "http": report.details["http"],
             "tables": tables,
             "rows": rows,
             "bytes_on_disk": report.bytes_on_disk,
         });
-        if args.rules.is_some() {
+        if args.params.rules.is_some() {
             end["rules"] = report.details["rules"].clone();
         }
         output::say(&end.to_string());
@@ -141,14 +96,14 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         output::number(rows.as_u64().unwrap_or(0), "row"),
         output::number(tables.as_u64().unwrap_or(0), "table"),
         output::bytes(report.bytes_on_disk),
-        args.dir.display()
+        args.params.dir.display()
     ));
-    rules::told(&report.details["rules"], &args.dir);
+    rules::report_failures(&report.details["rules"], &args.params.dir);
     Ok(())
 }
 
 /// Says who is in the cluster, if there is one, whenever that has changed.
-pub fn meet(details: &Value, known: &mut Value, progress: &mut Progress) {
+pub fn report_cluster(details: &Value, known: &mut Value, progress: &mut Progress) {
     if details["cluster"] != *known {
         *known = details["cluster"].clone();
         progress.clear();
@@ -157,7 +112,7 @@ pub fn meet(details: &Value, known: &mut Value, progress: &mut Progress) {
 }
 
 /// Says where a door is, and a command to try.
-pub fn welcome(details: &Value) {
+pub fn print_address(details: &Value) {
     let Some(url) = details["url"].as_str() else { return };
     let http = details["http"].as_str().and_then(|http| http.parse::<SocketAddr>().ok());
     match http.filter(|all| all.ip().is_unspecified()) {

@@ -6,10 +6,10 @@ use std::process::Command;
 use clap::ValueEnum;
 use tidewire_bench::Figure;
 
-use crate::base::error::{Remedy, Usage};
-use crate::base::progress::Progress;
-use crate::base::output;
 use super::tsdb;
+use crate::base::error::{Remedy, Usage};
+use crate::base::output;
+use crate::base::progress::Progress;
 
 /// `tidewire bench`.
 #[derive(Debug, clap::Args)]

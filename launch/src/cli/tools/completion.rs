@@ -4,8 +4,8 @@ use clap::CommandFactory;
 use clap_complete::Shell;
 use serde_json::json;
 
-use crate::cli::Cli;
 use crate::base::output;
+use crate::cli::Cli;
 
 /// `tidewire completion`.
 #[derive(Debug, clap::Args)]

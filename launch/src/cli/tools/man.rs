@@ -6,8 +6,8 @@ use anyhow::Context;
 use clap::CommandFactory;
 use serde_json::json;
 
-use crate::cli::Cli;
 use crate::base::output;
+use crate::cli::Cli;
 
 /// `tidewire man`.
 #[derive(Debug, clap::Args)]

@@ -10,8 +10,8 @@ use tidewire_bench::tsdb::{self, Comparison, Listener, Load, Options, Programs};
 use super::bench::{self, measured};
 use crate::base::error::Usage;
 use crate::base::progress::Progress;
+use crate::base::stop::Stop;
 use crate::base::{output, time};
-use crate::base::node::Stop;
 
 /// What is loaded and asked.
 #[derive(Debug, clap::Args)]

@@ -1,92 +1,156 @@
 //! The durable bridge as a node, and the parameters that it has beside those of any bridge.
 
-mod recording;
-
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context;
 use parking_lot::Mutex;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
 use tidewire_bridge::durable::{self, Beside, Options, Status};
 use tidewire_bridge::{BridgeOptions, Mode, Tls};
-use tidewire_graph::{ParamSpec, ParamType};
 use tidewire_idl::TypeRegistry;
 
-use crate::kinds::shared::retention::{self, Ages, Size};
-use crate::base::node::{Counts, Stop};
-use crate::base::output;
+use super::recording::{Recorded, Recorder};
 use crate::base::control::Report;
-use recording::{Recorded, Recorder};
+use crate::base::counts::Counts;
+use crate::base::output;
+use crate::base::stop::Stop;
+use crate::kinds::params::{self, Declared};
+use crate::kinds::shared::retention::{self, MaxAges, Size};
 
-/// Parameters of a `bridge` node. All but those of TLS are for durable ones.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct Params {
-    durable: Option<Durable>,
-    sites: Vec<String>,
-    max_size: Option<Size>,
-    bandwidth: Option<Bandwidth>,
-    relay: Option<bool>,
-    rate: Map<String, Value>,
-    priority: Map<String, Value>,
-    compress: Vec<String>,
-    in_order: Vec<String>,
-    live_only: Vec<String>,
-    record: Option<PathBuf>,
-    keep: Ages,
-    fill_from: Option<PathBuf>,
-    tls_ca: Option<PathBuf>,
-    tls_cert: Option<PathBuf>,
-    tls_key: Option<PathBuf>,
-    /// The names of those that are given.
-    #[serde(skip)]
-    given: Vec<String>,
+params::declare! {
+    /// Parameters of a store-and-forward bridge, and of TLS.
+    #[derive(Default, Deserialize)]
+    #[serde(default, deny_unknown_fields)]
+    #[command(next_help_heading = "Durable bridges")]
+    pub struct Durable {
+        /// Store and forward: log samples on disk and backfill after outages [default: ~/.local/state/tidewire/bridge/SITE]
+        #[arg(long, value_name = "DIR")]
+        #[serde(with = "log_dir")]
+        pub durable: Option<Option<PathBuf>> => optional(Any)
+            .help("Store and forward: true, or the folder of the log; the keys up to `fill_from` require it"),
+        /// Retain samples for these sites before their first connection
+        #[arg(long, num_args = 1.., value_name = "SITE", requires = "durable")]
+        pub sites: Vec<String> => optional(List(&Text)),
+        /// Drop the oldest samples above this log size: 100GB [default: a nearly full disk]
+        #[arg(long, value_name = "SIZE", requires = "durable")]
+        pub max_size: Option<String> => optional(Text),
+        /// Bandwidth limit per site: 2Mbit or 250kB
+        #[arg(long, value_name = "RATE", requires = "durable")]
+        pub bandwidth: Option<String> => optional(Text),
+        /// Limit this site's topics to this many samples per second and instance: 'camera*=2' (repeatable)
+        #[arg(long, value_name = "TOPIC=HZ", value_parser = pair::<f64>, requires = "durable")]
+        #[serde(with = "pairs")]
+        pub rate: Vec<(String, Value)> => optional(Map(&Float))
+            .help("Maximum samples per second and instance, per topic pattern"),
+        /// Topics with a higher priority are sent first; others have 0: 'alarm*=10' (repeatable)
+        #[arg(long, value_name = "TOPIC=N", value_parser = pair::<i32>, requires = "durable")]
+        #[serde(with = "pairs")]
+        pub priority: Vec<(String, Value)> => optional(Map(&Int))
+            .help("Priority per topic pattern; higher is sent first"),
+        /// Topics to compress
+        #[arg(long, num_args = 1.., value_name = "TOPIC", requires = "durable")]
+        pub compress: Vec<String> => optional(List(&Text)),
+        /// This site's topics whose live samples wait for the backlog
+        #[arg(long, num_args = 1.., value_name = "TOPIC", requires = "durable")]
+        pub in_order: Vec<String> => optional(List(&Text)),
+        /// Topics not to backfill after an outage
+        #[arg(long, num_args = 1.., value_name = "TOPIC", requires = "durable")]
+        pub live_only: Vec<String> => optional(List(&Text)),
+        /// Do not relay samples from one site to the others
+        #[arg(long = "no-relay", num_args = 0, default_missing_value = "false", requires = "durable")]
+        pub relay: Option<bool> => optional(Bool)
+            .help("Relay samples between other sites [default: true for peers]"),
+        /// Record both directions here, each sample exactly once
+        #[arg(long, value_name = "DIR", requires = "durable")]
+        pub record: Option<PathBuf> => optional(Path),
+        /// Retention of that recording: 30d, or cpu*=7d (repeatable)
+        #[arg(long, value_name = "[TOPIC=]AGE", requires = "record")]
+        pub keep: Vec<String> => optional(List(&Text)),
+        /// Backfill the bridge's own downtime from this recording of the site
+        #[arg(long, value_name = "DIR", requires = "durable")]
+        pub fill_from: Option<PathBuf> => optional(Path),
+        /// CA certificate that all sites trust, for tls/ endpoints
+        #[arg(long, value_name = "FILE", requires_all = ["tls_cert", "tls_key"], help_heading = "TLS")]
+        pub tls_ca: Option<PathBuf> => optional(InputFile),
+        /// This site's certificate
+        #[arg(long, value_name = "FILE", requires = "tls_ca", help_heading = "TLS")]
+        pub tls_cert: Option<PathBuf> => optional(InputFile),
+        /// Its private key
+        #[arg(long, value_name = "FILE", requires = "tls_ca", help_heading = "TLS")]
+        pub tls_key: Option<PathBuf> => optional(InputFile),
+        /// The keys that are present
+        #[arg(skip)]
+        #[serde(skip)]
+        pub given: Vec<String>,
+    }
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(untagged, expecting = "`durable` is true, or the folder of the log")]
-enum Durable {
-    Usual(bool),
-    In(PathBuf),
+/// The key `durable`: `true` for the default folder, a folder, or `false`.
+mod log_dir {
+    use super::{Deserialize, Deserializer, PathBuf, Serialize, Serializer};
+
+    type LogDir = Option<Option<PathBuf>>;
+
+    #[derive(Serialize, Deserialize)]
+    #[serde(untagged, expecting = "`durable` is true, or the folder of the log")]
+    enum Key {
+        Enabled(bool),
+        In(PathBuf),
+    }
+
+    pub fn serialize<S: Serializer>(dir: &LogDir, to: S) -> Result<S::Ok, S::Error> {
+        dir.clone().map(|dir| dir.map_or(Key::Enabled(true), Key::In)).serialize(to)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<LogDir, D::Error> {
+        Ok(match Option::deserialize(from)? {
+            None | Some(Key::Enabled(false)) => None,
+            Some(Key::Enabled(true)) => Some(None),
+            Some(Key::In(dir)) => Some(Some(dir)),
+        })
+    }
+}
+
+/// Values per topic pattern, as a map. The first match applies, so a repeated pattern keeps its first value.
+mod pairs {
+    use super::{Deserialize, Deserializer, Map, Serialize, Serializer, Value};
+
+    pub fn serialize<S: Serializer>(pairs: &[(String, Value)], to: S) -> Result<S::Ok, S::Error> {
+        let mut map = Map::new();
+        for (topic, value) in pairs {
+            map.entry(topic).or_insert(value.clone());
+        }
+        map.serialize(to)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(
+        from: D,
+    ) -> Result<Vec<(String, Value)>, D::Error> {
+        Ok(Map::deserialize(from)?.into_iter().collect())
+    }
+}
+
+fn pair<T: std::str::FromStr + Into<Value>>(text: &str) -> Result<(String, Value), String> {
+    // Names may have any character, numbers have no `=`.
+    let pair = text.rsplit_once('=').filter(|(topic, number)| {
+        !topic.is_empty() && number.contains(|c: char| c.is_ascii_digit())
+    });
+    let pair = pair.and_then(|(topic, number)| {
+        Some((topic.to_owned(), number.trim().parse::<T>().ok()?.into()))
+    });
+    pair.ok_or_else(|| {
+        "write a topic or a pattern, `=` and a number, such as 'camera*=2'".to_owned()
+    })
 }
 
 /// Bytes a second: `2Mbit` or `250kB`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "String")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Bandwidth(u64);
 
-/// The same for launch files.
-pub fn params() -> Vec<ParamSpec> {
-    use ParamType::{Any, Bool, Float, InputFile, Int, List, Map, Path, String as Text};
-    let optional = ParamSpec::optional;
-    vec![
-        optional("durable", Any, "keep what crosses in a log on disk: true, or the log's folder"),
-        optional("sites", List(&Text), "sites to keep samples for before they were first reached"),
-        optional("max_size", Text, "most that the log takes on disk, such as 100GB"),
-        optional("bandwidth", Text, "most that goes to each site a second, such as 2Mbit"),
-        optional("relay", Bool, "pass on what comes from one site to the others"),
-        optional("rate", Map(&Float), "samples a second of each instance: {\"camera*\": 2}"),
-        optional("priority", Map(&Int), "the higher one goes first: {\"alarm*\": 10}"),
-        optional("compress", List(&Text), "topics that cross compressed"),
-        optional("in_order", List(&Text), "topics whose live samples wait for older ones"),
-        optional("live_only", List(&Text), "topics that are not made up for after an outage"),
-        optional("record", Path, "recording of all that crosses, each sample once"),
-        optional("keep", List(&Text), "what is older goes from that recording: 30d"),
-        optional(
-            "fill_from",
-            Path,
-            "this site's recording: it has what the bridge misses while it does not run",
-        ),
-        optional("tls_ca", InputFile, "certificate of the authority that all sites trust"),
-        optional("tls_cert", InputFile, "this site's certificate"),
-        optional("tls_key", InputFile, "its private key"),
-    ]
-}
-
 /// The folder that has the logs of bridges that name none (XDG Base Directory Specification).
-pub fn usual_folder() -> anyhow::Result<PathBuf> {
+pub fn default_log_dir() -> anyhow::Result<PathBuf> {
     let own =
         std::env::var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
     let home = || Some(PathBuf::from(std::env::var_os("HOME")?).join(".local/state"));
@@ -96,10 +160,10 @@ pub fn usual_folder() -> anyhow::Result<PathBuf> {
     Ok(state.join("tidewire/bridge"))
 }
 
-impl Params {
+impl Durable {
     /// Takes its own out of a bridge's parameters, and returns the others beside them.
     pub fn split(all: &Value) -> Result<(Self, Value), String> {
-        let names: Vec<&str> = params().iter().map(|param| param.name).collect();
+        let names: Vec<&str> = Self::keys().iter().map(|key| key.spec.name).collect();
         let all = all.as_object().cloned().unwrap_or_default().into_iter();
         let (own, rest): (Map<_, _>, Map<_, _>) =
             all.partition(|(name, _)| names.contains(&&**name));
@@ -109,7 +173,7 @@ impl Params {
     }
 
     pub fn is_durable(&self) -> bool {
-        !matches!(self.durable, None | Some(Durable::Usual(false)))
+        self.durable.is_some()
     }
 
     pub fn tls(&self) -> Option<Tls> {
@@ -121,6 +185,7 @@ impl Params {
     }
 
     pub fn check(&self) -> Result<(), String> {
+        MaxAges::try_from(self.keep.clone())?;
         let (tls, others): (Vec<_>, Vec<_>) =
             self.given.iter().partition(|name| name.starts_with("tls_"));
         if !tls.is_empty() && self.tls().is_none() {
@@ -131,7 +196,7 @@ impl Params {
         {
             return Err(format!("`{name}` is for durable bridges: say `durable`, too"));
         }
-        if self.record.is_none() && self.keep != Ages::default() {
+        if self.record.is_none() && !self.keep.is_empty() {
             return Err(
                 "`keep` speaks of the recording that `record` names; `max_size` limits the log"
                     .to_owned(),
@@ -148,11 +213,11 @@ impl Params {
 
     fn options(&self, dir: PathBuf) -> Result<Options, String> {
         fn each<T>(
-            all: &Map<String, Value>,
+            all: &[(String, Value)],
             what: &str,
             read: fn(&Value) -> Option<T>,
         ) -> Result<Vec<(String, T)>, String> {
-            let one = |(topic, value): (&String, &Value)| {
+            let one = |(topic, value): &(String, Value)| {
                 Ok((
                     topic.clone(),
                     read(value).ok_or_else(|| format!("{value} is no {what} for `{topic}`"))?,
@@ -162,8 +227,9 @@ impl Params {
         }
         let mut options = Options::new(dir);
         options.sites.clone_from(&self.sites);
-        options.max_size = self.max_size.map(Size::bytes);
-        options.bandwidth = self.bandwidth.map(|Bandwidth(bytes)| bytes);
+        options.max_size = self.max_size.clone().map(Size::try_from).transpose()?.map(Size::bytes);
+        options.bandwidth =
+            self.bandwidth.clone().map(Bandwidth::try_from).transpose()?.map(|it| it.0);
         options.rate = each(&self.rate, "rate", Value::as_f64)?;
         options.priority =
             each(&self.priority, "priority", |value| value.as_i64()?.try_into().ok())?;
@@ -205,19 +271,19 @@ impl TryFrom<String> for Bandwidth {
 /// Bridges until stopped.
 pub fn run(
     bridge: &BridgeOptions,
-    params: Params,
+    params: Durable,
     types: &TypeRegistry,
     stop: &Stop,
     counts: &Counts,
 ) -> anyhow::Result<()> {
     let dir = match &params.durable {
-        Some(Durable::In(dir)) => dir.clone(),
-        _ => usual_folder()?.join(&bridge.site),
+        Some(Some(dir)) => dir.clone(),
+        _ => default_log_dir()?.join(&bridge.site),
     };
     let mut options = params.options(dir).map_err(anyhow::Error::msg)?;
     // Behind a router all sites are neighbours.
     options.relay = params.relay.unwrap_or(bridge.mode == Mode::Peer);
-    let keep = retention::keep(params.keep, None, None);
+    let keep = retention::keep(params.keep.try_into().map_err(anyhow::Error::msg)?, None, None);
     let mut recorder = params.record.map(|dir| Recorder::open(&dir, keep)).transpose()?;
     let mut recorded = params.fill_from.map(Recorded);
     let last = Arc::new(Mutex::new(Report::default()));
@@ -292,7 +358,7 @@ mod tests {
             (json!({"durable": 5}), "folder of the log"),
             (json!({"tls_ca": "ca.pem"}), "all of"),
         ] {
-            let error = Params::split(&params).and_then(|(own, _)| own.check()).unwrap_err();
+            let error = Durable::split(&params).and_then(|(own, _)| own.check()).unwrap_err();
             assert!(error.contains(words), "{params}: {error}");
         }
     }

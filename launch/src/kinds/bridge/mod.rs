@@ -1,33 +1,96 @@
-//! The zenoh bridge as a node.
+//! The `bridge` kind: forwards topics between sites over zenoh.
+
+pub mod durable;
+mod recording;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use serde::Serialize;
 use tidewire_bridge::{BridgeOptions, BridgeStats, Tls};
+use tidewire_graph::{Class, TopicHint};
 
-use crate::base::node::{Counts, Stop};
-use crate::kinds;
-use super::bridge::durable;
+use self::durable::Durable;
 use crate::base::bus;
-use crate::base::error::Usage;
 use crate::base::control::{Report, TopicReport};
+use crate::base::counts::Counts;
+use crate::base::error::Usage;
 use crate::base::spec::NodeSpec;
+use crate::base::stop::Stop;
+use crate::kinds::kind::{Hooks, Kind, Phase, Placement, Profile, UrgentThread};
+use crate::kinds::params::{self, Declared};
 
-/// Parameters of a `bridge` node; `site` comes from the node itself when left out, and always the domain
-/// and how others are found in it.
-pub type Params = BridgeOptions;
+pub static KIND: Kind = Kind {
+    name: "bridge",
+    summary: "Forwards topics between sites over zenoh",
+    command: Some("bridge"),
+    params: Params::keys,
+    takes_types: true,
+    check: check,
+    run,
+    stop_phase: Phase::Bridge,
+    resources: Profile::new(Class::Record, UrgentThread::Unknown),
+    placement: Placement::Local,
+    reads: &[TopicHint::ParamOr("allow", "*")],
+    writes: &[TopicHint::ParamOr("allow", "*")],
+    hooks: Hooks::NONE,
+};
+
+params::declare! {
+    /// Parameters of a `bridge` node.
+    pub struct Params {
+        /// Name of this site, unique among the connected ones
+        #[arg(long, required = true)]
+        pub site: Option<String> => optional(Text)
+            .help("Name of this site [default: the node's site]"),
+        /// Peer, or client of a router
+        #[arg(long, value_enum, default_value_t = Mode::Peer)]
+        pub mode: Mode => optional(params::choice::<Mode>()),
+        /// Endpoint to listen on: tcp/0.0.0.0:7447 (repeatable)
+        #[arg(long, value_name = "ENDPOINT")]
+        pub listen: Vec<String> => optional(List(&Text)),
+        /// Endpoint of another site or a router (repeatable)
+        #[arg(long, value_name = "ENDPOINT")]
+        pub connect: Vec<String> => optional(List(&Text)),
+        /// Discover other bridges by multicast
+        #[arg(long)]
+        pub scouting: bool => optional(Bool),
+        /// Names or patterns of topics to forward [default: all but rq/* and rr/*]
+        #[arg(long, num_args = 1.., value_name = "TOPIC")]
+        pub allow: Vec<String> => optional(List(&Text)),
+        /// Topics never to forward
+        #[arg(long, num_args = 1.., value_name = "TOPIC")]
+        pub deny: Vec<String> => optional(List(&Text)),
+        /// TRANSIENT_LOCAL history kept for sites that join later, MiB
+        #[arg(long, default_value_t = 1024, value_name = "MIB")]
+        pub history_mib: u64 => optional(Int),
+        #[command(flatten)]
+        #[serde(flatten)]
+        pub durability: Durable => group(),
+    }
+}
+
+/// Roles in the zenoh network.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Mode {
+    /// Talks to other bridges directly
+    Peer,
+    /// Talks through a router (`zenohd`)
+    Client,
+}
 
 /// Refuses parameters that make no sense.
-pub fn check(params: &serde_json::Value) -> Result<(), String> {
-    let (own, rest) = durable::Params::split(params)?;
-    serde_json::from_value::<Params>(rest).map_err(|error| error.to_string())?;
+fn check(params: &serde_json::Value) -> Result<(), String> {
+    let (own, rest) = Durable::split(params)?;
+    params::check::<BridgeOptions>(&rest)?;
     own.check()
 }
 
 /// Bridges until stopped.
-pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
-    let (own, params) = durable::Params::split(&spec.params).map_err(Usage)?;
+fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
+    let (own, params) = Durable::split(&spec.params).map_err(Usage)?;
     own.check().map_err(Usage)?;
     let mut options = options(&NodeSpec { params, ..spec.clone() })?;
     if let Some(tls) = own.tls() {
@@ -66,8 +129,8 @@ fn try_tls(tls: Tls, endpoint: String) {
     });
 }
 
-fn options(spec: &NodeSpec) -> anyhow::Result<Params> {
-    let mut options: Params = kinds::params(spec)?;
+fn options(spec: &NodeSpec) -> anyhow::Result<BridgeOptions> {
+    let mut options: BridgeOptions = params::parse(spec)?;
     options.domain = spec.domain;
     options.interfaces.clone_from(&spec.network.interfaces);
     options.peers.clone_from(&spec.network.peers);

@@ -11,7 +11,7 @@ use tidewire_store::tables::Keep;
 use tidewire_store::{Scan, Store, StoreError, StoreOptions, StoreReader, TopicMeta};
 
 /// Samples that are handed over at once.
-const SOME: usize = 256;
+const BATCH_SAMPLES: usize = 256;
 
 /// Records what crosses, with the writers, numbers, times and collection points that samples have at their own site.
 pub struct Recorder {
@@ -142,7 +142,7 @@ impl Past for Recorded {
             let mut samples =
                 samples.filter_map(|read| Some(read.inspect_err(warn).ok()?.1)).peekable();
             while samples.peek().is_some() {
-                if !take(&topic, samples.by_ref().take(SOME).collect()) {
+                if !take(&topic, samples.by_ref().take(BATCH_SAMPLES).collect()) {
                     return Ok(());
                 }
             }

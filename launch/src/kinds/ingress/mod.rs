@@ -1,76 +1,165 @@
-//! The ingress as a node.
+//! The `ingress` kind: publishes samples that arrive on Unix sockets and UDP.
+
+pub mod upstream;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 use tidewire_client::{Buffer, Status};
-use tidewire_graph::{KindSchema, ParamSpec, ParamType, TopicHint};
-use tidewire_ingress::{
-    EndpointReport, Format, IngressOptions, IngressStats, LineSink, Outputs, Precision,
+use tidewire_graph::{Class, TopicHint};
+use tidewire_ingress::{EndpointReport, Format, IngressOptions, IngressStats, LineSink, Outputs};
+
+use self::upstream::{Sending, Upstream};
+use crate::base::bus;
+use crate::base::control::{Report, TopicReport};
+use crate::base::counts::Counts;
+use crate::base::error::Usage;
+use crate::base::spec::NodeSpec;
+use crate::base::stop::Stop;
+use crate::kinds::kind::{Hooks, Kind, Launch, ParamMap, Phase, Placement, Profile, UrgentThread};
+use crate::kinds::params::{self, Declared};
+
+pub static KIND: Kind = Kind {
+    name: "ingress",
+    summary: "Publishes CDR frames and line protocol from Unix sockets and UDP",
+    command: Some("ingress"),
+    params: Params::keys,
+    takes_types: true,
+    check: check,
+    run,
+    stop_phase: Phase::Source,
+    resources: Profile::new(Class::Control, UrgentThread::Unknown),
+    placement: Placement::Local,
+    reads: &[],
+    writes: &[TopicHint::ParamOr("allow", "*")],
+    hooks: Hooks { defaults, ..Hooks::NONE },
 };
 
-use super::ingress::upstream::{self, Upstream};
-use crate::base::node::{Counts, Stop};
-use crate::base::bus;
-use crate::base::error::Usage;
-use crate::base::control::{Report, TopicReport};
-use crate::base::spec::NodeSpec;
-
-/// What a launch file may say of an ingress.
-pub fn schema() -> KindSchema {
-    use ParamType::{Choice, Float, InputFile, Int, List, Map, String as Text};
-    const STRINGS: ParamType = List(&Text);
-    let optional = ParamSpec::optional;
-    KindSchema {
-        name: "ingress",
-        help: "samples from Unix sockets and UDP: CDR frames, line protocol",
-        params: vec![
-            ParamSpec::required("listen", STRINGS, "unix:///PATH, line+udp://ADDRESS:PORT, ..."),
-            optional("point", Text, "collection point of lines; the node's full name if left out"),
-            optional("allow", STRINGS, "topics that may be written: names or patterns"),
-            optional("prefix", Text, "put before topic names; the node's namespace if left out"),
-            optional("types", List(&InputFile), "folders with IDL of the topics' types"),
-            optional("max_topics", Int, "most topics"),
-            optional("max_frame", Int, "longest frame or line, bytes"),
-            optional(
-                "max_rate",
-                Float,
-                "frames a second per client, datagrams for UDP; 0: no limit",
-            ),
-            optional("max_connections", Int, "most clients of a Unix socket"),
-            optional("uids", List(&Int), "users that may connect; our own if left out"),
-            optional("gids", List(&Int), "groups that may connect"),
-            optional("mode", Text, "mode of Unix sockets, octal"),
-            optional(
-                "measurements",
-                Map(&Text),
-                "line protocol: measurement to TYPE or TYPE@TOPIC",
-            ),
-            optional("point_tag", Text, "line protocol: the tag that names the collection point"),
-            optional(
-                "precision",
-                Choice(&["ns", "us", "ms", "s"]),
-                "line protocol: unit of timestamps",
-            ),
-            optional(
-                "rung",
-                Choice(&["auto", "xdp-native", "xdp-generic", "busy-poll", "blocking"]),
-                "UDP: which way datagrams take",
-            ),
-            optional("udp_interface", Text, "UDP: network interface"),
-            optional("sources", STRINGS, "UDP: senders that are heard, such as 10.1.0.0/16"),
-        ]
-        .into_iter()
-        .chain(upstream::params())
-        .collect(),
-        reads: vec![],
-        writes: vec![TopicHint::ParamOr("allow", "*")],
+params::declare! {
+    /// Parameters of an `ingress` node.
+    pub struct Params {
+        /// Endpoint: unix:///PATH, line+udp://ADDRESS:PORT, … (repeatable)
+        #[arg(long, required = true, value_name = "ENDPOINT")]
+        pub listen: Vec<String> => required(List(&Text)),
+        /// Names or patterns of writable topics [default: all but rq/* and rr/*]
+        #[arg(long, num_args = 1.., value_name = "TOPIC")]
+        pub allow: Vec<String> => optional(List(&Text)),
+        /// Prefix of every topic name
+        #[arg(long, default_value = "", hide_default_value = true, value_name = "TEXT")]
+        pub prefix: String => optional(Text)
+            .help("Prefix of topic names [default: the node's namespace]"),
+        /// Collection point of lines that name none
+        #[arg(long, default_value = "ingress")]
+        pub point: String => optional(Text)
+            .help("Collection point of lines [default: the node's full name]"),
+        /// Maximum number of topics
+        #[arg(long, default_value_t = 256, value_name = "N")]
+        pub max_topics: usize => optional(Int),
+        /// Maximum bytes of a frame or line
+        #[arg(long, default_value_t = 1 << 20, value_name = "BYTES")]
+        pub max_frame: usize => optional(Int),
+        /// Frames, lines or UDP datagrams per second and client; 0: no limit
+        #[arg(long, default_value_t = 0.0, value_name = "N")]
+        pub max_rate: f64 => optional(Float),
+        /// Maximum clients per Unix socket
+        #[arg(long, default_value_t = 64, value_name = "N", help_heading = "Unix sockets")]
+        pub max_connections: usize => optional(Int),
+        /// User id that may connect [default: this user's] (repeatable)
+        #[arg(long = "uid", value_name = "ID", help_heading = "Unix sockets")]
+        pub uids: Vec<u32> => optional(List(&Int)),
+        /// Group id that may connect (repeatable)
+        #[arg(long = "gid", value_name = "ID", help_heading = "Unix sockets")]
+        pub gids: Vec<u32> => optional(List(&Int)),
+        /// Octal mode of Unix sockets
+        #[arg(long, default_value = "600", help_heading = "Unix sockets")]
+        pub mode: String => optional(Text),
+        /// IDL type (and topic) of a measurement [default: tidewire::line::Row] (repeatable)
+        #[arg(long = "map", value_name = "MEASUREMENT=TYPE[@TOPIC]", help_heading = "Line protocol")]
+        #[serde(serialize_with = "measurements")]
+        pub measurements: Vec<String> => optional(Map(&Text))
+            .help("TYPE or TYPE@TOPIC per measurement"),
+        /// Tag that names the collection point
+        #[arg(long, default_value = "point", value_name = "TAG", help_heading = "Line protocol")]
+        pub point_tag: String => optional(Text),
+        /// Unit of timestamps
+        #[arg(long, value_enum, default_value_t = Precision::Ns, help_heading = "Line protocol")]
+        pub precision: Precision => optional(params::choice::<Precision>()),
+        /// Receive path of UDP datagrams
+        #[arg(long, value_enum, default_value_t = Rung::Auto, help_heading = "UDP")]
+        pub rung: Rung => optional(params::choice::<Rung>()),
+        /// Network interface for multicast and AF_XDP [default: the one with the address]
+        #[arg(long, default_value = "", hide_default_value = true, value_name = "NAME", help_heading = "UDP")]
+        pub udp_interface: String => optional(Text),
+        /// Accepted UDP sender or network: 10.1.0.0/16 [default: all] (repeatable)
+        #[arg(long = "source", value_name = "NETWORK", help_heading = "UDP")]
+        pub sources: Vec<String> => optional(List(&Text)),
+        /// Send lines to this server instead of the bus; requires a buffer
+        #[arg(long, value_name = "URL", help_heading = "Lines to a server")]
+        pub server: Option<String> => optional(Text),
+        #[command(flatten)]
+        #[serde(flatten)]
+        pub forwarding: Sending => group(),
     }
 }
 
+/// Units of timestamps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Precision {
+    Ns,
+    Us,
+    Ms,
+    S,
+}
+
+impl From<Precision> for tidewire_client::Precision {
+    fn from(unit: Precision) -> Self {
+        match unit {
+            Precision::Ns => Self::Ns,
+            Precision::Us => Self::Us,
+            Precision::Ms => Self::Ms,
+            Precision::S => Self::S,
+        }
+    }
+}
+
+/// Ways of datagrams.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Rung {
+    /// The fastest that works
+    Auto,
+    /// AF_XDP, program in the driver
+    XdpNative,
+    /// AF_XDP, program behind the driver
+    XdpGeneric,
+    /// recvmmsg, polled before sleeping
+    BusyPoll,
+    /// One recv per datagram
+    Blocking,
+}
+
+/// Splits a value of `--map` into the measurement and its target.
+pub fn mapping(text: &str) -> Option<(&str, &str)> {
+    text.split_once('=').filter(|(name, target)| !name.is_empty() && !target.is_empty())
+}
+
+fn measurements<S: Serializer>(texts: &[String], to: S) -> Result<S::Ok, S::Error> {
+    to.collect_map(texts.iter().filter_map(|text| mapping(text)))
+}
+
+fn defaults(launch: &Launch, params: &mut ParamMap) {
+    launch.default_point(params);
+    // Clients choose the topic names, so the namespace cannot be applied by remapping.
+    let namespace = &launch.node.namespace;
+    let prefix = if namespace.is_empty() { String::new() } else { format!("{namespace}/") };
+    params.entry("prefix").or_insert(prefix.into());
+}
+
 /// Checks parameters without listening.
-pub fn check(params: &Value) -> Result<(), String> {
+fn check(params: &Value) -> Result<(), String> {
     read(params.clone()).map(drop)
 }
 
@@ -82,7 +171,7 @@ fn read(mut params: Value) -> Result<(IngressOptions, Option<Upstream>), String>
     options.check().map_err(|error| error.to_string())?;
     if let Some(upstream) = &upstream {
         upstream.check()?;
-        if upstream.buffer.is_none() {
+        if upstream.sending.buffer.is_none() {
             let what = "lines for a server need a folder in which they wait for it: give `buffer`";
             return Err(what.into());
         }
@@ -95,61 +184,61 @@ fn read(mut params: Value) -> Result<(IngressOptions, Option<Upstream>), String>
 }
 
 /// Listens until stopped.
-pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
+fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     let (mut options, upstream) = read(spec.params.clone()).map_err(Usage)?;
     options.wait_for.extend(spec.wait_for.iter().cloned());
     let types = bus::registry(&spec.types)?;
     let profile = bus::profile(spec.qos.as_deref())?;
-    let outward =
-        upstream.map(|upstream| Outward::open(upstream, options.precision)).transpose()?;
-    let outward = outward.map(Arc::new);
+    let forwarder =
+        upstream.map(|upstream| Forwarder::open(upstream, options.precision)).transpose()?;
+    let forwarder = forwarder.map(Arc::new);
     let stats = Arc::new(IngressStats::default());
     counts.provide({
-        let (stats, outward) = (stats.clone(), outward.clone());
-        move || report(&stats, outward.as_ref().map(|to| (&to.upstream, to.buffer.status())))
+        let (stats, forwarder) = (stats.clone(), forwarder.clone());
+        move || report(&stats, forwarder.as_ref().map(|to| (&to.upstream, to.buffer.status())))
     });
     let frames = options.endpoints()?.iter().any(|endpoint| endpoint.format == Format::Frames);
-    let join = || bus::join(spec.domain, &spec.name, &spec.network, spec.qos.as_deref());
-    let participant = (frames || outward.is_none()).then(join).transpose()?;
-    let sink = outward.as_deref().map(|to| |line: &[u8]| upstream::hand_over(&to.buffer, line));
+    let join = || spec.join();
+    let participant = (frames || forwarder.is_none()).then(join).transpose()?;
+    let sink = forwarder.as_deref().map(|to| |line: &[u8]| upstream::push_line(&to.buffer, line));
     let lines = sink.as_ref().map(|sink| sink as LineSink<'_>);
     let to = Outputs { bus: participant.as_ref(), lines };
     let ended = tidewire_ingress::run(to, &options, &types, profile.as_ref(), stop.flag(), &stats);
-    if let Some(outward) = outward {
-        outward.close(&stats, counts)?;
+    if let Some(forwarder) = forwarder {
+        forwarder.close(&stats, counts)?;
     }
     Ok(ended?)
 }
 
 /// The way to a server.
-struct Outward {
+struct Forwarder {
     upstream: Upstream,
     buffer: Buffer,
 }
 
-impl Outward {
-    fn open(upstream: Upstream, precision: Precision) -> anyhow::Result<Self> {
+impl Forwarder {
+    fn open(upstream: Upstream, precision: tidewire_ingress::Precision) -> anyhow::Result<Self> {
         let precision = match precision {
-            Precision::Ns => tidewire_client::Precision::Ns,
-            Precision::Us => tidewire_client::Precision::Us,
-            Precision::Ms => tidewire_client::Precision::Ms,
-            Precision::S => tidewire_client::Precision::S,
+            tidewire_ingress::Precision::Ns => tidewire_client::Precision::Ns,
+            tidewire_ingress::Precision::Us => tidewire_client::Precision::Us,
+            tidewire_ingress::Precision::Ms => tidewire_client::Precision::Ms,
+            tidewire_ingress::Precision::S => tidewire_client::Precision::S,
         };
-        let dir = upstream.buffer.clone().unwrap_or_default();
+        let dir = upstream.sending.buffer.clone().unwrap_or_default();
         Ok(Self { buffer: upstream.open(&dir, precision)?, upstream })
     }
 
     /// Sends what it can in a short time, and leaves the counts.
     fn close(self: Arc<Self>, stats: &Arc<IngressStats>, counts: &Counts) -> anyhow::Result<()> {
         let upstream = self.upstream.clone();
-        let tell = |status: Status| {
+        let publish = |status: Status| {
             let (stats, upstream) = (stats.clone(), upstream.clone());
             counts.provide(move || report(&stats, Some((&upstream, status.clone()))));
         };
         // The counts let go of the buffer.
-        tell(self.buffer.status());
+        publish(self.buffer.status());
         if let Ok(Self { buffer, .. }) = Arc::try_unwrap(self) {
-            tell(buffer.close(upstream::FAREWELL)?);
+            publish(buffer.close(upstream::FLUSH_TIMEOUT)?);
         }
         Ok(())
     }

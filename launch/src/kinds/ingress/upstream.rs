@@ -4,54 +4,56 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use tidewire_client::{
     Buffer, BufferError, BufferOptions, Client, ClientOptions, Precision, Status, WhenFull,
 };
-use tidewire_graph::{ParamSpec, ParamType};
 use tidewire_ingress::{Reason, Reject};
 
-use crate::kinds::shared::retention::Size;
 use crate::base::error::Usage;
 use crate::base::output;
+use crate::kinds::params::{self, Declared};
+use crate::kinds::shared::retention::Size;
 
-/// Where lines go, as command lines and launch files say it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// A server that receives line protocol, and how lines get there.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct Upstream {
-    /// Its address, such as `http://plant.example:8080`.
+    /// Such as `http://plant.example:8080`.
     pub server: String,
-    /// Folder in which lines wait for it.
-    pub buffer: Option<PathBuf>,
-    /// Most that they take there.
-    pub buffer_size: Option<String>,
-    /// When the folder is full, the oldest lines go.
-    pub drop_oldest: bool,
-    /// Database.
-    pub db: Option<String>,
-    /// File that holds the token.
-    pub token_file: Option<PathBuf>,
-    /// File with the certificates that may sign the server's.
-    pub ca_file: Option<PathBuf>,
-    /// Lines without a time get one here.
-    pub stamp: bool,
+    #[serde(flatten)]
+    pub sending: Sending,
 }
 
-/// The parameters of a node whose lines may go to a server.
-pub fn params() -> [ParamSpec; 8] {
-    use ParamType::{Bool, InputFile, Path, String as Text};
-    let optional = ParamSpec::optional;
-    [
-        optional("server", Text, "send lines to this server instead of the bus: http://HOST:8080"),
-        optional("buffer", Path, "folder in which they wait for it"),
-        optional("buffer_size", Text, "most that waits there; 1GiB if left out"),
-        optional("drop_oldest", Bool, "when so much waits, drop the oldest instead of waiting"),
-        optional("db", Text, "database on the server; `tidewire` if left out"),
-        optional("token_file", InputFile, "file with the token for the server"),
-        optional("ca_file", InputFile, "certificates that may sign the server's"),
-        optional("stamp", Bool, "give lines without a time that at which they come"),
-    ]
+params::declare! {
+    /// How lines are sent to a server.
+    #[derive(Default, PartialEq, Eq, Deserialize)]
+    #[serde(default)]
+    #[command(next_help_heading = "Lines to a server")]
+    pub struct Sending {
+        /// Store and forward: buffer lines in this folder until the server has them
+        #[arg(long, value_name = "DIR")]
+        pub buffer: Option<PathBuf> => optional(Path),
+        /// Maximum size of that buffer [default: 1GiB]
+        #[arg(long, value_name = "SIZE", requires = "buffer")]
+        pub buffer_size: Option<String> => optional(Text),
+        /// Drop the oldest lines when the buffer is full
+        #[arg(long, requires = "buffer")]
+        pub drop_oldest: bool => optional(Bool),
+        /// Database on the server, created if missing [default: tidewire]
+        #[arg(long, value_name = "NAME")]
+        pub db: Option<String> => optional(Text),
+        /// File with the token for the server
+        #[arg(long, value_name = "FILE")]
+        pub token_file: Option<PathBuf> => optional(InputFile),
+        /// CA certificates (PEM) for the server [default: the public authorities]
+        #[arg(long, value_name = "FILE")]
+        pub ca_file: Option<PathBuf> => optional(InputFile),
+        /// Timestamp lines without one here, not on the server
+        #[arg(long)]
+        pub stamp: bool => optional(Bool),
+    }
 }
 
 impl Upstream {
@@ -59,9 +61,8 @@ impl Upstream {
     pub fn take(params: &mut Value) -> Result<Option<Self>, String> {
         let Some(all) = params.as_object_mut() else { return Ok(None) };
         let mut own = serde_json::Map::new();
-        for param in self::params() {
-            own.extend(all.remove_entry(param.name));
-        }
+        own.extend(all.remove_entry("server"));
+        own.extend(Sending::keys().iter().filter_map(|key| all.remove_entry(key.spec.name)));
         let says =
             |value: &Value| !matches!(value, Value::Null | Value::Bool(false)) && value != "";
         own.retain(|_, value| says(value));
@@ -87,11 +88,11 @@ impl Upstream {
         let usual = ClientOptions::default();
         let options = ClientOptions {
             server: self.server.clone(),
-            database: self.db.clone().unwrap_or(usual.database),
+            database: self.sending.db.clone().unwrap_or(usual.database),
             precision,
-            stamp: self.stamp,
-            token_file: self.token_file.clone(),
-            ca_file: self.ca_file.clone(),
+            stamp: self.sending.stamp,
+            token_file: self.sending.token_file.clone(),
+            ca_file: self.sending.ca_file.clone(),
             patience,
             ..usual
         };
@@ -110,13 +111,14 @@ impl Upstream {
 
     /// So many bytes of lines are handed to the folder at once: a small one takes no large pieces.
     pub fn piece(&self) -> usize {
-        let most = self.buffer_options().unwrap_or_default().max_bytes / 32;
-        usize::try_from(most).unwrap_or(usize::MAX)
+        let max_bytes = self.buffer_options().unwrap_or_default().max_bytes / 32;
+        usize::try_from(max_bytes).unwrap_or(usize::MAX)
     }
 
     /// The options of a command line that sends to the same server.
     pub fn words(&self) -> String {
-        let files = [("--token-file", &self.token_file), ("--ca-file", &self.ca_file)];
+        let files =
+            [("--token-file", &self.sending.token_file), ("--ca-file", &self.sending.ca_file)];
         let mut words = format!("--server {}", self.server);
         for (option, file) in files {
             words += &file
@@ -129,10 +131,10 @@ impl Upstream {
 
     fn buffer_options(&self) -> Result<BufferOptions, String> {
         let mut options = BufferOptions::default();
-        if let Some(size) = &self.buffer_size {
+        if let Some(size) = &self.sending.buffer_size {
             options.max_bytes = Size::try_from(size.clone())?.bytes();
         }
-        if self.drop_oldest {
+        if self.sending.drop_oldest {
             options.when_full = WhenFull::DropOldest;
         }
         Ok(options)
@@ -161,7 +163,7 @@ impl Upstream {
 
     /// The same for programs.
     pub fn details(&self, status: &Status) -> Value {
-        let mut details = json!({ "server": self.server, "buffer": self.buffer });
+        let mut details = json!({ "server": self.server, "buffer": self.sending.buffer });
         if let (Some(all), Ok(Value::Object(status))) =
             (details.as_object_mut(), serde_json::to_value(status))
         {
@@ -172,7 +174,7 @@ impl Upstream {
 }
 
 /// Gives a line to a buffer, as an ingress does it.
-pub fn hand_over(buffer: &Buffer, line: &[u8]) -> Result<(), Reject> {
+pub fn push_line(buffer: &Buffer, line: &[u8]) -> Result<(), Reject> {
     buffer.push(line).map_err(|error| {
         let reason = match &error {
             full if full.is_full() => Reason::Backpressure,
@@ -184,7 +186,7 @@ pub fn hand_over(buffer: &Buffer, line: &[u8]) -> Result<(), Reject> {
 }
 
 /// How long a node that ends still sends.
-pub const FAREWELL: Duration = Duration::from_secs(3);
+pub const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[cfg(test)]
 mod tests {
@@ -196,7 +198,7 @@ mod tests {
         assert_eq!(take(json!({"listen": []})), Ok((None, json!({"listen": []}))));
         let given = json!({"listen": [], "server": "http://plant:8080", "db": null, "stamp": true});
         let server = "http://plant:8080".to_owned();
-        let found = Upstream { server, stamp: true, ..Upstream::default() };
+        let found = Upstream { server, sending: Sending { stamp: true, ..Sending::default() } };
         assert_eq!(take(given), Ok((Some(found), json!({"listen": []}))));
         assert!(take(json!({"db": "plant"})).unwrap_err().contains("name it with `server`"));
     }

@@ -1,6 +1,9 @@
-//! The recorder as a node.
+//! The `record` kind: records topics of the bus.
+
+pub mod snapshot;
 
 use std::path::PathBuf;
+use std::str::FromStr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -8,109 +11,153 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use serde::Deserialize;
 use serde_json::Value;
-use tidewire_capture::{
-    CaptureOptions, CaptureStats, DurableOptions, Recorder, StatsHandle, TopicFilter,
-};
+use tidewire_capture::{CaptureOptions, CaptureStats, DurableOptions, Recorder, StatsHandle};
 use tidewire_cluster::Cluster;
+use tidewire_graph::{Class, TopicHint};
 use tidewire_server::{Figure, Figures};
 use tidewire_store::store::disk_bytes;
 use tidewire_store::{Scrub, Store};
 
-use super::shared::cluster::{self, Meeting, Place};
-use super::shared::http::{self, Door, Doorway, Http, Access};
-use super::shared::retention::{self, Ages, Room, Size};
-use super::shared::rollup::Rollups;
-use super::shared::rules::Watch;
+use self::snapshot::Snapshots;
+use super::shared::cluster::{self, ClusterParams};
+use super::shared::http::{self, Access, Http, HttpListener, HttpServer};
+use super::shared::retention::{self, MaxAges, Policy, Retention};
+use super::shared::rules::{self, RowRules};
 use super::shared::settings::Settings;
-use super::record::snapshot::Snapshots;
-use super::shared::tier::{self, Tier};
-use crate::base::node::{Counts, Stop};
-use crate::up::demand;
-use crate::kinds;
-use crate::base::{neighbour, bus};
-use super::serve;
+use super::shared::{memory_limit, tier};
 use crate::base::control::{Report, SOCKET_ENV, TopicReport};
+use crate::base::counts::Counts;
 use crate::base::spec::NodeSpec;
+use crate::base::stop::Stop;
+use crate::base::{bus, neighbour};
+use crate::kinds::kind::{Hooks, Kind, Phase, Placement, Profile, Role, UrgentThread};
+use crate::kinds::params::{self, Declared};
+
+pub static KIND: Kind = Kind {
+    name: "record",
+    summary: "Records topics",
+    command: Some("record"),
+    params: Params::keys,
+    takes_types: true,
+    check: check,
+    run,
+    stop_phase: Phase::Recorder,
+    resources: Profile {
+        min_memory: 128 << 20,
+        tunes_waiting: true,
+        ..Profile::new(Class::Record, UrgentThread::Named("tidewire-record"))
+    },
+    placement: Placement::Local,
+    reads: &[TopicHint::ParamOr("topics", "*")],
+    writes: &[],
+    hooks: Hooks { check_files: rules::check_file, role: Role::RecordsTopics, ..Hooks::NONE },
+};
+
+params::declare! {
+    /// Parameters of a `record` node.
+    #[derive(Default, Deserialize)]
+    #[serde(default, deny_unknown_fields)]
+    pub struct Params {
+        /// Topic names or patterns (`*`, `?`, `[ab]`) [default: all but rq/* and rr/*]
+        pub topics: Vec<String> => optional(List(&Text)),
+        /// Folder of the recording
+        #[arg(short = 'o', long = "output", value_name = "DIR")]
+        pub dir: PathBuf => optional(Path)
+            .help("Folder of the recording [default: in the run's folder]"),
+        /// Topic names or patterns not to record
+        #[arg(long, value_name = "TOPIC")]
+        pub exclude: Vec<String> => optional(List(&Text)),
+        // The next three have no keys: `tidewire up` expects all written samples to be recorded.
+        /// Record only the samples of a topic that match the expression (repeatable)
+        #[arg(long = "filter", value_name = "TOPIC:=EXPR")]
+        pub filters: Vec<String>,
+        /// Record at most this many samples per second per writer and instance of a topic (repeatable)
+        #[arg(long, value_name = "TOPIC:=HZ")]
+        pub max_hz: Vec<String>,
+        /// Record the time of ROS 2's /clock as reception time, starting with its first message
+        #[arg(long, conflicts_with_all = ["snapshot_duration", "max_cache_size", "snapshot_on"])]
+        pub use_sim_time: bool,
+        /// Act as durability service for TRANSIENT and PERSISTENT topics
+        #[arg(long)]
+        pub durable: bool => optional(Bool),
+        /// Samples per instance to serve, unless writers or QoS specify it
+        #[arg(long, value_name = "N", requires = "durable", value_parser = clap::value_parser!(u32).range(1..))]
+        pub durable_depth: Option<u32> => optional(Int),
+        /// Also serve writes and queries over HTTP at this address: 127.0.0.1:8080
+        #[arg(long, value_name = "ADDRESS")]
+        pub http: Option<Http> => optional(Text),
+        /// Validate and correct rows with the rules in this file
+        #[arg(long, value_name = "FILE")]
+        pub rules: Option<PathBuf> => optional(InputFile),
+        /// Maximum delay of a group commit, ms
+        #[arg(skip)]
+        pub commit_ms: Option<u64> => optional(Int),
+        /// How long a stopping recorder still accepts samples, ms [default: 3000]
+        #[arg(skip)]
+        pub drain_ms: Option<u64> => optional(Int),
+        #[command(flatten)]
+        #[serde(flatten)]
+        pub access: Access => group(),
+        #[command(flatten)]
+        #[serde(flatten)]
+        pub retention: Retention => group(),
+        #[command(flatten)]
+        #[serde(flatten)]
+        pub snapshots: Snapshots => group(),
+        #[command(flatten)]
+        #[serde(flatten)]
+        pub replication: ClusterParams => group(),
+    }
+}
+
+fn check(params: &Value) -> Result<(), String> {
+    let params: Params = params::check(params)?;
+    params.check()?;
+    params.check_combination()
+}
+
+impl Params {
+    fn check(&self) -> Result<Policy, String> {
+        self.replication.log_size()?;
+        self.snapshots.options()?;
+        self.retention.parse().map_err(|(_, what)| what)
+    }
+
+    fn check_combination(&self) -> Result<(), String> {
+        let wrong = match (
+            self.replication.is_alone(),
+            self.durable,
+            self.snapshots.options()?.is_some(),
+        ) {
+            (false, true, _) => {
+                "the recorders of a cluster cannot serve late readers: run `tidewire record --durable` beside them, with another folder"
+            }
+            (false, _, true) => {
+                "the recorders of a cluster cannot wait with what they record: take snapshots with another recorder"
+            }
+            (_, true, true) => {
+                "a durability service must write every sample: take snapshots with another recorder"
+            }
+            _ => return Ok(()),
+        };
+        Err(wrong.to_owned())
+    }
+}
+
+fn parse_all<T: FromStr<Err = String>>(texts: &[String]) -> Result<Vec<T>, String> {
+    texts.iter().map(|text| text.parse()).collect()
+}
 
 /// How long a stopping recorder waits for samples still on their way from sources that have ended. It is well below the
 /// default `stop_timeout`, since other programs may go on writing.
-const DRAIN: Duration = Duration::from_secs(3);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Nothing is under way for an hour.
-const STRANGE_NS: i64 = 3_600_000_000_000;
-
-/// Parameters of a `record` node.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct Params {
-    /// Folder of the recording; under `tidewire up` it is chosen when left out.
-    pub dir: PathBuf,
-    /// Names or patterns of topics; empty: all.
-    pub topics: Vec<String>,
-    /// Names or patterns not to record.
-    pub exclude: Vec<String>,
-    /// `topic:=expression`: which samples of a topic to record; not in launch files, whose books
-    /// balance what was written with what was recorded.
-    pub filters: Vec<TopicFilter>,
-    /// `topic:=hz`: how many samples a second to record; not in launch files either.
-    pub max_hz: Vec<tidewire_capture::RateLimit>,
-    /// Record the time of ROS 2's `/clock` as reception time; only on the command line.
-    pub use_sim_time: bool,
-    /// Longest wait for a group commit, ms.
-    pub commit_ms: Option<u64>,
-    /// Be the durability service of TRANSIENT and PERSISTENT topics.
-    pub durable: bool,
-    /// Samples that it keeps of each instance where the writers do not say.
-    pub durable_depth: Option<u32>,
-    #[serde(flatten)]
-    pub snapshots: Snapshots,
-    /// When told to stop: take samples that still come for so long, ms. Short where sources go on.
-    pub drain_ms: Option<u64>,
-    /// Where the recording is also written and asked over HTTP.
-    pub http: Option<Http>,
-    /// What rows are checked and put right by.
-    pub rules: Option<PathBuf>,
-    #[serde(flatten)]
-    pub access: Access,
-    pub keep: Ages,
-    pub max_size: Option<Size>,
-    pub min_free: Option<Room>,
-    pub rollup: Rollups,
-    pub tier: Option<Tier>,
-    /// Where other recorders reach it.
-    pub cluster: Option<Place>,
-    pub join: Vec<Place>,
-    pub keep_log: Option<Size>,
-    pub cluster_tls: bool,
-}
-
-/// Whether the parameters of a node go together.
-pub fn check(params: &Value) -> Result<(), String> {
-    fit(&serde_json::from_value(params.clone()).map_err(|error| error.to_string())?)
-}
-
-fn fit(params: &Params) -> Result<(), String> {
-    let Params { cluster, join, keep_log, cluster_tls, .. } = params.clone();
-    let is_alone = Meeting { cluster, join, keep_log, cluster_tls }.is_alone();
-    let waits = params.snapshots.options().is_some();
-    let wrong = match (is_alone, params.durable, waits) {
-        (false, true, _) => {
-            "the recorders of a cluster cannot serve late readers: run `tidewire record --durable` beside them, with another folder"
-        }
-        (false, _, true) => {
-            "the recorders of a cluster cannot wait with what they record: take snapshots with another recorder"
-        }
-        (_, true, true) => {
-            "who serves late readers has to write what it keeps: take snapshots with another recorder"
-        }
-        _ => return Ok(()),
-    };
-    Err(wrong.to_owned())
-}
+const MAX_LATENCY_NS: i64 = 3_600_000_000_000;
 
 /// Records until stopped.
-pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
-    let params: Params = kinds::params(spec)?;
+fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
+    let params: Params = params::parse(spec)?;
     while record(spec, params.clone(), stop, counts)? {}
     Ok(())
 }
@@ -118,61 +165,68 @@ pub fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> 
 /// Returns whether to begin again, since another recorder of the cluster has sent all it has or other settings, or the bus was told that
 /// this one is dead.
 fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyhow::Result<bool> {
-    let Params { cluster, join, keep_log, cluster_tls, .. } = params.clone();
-    let meeting = Meeting { cluster, join, keep_log, cluster_tls };
-    let mut options = demand::fit(meeting.store(), spec.resources.memory);
+    let policy = params::validated(spec, params.check())?;
+    let replication = params.replication.clone();
+    let mut options = memory_limit::fit(replication.store(), spec.resources.memory);
     if let Some(ms) = params.commit_ms {
         options.commit_interval = Duration::from_millis(ms);
     }
     let types = bus::registry(&spec.types)?;
     let profile = bus::profile(spec.qos.as_deref())?;
-    fit(&params).map_err(anyhow::Error::msg)?;
-    tier::check(params.tier.as_ref(), &params.dir, meeting.is_alone())?;
-    let rules = Watch::load(params.rules.as_ref())?;
-    let snapshot = params.snapshots.options();
-    let doorway =
+    params.check_combination().map_err(anyhow::Error::msg)?;
+    tier::check(policy.tier.as_ref(), &params.dir, replication.is_alone())?;
+    let rules = RowRules::load(params.rules.as_ref())?;
+    let snapshot = params::validated(spec, params.snapshots.options())?;
+    let filters = params::validated(spec, parse_all(&params.filters))?;
+    let max_hz = params::validated(spec, parse_all(&params.max_hz))?;
+    let listener =
         params.http.map(|http| http::bind(http, params.access, spec.was_at)).transpose()?;
     Cluster::prepare(&params.dir)?;
     let store = Store::open(&params.dir, options)
         .with_context(|| format!("cannot record into {}", params.dir.display()))?;
-    let (keep, rollups) = (params.keep.clone(), params.rollup.clone());
-    let settings =
-        Settings::resolve(&params.dir, &meeting, keep, rollups, (params.rules.as_ref(), rules))?;
+    let (keep, rollups) = (policy.keep, policy.rollups);
+    let settings = Settings::resolve(
+        &params.dir,
+        &replication,
+        keep,
+        rollups,
+        (params.rules.as_ref(), rules),
+    )?;
     let rules = settings.rules.clone();
     rules.guard(&store);
     let scrub = Scrub::start(&store).context("cannot start the scrub")?;
     let store = Arc::new(store);
-    let url = doorway.as_ref().map(Doorway::url).unwrap_or_default();
-    let cluster = meeting.begin(&store, url, &settings)?;
-    if let Some(cluster) = cluster.as_ref().filter(|_| settings.keep() != Ages::default()) {
+    let url = listener.as_ref().map(HttpListener::url).unwrap_or_default();
+    let cluster = replication.start(&store, url, &settings)?;
+    if let Some(cluster) = cluster.as_ref().filter(|_| settings.keep() != MaxAges::default()) {
         // The retention may have changed while this recorder was away.
-        cluster.catch_up(serve::CATCH_UP);
+        cluster.catch_up(cluster::CATCH_UP_TIMEOUT);
     }
-    let keep = retention::keep(settings.keep(), params.max_size, params.min_free);
-    let rollups = settings.rollups.begin(&store, keep)?;
-    let moving = tier::begin(params.tier, &store)?;
+    let keep = retention::keep(settings.keep(), policy.max_size, policy.min_free);
+    let rollups = settings.rollups.start(&store, keep)?;
+    let moving = tier::start(policy.tier, &store)?;
     let known: Arc<OnceLock<StatsHandle>> = Arc::default();
     let figures = {
         let (known, counts, rules) = (known.clone(), counts.clone(), rules.clone());
         Figures::new(move || {
-            let mut all = known.get().map(|books| figures(&books.get())).unwrap_or_default();
+            let mut all = known.get().map(|stats| figures(&stats.get())).unwrap_or_default();
             all.extend(neighbour::figures(&counts.neighbours()));
             all.extend(rules.figures());
             all
         })
     };
-    let door = doorway
-        .map(|doorway| doorway.within(spec.resources.memory).open(&store, figures))
+    let server = listener
+        .map(|listener| listener.within(spec.resources.memory).open(&store, figures))
         .transpose()?;
-    let http = door.as_ref().map_or(Value::Null, Door::details);
+    let http = server.as_ref().map_or(Value::Null, HttpServer::details);
     // A writer numbers its samples anew for each transport, and all recorders have to call them the same.
     let join = if cluster.is_some() { bus::join_dds } else { bus::join };
     let participant = join(spec.domain, &spec.name, &spec.network, spec.qos.as_deref())?;
     let capture = CaptureOptions {
         topics: params.topics,
         exclude: params.exclude,
-        filters: params.filters,
-        max_hz: params.max_hz,
+        filters,
+        max_hz,
         use_sim_time: params.use_sim_time,
         durable: params.durable.then_some(DurableOptions { depth: params.durable_depth }),
         snapshot,
@@ -197,7 +251,7 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
             details["rules"] = rules;
         }
         if let Some(view) = &view {
-            details["cluster"] = cluster::told(view).into();
+            details["cluster"] = cluster::describe(view).into();
         }
         details
     };
@@ -221,24 +275,27 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
     }
     let failure = failure();
     let again = is_new() && !stop.is_set();
-    if let Some(door) = door {
-        door.server.stop();
+    if let Some(server) = server {
+        server.inner.stop();
     }
-    let drain =
-        if again { Duration::ZERO } else { params.drain_ms.map_or(DRAIN, Duration::from_millis) };
-    let books = recorder.stop(drain)?;
+    let drain = if again {
+        Duration::ZERO
+    } else {
+        params.drain_ms.map_or(DRAIN_TIMEOUT, Duration::from_millis)
+    };
+    let stats = recorder.stop(drain)?;
     drop((rollups, moving, scrub));
     drop(cluster);
     let dir = store.dir().to_owned();
-    let told = books.clone();
+    let last = stats.clone();
     counts.provide({
         let details = details.clone();
-        move || report(&told, details())
+        move || report(&last, details())
     });
     http::close(store)?;
     // Without the journal, which is empty by now.
-    let books = CaptureStats { bytes_on_disk: disk_bytes(&dir), ..books };
-    counts.provide(move || report(&books, details()));
+    let stats = CaptureStats { bytes_on_disk: disk_bytes(&dir), ..stats };
+    counts.provide(move || report(&stats, details()));
     if let Some(why) = failure {
         bail!("{}: {why}", dir.display());
     }
@@ -250,7 +307,7 @@ fn figures(stats: &CaptureStats) -> Vec<Figure> {
     let label = |name: &str, value: &str| (name.to_owned(), value.to_owned());
     let latency = stats.topics.iter().flat_map(|t| {
         let of = |quantile: &str, ns: Option<i64>| {
-            ns.filter(|ns| *ns < STRANGE_NS).map(|ns| Figure {
+            ns.filter(|ns| *ns < MAX_LATENCY_NS).map(|ns| Figure {
                 name: "topic_latency_seconds",
                 help: "From writing a sample to its reception",
                 labels: vec![label("topic", &t.topic), label("quantile", quantile)],
@@ -281,7 +338,7 @@ fn report(stats: &CaptureStats, mut details: Value) -> Report {
     }
     let topics = stats.topics.iter().map(|t| {
         // Samples that carry another time than that of their writing have no latency.
-        let us = |ns: Option<i64>| ns.filter(|ns| *ns < STRANGE_NS).map(|ns| ns as f64 / 1e3);
+        let us = |ns: Option<i64>| ns.filter(|ns| *ns < MAX_LATENCY_NS).map(|ns| ns as f64 / 1e3);
         let count = TopicReport {
             received: t.received,
             lost: t.lost,

@@ -1,4 +1,4 @@
-//! A recorder that keeps only the last samples, as command lines and launch files say it.
+//! Snapshot mode: the recorder buffers the latest samples in memory and writes them on a trigger.
 
 use std::time::Duration;
 
@@ -6,62 +6,53 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use tidewire_capture::SnapshotOptions;
-use tidewire_graph::{ParamSpec, ParamType};
 
-use crate::kinds::shared::retention::Size;
 use crate::base::time;
+use crate::kinds::params;
+use crate::kinds::shared::retention::Size;
 
-/// How much is kept in memory, and what has it written. SIGUSR1 does, too.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
-pub struct Snapshots {
-    #[serde(deserialize_with = "span")]
-    snapshot_duration: Option<Duration>,
-    max_cache_size: Option<Size>,
-    snapshot_on: Vec<String>,
-}
-
-/// The parameters of a recorder.
-pub fn params() -> [ParamSpec; 3] {
-    use ParamType::{Duration, List, String as Text};
-    let optional = ParamSpec::optional;
-    [
-        optional(
-            "snapshot_duration",
-            Duration,
-            "keeps only the last samples in memory, such as those of 30s, until a snapshot of them is written",
-        ),
-        optional("max_cache_size", Text, "the same, by the memory that they take, such as 500MB"),
-        optional(
-            "snapshot_on",
-            List(&Text),
-            "topics whose samples have a snapshot written, such as anomaly",
-        ),
-    ]
+params::declare! {
+    /// How much is buffered, and what triggers a snapshot besides SIGUSR1.
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    #[command(next_help_heading = "Snapshots")]
+    pub struct Snapshots {
+        /// Buffer only the latest samples in memory, such as 30s, and write them on SIGUSR1
+        #[arg(long, value_name = "TIME", value_parser = time::seconds)]
+        #[serde(deserialize_with = "seconds")]
+        pub snapshot_duration: Option<f64> => optional(ParamType::Duration),
+        /// Limit that buffer by size [default: 500MB]
+        #[arg(long, value_name = "SIZE")]
+        pub max_cache_size: Option<String> => optional(Text),
+        /// Topic whose samples also trigger a snapshot (repeatable)
+        #[arg(long, value_name = "TOPIC")]
+        pub snapshot_on: Vec<String> => optional(List(&Text)),
+    }
 }
 
 impl Snapshots {
-    /// What is kept in memory, if anything is.
-    pub fn options(&self) -> Option<SnapshotOptions> {
+    /// `None` outside snapshot mode. Fails if `max_cache_size` is not a size.
+    pub fn options(&self) -> Result<Option<SnapshotOptions>, String> {
         let Self { snapshot_duration, max_cache_size, snapshot_on } = self;
         if snapshot_duration.is_none() && max_cache_size.is_none() && snapshot_on.is_empty() {
-            return None;
+            return Ok(None);
         }
-        let usual = SnapshotOptions::default();
-        Some(SnapshotOptions {
-            duration: *snapshot_duration,
-            max_bytes: max_cache_size.map_or(usual.max_bytes, Size::bytes),
+        let size = max_cache_size.clone().map(Size::try_from).transpose()?;
+        Ok(Some(SnapshotOptions {
+            duration: snapshot_duration
+                .map(|s| Duration::try_from_secs_f64(s).unwrap_or(Duration::MAX)),
+            max_bytes: size.map_or(SnapshotOptions::default().max_bytes, Size::bytes),
             on: snapshot_on.clone(),
-        })
+        }))
     }
 }
 
 /// Seconds, or a text such as `30s`.
-fn span<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
+fn seconds<'de, D: Deserializer<'de>>(from: D) -> Result<Option<f64>, D::Error> {
     let text = match Value::deserialize(from)? {
         Value::Null => return Ok(None),
         Value::String(text) => text,
         other => other.to_string(),
     };
-    time::duration(&text).map(Some).map_err(D::Error::custom)
+    time::seconds(&text).map(Some).map_err(D::Error::custom)
 }

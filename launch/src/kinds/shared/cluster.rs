@@ -9,26 +9,27 @@ use std::time::{Duration, Instant};
 use anyhow::anyhow;
 use serde::{Deserialize, Serialize};
 use tidewire_cluster::{Cluster, ClusterOptions, Extensions, Gossip, Status, View};
-use tidewire_graph::{ParamSpec, ParamType};
 use tidewire_server::tokens::Tokens;
 use tidewire_store::{Store, StoreOptions};
 
 use super::retention::Size;
 use super::settings::Settings;
 use crate::base::output;
+use crate::kinds::kind::ParamMap;
+use crate::kinds::params;
 
 /// The environment variable with what all recorders of a cluster know, and nobody else.
-pub const SECRET: &str = "TIDEWIRE_CLUSTER_SECRET";
+pub const SECRET_ENV: &str = "TIDEWIRE_CLUSTER_SECRET";
 
 /// How long a name may be unknown: those of new machines take a moment.
-const PATIENCE: Duration = Duration::from_secs(60);
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Where others reach a recorder: an address such as `127.0.0.1:9001`, or a name with a port.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String")]
-pub struct Place(String);
+pub struct Address(String);
 
-impl FromStr for Place {
+impl FromStr for Address {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -48,7 +49,7 @@ impl FromStr for Place {
     }
 }
 
-impl TryFrom<String> for Place {
+impl TryFrom<String> for Address {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
@@ -56,8 +57,8 @@ impl TryFrom<String> for Place {
     }
 }
 
-impl Place {
-    fn is_something(&self) -> bool {
+impl Address {
+    fn is_set(&self) -> bool {
         !self.0.is_empty()
     }
 
@@ -67,7 +68,7 @@ impl Place {
             return Ok((address, None));
         }
         let begun = Instant::now();
-        let mut told = false;
+        let mut warned = false;
         loop {
             let error = match self.0.to_socket_addrs().map(|mut found| found.next()) {
                 // A name that has moved here may still be known at its old address.
@@ -82,11 +83,11 @@ impl Place {
                 Ok(None) => anyhow!("it has no address"),
                 Err(error) => error.into(),
             };
-            if begun.elapsed() >= PATIENCE {
+            if begun.elapsed() >= RESOLVE_TIMEOUT {
                 let what = "which is to be this machine: give an address instead, or mend the name";
                 return Err(error.context(format!("cannot use {}, {what}", self.0)));
             }
-            if !std::mem::replace(&mut told, true) {
+            if !std::mem::replace(&mut warned, true) {
                 tracing::warn!(%error, "waits until {} is known", self.0);
             }
             sleep(Duration::from_millis(500));
@@ -95,7 +96,7 @@ impl Place {
 }
 
 /// This machine's address on the way to others.
-fn near(others: &[String]) -> anyhow::Result<SocketAddr> {
+fn local_address_towards(others: &[String]) -> anyhow::Result<SocketAddr> {
     let way = |other: &String| {
         let there = other.to_socket_addrs().ok()?.next()?;
         let here: IpAddr = match there {
@@ -113,47 +114,41 @@ fn near(others: &[String]) -> anyhow::Result<SocketAddr> {
     })
 }
 
-/// Where a recorder meets the others, as the parameters of its node say.
-#[derive(Clone, Debug, Default)]
-pub struct Meeting {
-    pub cluster: Option<Place>,
-    pub join: Vec<Place>,
-    pub keep_log: Option<Size>,
-    pub cluster_tls: bool,
+params::declare! {
+    /// How a recorder takes part in a Raft cluster.
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    #[command(next_help_heading = "Cluster")]
+    pub struct ClusterParams {
+        /// Replicate with other recorders, which reach this one here [default: a free port when joining]
+        #[arg(long, value_name = "ADDRESS", env = "TIDEWIRE_RAFT_ADDRESS")]
+        pub cluster: Option<Address> => optional(Text),
+        /// Member of the cluster to join; without it a new cluster starts
+        #[arg(long, value_name = "ADDRESS", env = "TIDEWIRE_JOIN_ADDRESS", value_delimiter = ',')]
+        pub join: Vec<Address> => optional(List(&Text)),
+        /// Raft log kept for lagging followers; one further behind gets all files again
+        #[arg(long, value_name = "SIZE", default_value = "256MiB")]
+        pub keep_log: Option<String> => optional(Text),
+        /// Encrypt cluster traffic with a key derived from TIDEWIRE_CLUSTER_SECRET
+        #[arg(long)]
+        pub cluster_tls: bool => optional(Bool),
+    }
 }
 
-impl Meeting {
-    /// The parameters.
-    pub fn params() -> [ParamSpec; 4] {
-        let optional = ParamSpec::optional;
-        [
-            optional(
-                "cluster",
-                ParamType::String,
-                "where other recorders of a cluster reach it; a free port if left out beside `join`",
-            ),
-            optional(
-                "join",
-                ParamType::List(&ParamType::String),
-                "recorders of the cluster to join",
-            ),
-            optional(
-                "keep_log",
-                ParamType::String,
-                "log kept for recorders that come back: 256MiB",
-            ),
-            optional("cluster_tls", ParamType::Bool, "encrypt all traffic with other recorders"),
-        ]
+impl ClusterParams {
+    /// The size of the Raft log, if one is given.
+    pub fn log_size(&self) -> Result<Option<Size>, String> {
+        self.keep_log.clone().map(Size::try_from).transpose()
     }
 
     /// Whether there are no others.
     pub fn is_alone(&self) -> bool {
-        !self.cluster.iter().chain(&self.join).any(Place::is_something)
+        !self.cluster.iter().chain(&self.join).any(Address::is_set)
     }
 
     /// Whether it joins others.
     pub fn joins(&self) -> bool {
-        self.join.iter().any(Place::is_something)
+        self.join.iter().any(Address::is_set)
     }
 
     /// How the store is opened. In a cluster a log of its own makes rows safe, so that the store's journal has time.
@@ -170,7 +165,7 @@ impl Meeting {
     }
 
     /// Takes part, if there is a cluster.
-    pub fn begin(
+    pub fn start(
         self,
         store: &Arc<Store>,
         http: String,
@@ -185,17 +180,18 @@ impl Meeting {
             );
             return Ok(None);
         }
+        let log_size = self.log_size().map_err(anyhow::Error::msg)?;
         let join: Vec<String> =
-            self.join.into_iter().filter(Place::is_something).map(|Place(text)| text).collect();
-        let (address, name) = match self.cluster.filter(Place::is_something) {
+            self.join.into_iter().filter(Address::is_set).map(|Address(text)| text).collect();
+        let (address, name) = match self.cluster.filter(Address::is_set) {
             Some(place) => place.find()?,
-            None => (near(&join)?, None),
+            None => (local_address_towards(&join)?, None),
         };
         let mut options = ClusterOptions::new(address);
         options.name = name;
         (options.join, options.http) = (join, http);
-        options.secret = std::env::var(SECRET).ok().filter(|secret| !secret.is_empty());
-        options.keep_log_bytes = self.keep_log.map_or(options.keep_log_bytes, Size::bytes);
+        options.secret = std::env::var(SECRET_ENV).ok().filter(|secret| !secret.is_empty());
+        options.keep_log_bytes = log_size.map_or(options.keep_log_bytes, Size::bytes);
         let mut extensions = Extensions::default();
         extensions.encrypt = self.cluster_tls;
         extensions.gossip.insert("tokens".into(), Arc::new(SharedTokens(Tokens::of(store.dir()))));
@@ -217,7 +213,7 @@ impl Gossip for SharedTokens {
 }
 
 /// What people want to know of it: how many there are, and which one leads.
-pub fn told(view: &View) -> Option<String> {
+pub fn describe(view: &View) -> Option<String> {
     let Status { node: own, leader, nodes, .. } = view.status();
     if nodes.is_empty() {
         return None;
@@ -233,21 +229,33 @@ pub fn told(view: &View) -> Option<String> {
     })
 }
 
+/// Whether the parameters of a node in a launch file make it a member of a cluster.
+pub fn is_clustered(params: &ParamMap) -> bool {
+    ["cluster", "join"].iter().any(|key| params.contains_key(*key))
+}
+
+/// How long programs wait for a recorder that starts in a cluster.
+pub const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
+
 #[cfg(test)]
 mod tests {
-    use super::{Meeting, Place};
+    use super::{Address, ClusterParams};
 
     #[test]
     fn places_as_typed() {
         for fine in ["127.0.0.1:9001", "[::1]:0", "localhost:9001", "tidewire-0.tidewire:9001"] {
-            assert!(fine.parse::<Place>().is_ok(), "{fine}");
+            assert!(fine.parse::<Address>().is_ok(), "{fine}");
         }
         // Variables that say nothing.
-        let empty = || "".parse::<Place>().unwrap();
-        let meeting = Meeting { cluster: Some(empty()), join: vec![empty()], ..Meeting::default() };
-        assert!(meeting.is_alone() && !meeting.joins());
+        let empty = || "".parse::<Address>().unwrap();
+        let params = ClusterParams {
+            cluster: Some(empty()),
+            join: vec![empty()],
+            ..ClusterParams::default()
+        };
+        assert!(params.is_alone() && !params.joins());
         for wrong in ["9001", "recorder", "http://recorder:9001", "recorder:0", ":9001", "a b:1"] {
-            assert!(wrong.parse::<Place>().unwrap_err().contains("127.0.0.1:9001"), "{wrong}");
+            assert!(wrong.parse::<Address>().unwrap_err().contains("127.0.0.1:9001"), "{wrong}");
         }
     }
 }

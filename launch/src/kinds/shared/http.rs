@@ -1,28 +1,52 @@
-//! A store with an HTTP door, for the nodes that write a recording.
+//! The HTTP server of the nodes that write a recording.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::bail;
 use parking_lot::Mutex;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use tidewire_graph::{ParamSpec, ParamType};
 use tidewire_server::tokens::Tokens;
 use tidewire_server::{Figures, Listener, Server, ServerOptions, TlsFiles};
 use tidewire_store::{Store, StoreError};
 
-use crate::up::demand::part;
+use super::memory_limit::part;
 use super::rerun::Rerun;
-use super::http::Access;
+use crate::kinds::params;
+
+params::declare! {
+    /// Who may use the HTTP server, and what it serves.
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    #[command(next_help_heading = "Access over HTTP")]
+    pub struct Access {
+        /// Admit clients on other machines without a token (`tidewire token`)
+        #[arg(long)]
+        pub open: bool => optional(Bool),
+        /// HTTPS certificate, reloaded when it changes
+        #[arg(long, value_name = "FILE", requires = "tls_key")]
+        pub tls_cert: Option<PathBuf> => optional(InputFile),
+        /// The certificate's private key
+        #[arg(long, value_name = "FILE", requires = "tls_cert")]
+        pub tls_key: Option<PathBuf> => optional(InputFile),
+        /// Maximum requests per second per token or machine; 0: no limit
+        #[arg(long, value_name = "N", default_value_t = 0)]
+        pub max_rate: u32 => optional(Int),
+        /// Folder with the dashboard's boards (YAML files)
+        #[arg(long, value_name = "DIR")]
+        pub boards: Option<PathBuf> => optional(InputFile),
+    }
+}
 
 /// How often a store is measured: that walks over its files.
-const MEASURE: Duration = Duration::from_secs(1);
+const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Where to listen, such as `127.0.0.1:8080`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String")]
 pub struct Http(pub SocketAddr);
 
@@ -44,18 +68,6 @@ impl TryFrom<String> for Http {
     fn try_from(text: String) -> Result<Self, String> {
         text.parse()
     }
-}
-
-/// The parameters of [`Access`] in launch files, beside the one with the address.
-pub fn params() -> Vec<ParamSpec> {
-    let optional = ParamSpec::optional;
-    vec![
-        optional("open", ParamType::Bool, "let other machines in without a token"),
-        optional("tls_cert", ParamType::InputFile, "certificate for HTTPS"),
-        optional("tls_key", ParamType::InputFile, "its private key"),
-        optional("max_rate", ParamType::Int, "requests a second of one token or machine"),
-        optional("boards", ParamType::InputFile, "folder with boards for the page"),
-    ]
 }
 
 fn options(access: Access) -> anyhow::Result<ServerOptions> {
@@ -80,12 +92,12 @@ fn options(access: Access) -> anyhow::Result<ServerOptions> {
 }
 
 /// An address that is taken for a door.
-pub struct Doorway {
+pub struct HttpListener {
     listener: Listener,
     options: ServerOptions,
 }
 
-impl Doorway {
+impl HttpListener {
     /// Has requests and answers refused that would not fit into so many bytes of memory.
     pub fn within(mut self, memory: Option<u64>) -> Self {
         let options = &mut self.options;
@@ -107,7 +119,7 @@ impl Doorway {
     }
 
     /// Opens the door of a store.
-    pub fn open(self, store: &Arc<Store>, figures: Figures) -> anyhow::Result<Door> {
+    pub fn open(self, store: &Arc<Store>, figures: Figures) -> anyhow::Result<HttpServer> {
         let url = self.url();
         let alone = !self.options.open && Tokens::of(store.dir()).list()?.is_empty();
         let server =
@@ -117,23 +129,23 @@ impl Doorway {
             let dir = store.dir().display();
             format!("other machines need a token: tidewire token add NAME -d {dir} --read --write")
         });
-        Ok(Door { server, url, hint })
+        Ok(HttpServer { inner: server, url, hint })
     }
 }
 
 /// An open door.
-pub struct Door {
-    pub server: Server,
+pub struct HttpServer {
+    pub inner: Server,
     /// Where programs on this machine reach it, such as `http://127.0.0.1:8080`.
     pub url: String,
     /// What its user should do, if anything.
     pub hint: Option<String>,
 }
 
-impl Door {
+impl HttpServer {
     /// For reports of nodes.
     pub fn details(&self) -> Value {
-        json!({ "http": self.server.address(), "url": self.url, "hint": self.hint })
+        json!({ "http": self.inner.address(), "url": self.url, "hint": self.hint })
     }
 }
 
@@ -142,13 +154,13 @@ pub fn bind(
     Http(http): Http,
     access: Access,
     was_at: Option<SocketAddr>,
-) -> anyhow::Result<Doorway> {
+) -> anyhow::Result<HttpListener> {
     let options = options(access)?;
     let again = was_at.filter(|was_at| http.port() == 0 && was_at.ip() == http.ip());
     // Another program may have it by now.
     let listener = again.and_then(|again| Listener::bind(again).ok());
     let listener = listener.map_or_else(|| Listener::bind(http), Ok)?;
-    Ok(Doorway { listener, options })
+    Ok(HttpListener { listener, options })
 }
 
 /// Ends a store that the others have let go of: all it has is on disk then.
@@ -161,7 +173,7 @@ pub fn close(store: Arc<Store>) -> Result<(), StoreError> {
 
 /// What a store holds.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Held {
+pub struct StoreStats {
     pub tables: usize,
     pub rows: u64,
     /// How many came in a second.
@@ -171,7 +183,7 @@ pub struct Held {
     pub refusing: Option<String>,
 }
 
-impl Held {
+impl StoreStats {
     /// Counts now; the rate is not known.
     pub fn of(store: &Store) -> Self {
         let stats = store.stats();
@@ -188,20 +200,20 @@ impl Held {
 /// Measures a store, but not for each who asks.
 pub struct Meter {
     store: Arc<Store>,
-    last: Mutex<(Instant, Held)>,
+    last: Mutex<(Instant, StoreStats)>,
 }
 
 impl Meter {
     pub fn new(store: Arc<Store>) -> Self {
-        let held = Held::of(&store);
+        let held = StoreStats::of(&store);
         Self { store, last: Mutex::new((Instant::now(), held)) }
     }
 
-    pub fn get(&self) -> Held {
+    pub fn get(&self) -> StoreStats {
         let mut last = self.last.lock();
         let since = last.0.elapsed();
-        if since >= MEASURE {
-            let mut held = Held::of(&self.store);
+        if since >= MEASURE_INTERVAL {
+            let mut held = StoreStats::of(&self.store);
             held.rate = held.rows.saturating_sub(last.1.rows) as f64 / since.as_secs_f64();
             *last = (Instant::now(), held);
         }

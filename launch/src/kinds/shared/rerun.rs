@@ -8,7 +8,7 @@ use tidewire_store::StoreReader;
 use tidewire_viewer::{Recorded, ViewError, page};
 
 /// Points of a curve: of more nobody sees anything new, and browsers take long.
-const POINTS: f64 = 50_000.0;
+const MAX_CURVE_POINTS: f64 = 50_000.0;
 
 /// Rerun's web viewer, out of the binary.
 #[derive(Debug)]
@@ -29,8 +29,14 @@ impl WebViewer for Rerun {
         let recording = StoreReader::open(folder).map_err(|error| error.to_string())?;
         let types = tidewire_types::registry();
         let name = name(folder);
-        let shown =
-            Recorded { times, sees, types, max_points: POINTS, goes_on, ..Recorded::all(&name) };
+        let shown = Recorded {
+            times,
+            sees,
+            types,
+            max_points: MAX_CURVE_POINTS,
+            goes_on,
+            ..Recorded::all(&name)
+        };
         match shown.to_bytes(&recording) {
             Ok(bytes) => Ok(Some(bytes)),
             Err(ViewError::Unwanted) => Ok(None),

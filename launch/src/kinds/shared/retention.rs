@@ -1,20 +1,78 @@
-//! What a recording keeps, as command lines and launch files say it.
+//! Retention: how long a recording keeps its data, and how much of it.
 
 use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tidewire_graph::{ParamSpec, ParamType, parse_duration};
+use tidewire_graph::{parse_duration, parse_size};
 use tidewire_store::tables::{Free, Keep, Rule};
 
-use tidewire_graph::parse_size;
+use super::rollup::Rollups;
+use super::tier::Tier;
+use crate::base::error::Usage;
+use crate::kinds::params;
+
+params::declare! {
+    /// Retention, rollups and tiering, as the user wrote them.
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    #[command(next_help_heading = "Retention")]
+    pub struct Retention {
+        /// Delete data older than this: 30d, or cpu*=7d for some topics and tables; the first match applies [default: keep all] (repeatable)
+        #[arg(long, value_name = "[TABLES=]AGE")]
+        pub keep: Vec<String> => optional(List(&Text)),
+        /// Delete the oldest data above this size on disk: 100GB
+        #[arg(long, value_name = "SIZE")]
+        pub max_size: Option<String> => optional(Text),
+        /// Delete the oldest data below this free disk space: 10% or 5GB
+        #[arg(long, value_name = "SIZE")]
+        pub min_free: Option<String> => optional(Text),
+        /// Downsample: keep count, min, max, mean, sum, first and last value of each window: cpu*=1m:5y (repeatable)
+        #[arg(long, value_name = "[TABLES=]EVERY[:AGE]", value_parser = params::string_value)]
+        pub rollup: Vec<Value> => optional(List(&Any))
+            .help("Downsampling: `cpu*=1m:5y` or {table, every, keep}"),
+        /// Move older data to a folder or bucket, as Parquet that stays queryable: s3://plant/line1=30d
+        #[arg(long, value_name = "PLACE=AGE", value_parser = params::string_value)]
+        pub tier: Option<Value> => optional(Any)
+            .help("Move old data to Parquet: `s3://plant/line1=30d` or {to, after}"),
+    }
+}
+
+/// A [`Retention`], parsed.
+#[derive(Clone)]
+pub struct Policy {
+    pub keep: MaxAges,
+    pub max_size: Option<Size>,
+    pub min_free: Option<FreeSpace>,
+    pub rollups: Rollups,
+    pub tier: Option<Tier>,
+}
+
+impl Retention {
+    /// An error is the name of the option, and what is wrong with it.
+    pub fn parse(&self) -> Result<Policy, (&'static str, String)> {
+        let Self { keep, max_size, min_free, rollup, tier } = self.clone();
+        let of = |option| move |what| (option, what);
+        Ok(Policy {
+            keep: keep.try_into().map_err(of("keep"))?,
+            max_size: max_size.map(Size::try_from).transpose().map_err(of("max-size"))?,
+            min_free: min_free.map(FreeSpace::try_from).transpose().map_err(of("min-free"))?,
+            rollups: rollup.try_into().map_err(of("rollup"))?,
+            tier: tier.map(Tier::try_from).transpose().map_err(of("tier"))?,
+        })
+    }
+
+    /// Names the option that is wrong.
+    pub fn check_options(&self) -> Result<(), Usage> {
+        self.parse().map(drop).map_err(|(option, what)| Usage(format!("--{option}: {what}")))
+    }
+}
 
 /// How long tables are kept: `cpu*=7d` for some, `30d` for all others.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "Vec<String>")]
-pub struct Ages(Vec<Rule>);
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MaxAges(Vec<Rule>);
 
-impl Ages {
+impl MaxAges {
     /// For other recorders; null if everything is kept.
     pub fn export(&self) -> Value {
         let all: Vec<_> = self.0.iter().map(|rule| (&rule.tables, rule.age)).collect();
@@ -28,8 +86,7 @@ impl Ages {
 }
 
 /// Bytes on disk: `100GB`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "String")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Size(u64);
 
 impl Size {
@@ -40,35 +97,19 @@ impl Size {
 }
 
 /// Room on the disk: `10%` or `5GB`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "String")]
-pub struct Room(Free);
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FreeSpace(Free);
 
 /// What the three say together.
-pub fn keep(ages: Ages, most: Option<Size>, least: Option<Room>) -> Keep {
+pub fn keep(ages: MaxAges, max_size: Option<Size>, min_free: Option<FreeSpace>) -> Keep {
     Keep {
         rules: ages.0,
-        max_bytes: most.map(|Size(bytes)| bytes),
-        min_free: least.map(|Room(free)| free),
+        max_bytes: max_size.map(|Size(bytes)| bytes),
+        min_free: min_free.map(|FreeSpace(free)| free),
     }
 }
 
-/// The parameters of a node that writes a recording.
-pub fn params() -> [ParamSpec; 3] {
-    use ParamType::{List, String as Text};
-    let optional = ParamSpec::optional;
-    [
-        optional(
-            "keep",
-            List(&Text),
-            "what is older goes: 30d, or cpu*=7d for some topics and tables",
-        ),
-        optional("max_size", Text, "most that the recording takes on disk, such as 100GB"),
-        optional("min_free", Text, "least that stays free on the disk: 10% or 5GB"),
-    ]
-}
-
-impl TryFrom<Vec<String>> for Ages {
+impl TryFrom<Vec<String>> for MaxAges {
     type Error = String;
 
     /// In the order given; an age for all tables comes last, wherever it stands.
@@ -107,7 +148,7 @@ impl TryFrom<String> for Size {
     }
 }
 
-impl TryFrom<String> for Room {
+impl TryFrom<String> for FreeSpace {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
@@ -159,8 +200,8 @@ pub fn age(text: &str) -> Result<Duration, String> {
 mod tests {
     use super::*;
 
-    fn ages(texts: &[&str]) -> Result<Ages, String> {
-        Ages::try_from(texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>())
+    fn ages(texts: &[&str]) -> Result<MaxAges, String> {
+        MaxAges::try_from(texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>())
     }
 
     #[test]
@@ -170,23 +211,23 @@ mod tests {
         for (table, age) in [("cpu0", days(7)), ("a=b", days(14)), ("weather", days(30))] {
             assert_eq!(keep.age(table), age, "{table}");
         }
-        assert_eq!(self::keep(Ages::default(), None, None), Keep::default());
+        assert_eq!(self::keep(MaxAges::default(), None, None), Keep::default());
     }
 
     #[test]
     fn sizes_and_room_are_read() {
         let size = |text: &str| Size::try_from(text.to_owned());
-        let room = |text: &str| Room::try_from(text.to_owned());
+        let free_space = |text: &str| FreeSpace::try_from(text.to_owned());
         assert_eq!(size("100GB"), Ok(Size(100_000_000_000)));
-        assert_eq!(room("10%"), Ok(Room(Free::Percent(10))));
-        assert_eq!(room("5GB"), Ok(Room(Free::Bytes(5_000_000_000))));
+        assert_eq!(free_space("10%"), Ok(FreeSpace(Free::Percent(10))));
+        assert_eq!(free_space("5GB"), Ok(FreeSpace(Free::Bytes(5_000_000_000))));
         for wrong in ["0", "0GB", "10%", "lots"] {
             assert!(size(wrong).unwrap_err().contains("100GB"), "{wrong}");
         }
         assert!(size("5").unwrap_err().contains("write 5GB"));
-        assert!(room("5").unwrap_err().contains("write 5GB"));
+        assert!(free_space("5").unwrap_err().contains("write 5GB"));
         for wrong in ["0%", "100%", "2.5%", "%", "some"] {
-            assert!(room(wrong).unwrap_err().contains("99%"), "{wrong}");
+            assert!(free_space(wrong).unwrap_err().contains("99%"), "{wrong}");
         }
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Context;
 use serde::Deserialize;
 use serde_json::Value;
-use tidewire_graph::{ParamSpec, ParamType, parse_duration};
+use tidewire_graph::parse_duration;
 use tidewire_query::rollup::{Making, Wanted};
 use tidewire_store::Store;
 use tidewire_store::tables::Keep;
@@ -14,14 +14,13 @@ use tidewire_store::tables::Keep;
 use super::retention;
 
 /// Rollups of some topics and tables: `vibration*=1m:5y`, or the same as a map.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "Vec<Value>")]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rollups(Vec<Wanted>);
 
 /// As a launch file spells it out.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Spelt {
+struct MapForm {
     #[serde(default = "all")]
     table: String,
     every: String,
@@ -30,15 +29,6 @@ struct Spelt {
 
 fn all() -> String {
     "*".to_owned()
-}
-
-/// The parameter of a node that writes a recording.
-pub fn param() -> ParamSpec {
-    ParamSpec::optional(
-        "rollup",
-        ParamType::List(&ParamType::Any),
-        "what is kept of each window of time: {table: \"cpu*\", every: 1m, keep: 5y}",
-    )
 }
 
 impl Rollups {
@@ -56,7 +46,7 @@ impl Rollups {
     }
 
     /// Makes them until what this returns is dropped, and says what the store keeps. No row goes for its age before they have it.
-    pub fn begin(&self, store: &Arc<Store>, keep: Keep) -> anyhow::Result<Option<Making>> {
+    pub fn start(&self, store: &Arc<Store>, keep: Keep) -> anyhow::Result<Option<Making>> {
         if self.0.is_empty() {
             store.configure_rollups(&[], Some(keep)).context("cannot end the rollups")?;
             return Ok(None);
@@ -73,10 +63,10 @@ impl TryFrom<Vec<Value>> for Rollups {
         let one = |value: Value| match value {
             Value::String(text) => read(&text),
             other => {
-                let spelt: Spelt = serde_json::from_value(other).map_err(|error| {
+                let map: MapForm = serde_json::from_value(other).map_err(|error| {
                     format!("{error}; write {{table: \"cpu*\", every: 1m, keep: 5y}}")
                 })?;
-                wanted(spelt.table, &spelt.every, spelt.keep.as_deref())
+                wanted(map.table, &map.every, map.keep.as_deref())
             }
         };
         let all = all.into_iter().map(one).collect::<Result<Vec<_>, _>>()?;

@@ -6,20 +6,16 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
-use tidewire_graph::{ParamSpec, ParamType};
-use tidewire_rules::{Count, Keeper, Rules};
+use tidewire_graph::Problem;
+use tidewire_rules::{Count, Keeper, Rules, RulesError};
 use tidewire_server::Figure;
 use tidewire_store::Store;
 
+use crate::kinds::kind::{Launch, ParamMap};
+
 /// Rules at work, if there are any.
 #[derive(Clone, Default)]
-pub struct Watch(Option<Arc<Keeper>>);
-
-/// What a launch file may say of it.
-pub fn param() -> ParamSpec {
-    let help = "rules that rows are checked and put right by, before they are recorded";
-    ParamSpec::optional("rules", ParamType::InputFile, help)
-}
+pub struct RowRules(Option<Arc<Keeper>>);
 
 /// A file of rules with the files that it names, for other recorders; null without one.
 pub fn export(file: Option<&PathBuf>) -> anyhow::Result<Value> {
@@ -30,7 +26,7 @@ pub fn export(file: Option<&PathBuf>) -> anyhow::Result<Value> {
         .collect())
 }
 
-impl Watch {
+impl RowRules {
     /// The rules of an [`export`]. Their files are written into a folder.
     pub fn import(value: &Value, folder: &Path) -> anyhow::Result<Self> {
         let Some(files) = value.as_object() else { return Ok(Self::default()) };
@@ -50,13 +46,13 @@ impl Watch {
 
     /// Has them look at the rows of a store from now on.
     pub fn guard(&self, store: &Store) {
-        if let Some(keeper) = &self.0 {
-            store.guard(keeper.clone());
+        if let Some(engine) = &self.0 {
+            store.guard(engine.clone());
         }
     }
 
     fn counts(&self) -> Vec<Count> {
-        self.0.as_ref().map(|keeper| keeper.counts()).unwrap_or_default()
+        self.0.as_ref().map(|engine| engine.counts()).unwrap_or_default()
     }
 
     /// What they have done, for `/metrics`.
@@ -83,4 +79,12 @@ impl Watch {
 /// What a rule has done.
 pub fn object(count: &Count) -> Value {
     json!({ "rule": count.rule, "changed": count.changed, "failed": count.failed })
+}
+
+/// The errors in the file that a node's `rules` names. An unreadable file may exist on the node's host.
+pub fn check_file(_: &Launch, params: &ParamMap) -> Vec<Problem> {
+    match params.get("rules").and_then(Value::as_str).map(Path::new).map(Rules::load) {
+        Some(Err(RulesError::Invalid { problems })) => problems,
+        _ => Vec::new(),
+    }
 }

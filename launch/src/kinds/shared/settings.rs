@@ -17,10 +17,10 @@ use tidewire_store::files::{OsFiles, make_root, replace};
 use tidewire_store::json;
 use tidewire_store::store::now_ns;
 
-use super::cluster::Meeting;
-use super::retention::Ages;
+use super::cluster::ClusterParams;
+use super::retention::MaxAges;
 use super::rollup::Rollups;
-use super::rules::{self, Watch};
+use super::rules::{self, RowRules};
 
 const KEEP: &str = "keep";
 const ROLLUP: &str = "rollup";
@@ -28,9 +28,9 @@ const RULES: &str = "rules";
 
 /// The settings that a recorder runs with.
 pub struct Settings {
-    keep: Ages,
+    keep: MaxAges,
     pub rollups: Rollups,
-    pub rules: Watch,
+    pub rules: RowRules,
     shared: Option<Arc<Shared>>,
 }
 
@@ -122,12 +122,12 @@ impl Settings {
     /// The settings for the open recording in a folder: a recorder's own options, or those of its cluster.
     pub fn resolve(
         dir: &Path,
-        meeting: &Meeting,
-        keep: Ages,
+        replication: &ClusterParams,
+        keep: MaxAges,
         rollups: Rollups,
-        (rules_file, rules): (Option<&PathBuf>, Watch),
+        (rules_file, rules): (Option<&PathBuf>, RowRules),
     ) -> anyhow::Result<Self> {
-        if meeting.is_alone() {
+        if replication.is_alone() {
             return Ok(Self { keep, rollups, rules, shared: None });
         }
         let options = [
@@ -135,7 +135,7 @@ impl Settings {
             (ROLLUP, rollups.export()),
             (RULES, rules::export(rules_file)?),
         ];
-        let role = match (Cluster::is_member(dir), meeting.joins()) {
+        let role = match (Cluster::is_member(dir), replication.joins()) {
             (true, _) => Role::Member,
             (false, true) => Role::Joiner,
             (false, false) => Role::Founder,
@@ -165,9 +165,10 @@ impl Settings {
         }
         let rules = match running[RULES] == stored.options[RULES] {
             true => rules,
-            false => Watch::import(&running[RULES], &dir.join("cluster").join(RULES))?,
+            false => RowRules::import(&running[RULES], &dir.join("cluster").join(RULES))?,
         };
-        let (keep, rollups) = (Ages::import(&running[KEEP])?, Rollups::import(&running[ROLLUP])?);
+        let (keep, rollups) =
+            (MaxAges::import(&running[KEEP])?, Rollups::import(&running[ROLLUP])?);
         let shared = Shared { file, stored: Mutex::new(stored), running };
         shared
             .save(&shared.stored.lock())
@@ -191,8 +192,8 @@ impl Settings {
     }
 
     /// How long rows are kept. Outdated settings delete nothing.
-    pub fn keep(&self) -> Ages {
-        if self.are_outdated() { Ages::default() } else { self.keep.clone() }
+    pub fn keep(&self) -> MaxAges {
+        if self.are_outdated() { MaxAges::default() } else { self.keep.clone() }
     }
 }
 

@@ -6,35 +6,24 @@ use std::sync::Arc;
 use anyhow::{Context, ensure};
 use serde::Deserialize;
 use serde_json::Value;
-use tidewire_graph::{ParamSpec, ParamType};
 use tidewire_store::Store;
 use tidewire_tiers::{Manifest, Moving, Wanted};
 
 use super::retention;
 
 /// A place and an age: `s3://plant/line1=30d`, or the same as a map.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "Value")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tier(Wanted);
 
 /// As a launch file spells it out.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Spelt {
+struct MapForm {
     to: String,
     after: String,
 }
 
 const EXAMPLE: &str = "write s3://plant/line1=30d or /mnt/archive=30d";
-
-/// The parameter of a node that writes a recording.
-pub fn param() -> ParamSpec {
-    ParamSpec::optional(
-        "tier",
-        ParamType::Any,
-        "where old rows and samples go as Parquet: {to: \"s3://plant/line1\", after: 30d}",
-    )
-}
 
 /// Refuses what a cluster cannot have.
 pub fn check(tier: Option<&Tier>, dir: &Path, is_alone: bool) -> anyhow::Result<()> {
@@ -51,7 +40,7 @@ pub fn check(tier: Option<&Tier>, dir: &Path, is_alone: bool) -> anyhow::Result<
 }
 
 /// Moves what is old until what this returns is dropped.
-pub fn begin(tier: Option<Tier>, store: &Arc<Store>) -> anyhow::Result<Option<Moving>> {
+pub fn start(tier: Option<Tier>, store: &Arc<Store>) -> anyhow::Result<Option<Moving>> {
     // What was moved before still gets older than it is kept.
     if tier.is_none() && Manifest::all(store.dir())?.is_empty() {
         return Ok(None);
@@ -78,9 +67,9 @@ impl TryFrom<Value> for Tier {
         if let Value::String(text) = value {
             return text.try_into();
         }
-        let spelt: Spelt = serde_json::from_value(value)
+        let map: MapForm = serde_json::from_value(value)
             .map_err(|error| format!("{error}; write {{to: \"s3://plant/line1\", after: 30d}}"))?;
-        wanted(&spelt.to, &spelt.after)
+        wanted(&map.to, &map.after)
     }
 }
 

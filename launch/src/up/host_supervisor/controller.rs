@@ -10,24 +10,24 @@ use rustix::process::Signal;
 use tidewire_resources::{Reading, Step};
 
 use super::{Event, process};
-use crate::up::controller_process::ToController;
 use crate::base::control;
-use crate::up::protocol::{Charter, Management};
 use crate::base::spec::BusSpec;
+use crate::up::controller_process::ToController;
+use crate::up::protocol::{HostConfig, Management};
 
 /// Readings that it may leave unanswered, and that pass before it is started again.
-const SILENT: u32 = 30;
-const PAUSE: u32 = 3;
+const MAX_MISSED_READINGS: u32 = 30;
+const RESTART_AFTER_READINGS: u32 = 3;
 
 pub(super) struct Controller {
-    charter: Charter,
+    config: HostConfig,
     events: Sender<Event>,
     pid: Option<u32>,
     /// It ends when this is dropped.
     input: Option<Sender<ToController>>,
     is_dismissed: bool,
     /// Readings since the one that it owes an answer to, or since it has ended.
-    owes: Option<u32>,
+    missed_readings: Option<u32>,
     /// What a new one has to know.
     buses: Vec<BusSpec>,
     last: BTreeMap<(String, String), Step>,
@@ -35,15 +35,15 @@ pub(super) struct Controller {
 
 impl Controller {
     /// It starts with the first reading.
-    pub fn new(charter: &Charter, events: Sender<Event>) -> Self {
+    pub fn new(config: &HostConfig, events: Sender<Event>) -> Self {
         let (buses, last) = Default::default();
         Self {
-            charter: charter.clone(),
+            config: config.clone(),
             events,
             pid: None,
             input: None,
             is_dismissed: false,
-            owes: None,
+            missed_readings: None,
             buses,
             last,
         }
@@ -54,33 +54,33 @@ impl Controller {
     }
 
     /// One reading at a time: an answer to an old one would undo what has happened since.
-    pub fn ask(&mut self, reading: &Reading) {
-        match (self.pid, &mut self.owes) {
+    pub fn query(&mut self, reading: &Reading) {
+        match (self.pid, &mut self.missed_readings) {
             _ if self.is_dismissed => {}
-            (Some(pid), Some(SILENT)) => process::signal(pid, Signal::KILL),
-            (None, None | Some(PAUSE)) => {
-                self.owes = self
+            (Some(pid), Some(MAX_MISSED_READINGS)) => process::signal(pid, Signal::KILL),
+            (None, None | Some(RESTART_AFTER_READINGS)) => {
+                self.missed_readings = self
                     .start()
                     .inspect_err(|error| tracing::warn!("no controller: {error:#}"))
                     .err()
                     .map(|_| 0);
             }
             (_, Some(count)) => *count += 1,
-            (Some(_), None) if self.charter.management == Management::Frozen => {}
+            (Some(_), None) if self.config.management == Management::Frozen => {}
             (Some(_), None) => {
-                self.owes = Some(0);
-                self.tell(ToController::Read(reading.clone()));
+                self.missed_readings = Some(0);
+                self.send(ToController::Read(reading.clone()));
             }
         }
     }
 
     pub fn answered(&mut self) {
-        self.owes = None;
+        self.missed_readings = None;
     }
 
     /// Returns whether it was still needed.
     pub fn ended(&mut self) -> bool {
-        (self.pid, self.input, self.owes) = (None, None, Some(0));
+        (self.pid, self.input, self.missed_readings) = (None, None, Some(0));
         !self.is_dismissed
     }
 
@@ -91,26 +91,26 @@ impl Controller {
     pub fn join(&mut self, bus: &BusSpec) {
         if self.buses.iter().all(|known| known.domain != bus.domain) {
             self.buses.push(bus.clone());
-            self.tell(ToController::Join(bus.clone()));
+            self.send(ToController::Join(bus.clone()));
         }
     }
 
     pub fn publish(&mut self, steps: &[Step]) {
         self.last
             .extend(steps.iter().map(|it| ((it.node.clone(), it.setting.clone()), it.clone())));
-        self.tell(ToController::Publish(steps.to_vec()));
+        self.send(ToController::Publish(steps.to_vec()));
     }
 
-    fn tell(&self, message: ToController) {
+    fn send(&self, message: ToController) {
         // That it has ended is heard in another way.
         let _ = self.input.as_ref().map(|input| input.send(message).is_ok());
     }
 
     fn start(&mut self) -> anyhow::Result<()> {
         let mut command =
-            process::command(&self.charter, &super::log(&self.charter.logs, "@controller"))?;
+            process::command(&self.config, &super::log(&self.config.logs, "@controller"))?;
         let mut child =
-            command.args(["control", "--", &self.charter.host]).stdout(Stdio::piped()).spawn()?;
+            command.args(["control", "--", &self.config.host]).stdout(Stdio::piped()).spawn()?;
         let (mut stdin, stdout) =
             child.stdin.take().zip(child.stdout.take()).context("it has no pipes")?;
         let (pid, (input, messages), events) = (child.id(), unbounded(), self.events.clone());
@@ -129,8 +129,8 @@ impl Controller {
             let _ = (child.wait(), events.send(Event::ControllerEnded));
         })?;
         (self.pid, self.input) = (Some(pid), Some(input));
-        self.tell(ToController::Publish(self.last.values().cloned().collect()));
-        self.buses.iter().for_each(|bus| self.tell(ToController::Join(bus.clone())));
+        self.send(ToController::Publish(self.last.values().cloned().collect()));
+        self.buses.iter().for_each(|bus| self.send(ToController::Join(bus.clone())));
         Ok(())
     }
 }

@@ -19,17 +19,18 @@ use rustix::process::Signal;
 use tidewire_resources::{Act, Decision, Demand, Manager};
 
 use self::controller::Controller;
-pub use self::process::is_there;
 use self::process::{Orphans, Process};
 use self::socket::Socket;
-use super::audit::Books;
-use crate::base::control::{FromNode, ToNode};
+use super::audit::Audit;
 use super::file_staging;
-use super::protocol::{Charter, End, Management, News, Order, Start};
+use super::protocol::{End, HostConfig, HostEvent, Management, Request, Start};
+use crate::base::control::{FromNode, ToNode};
+
+pub use self::process::program_exists;
 
 /// Between two looks at memory, and between two readings.
-const LOOK: Duration = Duration::from_millis(100);
-const READ: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const READING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What the keeper's other threads tell it.
 enum Event {
@@ -38,7 +39,7 @@ enum Event {
         pid: u32,
         stream: UnixStream,
     },
-    Said {
+    Message {
         node: String,
         pid: u32,
         message: FromNode,
@@ -64,12 +65,12 @@ pub fn log(logs: &Path, node: &str) -> PathBuf {
 }
 
 /// The keeper at work.
-pub struct Keeper {
-    charter: Charter,
-    tell: Box<dyn Fn(News) + Send>,
+pub struct HostSupervisor {
+    config: HostConfig,
+    emit: Box<dyn Fn(HostEvent) + Send>,
     processes: BTreeMap<String, Process>,
     /// Each with the news of its node's end, which waits for them: the node's next process may need their ports.
-    orphans: Vec<(Orphans, News)>,
+    orphans: Vec<(Orphans, HostEvent)>,
     manager: Manager,
     controller: Option<Controller>,
     socket: Socket,
@@ -77,19 +78,22 @@ pub struct Keeper {
     send: Sender<Event>,
 }
 
-impl Keeper {
+impl HostSupervisor {
     /// Listens for nodes; starts nothing yet.
-    pub fn new(charter: Charter, tell: impl Fn(News) + Send + 'static) -> anyhow::Result<Self> {
-        let logs = &charter.logs;
+    pub fn new(
+        config: HostConfig,
+        emit: impl Fn(HostEvent) + Send + 'static,
+    ) -> anyhow::Result<Self> {
+        let logs = &config.logs;
         std::fs::create_dir_all(logs).with_context(|| format!("cannot make {}", logs.display()))?;
         let (send, events) = unbounded();
         let socket = Socket::open(send.clone())?;
-        let controller = (charter.management != Management::Off)
-            .then(|| Controller::new(&charter, send.clone()));
-        let (tell, processes, manager) = (Box::new(tell), BTreeMap::new(), Manager::new());
+        let controller =
+            (config.management != Management::Off).then(|| Controller::new(&config, send.clone()));
+        let (emit, processes, manager) = (Box::new(emit), BTreeMap::new(), Manager::new());
         Ok(Self {
-            charter,
-            tell,
+            config,
+            emit,
             processes,
             orphans: Vec::new(),
             manager,
@@ -101,14 +105,14 @@ impl Keeper {
     }
 
     /// Obeys until there are no more orders. No node outlives that.
-    pub fn run(mut self, orders: &Receiver<Order>) {
-        (self.tell)(News::Hello(self.manager.abilities().clone()));
+    pub fn run(mut self, requests: &Receiver<Request>) {
+        (self.emit)(HostEvent::Hello(self.manager.abilities().clone()));
         // The first reading says soon how much room there is.
-        let (mut look, mut read) = (Instant::now(), Instant::now() + 2 * LOOK);
+        let (mut look, mut read) = (Instant::now(), Instant::now() + 2 * POLL_INTERVAL);
         loop {
             select! {
-                recv(orders) -> order => match order {
-                    Ok(order) => self.obey(order),
+                recv(requests) -> request => match request {
+                    Ok(request) => self.handle_request(request),
                     Err(_) => break,
                 },
                 recv(self.events) -> event => event.into_iter().for_each(|event| self.take(event)),
@@ -116,38 +120,40 @@ impl Keeper {
             }
             let now = Instant::now();
             if now >= look {
-                look = now + LOOK;
+                look = now + POLL_INTERVAL;
                 self.look();
             }
             if now >= read {
-                read = now + READ;
+                read = now + READING_INTERVAL;
                 let reading = self.manager.read();
-                self.controller.iter_mut().for_each(|controller| controller.ask(&reading));
-                (self.tell)(News::Read(reading));
+                self.controller.iter_mut().for_each(|controller| controller.query(&reading));
+                (self.emit)(HostEvent::Read(reading));
             }
             self.act();
         }
         self.end();
     }
 
-    fn obey(&mut self, order: Order) {
-        match order {
-            Order::Start(start) => match self.start(&start) {
-                Ok(()) => (self.tell)(News::Started(start.node)),
-                Err(error) => (self.tell)(News::Refused(start.node, format!("{error:#}"))),
+    fn handle_request(&mut self, request: Request) {
+        match request {
+            Request::Start(start) => match self.start(&start) {
+                Ok(()) => (self.emit)(HostEvent::Started(start.node)),
+                Err(error) => (self.emit)(HostEvent::Refused(start.node, format!("{error:#}"))),
             },
-            Order::Ready(node) => self.manager.ready(&node),
-            Order::Tell(node, message) => self.with(&node, |process| _ = process.tell(&message)),
-            Order::Stop(node) => {
+            Request::Ready(node) => self.manager.ready(&node),
+            Request::Forward(node, message) => {
+                self.with(&node, |process| _ = process.send(&message))
+            }
+            Request::Stop(node) => {
                 self.manager.release(&node);
                 self.with(&node, Process::stop);
             }
-            Order::Kill(node) => self.with(&node, |process| process.signal(Signal::KILL)),
-            Order::Rest => self.controller.iter_mut().for_each(Controller::dismiss),
-            Order::Audit(dir, tables) => (self.tell)(News::Audited(
-                Books::open(&dir, &tables).map_err(|error| format!("{error:#}")),
+            Request::Kill(node) => self.with(&node, |process| process.signal(Signal::KILL)),
+            Request::Freeze => self.controller.iter_mut().for_each(Controller::dismiss),
+            Request::Audit(dir, tables) => (self.emit)(HostEvent::Audited(
+                Audit::open(&dir, &tables).map_err(|error| format!("{error:#}")),
             )),
-            Order::Beat => {}
+            Request::Heartbeat => {}
         }
     }
 
@@ -156,14 +162,14 @@ impl Keeper {
     }
 
     fn start(&mut self, start: &Start) -> anyhow::Result<()> {
-        let is_managed = self.charter.management != Management::Off;
+        let is_managed = self.config.management != Management::Off;
         if let Some(why) = self.manager.refusal().filter(|_| is_managed) {
             anyhow::bail!(
                 "{why}: free some, since a node that starts now would make the host swap"
             );
         }
-        file_staging::unpack(&start.luggage)?;
-        let (process, gate) = Process::start(start, &self.charter, self.socket.path(), &self.send)?;
+        file_staging::unpack(&start.files)?;
+        let (process, gate) = Process::start(start, &self.config, self.socket.path(), &self.send)?;
         let mut demand = start.demand.clone();
         if !is_managed {
             demand = Demand { pin: demand.pin, nice: demand.nice, ..Demand::default() };
@@ -180,7 +186,7 @@ impl Keeper {
     fn take(&mut self, event: Event) {
         let (node, pid) = match &event {
             Event::Connected { node, pid, .. }
-            | Event::Said { node, pid, .. }
+            | Event::Message { node, pid, .. }
             | Event::Closed { node, pid }
             | Event::Ended { node, pid, .. } => (node.clone(), *pid),
             Event::Decided(decision) => {
@@ -200,13 +206,13 @@ impl Keeper {
         };
         match event {
             Event::Connected { stream, .. } => process.connected(stream),
-            Event::Said { message, .. } => {
+            Event::Message { message, .. } => {
                 match &message {
                     FromNode::Stats(report) => self.manager.lags(&node, report.lag_ms),
                     FromNode::Latency(measured) => self.manager.timed(&node, measured),
                     _ => {}
                 }
-                (self.tell)(News::Said(node.clone(), message));
+                (self.emit)(HostEvent::Message(node.clone(), message));
             }
             Event::Closed { .. } => process.closed(),
             Event::Ended { status, .. } => process.ended(status),
@@ -220,22 +226,22 @@ impl Keeper {
         let forced =
             self.manager.dismiss(&node).map(|how| End { how, is_forced: true, ..end.clone() });
         self.act();
-        let news = News::Ended(node, forced.unwrap_or(end));
+        let event = HostEvent::Ended(node, forced.unwrap_or(end));
         match orphans {
-            Some(orphans) => self.orphans.push((orphans, news)),
-            None => (self.tell)(news),
+            Some(orphans) => self.orphans.push((orphans, event)),
+            None => (self.emit)(event),
         }
     }
 
     fn look_for_orphans(&mut self) {
-        for (_, news) in self.orphans.extract_if(.., |(orphans, _)| !orphans.linger()) {
-            (self.tell)(news);
+        for (_, event) in self.orphans.extract_if(.., |(orphans, _)| !orphans.linger()) {
+            (self.emit)(event);
         }
     }
 
     fn look(&mut self) {
         self.look_for_orphans();
-        if self.charter.management != Management::Off {
+        if self.config.management != Management::Off {
             self.manager.guard();
         }
         self.pass_on_logs();
@@ -246,7 +252,7 @@ impl Keeper {
             process
                 .logged()
                 .into_iter()
-                .for_each(|text| (self.tell)(News::Logged(node.clone(), text)));
+                .for_each(|text| (self.emit)(HostEvent::Logged(node.clone(), text)));
         }
     }
 
@@ -255,9 +261,9 @@ impl Keeper {
         for (node, act) in self.manager.take_acts() {
             match act {
                 Act::Tune(tuning) => {
-                    self.with(&node, |process| _ = process.tell(&ToNode::Tune(tuning)))
+                    self.with(&node, |process| _ = process.send(&ToNode::Tune(tuning)))
                 }
-                Act::Tidy => self.with(&node, |process| _ = process.tell(&ToNode::Tidy)),
+                Act::Tidy => self.with(&node, |process| _ = process.send(&ToNode::Tidy)),
                 Act::Restart => {
                     self.manager.release(&node);
                     self.with(&node, Process::stop);
@@ -270,20 +276,20 @@ impl Keeper {
         let steps = self.manager.take_steps();
         if !steps.is_empty() {
             self.controller.iter_mut().for_each(|controller| controller.publish(&steps));
-            (self.tell)(News::Steps(steps));
+            (self.emit)(HostEvent::Steps(steps));
         }
     }
 
     /// A launcher that is lost has not stopped the nodes: they may finish, as long as it cannot have started them elsewhere.
     fn end(mut self) {
         // IMPORTANT: a launcher that hears of these ends would take them for the nodes' own will, and not bring them back.
-        let tell = std::mem::replace(&mut self.tell, Box::new(drop));
-        self.tell = Box::new(move |news| match news {
-            News::Ended(..) => {}
-            news => tell(news),
+        let emit = std::mem::replace(&mut self.emit, Box::new(drop));
+        self.emit = Box::new(move |event| match event {
+            HostEvent::Ended(..) => {}
+            event => emit(event),
         });
         self.controller.iter_mut().for_each(Controller::dismiss);
-        if let Some(timeout) = self.charter.timeout {
+        if let Some(timeout) = self.config.timeout {
             self.processes.values_mut().for_each(Process::stop);
             self.await_all(timeout * 3 / 10);
         }
@@ -291,7 +297,7 @@ impl Keeper {
         self.await_all(Duration::from_secs(2));
         while !self.orphans.is_empty() {
             self.orphans.iter().for_each(|(orphans, _)| orphans.kill());
-            std::thread::sleep(LOOK / 5);
+            std::thread::sleep(POLL_INTERVAL / 5);
             self.look_for_orphans();
         }
         // It leaves its buses in order.
@@ -302,8 +308,8 @@ impl Keeper {
         }
     }
 
-    fn await_all(&mut self, patience: Duration) {
-        let deadline = Instant::now() + patience;
+    fn await_all(&mut self, timeout: Duration) {
+        let deadline = Instant::now() + timeout;
         while !self.processes.is_empty() {
             let Ok(event) = self.events.recv_deadline(deadline) else { return };
             self.take(event);
@@ -320,9 +326,9 @@ mod tests {
 
     #[test]
     fn final_counts_that_arrive_after_the_end_of_a_process_come_first() {
-        let (logs, (tell, news)) = (tempfile::tempdir().unwrap(), unbounded());
+        let (logs, (emit, event)) = (tempfile::tempdir().unwrap(), unbounded());
         let (management, logs) = (Management::Off, logs.path().to_owned());
-        let charter = Charter {
+        let config = HostConfig {
             host: "local".into(),
             management,
             logs,
@@ -330,25 +336,33 @@ mod tests {
             is_backend_default: true,
             timeout: None,
         };
-        let mut keeper = Keeper::new(charter, move |news| tell.send(news).unwrap()).unwrap();
+        let mut local_supervisor =
+            HostSupervisor::new(config, move |event| emit.send(event).unwrap()).unwrap();
         // No process has this number: whatever happens here, nobody is signalled.
         let (node, pid) = ("pump1".to_owned(), u32::MAX);
-        keeper.processes.insert(node.clone(), Process::of(pid));
+        local_supervisor.processes.insert(node.clone(), Process::of(pid));
         let (stream, _other) = UnixStream::pair().unwrap();
-        keeper.take(Event::Connected { node: node.clone(), pid, stream });
-        keeper.take(Event::Ended { node: node.clone(), pid, status: ExitStatus::from_raw(0) });
-        assert!(news.is_empty(), "it has not been heard out");
-        keeper.take(Event::Said {
+        local_supervisor.take(Event::Connected { node: node.clone(), pid, stream });
+        local_supervisor.take(Event::Ended {
+            node: node.clone(),
+            pid,
+            status: ExitStatus::from_raw(0),
+        });
+        assert!(event.is_empty(), "it has not been heard out");
+        local_supervisor.take(Event::Message {
             node: node.clone(),
             pid,
             message: FromNode::Final(Report::default()),
         });
-        keeper.take(Event::Closed { node, pid });
-        let all: Vec<News> = news.try_iter().collect();
+        local_supervisor.take(Event::Closed { node, pid });
+        let all: Vec<HostEvent> = event.try_iter().collect();
         assert!(
             matches!(
                 &all[..],
-                [News::Said(_, FromNode::Final(_)), News::Ended(_, End { code: Some(0), .. })]
+                [
+                    HostEvent::Message(_, FromNode::Final(_)),
+                    HostEvent::Ended(_, End { code: Some(0), .. })
+                ]
             ),
             "{all:?}"
         );

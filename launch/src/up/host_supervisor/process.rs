@@ -16,43 +16,44 @@ use tidewire_bus::BACKEND_VARIABLE;
 
 use super::Event;
 use crate::base::control::{self, How, ToNode};
-use crate::up::protocol::{Charter, End, Start};
 use crate::up::plan::Program;
+use crate::up::protocol::{End, HostConfig, Start};
 
 /// Bytes of a log that go to another host at a time. Of a node that logs more the last ones do.
-const LOGGED: u64 = 256 << 10;
+const MAX_LOG_CHUNK_BYTES: u64 = 256 << 10;
 
 pub(super) struct Process {
     pub pid: u32,
     stream: Option<UnixStream>,
     /// It has said hello, and its last word is yet to come.
-    speaks: bool,
+    is_connected: bool,
     exit: Option<ExitStatus>,
     /// It may start other processes.
     is_program: bool,
-    is_told_to_stop: bool,
+    stop_requested: bool,
     /// Its log, where the launcher cannot read it.
     log: Option<File>,
 }
 
 /// `tidewire node …`, with its output in a log, and deaf to the terminal: Ctrl-C is for the launcher, which stops it in turn.
-pub(super) fn command(charter: &Charter, log: &Path) -> anyhow::Result<Command> {
-    let mut command = crate::base::process::again().context("cannot find the tidewire executable")?;
+pub(super) fn command(config: &HostConfig, log: &Path) -> anyhow::Result<Command> {
+    let mut command =
+        crate::base::process::self_command().context("cannot find the tidewire executable")?;
     let log = File::options()
         .create(true)
         .append(true)
         .open(log)
         .with_context(|| format!("cannot write {}", log.display()))?;
     command.arg("node").process_group(0);
-    if !charter.is_backend_default {
-        command.env(BACKEND_VARIABLE, &charter.backend);
+    if !config.is_backend_default {
+        command.env(BACKEND_VARIABLE, &config.backend);
     }
     command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log);
     Ok(command)
 }
 
 /// Whether a program can be found the way `execvp` looks for it.
-pub fn is_there(program: &str, cwd: Option<&Path>, env: &[(String, String)]) -> bool {
+pub fn program_exists(program: &str, cwd: Option<&Path>, env: &[(String, String)]) -> bool {
     let cwd = cwd.unwrap_or(Path::new("."));
     if program.contains('/') {
         return cwd.join(program).is_file();
@@ -74,10 +75,10 @@ impl Process {
         Self {
             pid,
             stream: None,
-            speaks: false,
+            is_connected: false,
             exit: None,
             is_program: false,
-            is_told_to_stop: false,
+            stop_requested: false,
             log: None,
         }
     }
@@ -86,12 +87,12 @@ impl Process {
     /// returned beside it is dropped.
     pub fn start(
         start: &Start,
-        charter: &Charter,
+        config: &HostConfig,
         socket: &Path,
         events: &Sender<Event>,
     ) -> anyhow::Result<(Self, Option<ChildStdin>)> {
-        let log = super::log(&charter.logs, &start.node);
-        let mut command = command(charter, &log)?;
+        let log = super::log(&config.logs, &start.node);
+        let mut command = command(config, &log)?;
         match &start.program {
             Program::Builtin(spec) => {
                 command.arg("run").arg(serde_json::to_string(spec)?);
@@ -103,13 +104,13 @@ impl Process {
                     command.current_dir(cwd);
                 }
                 ensure!(
-                    is_there(program, cwd.as_deref(), &start.env),
+                    program_exists(program, cwd.as_deref(), &start.env),
                     "there is no program `{program}`"
                 );
                 command.args(["exec", "--"]).args(argv);
             }
         }
-        let mut log = charter.timeout.map(|_| File::open(&log)).transpose()?;
+        let mut log = config.timeout.map(|_| File::open(&log)).transpose()?;
         log.as_mut().map(|log| log.seek(SeekFrom::End(0))).transpose()?;
         command
             .envs(start.env.iter().cloned())
@@ -129,11 +130,11 @@ impl Process {
     }
 
     pub fn connected(&mut self, stream: UnixStream) {
-        (self.stream, self.speaks) = (Some(stream), true);
+        (self.stream, self.is_connected) = (Some(stream), true);
     }
 
     pub fn closed(&mut self) {
-        (self.stream, self.speaks) = (None, false);
+        (self.stream, self.is_connected) = (None, false);
     }
 
     pub fn ended(&mut self, status: ExitStatus) {
@@ -142,7 +143,7 @@ impl Process {
 
     /// How it has ended, once it has been heard out.
     pub fn end(&self) -> Option<End> {
-        let status = self.exit.filter(|_| !self.speaks)?;
+        let status = self.exit.filter(|_| !self.is_connected)?;
         let how =
             status.signal().map_or_else(|| status.to_string(), |signal| format!("signal {signal}"));
         Some(End { code: status.code(), how, is_forced: false })
@@ -150,23 +151,23 @@ impl Process {
 
     /// Tells what a program has left in its process group to end. One that has ended well by itself may have meant to leave it.
     pub fn orphans(&self) -> Option<Orphans> {
-        let is_meant = !self.is_told_to_stop && self.exit?.success();
+        let is_meant = !self.stop_requested && self.exit?.success();
         let group =
             Pid::from_raw(self.pid.try_into().ok()?).filter(|_| self.is_program && !is_meant)?;
         kill_process_group(group, Signal::TERM)
             .ok()
-            .map(|()| Orphans { group, told: Instant::now() })
+            .map(|()| Orphans { group, terminated: Instant::now() })
     }
 
     /// `None` if it does not listen.
-    pub fn tell(&mut self, message: &ToNode) -> Option<()> {
+    pub fn send(&mut self, message: &ToNode) -> Option<()> {
         // Half a message may be on its way then: a signal has to stop it.
         control::send(self.stream.as_ref()?, message).inspect_err(|_| self.stream = None).ok()
     }
 
     pub fn stop(&mut self) {
-        self.is_told_to_stop = true;
-        if self.tell(&ToNode::Stop(How::Drain)).is_none() {
+        self.stop_requested = true;
+        if self.send(&ToNode::Stop(How::Drain)).is_none() {
             self.signal(Signal::TERM);
         }
     }
@@ -181,8 +182,11 @@ impl Process {
     /// What it has logged since the last call.
     pub fn logged(&mut self) -> Option<String> {
         let log = self.log.as_mut()?;
-        let skipped =
-            log.metadata().ok()?.len().saturating_sub(log.stream_position().ok()? + LOGGED);
+        let skipped = log
+            .metadata()
+            .ok()?
+            .len()
+            .saturating_sub(log.stream_position().ok()? + MAX_LOG_CHUNK_BYTES);
         log.seek_relative(skipped as i64).ok()?;
         let mut bytes = Vec::new();
         if skipped > 0 {
@@ -190,7 +194,7 @@ impl Process {
                 format!("\n[{skipped} bytes are in the log on the node's host only]\n").bytes(),
             );
         }
-        log.take(LOGGED).read_to_end(&mut bytes).ok()?;
+        log.take(MAX_LOG_CHUNK_BYTES).read_to_end(&mut bytes).ok()?;
         (!bytes.is_empty()).then(|| String::from_utf8_lossy(&bytes).into_owned())
     }
 }
@@ -198,7 +202,7 @@ impl Process {
 /// The processes that a node has left.
 pub(super) struct Orphans {
     group: Pid,
-    told: Instant,
+    terminated: Instant,
 }
 
 impl Orphans {
@@ -210,7 +214,7 @@ impl Orphans {
 
     /// Whether they are worth waiting for. After a second they are killed.
     pub fn linger(&self) -> bool {
-        match self.told.elapsed() {
+        match self.terminated.elapsed() {
             time if time < Duration::from_secs(1) => test_kill_process_group(self.group).is_ok(),
             // Those that nobody reaps stay for ever.
             time => {

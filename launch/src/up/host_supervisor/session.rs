@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use crossbeam_channel::{RecvTimeoutError, unbounded};
 
-use super::Keeper;
-use crate::base::node::Stop;
+use super::HostSupervisor;
 use crate::base::control;
-use crate::up::link::{Heard, pump};
-use crate::up::protocol::{Charter, Greeting, News, Order};
+use crate::base::stop::Stop;
+use crate::up::link::{ActivityReader, pump};
+use crate::up::protocol::{Greeting, HostConfig, HostEvent, Request};
 
 /// Serves one launcher until it is gone.
 pub fn run() -> anyhow::Result<()> {
@@ -19,36 +19,36 @@ pub fn run() -> anyhow::Result<()> {
     control::send(io::stdout(), &Greeting::ours())?;
     let mut line = String::new();
     io::stdin().read_line(&mut line)?;
-    let charter: Charter = serde_json::from_str(&line)
+    let config: HostConfig = serde_json::from_str(&line)
         .context("no launcher speaks here: this is for `tidewire up` alone")?;
-    let timeout = charter.timeout.context("the launcher has named no timeout")?;
+    let timeout = config.timeout.context("the launcher has named no timeout")?;
     let stop = Stop::on_signals()?;
-    let (tell, news) = unbounded();
-    let keeper = Keeper::new(charter, move |news| drop(tell.send(news)))?;
+    let (emit, event) = unbounded();
+    let local_supervisor = HostSupervisor::new(config, move |event| drop(emit.send(event)))?;
     std::thread::Builder::new()
         .name("news".into())
-        .spawn(move || pump(&news, io::stdout(), timeout, || News::Beat))?;
+        .spawn(move || pump(&event, io::stdout(), timeout, || HostEvent::Heartbeat))?;
     let (hear, heard) = unbounded();
-    let input = Heard::new(io::stdin());
+    let input = ActivityReader::new(io::stdin());
     let last = input.last();
     std::thread::Builder::new().name("orders".into()).spawn(move || {
         let lines = io::BufReader::new(input).lines().map_while(Result::ok);
         lines
-            .map_while(|line| serde_json::from_str::<Order>(&line).ok())
-            .try_for_each(|order| hear.send(order).ok())
+            .map_while(|line| serde_json::from_str::<Request>(&line).ok())
+            .try_for_each(|request| hear.send(request).ok())
     })?;
-    let (pass, orders) = unbounded();
+    let (pass, requests) = unbounded();
     // The launcher waits for the whole timeout before it starts the nodes elsewhere: they have to be gone by then.
     let is_silent = move || Instant::now() > *last.lock() + timeout / 2;
     std::thread::Builder::new().name("watch".into()).spawn(move || {
         while !stop.is_set() && !is_silent() {
             match heard.recv_timeout(Duration::from_millis(50)) {
-                Ok(order) => drop(pass.send(order)),
+                Ok(request) => drop(pass.send(request)),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
         }
     })?;
-    keeper.run(&orders);
+    local_supervisor.run(&requests);
     Ok(())
 }

@@ -12,7 +12,7 @@ use super::Event;
 use crate::base::control::{self, FromNode};
 
 /// Longest wait for a node to take a message: the others need the keeper, too.
-const PATIENCE: Duration = Duration::from_millis(100);
+const WRITE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// It is removed when dropped.
 pub(super) struct Socket {
@@ -60,15 +60,15 @@ fn accept(listener: &UnixListener, events: &Sender<Event>) {
 /// Hears one node out.
 fn listen(stream: UnixStream, events: &Sender<Event>) {
     // Nobody listens any more once the keeper is done.
-    if let Some((node, pid)) = hear(stream, events) {
+    if let Some((node, pid)) = forward(stream, events) {
         let _ = events.send(Event::Closed { node, pid });
     }
 }
 
 /// Passes on what a node says until it is silent; a line that is no message ends the connection.
-fn hear(stream: UnixStream, events: &Sender<Event>) -> Option<(String, u32)> {
+fn forward(stream: UnixStream, events: &Sender<Event>) -> Option<(String, u32)> {
     let answer = stream.try_clone().ok()?;
-    answer.set_write_timeout(Some(PATIENCE)).ok()?;
+    answer.set_write_timeout(Some(WRITE_TIMEOUT)).ok()?;
     let mut messages = control::messages::<FromNode>(stream);
     let Some(Ok(FromNode::Hello { node, pid })) = messages.next() else {
         tracing::warn!("a process on the control socket did not say hello");
@@ -77,7 +77,7 @@ fn hear(stream: UnixStream, events: &Sender<Event>) -> Option<(String, u32)> {
     events.send(Event::Connected { node: node.clone(), pid, stream: answer }).ok()?;
     for message in messages {
         match message {
-            Ok(message) => events.send(Event::Said { node: node.clone(), pid, message }).ok()?,
+            Ok(message) => events.send(Event::Message { node: node.clone(), pid, message }).ok()?,
             Err(error) if error.kind() == io::ErrorKind::ConnectionReset => break,
             Err(error) => {
                 tracing::warn!(node, %error, "not understood on the control socket");

@@ -12,9 +12,9 @@ use tidewire_resources::place::{self, Room};
 use tidewire_resources::{NodeReading, Reading};
 
 use super::{Event, Node, State, Supervisor};
-use crate::up::audit::Books;
-use crate::up::protocol::{Charter, End, Management, Order};
+use crate::up::audit::Audit;
 use crate::up::plan::Plan;
+use crate::up::protocol::{End, HostConfig, Management, Request};
 use crate::up::{host_supervisor, link};
 
 /// The place of the launcher's own host.
@@ -31,21 +31,21 @@ pub struct Host {
     pub reading: Option<Reading>,
     /// Why it is not there.
     pub lost: Option<String>,
-    orders: Option<Sender<Order>>,
-    pub(super) audited: Option<Result<Books, String>>,
+    requests: Option<Sender<Request>>,
+    pub(super) audited: Option<Result<Audit, String>>,
 }
 
 impl Host {
-    pub(super) fn open(&mut self, orders: Sender<Order>) {
+    pub(super) fn open(&mut self, requests: Sender<Request>) {
         if self.lost.take().is_some() {
             tracing::warn!(host = self.name, "is there again");
         }
-        self.orders = Some(orders);
+        self.requests = Some(requests);
     }
 
-    pub(super) fn order(&self, order: Order) {
+    pub(super) fn request(&self, request: Request) {
         // That it is lost is heard in another way.
-        let _ = self.orders.as_ref().map(|orders| orders.send(order));
+        let _ = self.requests.as_ref().map(|requests| requests.send(request));
     }
 
     /// How one of its nodes did last.
@@ -61,7 +61,7 @@ pub(super) fn call(
     events: &Sender<Event>,
 ) -> anyhow::Result<(Vec<Host>, JoinHandle<()>)> {
     let (logs, named) = (plan.folders.output.join("logs"), crate::base::process::named_backend());
-    let own = Charter {
+    let own = HostConfig {
         host: LOCAL.to_owned(),
         management,
         logs: logs.clone(),
@@ -69,34 +69,37 @@ pub(super) fn call(
         is_backend_default: named.is_none(),
         timeout: None,
     };
-    let tell = |at| {
+    let emit = |at| {
         let events = events.clone();
         move |word| events.send(Event::Of(at, word)).is_ok()
     };
-    let keeper = link::local(own.clone(), tell(OWN))?;
+    let local_supervisor = link::local(own.clone(), emit(OWN))?;
     for (at, host) in plan.hosts.iter().enumerate() {
         // Logs have a folder of their own: hosts may share a disk.
         let (name, timeout) = (host.name.clone(), Some(host.timeout));
-        let charter = Charter {
+        let config = HostConfig {
             host: name,
-            logs: plan.folders.abroad(&logs).join(&host.name),
+            logs: plan.folders.remote(&logs).join(&host.name),
             timeout,
             ..own.clone()
         };
         link::remote(
             host.clone(),
-            charter,
+            config,
             host_supervisor::log(&logs, &format!("@ssh-{}", host.name)),
-            tell(at + 1),
+            emit(at + 1),
         )?;
     }
     let names = [LOCAL].into_iter().chain(plan.hosts.iter().map(|host| host.name.as_str()));
-    Ok((names.map(|name| Host { name: name.to_owned(), ..Host::default() }).collect(), keeper))
+    Ok((
+        names.map(|name| Host { name: name.to_owned(), ..Host::default() }).collect(),
+        local_supervisor,
+    ))
 }
 
 impl Supervisor {
     /// Waits until each host has answered, or failed to. Returns `true` when the user asked to stop.
-    pub fn meet_hosts(&mut self) -> anyhow::Result<bool> {
+    pub fn await_hosts(&mut self) -> anyhow::Result<bool> {
         // With one host nobody has to know how much room it has.
         let is_alone = self.hosts.len() == 1;
         let is_known = |host: &Host| {
@@ -126,7 +129,7 @@ impl Supervisor {
         let waiting = self
             .nodes
             .iter()
-            .filter(|node| matches!(node.state, State::Waiting | State::Resting(_)));
+            .filter(|node| matches!(node.state, State::Waiting | State::Backoff(_)));
         for node in waiting {
             let lost = |at: usize| {
                 Some(format!(
@@ -203,7 +206,7 @@ impl Supervisor {
         if node.state == State::Stopping {
             self.nodes[index].state = State::Done;
         } else if node.plan.beside.is_none() && !self.open_to(node).is_empty() {
-            self.nodes[index].state = State::Resting(Instant::now());
+            self.nodes[index].state = State::Backoff(Instant::now());
         } else if node.restarts == 0 {
             tracing::error!(node = node.plan.name, why, "cannot start");
             self.nodes[index].state = State::Failed;
@@ -216,7 +219,7 @@ impl Supervisor {
     /// Its nodes have ended: an agent stops them when it hears nothing.
     pub(super) fn lose(&mut self, at: usize, why: String) {
         let host = &mut self.hosts[at];
-        host.orders = None;
+        host.requests = None;
         if host.reading.take().is_some() {
             tracing::warn!(host = host.name, "is lost: {why}");
         }
@@ -232,9 +235,9 @@ impl Supervisor {
     }
 
     /// Where a folder of a node is: the name of its host unless that is ours, and the path there.
-    pub fn whereabouts(&self, node: &Node, dir: &Path) -> (Option<&str>, PathBuf) {
+    pub fn location(&self, node: &Node, dir: &Path) -> (Option<&str>, PathBuf) {
         match node.host.filter(|at| *at != OWN) {
-            Some(at) => (Some(&self.hosts[at].name), self.folders.abroad(dir)),
+            Some(at) => (Some(&self.hosts[at].name), self.folders.remote(dir)),
             None => (None, dir.to_owned()),
         }
     }
@@ -245,17 +248,17 @@ impl Supervisor {
         index: usize,
         dir: &Path,
         tables: Vec<String>,
-    ) -> Result<Books, String> {
+    ) -> Result<Audit, String> {
         let (at, dir) =
-            (self.nodes[index].host.unwrap_or(OWN), self.whereabouts(&self.nodes[index], dir).1);
-        self.hosts[at].order(Order::Audit(dir.clone(), tables));
+            (self.nodes[index].host.unwrap_or(OWN), self.location(&self.nodes[index], dir).1);
+        self.hosts[at].request(Request::Audit(dir.clone(), tables));
         loop {
             let host = &mut self.hosts[at];
             if let Some(why) = &host.lost {
                 return Err(format!("{} on the host `{}`: {why}", dir.display(), host.name));
             }
-            if let Some(books) = host.audited.take() {
-                return books;
+            if let Some(audits) = host.audited.take() {
+                return audits;
             }
             if self.events.recv().map_or(true, |event| self.take(event)) {
                 return Err(format!("{}: interrupted", dir.display()));

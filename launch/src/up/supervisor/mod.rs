@@ -19,30 +19,31 @@ use tidewire_graph::ReadyWhen;
 use tidewire_resources::Step;
 use tidewire_resources::report::Report as Latencies;
 
+use super::file_staging::Folders;
+use super::host_supervisor;
+use super::link::LinkEvent;
+use super::plan::{Plan, Program};
+use super::protocol::{HostEvent, Management, Request, Start};
+use crate::base::control::{self, FromNode, ToNode};
+use crate::base::neighbour::Neighbourhood;
+use crate::kinds::kind::{Phase, Role};
+
 pub use self::hosts::Host;
 pub use self::node::{Node, State};
-use crate::base::control::{self, FromNode, ToNode};
-use super::host_supervisor;
-use super::link::Word;
-use super::file_staging::Folders;
-use super::protocol::{Management, News, Order, Start};
-use crate::kinds::kind::Phase;
-use super::plan::{Plan, Program};
-use crate::base::neighbour::Neighbourhood;
 
 /// What the owning thread hears.
 enum Event {
     /// Of the host at this place.
-    Of(usize, Word),
+    Of(usize, LinkEvent),
     /// SIGINT, SIGTERM or SIGHUP.
     Interrupted(i32),
 }
 
 /// Between two words to recorders about the nodes of the graph.
-const TELL: Duration = Duration::from_secs(1);
+const OVERVIEW_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Steps that pages show.
-const SHOWN: usize = 40;
+const MAX_SHOWN_STEPS: usize = 40;
 
 /// File of all steps, in the folder of the run.
 pub const STEPS: &str = "steps.jsonl";
@@ -61,9 +62,9 @@ pub struct Supervisor {
     pub latencies: Latencies,
     folders: Folders,
     events: Receiver<Event>,
-    told: Instant,
+    overview_sent: Instant,
     got_sigterm: bool,
-    keeper: Option<JoinHandle<()>>,
+    local_supervisor: Option<JoinHandle<()>>,
 }
 
 impl Supervisor {
@@ -81,7 +82,7 @@ impl Supervisor {
                 .forever()
                 .try_for_each(|signal| interrupted.send(Event::Interrupted(signal)).ok())
         })?;
-        let (hosts, keeper) = hosts::call(&plan, management, &send)?;
+        let (hosts, local_supervisor) = hosts::call(&plan, management, &send)?;
         let mut latencies = Latencies::default();
         for node in &plan.nodes {
             node.demand
@@ -97,9 +98,9 @@ impl Supervisor {
             latencies,
             folders: plan.folders,
             events,
-            told: Instant::now(),
+            overview_sent: Instant::now(),
             got_sigterm: false,
-            keeper: Some(keeper),
+            local_supervisor: Some(local_supervisor),
         })
     }
 
@@ -108,7 +109,7 @@ impl Supervisor {
     pub fn turn(&mut self, timeout: Duration) -> bool {
         self.look_for_ready();
         self.start_due();
-        self.introduce();
+        self.send_overview();
         let deadline = Instant::now() + timeout;
         while let Ok(event) = self.events.recv_deadline(deadline) {
             if self.take(event) {
@@ -124,11 +125,11 @@ impl Supervisor {
     }
 
     /// Tells recorders that have a page of all nodes.
-    fn introduce(&mut self) {
-        if self.told.elapsed() < TELL {
+    fn send_overview(&mut self) {
+        if self.overview_sent.elapsed() < OVERVIEW_INTERVAL {
             return;
         }
-        self.told = Instant::now();
+        self.overview_sent = Instant::now();
         let nodes = self
             .nodes
             .iter()
@@ -139,14 +140,14 @@ impl Supervisor {
             matches!(node.plan.program, Program::Builtin(_)) && node.page().is_some()
         };
         for node in self.nodes.iter().filter(hears) {
-            self.order(node, |name| Order::Tell(name, ToNode::Nodes(all.clone())));
+            self.request(node, |name| Request::Forward(name, ToNode::Nodes(all.clone())));
         }
     }
 
     /// Tells the keeper of a node that runs.
-    fn order(&self, node: &Node, order: impl FnOnce(String) -> Order) {
+    fn request(&self, node: &Node, request: impl FnOnce(String) -> Request) {
         if let Some(host) = node.host.filter(|_| node.alive) {
-            self.hosts[host].order(order(node.plan.name.clone()));
+            self.hosts[host].request(request(node.plan.name.clone()));
         }
     }
 
@@ -171,7 +172,7 @@ impl Supervisor {
                 self.works(index);
             } else if started.elapsed() >= node.plan.readiness.timeout {
                 tracing::error!(node = node.plan.name, "is not ready in time; killed");
-                self.order(node, Order::Kill);
+                self.request(node, Request::Kill);
                 self.nodes[index].state = State::Failed;
             }
         }
@@ -179,7 +180,7 @@ impl Supervisor {
 
     fn works(&mut self, index: usize) {
         self.nodes[index].works();
-        self.order(&self.nodes[index], Order::Ready);
+        self.request(&self.nodes[index], Request::Ready);
     }
 
     /// Whether every node works or has ended.
@@ -228,7 +229,7 @@ impl Supervisor {
                         n.plan.name == *need && matches!(n.state, State::Ready | State::Done)
                     })
                 }),
-                State::Resting(until) => now >= until,
+                State::Backoff(until) => now >= until,
                 _ => false,
             };
             if let Some(host) = due.then(|| self.place(index)).flatten() {
@@ -264,10 +265,10 @@ impl Supervisor {
             env: plan.env,
             demand: plan.demand,
             bus: plan.bus,
-            luggage: Vec::new(),
+            files: Vec::new(),
         };
         match if host == hosts::OWN { Ok(()) } else { self.folders.pack(&mut start) } {
-            Ok(()) => self.hosts[host].order(Order::Start(Box::new(start))),
+            Ok(()) => self.hosts[host].request(Request::Start(Box::new(start))),
             Err(error) => self.refused(index, host, &format!("{error:#}")),
         }
     }
@@ -279,43 +280,43 @@ impl Supervisor {
                 self.got_sigterm = signal == signal_hook::consts::SIGTERM;
                 return true;
             }
-            Event::Of(host, Word::Open(orders)) => self.hosts[host].open(orders),
-            Event::Of(host, Word::Lost(why)) => self.lose(host, why),
-            Event::Of(host, Word::News(news)) => self.hear(host, news),
+            Event::Of(host, LinkEvent::Open(requests)) => self.hosts[host].open(requests),
+            Event::Of(host, LinkEvent::Lost(why)) => self.lose(host, why),
+            Event::Of(host, LinkEvent::HostEvent(event)) => self.handle_host_event(host, event),
         }
         false
     }
 
-    fn hear(&mut self, host: usize, news: News) {
+    fn handle_host_event(&mut self, host: usize, event: HostEvent) {
         let at = |name: &str| {
             self.nodes
                 .iter()
                 .position(|it| it.plan.name == name && it.alive && it.host == Some(host))
         };
-        match news {
-            News::Hello(abilities) => self.hosts[host].abilities = abilities,
-            News::Read(reading) => self.hosts[host].reading = Some(reading),
-            News::Audited(books) => self.hosts[host].audited = Some(books),
-            News::Steps(steps) => self.note(host, steps),
-            News::Logged(name, text) => append(&self.log(&name), text.as_bytes()),
-            News::Started(name) => at(&name)
+        match event {
+            HostEvent::Hello(abilities) => self.hosts[host].abilities = abilities,
+            HostEvent::Read(reading) => self.hosts[host].reading = Some(reading),
+            HostEvent::Audited(audits) => self.hosts[host].audited = Some(audits),
+            HostEvent::Steps(steps) => self.note(host, steps),
+            HostEvent::Logged(name, text) => append(&self.log(&name), text.as_bytes()),
+            HostEvent::Started(name) => at(&name)
                 .into_iter()
                 .for_each(|index| self.nodes[index].started = Some(Instant::now())),
-            News::Refused(name, why) => {
+            HostEvent::Refused(name, why) => {
                 at(&name).into_iter().for_each(|index| self.refused(index, host, &why))
             }
-            News::Said(name, message) => {
-                at(&name).into_iter().for_each(|index| self.said(index, message.clone()))
-            }
-            News::Ended(name, end) => {
+            HostEvent::Message(name, message) => at(&name)
+                .into_iter()
+                .for_each(|index| self.handle_node_message(index, message.clone())),
+            HostEvent::Ended(name, end) => {
                 let log = self.log(&name);
                 at(&name).into_iter().for_each(|index| self.nodes[index].ended(&end, &log));
             }
-            News::Beat => {}
+            HostEvent::Heartbeat => {}
         }
     }
 
-    fn said(&mut self, index: usize, message: FromNode) {
+    fn handle_node_message(&mut self, index: usize, message: FromNode) {
         match message {
             FromNode::Ready(true) if self.nodes[index].state == State::Starting => {
                 self.works(index)
@@ -325,7 +326,9 @@ impl Supervisor {
                 let node = &self.nodes[index].plan;
                 // Rows of windows are as old as their window: that is no time on the way.
                 let streams = || {
-                    self.nodes.iter().filter(|it| it.is_of("stream") && it.plan.site == node.site)
+                    self.nodes
+                        .iter()
+                        .filter(|it| it.has_role(Role::WritesWindows) && it.plan.site == node.site)
                 };
                 let is_old =
                     |topic: &String| streams().any(|it| it.topics().any(|own| own == topic));
@@ -348,7 +351,7 @@ impl Supervisor {
                 self.steps.push_front(step);
             }
         }
-        self.steps.truncate(SHOWN);
+        self.steps.truncate(MAX_SHOWN_STEPS);
         append(&self.folders.output.join(STEPS), &lines);
     }
 }
@@ -359,7 +362,7 @@ impl Drop for Supervisor {
         self.hosts.clear();
         // Some may not have been taken up yet.
         self.events = crossbeam_channel::never();
-        let _ = self.keeper.take().map(JoinHandle::join);
+        let _ = self.local_supervisor.take().map(JoinHandle::join);
     }
 }
 

@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 use tidewire_graph::RespawnPolicy;
 
 use super::{Host, last_lines};
-use crate::base::neighbour::Neighbour;
 use crate::base::control::{Report, TopicReport};
-use crate::up::protocol::End;
+use crate::base::neighbour::Neighbour;
+use crate::kinds::kind::Role;
 use crate::up::plan::{NodePlan, Program};
+use crate::up::protocol::End;
 
 /// Where a node is in its life.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +22,7 @@ pub enum State {
     /// It works.
     Ready,
     /// It failed and comes back at this time.
-    Resting(Instant),
+    Backoff(Instant),
     /// It was told to stop.
     Stopping,
     /// It ended and stays so.
@@ -61,7 +62,7 @@ pub struct Node {
     /// When its host said that it has.
     pub(super) started: Option<Instant>,
     /// When it was told to stop.
-    pub(super) told: Instant,
+    pub(super) stop_requested: Instant,
     /// How often in a row it came back.
     streak: u32,
     down_since: Option<Instant>,
@@ -84,7 +85,7 @@ impl Node {
             errors: 0,
             refused_by: Vec::new(),
             started: None,
-            told: Instant::now(),
+            stop_requested: Instant::now(),
             streak: 0,
             down_since: None,
         }
@@ -109,9 +110,8 @@ impl Node {
         self.report.details["url"].as_str()
     }
 
-    /// Whether it is of this built-in kind.
-    pub fn is_of(&self, kind: &str) -> bool {
-        matches!(&self.plan.program, Program::Builtin(spec) if spec.kind == kind)
+    pub fn has_role(&self, role: Role) -> bool {
+        self.plan.kind.is_some_and(|kind| kind.hooks.role == role)
     }
 
     /// How a page shows it.
@@ -212,6 +212,6 @@ impl Node {
         self.streak += 1;
         self.restarts += 1;
         self.down_since.get_or_insert_with(Instant::now);
-        self.state = State::Resting(Instant::now() + pause);
+        self.state = State::Backoff(Instant::now() + pause);
     }
 }

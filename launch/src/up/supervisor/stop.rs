@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use super::{Node, State, Supervisor};
 use crate::base::control::{SIGNALLED, ToNode};
-use crate::up::protocol::Order;
 use crate::kinds::kind::Phase;
 use crate::up::plan::Program;
+use crate::up::protocol::Request;
 
 /// How long a built-in node may take to report a SIGTERM that it got together with the launcher.
 const SIGNAL_REPORT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -24,18 +24,19 @@ impl Node {
 impl Supervisor {
     /// Stops all nodes, phase by phase, within a bounded time. A second interrupt kills what is left.
     pub fn stop(&mut self) {
-        self.hosts.iter().for_each(|host| host.order(Order::Rest));
+        self.hosts.iter().for_each(|host| host.request(Request::Freeze));
         for node in self.nodes.iter().filter(|node| node.alive) {
-            if matches!(&node.plan.program, Program::Builtin(spec) if spec.kind != "python") {
-                self.order(node, |name| Order::Tell(name, ToNode::Stopping));
+            // An interpreter may have an older package, which would stop at an unknown message.
+            if node.plan.kind.is_some_and(|kind| kind.hooks.exec.is_none()) {
+                self.request(node, |name| Request::Forward(name, ToNode::Stopping));
             }
         }
         for node in &mut self.nodes {
-            let rests = matches!(node.state, State::Resting(_));
-            let is_homeless = rests && node.host.is_some_and(|at| self.hosts[at].lost.is_some());
-            node.broken = node.errors > u32::from(!rests) || is_homeless;
+            let rests = matches!(node.state, State::Backoff(_));
+            let has_no_host = rests && node.host.is_some_and(|at| self.hosts[at].lost.is_some());
+            node.broken = node.errors > u32::from(!rests) || has_no_host;
         }
-        self.tell(Phase::Viewer);
+        self.request_stop(Phase::Viewer);
         for phase in Phase::STEPS {
             if phase == Phase::Bridge && self.living(phase).next().is_some() {
                 // What detectors said last is still on its way to the other site.
@@ -44,7 +45,7 @@ impl Supervisor {
             if phase == Phase::Recorder {
                 self.wait_until(Duration::from_secs(5), Self::received_all);
             }
-            self.tell(phase);
+            self.request_stop(phase);
             self.await_end(phase);
         }
         self.await_end(Phase::Viewer);
@@ -86,22 +87,22 @@ impl Supervisor {
     }
 
     /// Tells the nodes of a phase to stop.
-    fn tell(&mut self, phase: Phase) {
+    fn request_stop(&mut self, phase: Phase) {
         for node in self.nodes.iter_mut().filter(|n| n.plan.phase == phase) {
             match node.state {
                 State::Starting | State::Ready => {
-                    (node.state, node.told) = (State::Stopping, Instant::now())
+                    (node.state, node.stop_requested) = (State::Stopping, Instant::now())
                 }
-                State::Waiting | State::Resting(_) => node.state = State::Done,
+                State::Waiting | State::Backoff(_) => node.state = State::Done,
                 _ => {}
             }
         }
         let programs = |this: &Self| {
             let programs = this.living(phase).filter(|node| node.is_local_program());
-            programs.map(|node| node.plan.patience).min()
+            programs.map(|node| node.plan.stop_timeout).min()
         };
         let others = self.living(phase).filter(|node| !node.is_local_program());
-        others.for_each(|node| self.order(node, Order::Stop));
+        others.for_each(|node| self.request(node, Request::Stop));
         if let Some(timeout) = programs(self)
             && self.all_got_sigterm()
         {
@@ -109,7 +110,7 @@ impl Supervisor {
             self.wait_until(timeout / 2, |this| programs(this).is_none());
         }
         let programs = self.living(phase).filter(|node| node.is_local_program());
-        programs.for_each(|node| self.order(node, Order::Stop));
+        programs.for_each(|node| self.request(node, Request::Stop));
     }
 
     /// Whether the SIGTERM seems to have gone to every process, as systemd sends it by default. Only built-in nodes can tell.
@@ -125,8 +126,11 @@ impl Supervisor {
 
     /// Waits until the nodes of a phase have ended; kills what does not.
     fn await_end(&mut self, phase: Phase) {
-        let kill = |this: &Self| this.living(phase).for_each(|node| this.order(node, Order::Kill));
-        while let Some(deadline) = self.living(phase).map(|n| n.told + n.plan.patience).max() {
+        let kill =
+            |this: &Self| this.living(phase).for_each(|node| this.request(node, Request::Kill));
+        while let Some(deadline) =
+            self.living(phase).map(|n| n.stop_requested + n.plan.stop_timeout).max()
+        {
             let Ok(event) = self.events.recv_deadline(deadline) else {
                 self.living(phase).for_each(|node| {
                     tracing::error!(node = node.plan.name, "does not stop; killed")

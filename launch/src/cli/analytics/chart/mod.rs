@@ -8,17 +8,17 @@ pub use terminal::terminal;
 
 /// One field over time. Times are ns since the Unix epoch, ascending.
 #[derive(Clone, Debug, Default)]
-pub struct Picture {
+pub struct Chart {
     /// What it shows.
     pub title: String,
     /// The values. NaN is a gap.
     pub points: Vec<(i64, f64)>,
     /// Values that are drawn faintly, for comparison.
-    pub beside: Vec<(i64, f64)>,
+    pub reference: Vec<(i64, f64)>,
     /// What stands out.
     pub marks: Vec<Mark>,
     /// What is expected to come.
-    pub ahead: Vec<Ahead>,
+    pub predictions: Vec<Prediction>,
     /// The first and the last time that it shows, if not those of its values: charts below each other can be compared.
     pub times: Option<(i64, i64)>,
 }
@@ -36,7 +36,7 @@ pub struct Mark {
 
 /// An expected value.
 #[derive(Clone, Copy, Debug)]
-pub struct Ahead {
+pub struct Prediction {
     /// When.
     pub time: i64,
     /// The value.
@@ -47,14 +47,14 @@ pub struct Ahead {
     pub high: f64,
 }
 
-impl Picture {
+impl Chart {
     /// The first and the last time, and the least and the greatest value. `None` if there is nothing to draw.
     fn bounds(&self) -> Option<((i64, i64), (f64, f64))> {
-        let ahead = self
-            .ahead
+        let predictions = self
+            .predictions
             .iter()
             .flat_map(|it| [it.value, it.low, it.high].map(|value| (it.time, value)));
-        let all = self.points.iter().chain(&self.beside).copied().chain(ahead);
+        let all = self.points.iter().chain(&self.reference).copied().chain(predictions);
         let all = all.filter(|(_, value)| value.is_finite());
         let (mut times, mut values) = ((i64::MAX, i64::MIN), (f64::INFINITY, f64::NEG_INFINITY));
         for (time, value) in all {
@@ -68,8 +68,8 @@ impl Picture {
             times = (times.0.min(first), times.1.max(last));
         }
         if values.0 == values.1 {
-            let room = if values.0 == 0.0 { 1.0 } else { values.0.abs() / 10.0 };
-            values = (values.0 - room, values.1 + room);
+            let padding = if values.0 == 0.0 { 1.0 } else { values.0.abs() / 10.0 };
+            values = (values.0 - padding, values.1 + padding);
         }
         Some(((times.0, times.1.max(times.0.saturating_add(1))), values))
     }
@@ -88,7 +88,7 @@ pub fn short(value: f64) -> String {
 }
 
 /// A time with as much of it as tells it apart from others of a span in ns.
-fn moment(time: i64, span: i64) -> String {
+fn format_time(time: i64, span: i64) -> String {
     const MINUTE: i64 = 60_000_000_000;
     let format = match span / MINUTE {
         ..2 => "%H:%M:%S%.3f",
@@ -132,11 +132,11 @@ mod tests {
         assert_eq!(all, ["0", "0.500", "12.3", "-45679", "2.50e9", "1.00e-7"]);
         let day = 86_400_000_000_000;
         assert_eq!(
-            [1, day / 24, day, 9 * day].map(|span| moment(day, span)),
+            [1, day / 24, day, 9 * day].map(|span| format_time(day, span)),
             ["00:00:00.000", "00:00:00", "Jan 02 00:00", "1970-01-02"]
         );
-        assert!(Picture::default().bounds().is_none());
-        let flat = Picture { points: vec![(5, 2.0), (6, f64::NAN)], ..Picture::default() };
+        assert!(Chart::default().bounds().is_none());
+        let flat = Chart { points: vec![(5, 2.0), (6, f64::NAN)], ..Chart::default() };
         assert_eq!(flat.bounds(), Some(((5, 6), (1.8, 2.2))));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::{Picture, moment, short};
+use super::{Chart, format_time, short};
 
 /// Size of a picture, and room for its labels.
 const WIDTH: f64 = 1000.0;
@@ -18,7 +18,7 @@ pub struct Page {
     /// Lines below that.
     pub notes: Vec<String>,
     /// Pictures, each with a line of text, which may be empty.
-    pub pictures: Vec<(Picture, String)>,
+    pub charts: Vec<(Chart, String)>,
     /// A table: its headers, and its rows.
     pub table: (Vec<String>, Vec<Vec<String>>),
 }
@@ -46,12 +46,12 @@ pub fn page(page: &Page) -> String {
     for note in &page.notes {
         let _ = writeln!(out, "<p>{}</p>", text(note));
     }
-    for (picture, about) in &page.pictures {
-        let _ = writeln!(out, "<h2>{}</h2>", text(&picture.title));
+    for (chart, about) in &page.charts {
+        let _ = writeln!(out, "<h2>{}</h2>", text(&chart.title));
         if !about.is_empty() {
             let _ = writeln!(out, "<p>{}</p>", text(about));
         }
-        draw(&mut out, picture);
+        draw(&mut out, chart);
     }
     let (headers, rows) = &page.table;
     if !rows.is_empty() {
@@ -84,8 +84,8 @@ fn text(text: &str) -> String {
     out
 }
 
-fn draw(out: &mut String, picture: &Picture) {
-    let Some(((first, last), (low, high))) = picture.bounds() else { return };
+fn draw(out: &mut String, chart: &Chart) {
+    let Some(((first, last), (low, high))) = chart.bounds() else { return };
     let span = last.saturating_sub(first);
     let x =
         |time: i64| LEFT + time.saturating_sub(first) as f64 / span as f64 * (WIDTH - LEFT - 4.0);
@@ -93,7 +93,7 @@ fn draw(out: &mut String, picture: &Picture) {
     let _ = write!(
         out,
         "<svg viewBox=\"0 0 {WIDTH} {HEIGHT}\" role=\"img\" aria-label=\"{}\">",
-        text(&picture.title)
+        text(&chart.title)
     );
     for part in 0..=2 {
         let value = low + (high - low) * f64::from(part) / 2.0;
@@ -118,11 +118,11 @@ fn draw(out: &mut String, picture: &Picture) {
             "<text x=\"{:.1}\" y=\"{}\" text-anchor=\"{anchor}\">{}</text>",
             x(time),
             HEIGHT - 6.0,
-            moment(time, span)
+            format_time(time, span)
         );
     }
     let band: Vec<_> =
-        picture.ahead.iter().filter(|it| it.low.is_finite() && it.high.is_finite()).collect();
+        chart.predictions.iter().filter(|it| it.low.is_finite() && it.high.is_finite()).collect();
     if !band.is_empty() {
         let upper = band.iter().map(|it| (it.time, it.high));
         let lower = band.iter().rev().map(|it| (it.time, it.low));
@@ -132,7 +132,7 @@ fn draw(out: &mut String, picture: &Picture) {
             .collect();
         let _ = write!(out, "<polygon class=\"band\" points=\"{}\"/>", points.join(" "));
     }
-    for mark in &picture.marks {
+    for mark in &chart.marks {
         if mark.end < first || mark.start > last {
             continue;
         }
@@ -147,10 +147,11 @@ fn draw(out: &mut String, picture: &Picture) {
             text(&mark.text)
         );
     }
-    line(out, "beside", &picture.beside, &x, &y);
-    line(out, "line", &picture.points, &x, &y);
-    let ahead: Vec<(i64, f64)> = picture.ahead.iter().map(|it| (it.time, it.value)).collect();
-    line(out, "ahead", &ahead, &x, &y);
+    line(out, "beside", &chart.reference, &x, &y);
+    line(out, "line", &chart.points, &x, &y);
+    let predictions: Vec<(i64, f64)> =
+        chart.predictions.iter().map(|it| (it.time, it.value)).collect();
+    line(out, "ahead", &predictions, &x, &y);
     *out += "</svg>\n";
 }
 
@@ -200,11 +201,10 @@ mod tests {
     fn text_stays_text_and_peaks_stay() {
         let points = (0..100_000).map(|at| (at, if at == 500 { 7.0 } else { 0.0 })).collect();
         let mark = Mark { start: 400, end: 600, text: "<b>".into() };
-        let picture =
-            Picture { title: "a\"b".into(), points, marks: vec![mark], ..Picture::default() };
+        let chart = Chart { title: "a\"b".into(), points, marks: vec![mark], ..Chart::default() };
         let about = Page {
             title: "<script>alert(1)</script>".into(),
-            pictures: vec![(picture, String::new())],
+            charts: vec![(chart, String::new())],
             table: (vec!["A".into()], vec![vec!["<td>".into()]]),
             ..Page::default()
         };

@@ -1,6 +1,6 @@
 //! Lines of small dots.
 
-use super::{Picture, moment, short};
+use super::{Chart, format_time, short};
 use crate::base::output::{paint, plain};
 
 /// Characters for the numbers beside it.
@@ -11,12 +11,12 @@ const MARGIN: usize = 9;
 enum Kind {
     Usual,
     Marked,
-    Ahead,
+    Prediction,
 }
 
 /// Draws a picture that is so many characters wide, and so many lines high without its labels.
-pub fn terminal(picture: &Picture, width: usize, height: usize) -> String {
-    let Some(((first, last), (low, high))) = picture.bounds() else { return String::new() };
+pub fn terminal(chart: &Chart, width: usize, height: usize) -> String {
+    let Some(((first, last), (low, high))) = chart.bounds() else { return String::new() };
     let columns = width.saturating_sub(MARGIN + 1).max(20);
     let height = height.max(2);
     let (dots, lines) = (2 * columns, 4 * height);
@@ -34,9 +34,9 @@ pub fn terminal(picture: &Picture, width: usize, height: usize) -> String {
         const DOTS: [[u8; 2]; 4] = [[0x01, 0x08], [0x02, 0x10], [0x04, 0x20], [0x40, 0x80]];
         cells[y / 4 * columns + x / 2] |= DOTS[y % 4][x % 2];
     };
-    let values = picture.ahead.iter().map(|it| (it.time, it.value));
+    let values = chart.predictions.iter().map(|it| (it.time, it.value));
     let mut before: Option<(usize, usize)> = None;
-    for (time, value) in picture.points.iter().copied().chain(values) {
+    for (time, value) in chart.points.iter().copied().chain(values) {
         if !value.is_finite() {
             before = None;
             continue;
@@ -53,7 +53,7 @@ pub fn terminal(picture: &Picture, width: usize, height: usize) -> String {
             dot(between(from.0, x), between(from.1, y));
         }
     }
-    for (at, it) in picture.ahead.iter().enumerate() {
+    for (at, it) in chart.predictions.iter().enumerate() {
         let (x, ends) = (across(it.time), [it.low, it.high]);
         // Dotted, so that it is no value.
         if at % 2 == 0 && ends.iter().all(|end| end.is_finite()) {
@@ -61,15 +61,15 @@ pub fn terminal(picture: &Picture, width: usize, height: usize) -> String {
         }
     }
     let mut kinds = vec![Kind::Usual; columns];
-    if let Some(start) = picture.ahead.first() {
-        kinds[across(start.time) / 2..].fill(Kind::Ahead);
+    if let Some(start) = chart.predictions.first() {
+        kinds[across(start.time) / 2..].fill(Kind::Prediction);
     }
-    for mark in &picture.marks {
+    for mark in &chart.marks {
         if mark.end >= first && mark.start <= last {
             kinds[across(mark.start.max(first)) / 2..=across(mark.end) / 2].fill(Kind::Marked);
         }
     }
-    let mut out = format!("{}\n", paint("1", &plain(&picture.title)));
+    let mut out = format!("{}\n", paint("1", &plain(&chart.title)));
     for (line, cells) in cells.chunks(columns).enumerate() {
         let label = match line {
             0 => short(high),
@@ -84,7 +84,7 @@ pub fn terminal(picture: &Picture, width: usize, height: usize) -> String {
             out += &match part[0].0 {
                 Kind::Usual => text,
                 Kind::Marked => paint("31", &text),
-                Kind::Ahead => paint("36", &text),
+                Kind::Prediction => paint("36", &text),
             };
         }
         out.push('\n');
@@ -95,15 +95,15 @@ pub fn terminal(picture: &Picture, width: usize, height: usize) -> String {
         let signs: String = signs.collect();
         out += &format!("{:MARGIN$} {}\n", "", paint("31", signs.trim_end()));
     }
-    let (first, last) = (moment(first, span), moment(last, span));
-    let room = columns.saturating_sub(first.len());
-    out += &format!("{:MARGIN$} {}\n", "", paint("2", &format!("{first}{last:>room$}")));
+    let (first, last) = (format_time(first, span), format_time(last, span));
+    let padding = columns.saturating_sub(first.len());
+    out += &format!("{:MARGIN$} {}\n", "", paint("2", &format!("{first}{last:>padding$}")));
     out
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Ahead, Mark};
+    use super::super::{Mark, Prediction};
     use super::*;
 
     #[test]
@@ -111,15 +111,15 @@ mod tests {
         let points =
             (0..200).map(|at| (at * 1_000_000_000, if at == 100 { 9.0 } else { 0.0 })).collect();
         let mark = Mark { start: 99_000_000_000, end: 101_000_000_000, text: String::new() };
-        let ahead = Ahead { time: 201_000_000_000, value: 0.0, low: -1.0, high: 1.0 };
-        let picture = Picture {
+        let predictions = Prediction { time: 201_000_000_000, value: 0.0, low: -1.0, high: 1.0 };
+        let chart = Chart {
             title: "level".into(),
             points,
             marks: vec![mark],
-            ahead: vec![ahead],
-            ..Picture::default()
+            predictions: vec![predictions],
+            ..Chart::default()
         };
-        let drawn = terminal(&picture, 50, 4);
+        let drawn = terminal(&chart, 50, 4);
         let lines: Vec<&str> = drawn.lines().collect();
         assert_eq!((lines.len(), lines[0]), (7, "level"));
         let row: Vec<char> = lines[1].chars().collect();
@@ -130,6 +130,6 @@ mod tests {
             lines[1].trim_start().starts_with("9.000") && lines[6].ends_with("00:03:21"),
             "{drawn}"
         );
-        assert_eq!(terminal(&Picture::default(), 50, 4), "");
+        assert_eq!(terminal(&Chart::default(), 50, 4), "");
     }
 }

@@ -1,5 +1,6 @@
 //! `tidewire detect data.csv`: what is unlike everything before in a table, without a model.
 
+use crate::cli::analytics::chart::{page, terminal};
 use std::path::Path;
 
 use anyhow::Context;
@@ -7,28 +8,28 @@ use serde_json::{Value as Json, json};
 use tidewire_novelty::{FieldOptions, Finding, Kind, Likeness, Watch};
 
 use super::{Args, beside};
-use crate::cli::analytics::chart::{Mark, Page, Picture, page, terminal};
 use crate::base::output::{self, count, paint};
 use crate::base::progress::Progress;
+use crate::cli::analytics::chart::{Chart, Mark, Page};
 use crate::cli::analytics::series::{self, Table};
 
 /// Findings that are shown unless all are wanted.
-pub const MOST: usize = 20;
+pub const MAX_SHOWN: usize = 20;
 
 /// Fields that are drawn in the terminal.
-const DRAWN: usize = 4;
+const MAX_CHARTS: usize = 4;
 
 /// Rows around a finding that are drawn with it.
-const AROUND: usize = 60;
+const CONTEXT_ROWS: usize = 60;
 
 /// Rows that are looked at together.
-const TOGETHER: usize = 64;
+const BATCH_ROWS: usize = 64;
 
 /// Looks through one file and prints what it finds: the most unusual, or all.
 pub fn run(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     series::keep_apart(file, args.html.as_deref())?;
-    let table = series::read(file, &args.reading, &args.field, &args.point)?;
-    let mut found = look(&table, args.sensitivity, json);
+    let table = series::read(file, &args.reading, &args.params.fields, &args.params.points)?;
+    let mut found = scan(&table, args.params.false_alarms, json);
     let all = found.len();
     if json && args.html.is_none() {
         found.sort_by_key(|it| (it.start, it.kind));
@@ -36,10 +37,10 @@ pub fn run(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     }
     found.sort_by(|one, other| other.score.total_cmp(&one.score));
     if !args.all && !json {
-        found.truncate(MOST);
+        found.truncate(MAX_SHOWN);
     }
     if let Some(path) = &args.html {
-        let written = std::fs::write(path, page(&picture_book(file, &table, &found)));
+        let written = std::fs::write(path, page(&report_page(file, &table, &found)));
         written.with_context(|| format!("cannot write {}", path.display()))?;
     }
     if json {
@@ -49,7 +50,7 @@ pub fn run(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     table.notes.iter().for_each(|note| output::note(note));
     if args.plot {
         let width = crossterm::terminal::size().map_or(100, |(width, _)| usize::from(width));
-        for field in outstanding(&found).into_iter().take(DRAWN) {
+        for field in anomalous_fields(&found).into_iter().take(MAX_CHARTS) {
             output::say(&terminal(&overview(&table, field, &found), width.min(160), 8));
         }
     }
@@ -70,7 +71,9 @@ pub fn run(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     );
     output::say(&paint("2", &looked));
     if found.len() < all {
-        output::note(&format!("these are the {MOST} most unusual: --all shows the others, too"));
+        output::note(&format!(
+            "these are the {MAX_SHOWN} most unusual: --all shows the others, too"
+        ));
     }
     if let Some(path) = &args.html {
         output::note(&format!("open {} in a browser", path.display()));
@@ -82,7 +85,7 @@ pub fn run(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn look(table: &Table, sensitivity: f64, quiet: bool) -> Vec<Finding> {
+fn scan(table: &Table, sensitivity: f64, quiet: bool) -> Vec<Finding> {
     let (columns, points) = table.size();
     let watch =
         Watch::new(columns, FieldOptions::default()).with_alarms(sensitivity / points as f64);
@@ -95,7 +98,7 @@ fn look(table: &Table, sensitivity: f64, quiet: bool) -> Vec<Finding> {
     };
     let (mut at, all) = (0, table.rows.len() as u64);
     let runs = table.rows.chunk_by(|one, other| one.point == other.point);
-    for rows in runs.flat_map(|run| run.chunks(TOGETHER)) {
+    for rows in runs.flat_map(|run| run.chunks(BATCH_ROWS)) {
         let point = rows[0].point;
         let values: Vec<(i64, &[f64])> = rows.iter().map(|row| (row.time, &*row.values)).collect();
         watches[point].push_all(&values, |_, ended, _| {
@@ -116,7 +119,7 @@ const HEADERS: [&str; 6] = ["START", ">LASTS", "WHAT", ">SCORE", "WORST AT", "FI
 fn row(it: &Finding, table: &Table) -> Vec<String> {
     vec![
         output::time(it.start),
-        lasts(it.end.saturating_sub(it.start)),
+        format_duration(it.end.saturating_sub(it.start)),
         word(it.kind).to_owned(),
         format!("{:.1}", it.score),
         output::time(it.peak),
@@ -144,7 +147,7 @@ pub fn like(field: &str, like: &Likeness) -> Json {
 }
 
 /// Fields that something was found in, the most unusual first.
-fn outstanding(found: &[Finding]) -> Vec<usize> {
+fn anomalous_fields(found: &[Finding]) -> Vec<usize> {
     let mut fields = Vec::new();
     for field in found.iter().flat_map(|it| &it.fields) {
         if !fields.contains(field) {
@@ -155,21 +158,22 @@ fn outstanding(found: &[Finding]) -> Vec<usize> {
 }
 
 /// A field from the first row to the last, with what was found in it.
-fn overview(table: &Table, field: usize, found: &[Finding]) -> Picture {
+fn overview(table: &Table, field: usize, found: &[Finding]) -> Chart {
     let own = found.iter().filter(|it| it.fields.contains(&field));
     let marks = own.map(|it| {
         let text = format!("{}, {}, score {:.1}", output::time(it.start), word(it.kind), it.score);
         Mark { start: it.start, end: it.end, text }
     });
     let title = table.name(field);
-    Picture { title, points: table.column(field), marks: marks.collect(), ..Picture::default() }
+    Chart { title, points: table.column(field), marks: marks.collect(), ..Chart::default() }
 }
 
 /// The surroundings of a finding, and the stretch before that was most like it.
-fn closeup(table: &Table, it: &Finding) -> (Picture, String) {
+fn closeup(table: &Table, it: &Finding) -> (Chart, String) {
     let rows = table.column(it.fields.first().copied().unwrap_or_default());
     let at = |time: i64| rows.partition_point(|(row, _)| *row < time);
-    let (start, end) = (at(it.start).saturating_sub(AROUND), (at(it.end) + AROUND).min(rows.len()));
+    let (start, end) =
+        (at(it.start).saturating_sub(CONTEXT_ROWS), (at(it.end) + CONTEXT_ROWS).min(rows.len()));
     let points = rows[start..end].to_vec();
     let peak = at(it.peak);
     let beside = it.like.iter().flat_map(|like| {
@@ -192,21 +196,21 @@ fn closeup(table: &Table, it: &Finding) -> (Picture, String) {
         it.score
     );
     let marks = vec![Mark { start: it.start, end: it.end, text: title.clone() }];
-    (Picture { title, points, beside, marks, ..Picture::default() }, about)
+    (Chart { title, points, reference: beside, marks, ..Chart::default() }, about)
 }
 
 /// All of it as a page. `found` begins with the most unusual.
-fn picture_book(file: &Path, table: &Table, found: &[Finding]) -> Page {
-    let mut fields = outstanding(found);
+fn report_page(file: &Path, table: &Table, found: &[Finding]) -> Page {
+    let mut fields = anomalous_fields(found);
     fields.extend((0..table.fields()).filter(|field| !fields.contains(field)).collect::<Vec<_>>());
     let whole = fields.into_iter().map(|field| (overview(table, field, found), String::new()));
-    let near = found.iter().take(MOST).map(|it| closeup(table, it));
+    let near = found.iter().take(MAX_SHOWN).map(|it| closeup(table, it));
     let mut notes = table.notes.clone();
     notes.push(format!("{} found, the most unusual first", count(found.len() as u64)));
     Page {
         title: format!("What is unusual in {}", file.display()),
         notes,
-        pictures: whole.chain(near).collect(),
+        charts: whole.chain(near).collect(),
         table: (
             HEADERS.map(|header| header.trim_start_matches('>').to_owned()).to_vec(),
             found.iter().map(|it| row(it, table)).collect(),
@@ -215,7 +219,7 @@ fn picture_book(file: &Path, table: &Table, found: &[Finding]) -> Page {
 }
 
 /// How long something lasts, in the unit that suits it.
-pub fn lasts(ns: i64) -> String {
+pub fn format_duration(ns: i64) -> String {
     let seconds = ns as f64 / 1e9;
     let units = [(86_400.0, "days"), (3600.0, "h"), (60.0, "min")];
     let unit = units.iter().find(|(unit, _)| seconds >= 2.0 * unit);

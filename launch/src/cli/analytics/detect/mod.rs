@@ -2,29 +2,30 @@
 
 mod file;
 
-use file::lasts;
-
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context;
 use serde_json::json;
-use tidewire_detect::options::FALSE_ALARMS;
 use tidewire_detect::{DetectOptions, DetectStats, Detection, Near, Phase};
 use tidewire_novelty::Likeness;
 use tidewire_types::event::Anomaly;
 
-use crate::base::bus::Bus;
 use super::chart::{short, sparks};
-use crate::base::{error, time};
+use super::series::is_table;
+use crate::base::bus::Bus;
+use crate::base::counts::Counts;
+use crate::base::error;
 use crate::base::output::{self, count, paint};
 use crate::base::progress::Progress;
-use super::series::is_table;
-use crate::kinds::csv::CsvFormat;
-use crate::cli::recording::import_cache;
-use crate::base::node::{Counts, Stop};
-use crate::kinds::{detect, self};
 use crate::base::spec::NodeSpec;
+use crate::base::stop::Stop;
+use crate::cli::foreground::{self, TimeLimit};
+use crate::cli::recording::import_cache;
+use crate::kinds::csv::CsvFormat;
+use crate::kinds::detect;
+use crate::kinds::params::Declared;
+use file::format_duration;
 
 /// `tidewire detect`.
 #[derive(Debug, clap::Args)]
@@ -35,18 +36,8 @@ use crate::base::spec::NodeSpec;
                   Without a model it shows what is unlike everything before.\n\
                   Live, anomalies are published on --output; from a recording they are printed.")]
 pub struct Args {
-    /// Model files made by `tidewire train`, or one CSV file to look through without any
-    #[arg(value_name = "MODEL")]
-    pub models: Vec<PathBuf>,
-    /// Watch a topic of the bus without a model; patterns such as `*` will do (may be given again)
-    #[arg(long, value_name = "TOPIC", conflicts_with = "dir")]
-    pub live: Vec<String>,
-    /// Without a model: look only at this field (may be given again)
-    #[arg(long, value_name = "FIELD")]
-    pub field: Vec<String>,
-    /// Without a model: about how many false alarms a day there may be, for each point
-    #[arg(long, value_name = "N", value_parser = alarms, default_value_t = FALSE_ALARMS)]
-    pub sensitivity: f64,
+    #[command(flatten)]
+    pub params: detect::Params,
     /// Of a CSV file, draw where something was found
     #[arg(long)]
     pub plot: bool,
@@ -54,20 +45,13 @@ pub struct Args {
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
     /// Look at this recording instead of live topics; without a model at all of it
-    #[arg(short, long, value_name = "DIR")]
+    #[arg(short, long, value_name = "DIR", conflicts_with = "topics")]
     pub dir: Option<PathBuf>,
     /// Of a recording, look at this topic or table without a model (may be given again)
     #[arg(long, value_name = "TOPIC", requires = "dir")]
     pub topic: Vec<String>,
-    /// Only this collection point; may be given again
-    #[arg(long, value_name = "POINT")]
-    pub point: Vec<String>,
-    /// Topic the anomalies go to
-    #[arg(long, default_value = "anomaly")]
-    pub output: String,
-    /// Stop after this time, e.g. 10s; 0: run until Ctrl-C
-    #[arg(long = "for", value_name = "TIME", value_parser = time::duration, default_value = "0")]
-    pub for_: std::time::Duration,
+    #[command(flatten)]
+    pub limit: TimeLimit,
     /// Without a model: show everything that was found, not only the most unusual
     #[arg(long)]
     pub all: bool,
@@ -79,8 +63,10 @@ pub struct Args {
 
 /// Detects.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let tables = args.models.iter().filter(|path| is_table(path)).count();
-    if let ([table], 1, None, []) = (&args.models[..], tables, &args.dir, &args.live[..]) {
+    let tables = args.params.models.iter().filter(|path| is_table(path)).count();
+    if let ([table], 1, None, []) =
+        (&args.params.models[..], tables, &args.dir, &args.params.topics[..])
+    {
         if import_cache::is_other(table) {
             anyhow::ensure!(
                 !args.plot && args.html.is_none(),
@@ -91,18 +77,18 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
                 "options that say how to read a table are for CSV files here; for others: tidewire import {} -d DIR, then detect -d DIR",
                 table.display()
             );
-            return past(args, table, json);
+            return scan_recording(args, table, json);
         }
         return file::run(table, args, json);
     }
-    if let Some(dir) = args.models.iter().find(|path| path.is_dir()) {
+    if let Some(dir) = args.params.models.iter().find(|path| path.is_dir()) {
         anyhow::bail!("{0} is a folder: for a recording write -d {0}", dir.display());
     }
     anyhow::ensure!(tables == 0, "one CSV file at a time, without models, --live and -d");
     anyhow::ensure!(!args.plot && args.html.is_none(), "--plot and --html are for CSV files");
     match &args.dir {
-        Some(dir) => past(args, dir, json),
-        None if args.models.is_empty() && args.live.is_empty() => {
+        Some(dir) => scan_recording(args, dir, json),
+        None if args.params.models.is_empty() && args.params.topics.is_empty() => {
             let what = "say what to look at: a CSV file, --live TOPIC, -d RECORDING, or a model";
             Err(error::Usage(what.into()).into())
         }
@@ -111,28 +97,20 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 }
 
 fn live(args: &Args, json: bool) -> anyhow::Result<()> {
-    let spec = NodeSpec::of(
-        &args.bus,
-        "detect",
-        "detect",
-        json!({
-            "models": args.models, "topics": args.live, "fields": args.field,
-            "false_alarms": args.sensitivity, "points": args.point, "output": args.output,
-        }),
-    );
+    let spec = NodeSpec::of(&args.bus, "detect", detect::KIND.name, args.params.to_params()?);
     let stop = Stop::at_keyboard()?;
     let counts = Counts::default();
     let mut progress = Progress::new(json);
-    let (tell, told) = std::sync::mpsc::channel();
-    let show = !args.live.is_empty();
+    let (sender, received) = std::sync::mpsc::channel();
+    let show = !args.params.topics.is_empty();
     let node = || {
-        let tell = tell;
-        detect::run_telling(&spec, &stop, &counts, |found, near| {
-            let _ = tell.send((found.clone(), near.cloned()));
+        let sender = sender;
+        detect::run(&spec, &stop, &counts, |found, near| {
+            let _ = sender.send((found.clone(), near.cloned()));
         })
     };
-    let outcome = kinds::watched(node, &stop, &counts, args.for_, |elapsed, report| {
-        for (found, near) in told.try_iter().filter(|_| show) {
+    let outcome = foreground::run_with(node, &stop, &counts, args.limit.for_, |elapsed, report| {
+        for (found, near) in received.try_iter().filter(|_| show) {
             progress.clear();
             say(&found, near.as_ref(), json);
         }
@@ -147,7 +125,7 @@ fn live(args: &Args, json: bool) -> anyhow::Result<()> {
         });
     });
     progress.clear();
-    told.try_iter().filter(|_| show).for_each(|(found, near)| say(&found, near.as_ref(), json));
+    received.try_iter().filter(|_| show).for_each(|(found, near)| say(&found, near.as_ref(), json));
     outcome?;
     let note = counts.get().note;
     if !json && !note.is_empty() {
@@ -178,7 +156,7 @@ fn say(Detection { phase, anomaly, .. }: &Detection, near: Option<&Near>, json: 
         Phase::Closed => format!(
             "{}  {topic} {point}  {what} is over after {}, score {score:.1}: {}",
             output::time(*end_ns),
-            lasts(end_ns.saturating_sub(*start_ns)),
+            format_duration(end_ns.saturating_sub(*start_ns)),
             fields.join(", ")
         ),
     };
@@ -211,14 +189,8 @@ fn object(a: &Anomaly, near: Option<&Near>) -> serde_json::Value {
     object
 }
 
-/// A number of false alarms as people type it.
-fn alarms(text: &str) -> Result<f64, String> {
-    let number = text.parse().ok().filter(|alarms| (0.001..=10_000.0).contains(alarms));
-    number.ok_or_else(|| "write a number of false alarms a day, such as 1 or 0.1".to_owned())
-}
-
-fn past(args: &Args, dir: &std::path::Path, json: bool) -> anyhow::Result<()> {
-    let models = args.models.iter().filter(|path| !is_table(path));
+fn scan_recording(args: &Args, dir: &std::path::Path, json: bool) -> anyhow::Result<()> {
+    let models = args.params.models.iter().filter(|path| !is_table(path));
     let models: Vec<_> = models.cloned().map(Into::into).collect();
     let without_model = models.is_empty();
     let options = DetectOptions {
@@ -227,10 +199,10 @@ fn past(args: &Args, dir: &std::path::Path, json: bool) -> anyhow::Result<()> {
             (_, topics) => topics.to_vec(),
         },
         models,
-        fields: args.field.clone(),
-        false_alarms: args.sensitivity,
-        points: args.point.clone(),
-        output: args.output.clone(),
+        fields: args.params.fields.clone(),
+        false_alarms: args.params.false_alarms,
+        points: args.params.points.clone(),
+        output: args.params.output.clone(),
         ..DetectOptions::default()
     };
     let dir = &import_cache::folder(dir, json)?;
@@ -257,13 +229,13 @@ fn past(args: &Args, dir: &std::path::Path, json: bool) -> anyhow::Result<()> {
         return error::left_out(stats.snapshot().damaged, dir);
     }
     let all = found.len();
-    if without_model && !args.all && all > file::MOST {
+    if without_model && !args.all && all > file::MAX_SHOWN {
         found.sort_by(|(one, _), (other, _)| other.score.total_cmp(&one.score));
-        found.truncate(file::MOST);
+        found.truncate(file::MAX_SHOWN);
         found.sort_by_key(|(it, _)| it.start_ns);
     }
     if !found.is_empty() {
-        output::print(&if without_model { unlike(&found) } else { unfit(&found) });
+        output::print(&if without_model { novelty_table(&found) } else { model_table(&found) });
     }
     let s = stats.snapshot();
     output::say(&paint(
@@ -271,14 +243,14 @@ fn past(args: &Args, dir: &std::path::Path, json: bool) -> anyhow::Result<()> {
         &format!("{} samples, {} windows, {} found", count(s.samples), count(s.windows), all),
     ));
     if found.len() < all {
-        let most = file::MOST;
+        let most = file::MAX_SHOWN;
         output::note(&format!("these are the {most} most unusual: --all shows the others, too"));
     }
     error::left_out(s.damaged, dir)
 }
 
 /// Found by models.
-fn unfit(found: &[(Anomaly, Option<Near>)]) -> String {
+fn model_table(found: &[(Anomaly, Option<Near>)]) -> String {
     let rows = found.iter().map(|(a, _)| {
         vec![
             output::time(a.start_ns),
@@ -296,11 +268,11 @@ fn unfit(found: &[(Anomaly, Option<Near>)]) -> String {
 }
 
 /// Found without any.
-fn unlike(found: &[(Anomaly, Option<Near>)]) -> String {
+fn novelty_table(found: &[(Anomaly, Option<Near>)]) -> String {
     let rows = found.iter().map(|(a, _)| {
         vec![
             output::time(a.start_ns),
-            lasts(a.end_ns.saturating_sub(a.start_ns)),
+            format_duration(a.end_ns.saturating_sub(a.start_ns)),
             a.point.clone(),
             a.topic.clone(),
             a.model.rsplit('/').next().unwrap_or_default().to_owned(),
@@ -322,8 +294,8 @@ fn likes(found: &[(Anomaly, Option<Near>)]) -> impl Iterator<Item = (i64, String
 /// What fields did, beside what was most like it before: when it began, the field, and both.
 fn beside<'a>(likes: impl Iterator<Item = (i64, String, &'a Likeness)>) -> String {
     /// The end of a stretch tells most.
-    const SHOWN: usize = 12;
-    let end = |values: &[f64]| values[values.len().saturating_sub(SHOWN)..].to_vec();
+    const SPARKLINE_VALUES: usize = 12;
+    let end = |values: &[f64]| values[values.len().saturating_sub(SPARKLINE_VALUES)..].to_vec();
     let rows = likes.map(|(start, field, like)| {
         let (now, then) = (end(&like.now), end(&like.then));
         let last = |values: &[f64]| values.last().map(|value| short(*value)).unwrap_or_default();

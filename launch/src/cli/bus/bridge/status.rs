@@ -6,7 +6,7 @@ use anyhow::bail;
 use tidewire_bridge::durable::{self, Behind, Status};
 
 use crate::base::output::{self, bytes, count};
-use crate::kinds::bridge::durable::usual_folder;
+use crate::kinds::bridge::durable::default_log_dir;
 
 /// Commands beside a bridge.
 #[derive(Debug, clap::Subcommand)]
@@ -60,7 +60,7 @@ fn folder(named: Option<&Path>) -> anyhow::Result<PathBuf> {
     if let Some(dir) = named {
         return Ok(dir.to_owned());
     }
-    let usual = usual_folder()?;
+    let usual = default_log_dir()?;
     let mut all: Vec<PathBuf> =
         std::fs::read_dir(&usual).into_iter().flatten().flatten().map(|it| it.path()).collect();
     all.sort();

@@ -5,7 +5,7 @@ use std::time::Instant;
 use tidewire_bus::{Participant, TopicInfo};
 use tidewire_ros::Graph;
 
-use crate::base::node::Stop;
+use crate::base::stop::Stop;
 
 /// The nodes of a domain, once every participant of ROS 2 has listed its own. None there is no error.
 pub fn read_graph(

@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use super::stats::Count;
 use super::measure::{self, Args, Measured, View, time_of, us};
+use super::stats::Summary;
 use crate::base::output::count;
 
 /// Measures until Ctrl-C, `--for` or `--timeout`.
@@ -14,27 +14,27 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 const VIEW: View = View {
     name: "topic-delay",
     headers: &[">MEAN", ">P50", ">P99", ">MIN", ">MAX", ">NEGATIVE", ">SAMPLES", "CLOCKS"],
-    cells: |topic, figures, _| {
+    cells: |topic, stats, _| {
         vec![
-            time_of(figures.delay.mean()),
-            time_of(figures.delay.quantile(0.5)),
-            time_of(figures.delay.quantile(0.99)),
-            time_of(figures.delay.least()),
-            time_of(figures.delay.most()),
-            count(figures.delay.negative()),
-            count(topic.figures.total()),
+            time_of(stats.delay.mean()),
+            time_of(stats.delay.quantile(0.5)),
+            time_of(stats.delay.quantile(0.99)),
+            time_of(stats.delay.min()),
+            time_of(stats.delay.max()),
+            count(stats.delay.negative()),
+            count(topic.stats.total()),
             if same_clock(topic) { "one" } else { "two" }.to_owned(),
         ]
     },
-    json: |topic, figures, _| {
+    json: |topic, stats, _| {
         json!({
-            "samples": topic.figures.total(),
-            "delay_us_mean": us(figures.delay.mean()),
-            "delay_us_p50": us(figures.delay.quantile(0.5)),
-            "delay_us_p99": us(figures.delay.quantile(0.99)),
-            "delay_us_min": us(figures.delay.least()),
-            "delay_us_max": us(figures.delay.most()),
-            "negative": figures.delay.negative(),
+            "samples": topic.stats.total(),
+            "delay_us_mean": us(stats.delay.mean()),
+            "delay_us_p50": us(stats.delay.quantile(0.5)),
+            "delay_us_p99": us(stats.delay.quantile(0.99)),
+            "delay_us_min": us(stats.delay.min()),
+            "delay_us_max": us(stats.delay.max()),
+            "negative": stats.delay.negative(),
             "same_clock": same_clock(topic),
         })
     },
@@ -47,8 +47,8 @@ fn same_clock(topic: &Measured) -> bool {
 }
 
 /// What the clocks make of the figures.
-fn note(counts: &[(&Measured, Count)]) -> Option<String> {
-    let negative = counts.iter().any(|(_, figures)| figures.delay.negative() > 0);
+fn note(counts: &[(&Measured, Summary)]) -> Option<String> {
+    let negative = counts.iter().any(|(_, stats)| stats.delay.negative() > 0);
     let remote = counts.iter().any(|(topic, _)| !same_clock(topic));
     let mut text = match (negative, remote) {
         (false, false) => return None,

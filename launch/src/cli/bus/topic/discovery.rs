@@ -10,12 +10,12 @@ use tidewire_idl::TypeHandle;
 use tidewire_qos::{Profile, Qos, Reliability};
 use tidewire_text::suggest::{distance, nearest};
 
-use crate::base::screen::Screen;
 use crate::base::output;
-use crate::base::node::Stop;
+use crate::base::screen::Screen;
+use crate::base::stop::Stop;
 
 /// Without news for so long, discovery is quiet.
-const QUIET: Duration = Duration::from_millis(500);
+const QUIET_PERIOD: Duration = Duration::from_millis(500);
 /// The same while a participant has announced no endpoint: Fast DDS may take a second to.
 const QUIET_WITHOUT_ENDPOINTS: Duration = Duration::from_secs(2);
 
@@ -41,7 +41,8 @@ pub fn found(
             (known, changed) = (now, Instant::now());
         }
         let is_pending = has_participant_without_endpoints(participant, &topics);
-        let quiet = changed.elapsed() >= if is_pending { QUIET_WITHOUT_ENDPOINTS } else { QUIET };
+        let quiet =
+            changed.elapsed() >= if is_pending { QUIET_WITHOUT_ENDPOINTS } else { QUIET_PERIOD };
         begun.elapsed() >= longest || (is_there(&topics) && quiet)
     });
     sorted(participant)
@@ -123,7 +124,7 @@ pub fn topic(
     stop: &Stop,
 ) -> anyhow::Result<Option<TopicInfo>> {
     let begun = Instant::now();
-    let mut told = false;
+    let mut reported = false;
     loop {
         let topics = participant.topics();
         if let Some(found) = topics.iter().find(|t| t.name == name && !t.writers.is_empty()) {
@@ -133,18 +134,18 @@ pub fn topic(
             return Ok(None);
         }
         if timeout.is_some_and(|timeout| begun.elapsed() >= timeout) {
-            bail!("{}", nobody(participant, name));
+            bail!("{}", no_writer(participant, name));
         }
-        if !told && begun.elapsed() >= Duration::from_secs(2) {
-            told = true;
-            output::note(&format!("waiting: {}", nobody(participant, name)));
+        if !reported && begun.elapsed() >= Duration::from_secs(2) {
+            reported = true;
+            output::note(&format!("waiting: {}", no_writer(participant, name)));
         }
         std::thread::sleep(Duration::from_millis(20));
     }
 }
 
 /// Nobody writes a topic: what there is instead.
-pub fn nobody(participant: &Participant, name: &str) -> String {
+pub fn no_writer(participant: &Participant, name: &str) -> String {
     format!(
         "nobody writes topic `{name}` in domain {}; {}",
         participant.domain(),
@@ -214,7 +215,7 @@ fn open(
 }
 
 /// What a reader is to let pass.
-pub struct Only<'a> {
+pub struct ContentFilter<'a> {
     /// The topic's type.
     pub ty: &'a TypeHandle,
     /// The filter expression.
@@ -226,7 +227,7 @@ pub fn filtered(
     participant: &Participant,
     info: &TopicInfo,
     profile: Option<&Profile>,
-    only: Only<'_>,
+    only: ContentFilter<'_>,
 ) -> Result<RawReader, BusError> {
     let (raw, qos) = wanted(info, profile);
     participant.raw_reader_filtered(&raw, only.ty, &qos, only.expression, &[])

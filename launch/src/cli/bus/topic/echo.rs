@@ -5,12 +5,12 @@ use serde_json::json;
 use tidewire_bus::{BusError, Filter, FilterError};
 use tidewire_idl::{InstanceState, KeyReader, Sample, SampleInfo, TypeDescriptor};
 
-use super::{TYPE_PATIENCE, discovery};
+use super::{TYPE_LOOKUP_TIMEOUT, discovery};
 use crate::base::bus::Bus;
 use crate::base::error::{Remedy, Usage};
+use crate::base::stop::Stop;
 use crate::base::{output, time};
 use crate::cli::bus::ros::Names;
-use crate::base::node::Stop;
 
 /// `tidewire topic echo`.
 #[derive(Debug, clap::Args)]
@@ -49,7 +49,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     };
     let desc = match registry.get(&info.type_name) {
         Some(known) => Some(known),
-        None => match participant.discovered_type(&info.name, TYPE_PATIENCE) {
+        None => match participant.discovered_type(&info.name, TYPE_LOOKUP_TIMEOUT) {
             Ok(announced) => Some(announced),
             Err(error) => {
                 output::note(&format!(
@@ -63,7 +63,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let reader = match (&args.filter, &desc) {
         (None, ty) => discovery::reader_of(&participant, &info, ty.as_ref(), profile.as_ref())?,
         (Some(expression), Some(ty)) => {
-            let filter = discovery::Only { ty, expression };
+            let filter = discovery::ContentFilter { ty, expression };
             discovery::filtered(&participant, &info, profile.as_ref(), filter).map_err(|error| {
                 match error {
                     BusError::Filter(error) => wrong_filter(error).into(),
@@ -81,7 +81,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     // As a recorder does: the point a sample names is more than the name of who sent it.
     let key = desc.as_deref().and_then(KeyReader::new);
     let mut left = args.n.unwrap_or(u64::MAX);
-    let mut heard = Instant::now();
+    let mut last_sample = Instant::now();
     while left > 0 && !stop.is_set() {
         match reader.recv_timeout(Duration::from_millis(100))? {
             Some(mut sample) => {
@@ -92,12 +92,14 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
                 if let Some(point) = point {
                     sample.info.point = point.into();
                 }
-                heard = Instant::now();
+                last_sample = Instant::now();
                 left -= 1;
                 show(&sample, desc.as_deref(), json)?;
             }
             None => {
-                if let Some(timeout) = args.timeout.filter(|timeout| heard.elapsed() >= *timeout) {
+                if let Some(timeout) =
+                    args.timeout.filter(|timeout| last_sample.elapsed() >= *timeout)
+                {
                     let (topic, s) = (&args.topic, timeout.as_secs_f64());
                     match reader.filtered() {
                         0 => bail!("no sample on `{topic}` for {s:.1} s"),
@@ -181,9 +183,9 @@ fn head(info: &SampleInfo, state: &str) -> String {
 }
 
 /// Bytes in hexadecimal, at most `most` of them.
-fn hex(bytes: &[u8], most: usize) -> String {
-    let mut text: String = bytes.iter().take(most).map(|b| format!("{b:02x}")).collect();
-    if bytes.len() > most {
+fn hex(bytes: &[u8], max: usize) -> String {
+    let mut text: String = bytes.iter().take(max).map(|b| format!("{b:02x}")).collect();
+    if bytes.len() > max {
         text.push('…');
     }
     text

@@ -11,14 +11,14 @@ use tidewire_idl::{TypeHandle, TypeRegistry};
 use tidewire_qos::fnmatch::has_wildcard;
 use tidewire_qos::{Durability, Profile};
 
-use super::stats::Figures;
-use super::measure::{Args, Measured};
 use super::discovery;
+use super::measure::{Args, Measured};
+use super::stats::TopicStats;
 use crate::base::output;
 
 /// How long, and how often, a type is asked for that nobody here knows.
-const ASKING: Duration = Duration::from_millis(250);
-const ASKED: u32 = 12;
+const TYPE_REQUEST_TIMEOUT: Duration = Duration::from_millis(250);
+const MAX_TYPE_REQUESTS: u32 = 12;
 
 /// What was asked for, and what of it has come.
 pub struct Topics<'a> {
@@ -67,19 +67,20 @@ impl<'a> Topics<'a> {
             match self.open(&info) {
                 Ok(None) => {}
                 Ok(Some(reader)) => {
-                    let figures = Figures::new(self.args.window.map(|window| window as usize));
-                    self.measured.push(Measured { name, info, reader, figures });
+                    let stats = TopicStats::new(self.args.window.map(|window| window as usize));
+                    self.measured.push(Measured { name, info, reader, stats });
                 }
                 Err(error) => {
-                    let mut told = format!("`{name}` cannot be measured: {error}");
+                    let mut reported = format!("`{name}` cannot be measured: {error}");
                     if self.registry.get(&info.type_name).is_none() {
-                        told += &format!(" (`{}` is not known here: --types DIR)", info.type_name);
+                        reported +=
+                            &format!(" (`{}` is not known here: --types DIR)", info.type_name);
                     }
                     self.refused.push(info.name);
                     if self.all_are_refused() {
-                        bail!("{told}");
+                        bail!("{reported}");
                     }
-                    warnings.push(format!("warning: {told}"));
+                    warnings.push(format!("warning: {reported}"));
                 }
             }
         }
@@ -90,8 +91,10 @@ impl<'a> Topics<'a> {
     /// The last look, if types are still being asked for: their topics are not passed over in silence.
     pub fn stop_asking(&mut self) -> anyhow::Result<Vec<String>> {
         let mut is_asking = false;
-        for asked in self.asked.values_mut().filter(|asked| (1..ASKED).contains(&**asked)) {
-            (*asked, is_asking) = (ASKED, true);
+        for asked in
+            self.asked.values_mut().filter(|asked| (1..MAX_TYPE_REQUESTS).contains(&**asked))
+        {
+            (*asked, is_asking) = (MAX_TYPE_REQUESTS, true);
         }
         if is_asking { self.look() } else { Ok(Vec::new()) }
     }
@@ -114,13 +117,14 @@ impl<'a> Topics<'a> {
         let known = self.registry.get(&info.type_name);
         let opened = self.open_as(info, known.as_ref());
         let asked = self.asked.entry(info.name.clone()).or_default();
-        let is_futile = known.is_some() || !self.participant.reads_types() || *asked >= ASKED;
+        let is_futile =
+            known.is_some() || !self.participant.reads_types() || *asked >= MAX_TYPE_REQUESTS;
         if opened.is_ok() || is_futile {
             return opened.map(Some);
         }
         *asked += 1;
         // It may be the type that is missing.
-        match self.participant.discovered_type(&info.name, ASKING) {
+        match self.participant.discovered_type(&info.name, TYPE_REQUEST_TIMEOUT) {
             Ok(announced) => self.open_as(info, Some(&announced)).map(Some),
             Err(_) => Ok(None),
         }
@@ -158,11 +162,11 @@ impl<'a> Topics<'a> {
     }
 
     /// After two seconds of looking, says once what there is instead.
-    pub fn tell_missing(&self, looked: Duration) -> bool {
+    pub fn report_missing(&self, looked: Duration) -> bool {
         let over = self.args.timeout.is_some_and(|timeout| timeout <= looked);
         let due = looked >= Duration::from_secs(2) && !over;
         let Some(name) = self.missing().filter(|_| due) else { return false };
-        output::note(&format!("waiting: {}", discovery::nobody(&self.participant, name)));
+        output::note(&format!("waiting: {}", discovery::no_writer(&self.participant, name)));
         true
     }
 
@@ -172,7 +176,7 @@ impl<'a> Topics<'a> {
     /// Always: what has not come.
     pub fn give_up(&self, waited: Duration) -> anyhow::Result<()> {
         if let Some(name) = self.missing() {
-            bail!("{}", discovery::nobody(&self.participant, name));
+            bail!("{}", discovery::no_writer(&self.participant, name));
         }
         let names: Vec<&str> = self.measured.iter().map(|m| m.name.as_str()).collect();
         if names.is_empty() {

@@ -22,29 +22,29 @@ const VIEW: View = View {
         ">SAMPLES",
         ">LOST",
     ],
-    cells: |topic, figures, now| {
+    cells: |topic, stats, now| {
         vec![
-            format!("{:.1} Hz", figures.rates(now).0),
-            time_of(figures.delay.quantile(0.5)),
-            time_of(figures.delay.quantile(0.99)),
-            time_of(figures.gap.quantile(0.5)),
-            time_of(figures.gap.quantile(0.99)),
-            time_of(figures.gap.max()),
-            count(topic.figures.total()),
+            format!("{:.1} Hz", stats.rates(now).0),
+            time_of(stats.delay.quantile(0.5)),
+            time_of(stats.delay.quantile(0.99)),
+            time_of(stats.gap.quantile(0.5)),
+            time_of(stats.gap.quantile(0.99)),
+            time_of(stats.gap.max()),
+            count(topic.stats.total()),
             count(topic.reader.lost()),
         ]
     },
-    json: |topic, figures, now| {
-        let (hz, rate) = figures.rates(now);
+    json: |topic, stats, now| {
+        let (hz, rate) = stats.rates(now);
         json!({
-            "samples": topic.figures.total(),
+            "samples": topic.stats.total(),
             "hz": hz,
             "bytes_per_s": rate,
-            "latency_us_p50": us(figures.delay.quantile(0.5)),
-            "latency_us_p99": us(figures.delay.quantile(0.99)),
-            "gap_us_p50": us(figures.gap.quantile(0.5)),
-            "gap_us_p99": us(figures.gap.quantile(0.99)),
-            "gap_us_max": us(figures.gap.max()),
+            "latency_us_p50": us(stats.delay.quantile(0.5)),
+            "latency_us_p99": us(stats.delay.quantile(0.99)),
+            "gap_us_p50": us(stats.gap.quantile(0.5)),
+            "gap_us_p99": us(stats.gap.quantile(0.99)),
+            "gap_us_max": us(stats.gap.max()),
             "lost": topic.reader.lost(),
         })
     },

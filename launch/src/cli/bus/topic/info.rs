@@ -6,13 +6,13 @@ use tidewire_bus::{EndpointInfo, Participant, RawTopic, TopicInfo, why};
 use tidewire_idl::TypeHandle;
 use tidewire_idl::xtypes::{Relation, TypeObjects};
 
-use super::{TYPE_PATIENCE, shared_memory, discovery};
+use super::{TYPE_LOOKUP_TIMEOUT, discovery, shared_memory};
 use crate::base::bus::Bus;
-use crate::cli::bus::idl::describe;
 use crate::base::output::{self, paint, plain, plain_lines};
-use crate::cli::bus::ros::{Names, read_graph};
+use crate::base::stop::Stop;
 use crate::base::time;
-use crate::base::node::Stop;
+use crate::cli::bus::idl::describe;
+use crate::cli::bus::ros::{Names, read_graph};
 
 /// `tidewire topic info`.
 #[derive(Debug, clap::Args)]
@@ -131,5 +131,5 @@ fn announced(participant: &Participant, topic: &TopicInfo) -> Option<TypeHandle>
     if !participant.reads_types() {
         return None;
     }
-    participant.discovered_type(&topic.name, TYPE_PATIENCE).ok()
+    participant.discovered_type(&topic.name, TYPE_LOOKUP_TIMEOUT).ok()
 }

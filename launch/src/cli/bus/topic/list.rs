@@ -6,9 +6,9 @@ use tidewire_idl::TypeRegistry;
 
 use super::discovery;
 use crate::base::bus::Bus;
+use crate::base::stop::Stop;
 use crate::base::{output, time};
 use crate::cli::bus::ros::Names;
-use crate::base::node::Stop;
 
 /// `tidewire topic list`.
 #[derive(Debug, clap::Args)]

@@ -7,14 +7,14 @@ use anyhow::bail;
 use serde_json::{Value, json};
 use tidewire_bus::{RawReader, TopicInfo, now_ns};
 
-use super::stats::{Count, Figures};
 use super::follow::Topics;
+use super::stats::{Summary, TopicStats};
 use crate::base::bus::Bus;
-use crate::base::screen::Screen;
-use crate::base::{output, time};
 use crate::base::progress::Progress;
+use crate::base::screen::Screen;
+use crate::base::stop::Stop;
+use crate::base::{output, time};
 use crate::cli::bus::ros::Names;
-use crate::base::node::Stop;
 
 /// The arguments of all three.
 #[derive(Debug, clap::Args)]
@@ -44,11 +44,11 @@ pub struct View {
     /// Columns after the topic.
     pub headers: &'static [&'static str],
     /// Their cells.
-    pub cells: fn(&Measured, &Count, i64) -> Vec<String>,
+    pub cells: fn(&Measured, &Summary, i64) -> Vec<String>,
     /// Members of the JSON object beside `topic`.
-    pub json: fn(&Measured, &Count, i64) -> Value,
+    pub json: fn(&Measured, &Summary, i64) -> Value,
     /// What must be said about the figures.
-    pub note: fn(&[(&Measured, Count)]) -> Option<String>,
+    pub note: fn(&[(&Measured, Summary)]) -> Option<String>,
 }
 
 /// A topic that is measured.
@@ -57,7 +57,7 @@ pub struct Measured {
     pub name: String,
     pub info: TopicInfo,
     pub reader: RawReader,
-    pub figures: Figures,
+    pub stats: TopicStats,
 }
 
 /// Measures until Ctrl-C, `--for` or `--timeout`.
@@ -66,7 +66,7 @@ pub fn run(args: &Args, json: bool, view: &View) -> anyhow::Result<()> {
     let mut topics = Topics::new(args, view.name)?;
     let mut screen = Screen::new();
     let mut progress = Progress::new(json || screen.live());
-    let (mut heard, mut begun, mut told) = (Instant::now(), None, false);
+    let (mut last_sample, mut begun, mut reported) = (Instant::now(), None, false);
     let (mut looked, mut drawn): (Option<Instant>, _) = (None, Instant::now());
     let mut batch = Vec::new();
     while !stop.is_set() {
@@ -77,14 +77,14 @@ pub fn run(args: &Args, json: bool, view: &View) -> anyhow::Result<()> {
                 progress.clear();
                 output::note(&warning);
             }
-            told = told || topics.tell_missing(heard.elapsed());
+            reported = reported || topics.report_missing(last_sample.elapsed());
         }
         topics.wait();
         for topic in &mut topics.measured {
             while topic.reader.take_into(&mut batch, 4096) > 0 {
-                heard = Instant::now();
-                begun.get_or_insert(heard);
-                batch.drain(..).for_each(|sample| topic.figures.add(&sample));
+                last_sample = Instant::now();
+                begun.get_or_insert(last_sample);
+                batch.drain(..).for_each(|sample| topic.stats.add(&sample));
             }
         }
         if begun.is_some_and(|at: Instant| !args.for_.is_zero() && at.elapsed() >= args.for_) {
@@ -92,16 +92,16 @@ pub fn run(args: &Args, json: bool, view: &View) -> anyhow::Result<()> {
         }
         // Where topics are there and silent, `--for` ends it, too.
         let silent = begun.is_none() && topics.have_come() && !args.for_.is_zero();
-        if silent && heard.elapsed() >= args.for_ {
+        if silent && last_sample.elapsed() >= args.for_ {
             if topics.measured.is_empty() {
                 bail!("none of the topics that are there can be measured");
             }
             break;
         }
-        if args.timeout.is_some_and(|timeout| heard.elapsed() >= timeout) {
+        if args.timeout.is_some_and(|timeout| last_sample.elapsed() >= timeout) {
             screen.clear();
             progress.clear();
-            topics.give_up(heard.elapsed())?;
+            topics.give_up(last_sample.elapsed())?;
         }
         if screen.live() && !json && drawn.elapsed() >= Duration::from_millis(500) {
             drawn = Instant::now();
@@ -116,7 +116,7 @@ pub fn run(args: &Args, json: bool, view: &View) -> anyhow::Result<()> {
     if json {
         for topic in measured {
             let mut line = json!({ "topic": topic.name });
-            let more = (view.json)(topic, &topic.figures.count(), now_ns());
+            let more = (view.json)(topic, &topic.stats.count(), now_ns());
             if let (Value::Object(line), Value::Object(more)) = (&mut line, more) {
                 line.extend(more);
             }
@@ -136,8 +136,8 @@ fn text(view: &View, measured: &[Measured]) -> String {
         return format!("{NOTHING}\n");
     }
     let now = now_ns();
-    let counts: Vec<(&Measured, Count)> =
-        measured.iter().map(|topic| (topic, topic.figures.count())).collect();
+    let counts: Vec<(&Measured, Summary)> =
+        measured.iter().map(|topic| (topic, topic.stats.count())).collect();
     let rows = counts.iter().map(|(topic, count)| {
         let mut cells = (view.cells)(topic, count, now);
         cells.insert(0, topic.name.clone());
@@ -157,7 +157,7 @@ fn brief(view: &View, measured: &[Measured]) -> String {
     let parts: Vec<String> = measured
         .iter()
         .map(|topic| {
-            let cells = (view.cells)(topic, &topic.figures.count(), now);
+            let cells = (view.cells)(topic, &topic.stats.count(), now);
             let named = view.headers.iter().zip(&cells);
             let cells: Vec<String> = named
                 .map(|(head, cell)| {

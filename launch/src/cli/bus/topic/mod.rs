@@ -1,10 +1,9 @@
 //! `tidewire topic`: what is on a domain, ours or not.
 
-mod budget;
 mod bw;
 mod delay;
+pub mod discovery;
 mod echo;
-mod figures;
 mod follow;
 mod hz;
 mod info;
@@ -12,14 +11,14 @@ mod list;
 mod measure;
 mod offer;
 mod publish;
+mod shared_memory;
+mod stats;
 mod value;
-pub mod watch;
 
-pub use self::offer::encoding;
 use std::time::Duration;
 
 /// How long a peer may take to send the description of its type.
-const TYPE_PATIENCE: Duration = Duration::from_secs(5);
+const TYPE_LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The subcommands.
 #[derive(Debug, clap::Subcommand)]

@@ -4,22 +4,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::bail;
 use tidewire_bus::{Participant, RawWriter, TopicInfo};
-use tidewire_idl::{Encoding, Endian, Representation};
 use tidewire_qos::{DataRepresentation, Qos};
 
-use super::publish::Args;
 use super::discovery;
+use super::publish::Args;
 use crate::base::output;
-use crate::base::node::Stop;
-
-/// As the policies announce.
-pub fn encoding(qos: &Qos) -> Encoding {
-    let representation = match qos.representations().first() {
-        Some(DataRepresentation::Xcdr2) => Representation::Xcdr2,
-        _ => Representation::Xcdr1,
-    };
-    Encoding { representation, endian: Endian::Little }
-}
+use crate::base::stop::Stop;
 
 /// What is known of the topic, if somebody reads it already. Who waits for a writer before it reads, as
 /// `topic echo` does, comes later and asks for what is offered.
@@ -42,7 +32,7 @@ pub fn wait(
     wanted: usize,
     stop: &Stop,
 ) -> anyhow::Result<()> {
-    let (begun, name, mut told) = (Instant::now(), args.on_bus(), false);
+    let (begun, name, mut reported) = (Instant::now(), args.on_bus(), false);
     loop {
         let there = writer.matched_readers();
         if there >= wanted || stop.is_set() {
@@ -67,8 +57,8 @@ pub fn wait(
         if args.timeout.is_some_and(|timeout| begun.elapsed() >= timeout) {
             bail!("{}", few());
         }
-        if !told && begun.elapsed() >= Duration::from_secs(2) {
-            told = true;
+        if !reported && begun.elapsed() >= Duration::from_secs(2) {
+            reported = true;
             output::note(&format!("waiting: {}", few()));
         }
         participant.wait(Duration::from_millis(20));
@@ -76,7 +66,7 @@ pub fn wait(
 }
 
 /// Tells what keeps readers that are there from matching.
-pub fn tell_types(args: &Args, type_name: &str, found: &TopicInfo) {
+pub fn warn_of_other_types(args: &Args, type_name: &str, found: &TopicInfo) {
     let other = found.readers.iter().chain(&found.writers).find(|end| end.type_name != type_name);
     if let Some(other) = other {
         output::note(&format!(
@@ -87,7 +77,7 @@ pub fn tell_types(args: &Args, type_name: &str, found: &TopicInfo) {
 }
 
 /// Offers what the readers that are there ask for.
-pub fn suit(qos: &mut Qos, found: &TopicInfo) {
+pub fn adapt_qos(qos: &mut Qos, found: &TopicInfo) {
     let asked = found.readers.iter().map(|reader| reader.qos.durability).max();
     qos.durability = qos.durability.max(asked.unwrap_or_default());
     let reads = |r| found.readers.iter().any(|end| end.qos.representations().contains(&r));

@@ -11,14 +11,14 @@ use tidewire_idl::{InstanceState, TypeDescriptor, TypeRegistry, nearest};
 use tidewire_qos::Qos;
 
 use super::offer;
-use super::value::{Made, Maker};
-use crate::base::bus::Bus;
+use super::value::{Encoded, PayloadEncoder};
+use crate::base::bus::{self, Bus};
 use crate::base::error::{Remedy, Usage};
-use crate::base::{output, time};
 use crate::base::progress::Progress;
+use crate::base::stop::Stop;
+use crate::base::{output, time};
 use crate::cli::bus::ros::Names;
 use crate::cli::bus::written;
-use crate::base::node::Stop;
 
 /// `tidewire topic pub`.
 #[derive(Debug, clap::Args)]
@@ -73,27 +73,27 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let wanted = args.wait.unwrap_or(usize::from(!endless));
     // A wrong value is told before anybody is waited for.
     if let Values::One(text) = &values {
-        args.make(&Maker::new(&ty, offer::encoding(&qos))?, "VALUE", 1, text)?;
+        args.make(&PayloadEncoder::new(&ty, bus::encoding(&qos))?, "VALUE", 1, text)?;
     }
 
     let stop = Stop::at_keyboard()?;
     let participant = args.bus.participant("topic-pub")?;
     if let Some(found) = offer::look(args, &participant, &stop) {
-        offer::tell_types(args, &args.names.type_on_bus(&ty.name), &found);
+        offer::warn_of_other_types(args, &args.names.type_on_bus(&ty.name), &found);
         if profile.is_none() {
-            offer::suit(&mut qos, &found);
+            offer::adapt_qos(&mut qos, &found);
         }
     }
-    let maker = Maker::new(&ty, offer::encoding(&qos))?;
+    let encoder = PayloadEncoder::new(&ty, bus::encoding(&qos))?;
     let type_name = args.names.type_on_bus(&ty.name);
-    let topic = RawTopic::new(args.on_bus(), type_name, maker.keyed());
+    let topic = RawTopic::new(args.on_bus(), type_name, encoder.keyed());
     let writer = participant.raw_writer_of(&topic, &ty, &qos)?;
     offer::wait(args, &participant, &writer, wanted, &stop)?;
 
     let mut progress = Progress::new(json);
-    let told = values.write(args, &maker, &writer, &stop, &mut progress);
+    let reported = values.write(args, &encoder, &writer, &stop, &mut progress);
     progress.clear();
-    told?;
+    reported?;
     let acknowledged = writer.wait_for_acknowledgments(Duration::from_secs(5));
     let stay = Instant::now();
     stop.wait_or(|| stay.elapsed() >= args.keep_alive);
@@ -109,12 +109,12 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         }));
     }
     let (written, unread) = (writer.written(), writer.unread());
-    let heard = match written::unheard(&args.topic, written, unread, args.bus.domain) {
-        nobody if unread > 0 && unread == written => nobody,
+    let last_sample = match written::unread_suffix(&args.topic, written, unread, args.bus.domain) {
+        no_writer if unread > 0 && unread == written => no_writer,
         some => format!(", {}{some}", many(readers as u64, "reader")),
     };
     output::say(&format!(
-        "{}: {} written{heard}{}",
+        "{}: {} written{last_sample}{}",
         args.topic,
         many(written, if args.dispose { "dispose" } else { "sample" }),
         if acknowledged { "" } else { ", not all acknowledged within 5 s" }
@@ -136,12 +136,18 @@ impl Args {
         if self.once || (self.dispose && self.count.is_none()) { Some(1) } else { self.count }
     }
 
-    fn make(&self, maker: &Maker, name: &str, line: usize, text: &str) -> anyhow::Result<Made> {
-        let made = match self.dispose {
-            true => maker.dispose(name, line, text),
-            false => maker.sample(name, line, text),
+    fn make(
+        &self,
+        encoder: &PayloadEncoder,
+        name: &str,
+        line: usize,
+        text: &str,
+    ) -> anyhow::Result<Encoded> {
+        let encoded = match self.dispose {
+            true => encoder.dispose(name, line, text),
+            false => encoder.sample(name, line, text),
         };
-        Ok(made?)
+        Ok(encoded?)
     }
 }
 
@@ -178,7 +184,7 @@ impl Values {
     fn write(
         &self,
         args: &Args,
-        maker: &Maker,
+        encoder: &PayloadEncoder,
         writer: &RawWriter,
         stop: &Stop,
         progress: &mut Progress,
@@ -188,14 +194,14 @@ impl Values {
             Self::Lines => f64::INFINITY,
         });
         let mut pace = Pace { begun: Instant::now(), rate, count: 0 };
-        let mut put = |made: &Made| -> anyhow::Result<()> {
+        let mut put = |encoded: &Encoded| -> anyhow::Result<()> {
             pace.wait(stop);
             if stop.is_set() {
                 return Ok(());
             }
-            match made.state {
-                InstanceState::Alive => writer.write(&made.payload, now_ns(), made.key)?,
-                _ => writer.dispose(&made.payload, made.key, now_ns())?,
+            match encoded.state {
+                InstanceState::Alive => writer.write(&encoded.payload, now_ns(), encoded.key)?,
+                _ => writer.dispose(&encoded.payload, encoded.key, now_ns())?,
             }
             progress.show(|| {
                 let readers = many(writer.matched_readers() as u64, "reader");
@@ -205,10 +211,10 @@ impl Values {
         };
         match self {
             Self::One(text) => {
-                let made = args.make(maker, "VALUE", 1, text)?;
+                let encoded = args.make(encoder, "VALUE", 1, text)?;
                 let mut left = args.times().unwrap_or(u64::MAX);
                 while left > 0 && !stop.is_set() {
-                    put(&made)?;
+                    put(&encoded)?;
                     left -= 1;
                 }
             }
@@ -223,7 +229,7 @@ impl Values {
                     };
                     number += 1;
                     if !line.trim().is_empty() {
-                        put(&args.make(maker, "stdin", number, &line)?)?;
+                        put(&args.make(encoder, "stdin", number, &line)?)?;
                     }
                 }
             }

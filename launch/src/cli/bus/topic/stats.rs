@@ -7,7 +7,7 @@ use tidewire_idl::Sample;
 
 /// What is kept of one sample.
 #[derive(Clone, Copy, Debug)]
-struct Seen {
+struct Observation {
     received: i64,
     delay: i64,
     bytes: u64,
@@ -15,13 +15,13 @@ struct Seen {
 
 /// Figures of all samples since the first, or of the last so many.
 #[derive(Debug, Default)]
-pub struct Figures {
+pub struct TopicStats {
     window: Option<usize>,
-    last: VecDeque<Seen>,
-    all: Count,
+    last: VecDeque<Observation>,
+    all: Summary,
 }
 
-impl Figures {
+impl TopicStats {
     /// Of the last `window` samples; `None`: of all.
     pub fn new(window: Option<usize>) -> Self {
         Self { window, ..Self::default() }
@@ -29,7 +29,7 @@ impl Figures {
 
     /// Counts a sample.
     pub fn add(&mut self, sample: &Sample) {
-        let seen = Seen {
+        let seen = Observation {
             received: sample.info.reception_time,
             delay: sample.info.reception_time.saturating_sub(sample.info.source_time),
             bytes: sample.payload.len() as u64,
@@ -49,11 +49,11 @@ impl Figures {
     }
 
     /// The figures now.
-    pub fn count(&self) -> Count {
+    pub fn count(&self) -> Summary {
         match self.window {
             None => self.all.clone(),
             Some(_) => {
-                let mut count = Count::default();
+                let mut count = Summary::default();
                 self.last.iter().for_each(|seen| count.add(*seen));
                 count
             }
@@ -63,14 +63,14 @@ impl Figures {
 
 /// Samples counted together.
 #[derive(Clone, Debug, Default)]
-pub struct Count {
+pub struct Summary {
     pub samples: u64,
     pub bytes: u64,
     /// Payload sizes, encapsulation header included.
     pub size: Histogram,
     pub smallest: u64,
     /// From source time to reception, ns.
-    pub delay: Signed,
+    pub delay: SignedHistogram,
     /// Between neighbours, ns.
     pub gap: Histogram,
     first: i64,
@@ -78,8 +78,8 @@ pub struct Count {
     last: i64,
 }
 
-impl Count {
-    fn add(&mut self, seen: Seen) {
+impl Summary {
+    fn add(&mut self, seen: Observation) {
         if self.samples == 0 {
             (self.first, self.first_bytes, self.smallest) = (seen.received, seen.bytes, seen.bytes);
         } else {
@@ -111,20 +111,20 @@ impl Count {
 
 /// Durations that may be negative: times of two clocks.
 #[derive(Clone, Debug, Default)]
-pub struct Signed {
+pub struct SignedHistogram {
     above: Histogram,
     below: Histogram,
     sum: i128,
-    least: i64,
-    most: i64,
+    min: i64,
+    max: i64,
 }
 
-impl Signed {
+impl SignedHistogram {
     /// Counts one, in ns.
     pub fn record(&mut self, ns: i64) {
         let first = self.count() == 0;
-        self.least = if first { ns } else { self.least.min(ns) };
-        self.most = if first { ns } else { self.most.max(ns) };
+        self.min = if first { ns } else { self.min.min(ns) };
+        self.max = if first { ns } else { self.max.max(ns) };
         self.sum += i128::from(ns);
         match ns < 0 {
             true => self.below.record(ns.saturating_neg()),
@@ -143,8 +143,8 @@ impl Signed {
     }
 
     /// The least, in ns.
-    pub fn least(&self) -> Option<i64> {
-        (self.count() > 0).then_some(self.least)
+    pub fn min(&self) -> Option<i64> {
+        (self.count() > 0).then_some(self.min)
     }
 
     /// The mean, in ns.
@@ -154,8 +154,8 @@ impl Signed {
     }
 
     /// The most, in ns.
-    pub fn most(&self) -> Option<i64> {
-        (self.count() > 0).then_some(self.most)
+    pub fn max(&self) -> Option<i64> {
+        (self.count() > 0).then_some(self.max)
     }
 
     /// The duration in ns that the share `q` (0 to 1) does not exceed, within 1/32.
@@ -166,11 +166,11 @@ impl Signed {
             None
         } else if rank > below {
             let q = (rank - below) as f64 / self.above.count() as f64;
-            Some(self.above.quantile(q)?.clamp(self.least, self.most))
+            Some(self.above.quantile(q)?.clamp(self.min, self.max))
         } else {
             // The most negative come first.
             let q = (below - rank + 1) as f64 / below as f64;
-            Some((-self.below.quantile(q)?).clamp(self.least, self.most))
+            Some((-self.below.quantile(q)?).clamp(self.min, self.max))
         }
     }
 }
@@ -197,29 +197,29 @@ mod tests {
 
     #[test]
     fn rates_are_over_the_time_since_the_first_sample() {
-        let mut figures = Figures::new(None);
-        (0..=10).for_each(|i| figures.add(&sample(i * 100_000_000, 5_000, 100)));
-        let count = figures.count();
+        let mut stats = TopicStats::new(None);
+        (0..=10).for_each(|i| stats.add(&sample(i * 100_000_000, 5_000, 100)));
+        let count = stats.count();
         assert_eq!(count.rates(1_000_000_000), (10.0, 1000.0));
         assert_eq!(count.rates(2_000_000_000), (5.0, 500.0), "nobody writes any more");
         assert_eq!((count.samples, count.smallest, count.mean_size()), (11, 100, 100.0));
-        assert_eq!(Figures::new(None).count().rates(5), (0.0, 0.0));
+        assert_eq!(TopicStats::new(None).count().rates(5), (0.0, 0.0));
     }
 
     #[test]
     fn a_window_forgets_what_was_before() {
-        let mut figures = Figures::new(Some(3));
-        (0..10).for_each(|i| figures.add(&sample(i * 1_000_000_000, 0, 10)));
-        (10..13).for_each(|i| figures.add(&sample(10_000_000_000 + i * 100_000_000, 0, 50)));
-        let count = figures.count();
-        assert_eq!((figures.total(), count.samples, count.bytes), (13, 3, 150));
+        let mut stats = TopicStats::new(Some(3));
+        (0..10).for_each(|i| stats.add(&sample(i * 1_000_000_000, 0, 10)));
+        (10..13).for_each(|i| stats.add(&sample(10_000_000_000 + i * 100_000_000, 0, 50)));
+        let count = stats.count();
+        assert_eq!((stats.total(), count.samples, count.bytes), (13, 3, 150));
         assert_eq!(count.rates(11_200_000_000), (10.0, 500.0));
         assert_eq!(count.size.max(), Some(50));
     }
 
     #[test]
     fn negative_delays_are_in_order() {
-        let mut delays = Signed::default();
+        let mut delays = SignedHistogram::default();
         (-50..50).for_each(|ms| delays.record(ms * 1_000_000));
         let near = |q, ms: i64| {
             let got = delays.quantile(q).unwrap();
@@ -230,8 +230,8 @@ mod tests {
         near(0.75, 24);
         near(1.0, 49);
         assert_eq!(delays.negative(), 50);
-        assert_eq!((delays.least(), delays.most()), (Some(-50_000_000), Some(49_000_000)));
-        assert_eq!((delays.mean(), Signed::default().mean()), (Some(-500_000), None));
-        assert_eq!(Signed::default().quantile(0.5), None);
+        assert_eq!((delays.min(), delays.max()), (Some(-50_000_000), Some(49_000_000)));
+        assert_eq!((delays.mean(), SignedHistogram::default().mean()), (Some(-500_000), None));
+        assert_eq!(SignedHistogram::default().quantile(0.5), None);
     }
 }

@@ -8,7 +8,7 @@ use tidewire_idl::{
 };
 
 /// Makes payloads of one type.
-pub struct Maker {
+pub struct PayloadEncoder {
     type_name: String,
     codec: Codec,
     keys: Option<KeyReader>,
@@ -16,7 +16,7 @@ pub struct Maker {
 }
 
 /// A payload ready to be written.
-pub struct Made {
+pub struct Encoded {
     pub payload: Vec<u8>,
     pub key: Option<KeyHash>,
     pub state: InstanceState,
@@ -45,7 +45,7 @@ impl fmt::Display for ValueError {
 
 impl std::error::Error for ValueError {}
 
-impl Maker {
+impl PayloadEncoder {
     /// Payloads of `ty` in this encoding.
     ///
     /// # Errors
@@ -65,17 +65,17 @@ impl Maker {
     }
 
     /// The sample `text` describes. `name` and `line` (from 1) say where the text comes from.
-    pub fn sample(&self, name: &str, line: usize, text: &str) -> Result<Made, ValueError> {
+    pub fn sample(&self, name: &str, line: usize, text: &str) -> Result<Encoded, ValueError> {
         let payload = self.encode(name, line, text)?;
         let key = match &self.keys {
             Some(keys) => Some(keys.key_hash(&payload).map_err(|e| self.no_key(&e))?),
             None => None,
         };
-        Ok(Made { payload, key, state: InstanceState::Alive })
+        Ok(Encoded { payload, key, state: InstanceState::Alive })
     }
 
     /// The end of the instance whose key members `text` gives.
-    pub fn dispose(&self, name: &str, line: usize, text: &str) -> Result<Made, ValueError> {
+    pub fn dispose(&self, name: &str, line: usize, text: &str) -> Result<Encoded, ValueError> {
         let Some(keys) = &self.keys else {
             return Err(ValueError::Key(format!(
                 "`{}` has no key, so there are no instances to dispose; mark a member @key in its IDL",
@@ -84,7 +84,7 @@ impl Maker {
         };
         let payload = self.encode(name, line, text)?;
         let fail = |error: CdrError| self.no_key(&error);
-        Ok(Made {
+        Ok(Encoded {
             key: Some(keys.key_hash(&payload).map_err(fail)?),
             payload: keys.key_payload(&payload).map_err(fail)?,
             state: InstanceState::Disposed,
@@ -107,8 +107,8 @@ impl Maker {
             Err(_) => document().map_err(ValueError::Text)?.to_json(),
         };
         let value = self.codec.value_from_json(&json);
-        let made = value.and_then(|value| self.codec.encode(&value, self.encoding));
-        made.map_err(|error| match document() {
+        let encoded = value.and_then(|value| self.codec.encode(&value, self.encoding));
+        encoded.map_err(|error| match document() {
             Ok(document) => ValueError::Fit(Box::new(self.problem(&document, &error))),
             Err(_) => ValueError::Key(format!("{name}: {error}; {}", self.remedy(error.kind()))),
         })
@@ -138,7 +138,7 @@ impl Maker {
                 "put quotes around it".to_owned()
             }
             CdrErrorKind::Range { ty, .. } => match range(ty) {
-                Some((least, most)) => format!("give a number from {least} to {most}"),
+                Some((min, max)) => format!("give a number from {min} to {max}"),
                 None => "give a smaller number".to_owned(),
             },
             CdrErrorKind::Bound { .. } => "shorten it".to_owned(),
@@ -170,38 +170,38 @@ mod tests {
 
     use super::*;
 
-    fn maker() -> Maker {
+    fn encoder() -> PayloadEncoder {
         let mut types = TypeRegistry::new();
         let idl = "struct V { long x; octet list[2]; short s; };\n\
                    struct T { @key string<5> name; V v; sequence<V> many; double d; };";
         types.add_str("t.idl", idl).unwrap();
-        Maker::new(&types.get("T").unwrap(), Encoding::default()).unwrap()
+        PayloadEncoder::new(&types.get("T").unwrap(), Encoding::default()).unwrap()
     }
 
     fn error(text: &str) -> String {
-        maker().sample("VALUE", 1, text).err().map(|e| e.to_string()).unwrap_or_default()
+        encoder().sample("VALUE", 1, text).err().map(|e| e.to_string()).unwrap_or_default()
     }
 
     #[test]
     fn json_and_yaml_make_the_same_sample() {
-        let maker = maker();
-        let json = maker.sample("VALUE", 1, r#"{"name": "😀", "v": {"x": 7}, "d": 1e3}"#);
-        let yaml = maker.sample("VALUE", 1, "name: 😀\nv:\n  x: 7\nd: 1000\n").unwrap();
+        let encoder = encoder();
+        let json = encoder.sample("VALUE", 1, r#"{"name": "😀", "v": {"x": 7}, "d": 1e3}"#);
+        let yaml = encoder.sample("VALUE", 1, "name: 😀\nv:\n  x: 7\nd: 1000\n").unwrap();
         assert_eq!(json.unwrap().payload, yaml.payload);
-        assert!(yaml.key.is_some() && maker.sample("VALUE", 1, "{}").is_ok());
+        assert!(yaml.key.is_some() && encoder.sample("VALUE", 1, "{}").is_ok());
         // What YAML does not understand of JSON.
-        assert!(maker.sample("VALUE", 1, r#"{"name": "\ud83d\ude00"}"#).is_ok());
+        assert!(encoder.sample("VALUE", 1, r#"{"name": "\ud83d\ude00"}"#).is_ok());
     }
 
     #[test]
     fn a_dispose_is_the_key_alone() {
-        let made = maker().dispose("VALUE", 1, "{name: a, d: 5}").unwrap();
-        assert_eq!(made.payload, [0, 1, 0, 0, 2, 0, 0, 0, b'a', 0]);
-        assert_eq!(made.state, InstanceState::Disposed);
-        assert_eq!(made.key, maker().sample("VALUE", 1, "{name: a}").unwrap().key);
+        let encoded = encoder().dispose("VALUE", 1, "{name: a, d: 5}").unwrap();
+        assert_eq!(encoded.payload, [0, 1, 0, 0, 2, 0, 0, 0, b'a', 0]);
+        assert_eq!(encoded.state, InstanceState::Disposed);
+        assert_eq!(encoded.key, encoder().sample("VALUE", 1, "{name: a}").unwrap().key);
         let mut types = TypeRegistry::new();
         types.add_str("u.idl", "struct U { long x; };").unwrap();
-        let unkeyed = Maker::new(&types.get("U").unwrap(), Encoding::default()).unwrap();
+        let unkeyed = PayloadEncoder::new(&types.get("U").unwrap(), Encoding::default()).unwrap();
         let error = unkeyed.dispose("VALUE", 1, "{}").err().unwrap().to_string();
         assert!(error.contains("no key"), "{error}");
     }
@@ -224,7 +224,7 @@ mod tests {
             assert!(error.starts_with(place) && error.contains(words), "{text}: {error}");
             assert!(error.contains('^') && error.contains(" = "), "{text}: {error}");
         }
-        let third = maker().sample("stdin", 3, "{\"x\": 1}").err().unwrap().to_string();
+        let third = encoder().sample("stdin", 3, "{\"x\": 1}").err().unwrap().to_string();
         assert!(third.starts_with("stdin:3:2: no member `x`"), "{third}");
     }
 }

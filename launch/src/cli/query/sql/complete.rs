@@ -16,31 +16,31 @@ use super::split::open;
 use crate::base::output::{self, plain};
 
 /// Key words of SQL that people type.
-const WORDS: &str = "SELECT FROM WHERE GROUP BY ORDER HAVING LIMIT OFFSET AS ON USING JOIN LEFT INNER FULL CROSS ASOF \
+const KEYWORDS: &str = "SELECT FROM WHERE GROUP BY ORDER HAVING LIMIT OFFSET AS ON USING JOIN LEFT INNER FULL CROSS ASOF \
                      MATCH_CONDITION WITH UNION ALL DISTINCT AND OR NOT NULL IS IN LIKE BETWEEN CASE WHEN THEN ELSE END OVER \
                      PARTITION WINDOW ROWS RANGE PRECEDING CURRENT ROW INTERVAL ASC DESC SHOW TABLES DESCRIBE EXPLAIN ANALYZE \
                      CAST FILTER TRUE FALSE";
 
 /// How long names are kept: a recording may grow meanwhile.
-const KEPT: Duration = Duration::from_secs(10);
+const CACHE_TTL: Duration = Duration::from_secs(10);
 
 /// Behind these stands a table.
 const BEFORE_TABLES: [&str; 3] = ["from", "join", "describe"];
 
 /// Each begins a part of a statement.
-const PARTS: [&str; 9] =
+const CLAUSES: [&str; 9] =
     ["select", "from", "join", "on", "where", "by", "having", "limit", "describe"];
 
 /// Completes words.
-pub struct Words {
+pub struct NameCompleter {
     source: Source,
-    known: RefCell<Option<(Instant, Known)>>,
+    known: RefCell<Option<(Instant, Names)>>,
     /// The lines of the statement so far.
     typed: String,
 }
 
 #[derive(Clone, Default)]
-struct Known {
+struct Names {
     tables: Vec<String>,
     /// Tables that stand for others.
     rollups: Vec<String>,
@@ -49,7 +49,7 @@ struct Known {
     functions: Vec<String>,
 }
 
-impl Words {
+impl NameCompleter {
     pub fn new(source: Source) -> Self {
         Self { source, known: RefCell::default(), typed: String::new() }
     }
@@ -60,10 +60,10 @@ impl Words {
     }
 
     /// What there is now. What cannot be asked is not offered.
-    fn known(&self) -> Known {
+    fn known(&self) -> Names {
         let mut kept = self.known.borrow_mut();
         if let Some((since, known)) = &*kept
-            && since.elapsed() < KEPT
+            && since.elapsed() < CACHE_TTL
         {
             return known.clone();
         }
@@ -81,7 +81,7 @@ impl Words {
         let columns = ask(columns).into_iter().filter_map(|row| <[String; 2]>::try_from(row).ok());
         let tables = ask("SHOW TABLES");
         let rollups = tables.iter().filter(|row| row.get(1).is_some_and(|kind| kind == ROLLUP));
-        let known = Known {
+        let known = Names {
             rollups: one(rollups.cloned().collect()).collect(),
             tables: one(tables).collect(),
             columns: columns.map(|[table, column]| (table, column)).collect(),
@@ -97,7 +97,7 @@ fn is_word(c: char) -> bool {
     c.is_alphanumeric() || "_.".contains(c)
 }
 
-impl Known {
+impl Names {
     /// Where the word at the end of a text begins, and what it may become. `rest` is what stands behind the cursor.
     fn offer(&self, text: &str, rest: &str) -> (usize, Vec<String>) {
         let quote = match open(text, false) {
@@ -138,7 +138,7 @@ impl Known {
             [own].into_iter().chain(long)
         });
         let is_small = named.starts_with(char::is_lowercase);
-        let words = WORDS.split_whitespace();
+        let words = KEYWORDS.split_whitespace();
         let words = words.map(|word| if is_small { word.to_lowercase() } else { word.to_owned() });
         if quote.is_some() || is_of_quoted {
             return (start, closed(begin(columns, named)));
@@ -162,7 +162,7 @@ fn words(text: &str) -> impl DoubleEndedIterator<Item = &str> {
 
 /// The part of a statement that a text in small letters ends in.
 fn part(text: &str) -> Option<&str> {
-    words(text).rfind(|word| PARTS.contains(word))
+    words(text).rfind(|word| CLAUSES.contains(word))
 }
 
 /// Whether a table comes next: behind FROM and the like, and behind each comma there.
@@ -202,7 +202,7 @@ fn written(name: &str, is_quoted: bool, is_column: bool) -> String {
             || "_.".contains(c)
             || is_column && (c.is_ascii_uppercase() || "[]".contains(c))
     };
-    let is_key_word = WORDS.split_whitespace().any(|word| word.eq_ignore_ascii_case(name));
+    let is_key_word = KEYWORDS.split_whitespace().any(|word| word.eq_ignore_ascii_case(name));
     let begins = name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_');
     match !is_quoted && begins && !is_key_word && name.chars().all(is_plain) {
         true => name.to_owned(),
@@ -210,7 +210,7 @@ fn written(name: &str, is_quoted: bool, is_column: bool) -> String {
     }
 }
 
-impl Completer for Words {
+impl Completer for NameCompleter {
     type Candidate = String;
 
     fn complete(
@@ -232,15 +232,15 @@ impl Completer for Words {
     }
 }
 
-impl Highlighter for Words {}
+impl Highlighter for NameCompleter {}
 
-impl Hinter for Words {
+impl Hinter for NameCompleter {
     type Hint = String;
 }
 
-impl Validator for Words {}
+impl Validator for NameCompleter {}
 
-impl Helper for Words {}
+impl Helper for NameCompleter {}
 
 #[cfg(test)]
 mod tests {
@@ -255,7 +255,7 @@ mod tests {
         };
         let rollup = "tidewire.rollup_1h.tank";
         let columns = ["tank:level", "tank:on", "pump:accel.x", "pump:motorCurrent"];
-        let known = Known {
+        let known = Names {
             tables: ["tank", "pump", "Füllstand Tank", "plant/vib", rollup]
                 .map(str::to_owned)
                 .into(),

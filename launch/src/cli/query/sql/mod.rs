@@ -21,17 +21,17 @@ use tidewire_query::{ROLLUP, Table};
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::base::error::{self, Told, Usage};
-use crate::base::screen::Screen;
+use super::{Format, clean_up_on_signals};
+use crate::base::error::{self, AlreadyReported, Usage};
 use crate::base::output;
-use super::{Format, end_tidily};
+use crate::base::screen::Screen;
 use command::Command;
-use complete::Words;
-use source::{Source, Whom};
+use complete::NameCompleter;
+use source::{Source, SourceArgs};
 use split::{Typed, open, split};
 
 /// Rows of an answer that a terminal gets.
-const SHOWN: usize = 1000;
+const MAX_TERMINAL_ROWS: usize = 1000;
 
 /// `tidewire sql`.
 #[derive(Debug, clap::Args)]
@@ -43,7 +43,7 @@ const SHOWN: usize = 1000;
                   On a pipe there is no prompt, and the exit code is 1 if a statement failed.")]
 pub struct Args {
     #[command(flatten)]
-    pub whom: Whom,
+    pub source_args: SourceArgs,
     /// How to print answers
     #[arg(short, long, value_enum, default_value_t = Format::Table)]
     pub format: Format,
@@ -51,11 +51,11 @@ pub struct Args {
 
 /// Reads statements until there are no more.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let source = args.whom.open(json)?;
+    let source = args.source_args.open(json)?;
     let is_typed = io::stdin().is_terminal() && io::stdout().is_terminal();
     if let Source::Folder(engine) = &source {
         // At a terminal Ctrl-C stops a statement only.
-        end_tidily(engine, if is_typed { &[SIGTERM] } else { &[SIGINT, SIGTERM] })?;
+        clean_up_on_signals(engine, if is_typed { &[SIGTERM] } else { &[SIGINT, SIGTERM] })?;
     }
     let mut shell = Shell {
         runtime: tokio::runtime::Builder::new_current_thread().enable_all().build()?,
@@ -65,14 +65,14 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         influxql: false,
         expanded: false,
         timing: false,
-        most: is_typed.then_some(SHOWN),
+        max_rows: is_typed.then_some(MAX_TERMINAL_ROWS),
         latest: None,
         failed: false,
     };
     if is_typed {
         // From now on Ctrl-C ends nothing but a statement.
         shell.runtime.block_on(async { signal(SignalKind::interrupt()).map(drop) })?;
-        return shell.talk(&args.whom.name());
+        return shell.interact(&args.source_args.name());
     }
     for line in io::stdin().lock().lines() {
         let line = line.context("cannot read statements from standard input")?;
@@ -98,7 +98,7 @@ struct Shell {
     expanded: bool,
     timing: bool,
     /// Rows to show.
-    most: Option<usize>,
+    max_rows: Option<usize>,
     /// The last statement, and its answer.
     latest: Option<(String, Option<Table>)>,
     failed: bool,
@@ -106,11 +106,11 @@ struct Shell {
 
 impl Shell {
     /// Reads from a terminal.
-    fn talk(&mut self, name: &str) -> anyhow::Result<()> {
+    fn interact(&mut self, name: &str) -> anyhow::Result<()> {
         let config =
             Config::builder().completion_type(CompletionType::List).max_history_size(10_000);
-        let mut editor = Editor::<Words, FileHistory>::with_config(config?.build())?;
-        editor.set_helper(Some(Words::new(self.source.clone())));
+        let mut editor = Editor::<NameCompleter, FileHistory>::with_config(config?.build())?;
+        editor.set_helper(Some(NameCompleter::new(self.source.clone())));
         let history = history();
         if let Some(file) = &history {
             // There is none at first.
@@ -158,27 +158,27 @@ impl Shell {
     }
 
     fn end(&self) -> anyhow::Result<()> {
-        if self.failed { Err(Told.into()) } else { Ok(()) }
+        if self.failed { Err(AlreadyReported.into()) } else { Ok(()) }
     }
 
     /// Takes a line, and does what is whole by now.
     fn take(&mut self, line: &str) -> ControlFlow<()> {
         let word = line.trim().trim_end_matches(';');
         if self.typed.is_empty() && ["quit", "exit", "help"].contains(&word) {
-            return self.obey("", word.replace("exit", "quit").as_str());
+            return self.run_command("", word.replace("exit", "quit").as_str());
         }
         self.typed += line;
         self.typed.push('\n');
         for typed in split(&mut self.typed, self.influxql) {
             match typed {
                 Typed::Statement(text) => self.answer(text),
-                Typed::Command { about, words } => self.obey(&about, &words)?,
+                Typed::Command { about, words } => self.run_command(&about, &words)?,
             }
         }
         ControlFlow::Continue(())
     }
 
-    fn obey(&mut self, about: &str, words: &str) -> ControlFlow<()> {
+    fn run_command(&mut self, about: &str, words: &str) -> ControlFlow<()> {
         let done = command::read(words).map_err(Into::into).and_then(|command| match command {
             Command::Quit => Ok(ControlFlow::Break(())),
             command => self.follow(about, command).map(ControlFlow::Continue),
@@ -289,7 +289,7 @@ impl Shell {
     fn text(&self, table: &Table) -> String {
         match self.format {
             tidewire_query::Format::Table if self.expanded => show::expanded(table),
-            tidewire_query::Format::Table => table.to_text(self.most),
+            tidewire_query::Format::Table => table.to_text(self.max_rows),
             tidewire_query::Format::Csv => table.to_csv(),
             tidewire_query::Format::Json => {
                 let mut out = Vec::new();

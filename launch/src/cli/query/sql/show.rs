@@ -1,5 +1,6 @@
 //! Answers on a terminal: one value in a line, and pictures.
 
+use crate::cli::analytics::chart::terminal;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -7,12 +8,12 @@ use serde_json::Value;
 use tidewire_query::Table;
 use tidewire_query::arrow::datatypes::DataType;
 
-use crate::cli::analytics::chart::{Picture, terminal};
 use crate::base::error::Usage;
 use crate::base::output::{plain, plain_lines};
+use crate::cli::analytics::chart::Chart;
 
 /// Pictures that are drawn at once.
-const MOST: usize = 6;
+const MAX_CHARTS: usize = 6;
 
 /// Each row as lines of a name and a value.
 pub fn expanded(table: &Table) -> String {
@@ -58,28 +59,27 @@ pub fn chart(table: &Table, column: &str) -> Result<String, Usage> {
             }
         })
     })?;
-    let mut pictures: BTreeMap<Vec<String>, Vec<(i64, f64)>> = BTreeMap::new();
+    let mut charts: BTreeMap<Vec<String>, Vec<(i64, f64)>> = BTreeMap::new();
     for row in table.rows() {
         let at = row[time].as_str().and_then(moment);
         let Some(at) = at else { continue };
         let texts =
             row.iter().enumerate().filter(|(at, _)| !kinds[*at].is_numeric() && *at != time);
         let key = texts.map(|(_, value)| text(value)).collect();
-        pictures.entry(key).or_default().push((at, row[value].as_f64().unwrap_or(f64::NAN)));
+        charts.entry(key).or_default().push((at, row[value].as_f64().unwrap_or(f64::NAN)));
     }
     let width = crossterm::terminal::size().map_or(100, |(width, _)| usize::from(width));
-    let (all, mut out) = (pictures.len(), String::new());
-    let moments = || pictures.values().take(MOST).flatten().map(|(time, _)| *time);
+    let (all, mut out) = (charts.len(), String::new());
+    let moments = || charts.values().take(MAX_CHARTS).flatten().map(|(time, _)| *time);
     let times = moments().min().zip(moments().max());
-    for (key, mut points) in pictures.into_iter().take(MOST) {
+    for (key, mut points) in charts.into_iter().take(MAX_CHARTS) {
         points.sort_by_key(|(time, _)| *time);
         let title = std::iter::once(table.columns()[value].clone()).chain(key);
         let title = title.collect::<Vec<_>>().join(", ");
-        out +=
-            &terminal(&Picture { title, points, times, ..Picture::default() }, width.min(160), 8);
+        out += &terminal(&Chart { title, points, times, ..Chart::default() }, width.min(160), 8);
     }
-    if all > MOST {
-        let _ = writeln!(out, "({MOST} of {all} charts shown: choose in WHERE)");
+    if all > MAX_CHARTS {
+        let _ = writeln!(out, "({MAX_CHARTS} of {all} charts shown: choose in WHERE)");
     }
     Ok(out)
 }

@@ -7,19 +7,19 @@ use std::time::Duration;
 
 use anyhow::Context;
 use tidewire_client::{Client, ClientError, ClientOptions};
+use tidewire_graph::parse_size;
 use tidewire_query::{Engine, Format, QueryError, Table};
 use tokio::sync::oneshot;
 
 use crate::base::error::Usage;
 use crate::cli::recording::import_cache;
-use tidewire_graph::parse_size;
 
 /// The longest that a server takes for an answer, and a little more.
-const PATIENCE: Duration = Duration::from_secs(330);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(330);
 
 /// Whom to ask.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Whom {
+pub struct SourceArgs {
     /// Folder of the recording, or a file that can be imported
     #[arg(short, long, value_name = "DIR", required_unless_present = "server")]
     pub dir: Option<PathBuf>,
@@ -47,7 +47,7 @@ pub enum Source {
     Server(Arc<Client>),
 }
 
-impl Whom {
+impl SourceArgs {
     /// Opens the recording, or gets ready to ask the server.
     pub fn open(&self, json: bool) -> anyhow::Result<Source> {
         if let Some(server) = &self.server {
@@ -56,7 +56,7 @@ impl Whom {
                 token: self.token.clone(),
                 token_file: self.token_file.clone(),
                 ca_file: self.ca_file.clone(),
-                timeout: PATIENCE,
+                timeout: REQUEST_TIMEOUT,
                 ..ClientOptions::default()
             };
             return match Client::new(options) {
@@ -94,10 +94,10 @@ impl Source {
         if let (Self::Folder(engine), false) = (self, influxql) {
             return Ok(engine.ask(text).await?);
         }
-        let (tell, told) = oneshot::channel();
+        let (sender, received) = oneshot::channel();
         let (source, text) = (self.clone(), text.to_owned());
-        std::thread::spawn(move || tell.send(source.answer(&text, influxql)));
-        told.await?
+        std::thread::spawn(move || sender.send(source.answer(&text, influxql)));
+        received.await?
     }
 
     /// Answers on this thread.

@@ -14,11 +14,11 @@ use tidewire_qos::names::is_called;
 use tidewire_store::StoreReader;
 use tidewire_viewer::Recorded;
 
-use super::import::{left, tell};
-use crate::base::output::{self, count};
-use super::period::Period;
-use crate::base::progress::Progress;
+use super::import::{left, print_left_out};
 use super::import_cache;
+use super::period::Period;
+use crate::base::output::{self, count};
+use crate::base::progress::Progress;
 use encode::Format;
 
 /// `tidewire export`.
@@ -152,7 +152,7 @@ fn messages(args: &Args, json: bool) -> anyhow::Result<()> {
         }));
     }
     output::say(&format!("{}: {}", file.display(), output::number(written.messages, "message")));
-    tell(&written.left_out);
+    print_left_out(&written.left_out);
     if written.messages == 0 && (start.is_some() || end.is_some()) {
         output::note(
             "nothing was recorded then; topics of ROS 2 go by their time of reception, unless --order says otherwise",

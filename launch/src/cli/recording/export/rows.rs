@@ -67,7 +67,7 @@ pub fn one(args: &Args, format: Format, json: bool) -> anyhow::Result<()> {
     let mut progress = Progress::new(json);
     let written =
         write(&engine, &reader, source.as_ref(), args, format, &args.output, &mut progress)?;
-    tell(&[written], &args.dir, json)
+    print_summary(&[written], &args.dir, json)
 }
 
 /// Each table and topic in a file of its own.
@@ -86,7 +86,7 @@ pub fn all(args: &Args, format: Format, json: bool) -> anyhow::Result<()> {
         let file = dir.join(format!("{name}.{}", format.ending()));
         all.push(write(&engine, &reader, Some(&source), args, format, &file, &mut progress)?);
     }
-    tell(&all, &args.dir, json)
+    print_summary(&all, &args.dir, json)
 }
 
 /// The tables and topics of these names; all if there are none.
@@ -219,7 +219,7 @@ pub fn is_tag(field: &Field) -> bool {
     field.metadata().get(TAG.0).is_some_and(|role| role == TAG.1)
 }
 
-fn tell(all: &[Written], dir: &Path, json: bool) -> anyhow::Result<()> {
+fn print_summary(all: &[Written], dir: &Path, json: bool) -> anyhow::Result<()> {
     let damaged = all.iter().map(|it| it.damaged).sum();
     if json {
         let files = all.iter().map(|it| {

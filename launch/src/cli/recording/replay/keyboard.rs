@@ -14,20 +14,20 @@ use signal_hook::iterator::{Handle, Signals};
 use signal_hook::low_level::{emulate_default_handler, exit};
 use tidewire_replay::{Command, Controls};
 
-use crate::base::node::Stop;
+use crate::base::stop::Stop;
 
 /// What the keys do, in a line.
 pub const HELP: &str = "space: pause; up, down: rate; left, right: 5 s, PgUp, PgDn: 1 min; in a pause s or right: next sample";
 
 /// A tenth faster or slower.
-const FASTER: f64 = 1.1;
+const RATE_FACTOR: f64 = 1.1;
 /// Seconds that an arrow goes.
-const FAR: f64 = 5.0;
+const ARROW_SEEK_S: f64 = 5.0;
 /// Seconds that a page goes.
-const PAGE: f64 = 60.0;
+const PAGE_SEEK_S: f64 = 60.0;
 
 /// Between two looks at whether it is over, or whether the terminal is ours.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Reads keys as they are pressed. Dropping it leaves the terminal as it was.
 pub struct Keyboard {
@@ -60,7 +60,7 @@ impl Keyboard {
                 while !ended.load(Ordering::Relaxed) {
                     // After Ctrl-Z it may go on in the background, or come back.
                     if !terminal.is_ours() {
-                        std::thread::sleep(LOOK);
+                        std::thread::sleep(POLL_INTERVAL);
                         continue;
                     }
                     terminal.take();
@@ -99,7 +99,7 @@ impl Drop for Keyboard {
         self.ended.store(true, Ordering::Relaxed);
         self.signals.close();
         // Half a key has its reader wait for the rest, however long that takes.
-        let until = Instant::now() + 4 * LOOK;
+        let until = Instant::now() + 4 * POLL_INTERVAL;
         while Instant::now() < until && !self.threads.iter().all(JoinHandle::is_finished) {
             std::thread::sleep(Duration::from_millis(1));
         }
@@ -142,12 +142,12 @@ impl Terminal {
 
 /// A key, if one was pressed lately.
 fn pressed() -> Option<KeyCode> {
-    match event::poll(LOOK) {
+    match event::poll(POLL_INTERVAL) {
         Ok(true) => {}
         Ok(false) => return None,
         // The terminal has gone, perhaps: it must not keep a processor busy.
         Err(_) => {
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
             return None;
         }
     }
@@ -162,12 +162,12 @@ fn command(key: KeyCode, paused: &AtomicBool) -> Option<Command> {
         KeyCode::Char(' ') => Command::Toggle,
         KeyCode::Char('s') => Command::Step(1),
         KeyCode::Right if paused.load(Ordering::Relaxed) => Command::Step(1),
-        KeyCode::Right => Command::SeekBy(FAR),
-        KeyCode::Left => Command::SeekBy(-FAR),
-        KeyCode::PageDown => Command::SeekBy(PAGE),
-        KeyCode::PageUp => Command::SeekBy(-PAGE),
-        KeyCode::Up => Command::RateBy(FASTER),
-        KeyCode::Down => Command::RateBy(1.0 / FASTER),
+        KeyCode::Right => Command::SeekBy(ARROW_SEEK_S),
+        KeyCode::Left => Command::SeekBy(-ARROW_SEEK_S),
+        KeyCode::PageDown => Command::SeekBy(PAGE_SEEK_S),
+        KeyCode::PageUp => Command::SeekBy(-PAGE_SEEK_S),
+        KeyCode::Up => Command::RateBy(RATE_FACTOR),
+        KeyCode::Down => Command::RateBy(1.0 / RATE_FACTOR),
         _ => return None,
     })
 }

@@ -6,17 +6,19 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::base::bus::Bus;
-use crate::base::error::{self, Usage};
-use crate::base::{output, time};
-use super::period::Period;
-use crate::base::progress::Progress;
-use super::import_cache;
-use crate::cli::bus::ros::Names;
-use crate::base::node::Stop;
-use keyboard::Keyboard;
 use tidewire_qos::names::ROS_CLOCK;
 use tidewire_replay::{Controls, Progress as Now, Remap, ReplayError, ReplayOptions, Summary};
+
+use super::import_cache;
+use super::period::Period;
+use crate::base::bus::Bus;
+use crate::base::error::{self, Usage};
+use crate::base::output;
+use crate::base::progress::Progress;
+use crate::base::stop::Stop;
+use crate::cli::bus::ros::Names;
+use crate::kinds::replay;
+use keyboard::Keyboard;
 
 /// `tidewire replay`.
 #[derive(Debug, clap::Args)]
@@ -32,57 +34,11 @@ pub struct Args {
     /// Folder of the recording, or a file that can be imported; of several, samples come in the order of their times
     #[arg(required = true, value_name = "DIR")]
     pub dirs: Vec<PathBuf>,
-    /// Times faster than recorded; `inf`: as fast as readers take it
-    #[arg(short, long, default_value_t = 1.0)]
-    pub rate: f64,
-    /// Begin again at the end, until Ctrl-C
-    #[arg(short, long = "loop")]
-    pub loop_: bool,
-    /// Skip this many seconds, but begin with the last samples of durable topics (`/tf_static`)
-    #[arg(long, default_value = "0", value_name = "S", value_parser = time::seconds)]
-    pub start_offset: f64,
-    /// Stop this many seconds after the recording's first sample
-    #[arg(long, value_name = "S", value_parser = time::seconds)]
-    pub end_offset: Option<f64>,
-    /// Play only these names or patterns
-    #[arg(long, num_args = 1.., value_name = "TOPIC")]
-    pub topics: Vec<String>,
-    /// Play topics in which this regular expression is found
-    #[arg(short = 'e', long)]
-    pub regex: Option<String>,
-    /// Names or patterns not to play
-    #[arg(short = 'x', long, num_args = 1.., value_name = "TOPIC")]
-    pub exclude: Vec<String>,
-    /// Write a topic under another name, `from:=to`
-    #[arg(short = 'm', long, num_args = 1.., value_name = "FROM:=TO")]
-    pub remap: Vec<String>,
-    /// Keep the recorded source times instead of stamping anew
-    #[arg(long)]
-    pub keep_timestamps: bool,
-    /// Wait at most this many seconds until every topic has a reader
-    #[arg(long, default_value_t = 2.0, value_name = "S")]
-    pub wait: f64,
-    /// Begin in a pause
-    #[arg(short = 'p', long)]
-    pub start_paused: bool,
+    #[command(flatten)]
+    pub params: replay::Params,
     /// Read no keys
     #[arg(long)]
     pub disable_keyboard_controls: bool,
-    /// Do what comes as tidewire::replay::Control on this topic, and tell the state on TOPIC/status
-    #[arg(long, value_name = "TOPIC")]
-    pub control: Option<String>,
-    /// Write the recorded time for ROS 2 nodes with use_sim_time, so often a second [default: 40]
-    #[arg(long, num_args = 0..=1, default_missing_value = "40", value_name = "HZ")]
-    pub clock: Option<f64>,
-    /// Topic of --clock
-    #[arg(long, default_value = ROS_CLOCK, value_name = "TOPIC")]
-    pub clock_topic: String,
-    /// Write a sample only when all RELIABLE readers are done with the one before
-    #[arg(long)]
-    pub lockstep: bool,
-    /// QoS by topic, in a YAML file as `ros2 bag play` takes it
-    #[arg(long, value_name = "FILE")]
-    pub qos_profile_overrides_path: Option<PathBuf>,
     #[command(flatten)]
     pub period: Period,
     #[command(flatten)]
@@ -93,14 +49,15 @@ pub struct Args {
 
 /// Plays until the end or Ctrl-C.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    if args.rate.is_nan() || args.rate <= 0.0 {
+    if args.params.rate.is_nan() || args.params.rate <= 0.0 {
         return Err(Usage(format!(
             "--rate {} makes no sense: give how many times faster than recorded",
-            args.rate
+            args.params.rate
         ))
         .into());
     }
-    let (controls, paused) = (Controls::default(), Arc::new(AtomicBool::new(args.start_paused)));
+    let (controls, paused) =
+        (Controls::default(), Arc::new(AtomicBool::new(args.params.start_paused)));
     let options = options(args, &controls, json)?;
     if let Ok(domain) = std::env::var("ROS_DOMAIN_ID")
         && !args.names.ros
@@ -115,12 +72,12 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         true => None,
         false => Keyboard::new(&controls, &paused)?,
     };
-    if args.start_paused && keyboard.is_none() && args.control.is_none() {
+    if args.params.start_paused && keyboard.is_none() && args.params.control.is_none() {
         let text =
             "--start-paused: nobody could end the pause, as no keys are read; add --control TOPIC";
         return Err(Usage(text.to_owned()).into());
     }
-    if args.clock.is_none() && args.clock_topic != ROS_CLOCK {
+    if args.params.clock.is_none() && args.params.clock_topic != ROS_CLOCK {
         output::note("--clock-topic does nothing without --clock");
     }
     let stop = keyboard.as_ref().map_or_else(Stop::at_keyboard, |keys| Ok(keys.stop()))?;
@@ -132,7 +89,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     }
     let outcome = tidewire_replay::run(&participant, &options, stop.flag(), &mut |now| {
         paused.store(now.paused, Ordering::Relaxed);
-        line.show(|| told(&now));
+        line.show(|| status_line(&now));
     });
     drop(keyboard);
     line.clear();
@@ -164,7 +121,8 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 }
 
 fn options(args: &Args, controls: &Controls, json: bool) -> anyhow::Result<ReplayOptions> {
-    let remap: Result<Vec<Remap>, String> = args.remap.iter().map(|text| text.parse()).collect();
+    let remap: Result<Vec<Remap>, String> =
+        args.params.remap.iter().map(|text| text.parse()).collect();
     let dirs = args.dirs.iter().map(|dir| import_cache::folder(dir, json));
     let mut dirs = dirs.collect::<anyhow::Result<Vec<_>>>()?.into_iter();
     let (from, to) = args.period.times()?;
@@ -179,30 +137,30 @@ fn options(args: &Args, controls: &Controls, json: bool) -> anyhow::Result<Repla
         order: args.period.order(),
         dir: dirs.next().unwrap_or_default(),
         with: dirs.collect(),
-        rate: args.rate,
-        loop_: args.loop_,
-        start_offset: args.start_offset,
-        end_offset: args.end_offset,
-        topics: on_bus(&args.topics),
-        regex: args.regex.clone(),
-        exclude: on_bus(&args.exclude),
+        rate: args.params.rate,
+        loop_: args.params.r#loop,
+        start_offset: args.params.start_offset,
+        end_offset: args.params.end_offset,
+        topics: on_bus(&args.params.topics),
+        regex: args.params.regex.clone(),
+        exclude: on_bus(&args.params.exclude),
         remap,
         qos: args.bus.qos.clone(),
-        qos_profile_overrides_path: args.qos_profile_overrides_path.clone(),
-        keep_timestamps: args.keep_timestamps,
-        wait: args.wait,
-        lockstep: args.lockstep,
-        clock: args.clock,
-        clock_topic: args.clock_topic.clone(),
-        control: args.control.clone(),
-        start_paused: args.start_paused,
+        qos_profile_overrides_path: args.params.qos_profile_overrides_path.clone(),
+        keep_timestamps: args.params.keep_timestamps,
+        wait: args.params.wait,
+        lockstep: args.params.lockstep,
+        clock: args.params.clock,
+        clock_topic: args.params.clock_topic.clone(),
+        control: args.params.control.clone(),
+        start_paused: args.params.start_paused,
         paused: None,
         controls: controls.clone(),
     })
 }
 
 /// The line of a running replay.
-fn told(now: &Now) -> String {
+fn status_line(now: &Now) -> String {
     format!(
         "{:.1} of {:.1} s  x{:.2}  {}  {} samples, {:.0}/s",
         now.position_ns as f64 / 1e9,

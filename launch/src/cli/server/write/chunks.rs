@@ -10,21 +10,21 @@ use anyhow::Context;
 use tidewire_line::{Found, Search};
 
 /// Bytes that are read at once.
-const READ: usize = 256 << 10;
+const READ_BYTES: usize = 256 << 10;
 /// Bytes that are handed on at once, if so many are there.
-const MOST: usize = 1 << 20;
+const MAX_CHUNK_BYTES: usize = 1 << 20;
 /// No line is longer: a quote is missing.
-const LONGEST: usize = 16 << 20;
+const MAX_LINE_BYTES: usize = 16 << 20;
 
 /// What a thread reads while others send.
-pub struct Texts {
-    read: Receiver<anyhow::Result<Text>>,
+pub struct Chunks {
+    read: Receiver<anyhow::Result<Chunk>>,
     /// What came after the last text and is not part of it.
-    next: Option<anyhow::Result<Text>>,
+    next: Option<anyhow::Result<Chunk>>,
 }
 
 /// Whole lines of one source.
-pub struct Text {
+pub struct Chunk {
     /// The file's name.
     pub source: Arc<str>,
     /// The number of the first line, from 1.
@@ -35,7 +35,7 @@ pub struct Text {
 
 type Source = (Arc<str>, Box<dyn Read + Send>);
 
-impl Texts {
+impl Chunks {
     /// Opens all files before anything is read; `-` or none is standard input.
     pub fn open(files: &[PathBuf]) -> anyhow::Result<Self> {
         let stdin = || -> Source { ("standard input".into(), Box::new(std::io::stdin())) };
@@ -64,10 +64,10 @@ impl Texts {
     }
 
     /// The next lines; waits for the first of them.
-    pub fn next(&mut self) -> anyhow::Result<Option<Text>> {
+    pub fn next(&mut self) -> anyhow::Result<Option<Chunk>> {
         let first = self.next.take().or_else(|| self.read.recv().ok());
         let Some(mut text) = first.transpose()? else { return Ok(None) };
-        while text.bytes.len() < MOST
+        while text.bytes.len() < MAX_CHUNK_BYTES
             && let Ok(more) = self.read.try_recv()
         {
             match more {
@@ -85,17 +85,17 @@ impl Texts {
 }
 
 /// Hands on whole lines until the source ends; `None` when nobody wants more, or it failed.
-fn lines((name, mut source): Source, send: &SyncSender<anyhow::Result<Text>>) -> Option<()> {
-    let (mut bytes, mut room, mut search) = (Vec::new(), vec![0; READ], Search::default());
+fn lines((name, mut source): Source, send: &SyncSender<anyhow::Result<Chunk>>) -> Option<()> {
+    let (mut bytes, mut buffer, mut search) = (Vec::new(), vec![0; READ_BYTES], Search::default());
     let mut line = 1;
     let mut hand_on = |bytes: Vec<u8>| {
         let feeds = bytes.iter().filter(|byte| **byte == b'\n').count() as u64;
-        let text = Text { source: name.clone(), line, bytes };
+        let text = Chunk { source: name.clone(), line, bytes };
         line += feeds;
         send.send(Ok(text)).ok()
     };
     loop {
-        let read = match source.read(&mut room) {
+        let read = match source.read(&mut buffer) {
             Ok(read) => read,
             Err(error) if error.kind() == std::io::ErrorKind::Interrupted => continue,
             Err(error) => {
@@ -104,7 +104,7 @@ fn lines((name, mut source): Source, send: &SyncSender<anyhow::Result<Text>>) ->
                 return None;
             }
         };
-        bytes.extend_from_slice(&room[..read]);
+        bytes.extend_from_slice(&buffer[..read]);
         if read == 0 {
             // The next file begins with a line of its own.
             if !bytes.is_empty() {
@@ -114,12 +114,12 @@ fn lines((name, mut source): Source, send: &SyncSender<anyhow::Result<Text>>) ->
             return Some(());
         }
         let mut end = 0;
-        while let Found::Whole(length) = search.line(&bytes[end..], LONGEST, false) {
+        while let Found::Whole(length) = search.line(&bytes[end..], MAX_LINE_BYTES, false) {
             end += length + 1;
             search = Search::default();
         }
         // The server refuses what is longer than any line.
-        if bytes.len() - end > LONGEST {
+        if bytes.len() - end > MAX_LINE_BYTES {
             end = bytes.len();
             search = Search::default();
         }
@@ -132,14 +132,14 @@ fn lines((name, mut source): Source, send: &SyncSender<anyhow::Result<Text>>) ->
 }
 
 /// Cuts whole lines into pieces of whole lines with at most so many bytes, if no line is longer.
-pub fn pieces(text: &[u8], most: usize) -> Vec<&[u8]> {
+pub fn pieces(text: &[u8], max_bytes: usize) -> Vec<&[u8]> {
     let (mut pieces, mut start, mut end) = (Vec::new(), 0, 0);
     while end < text.len() {
-        let length = match Search::default().line(&text[end..], LONGEST, true) {
+        let length = match Search::default().line(&text[end..], MAX_LINE_BYTES, true) {
             Found::Whole(length) => (length + 1).min(text.len() - end),
             _ => text.len() - end,
         };
-        if end > start && end + length - start > most {
+        if end > start && end + length - start > max_bytes {
             pieces.push(&text[start..end]);
             start = end;
         }
@@ -156,7 +156,7 @@ mod tests {
     #[test]
     fn pieces_are_whole_lines() {
         let text = b"a f=1\nb f=\"two\nlines\"\nc f=1\nd f=1\n";
-        let cut = |most| pieces(text, most).iter().map(|it| it.len()).collect::<Vec<_>>();
+        let cut = |max_bytes| pieces(text, max_bytes).iter().map(|it| it.len()).collect::<Vec<_>>();
         assert_eq!(cut(100), [text.len()]);
         assert_eq!(cut(1), [6, 16, 6, 6]);
         assert_eq!(cut(12), [6, 16, 12]);
@@ -181,7 +181,7 @@ mod tests {
             lines(("test".into(), Box::new(Slow(text.into(), size))), &send).unwrap();
             drop(send);
             let mut feeds = 0;
-            let texts: Vec<_> = (read.iter().map(Result::unwrap))
+            let input: Vec<_> = (read.iter().map(Result::unwrap))
                 .map(|text| {
                     assert_eq!(text.line, 1 + feeds, "size {size}");
                     let text = String::from_utf8(text.bytes).unwrap();
@@ -189,8 +189,8 @@ mod tests {
                     text
                 })
                 .collect();
-            assert_eq!(texts.concat(), text.to_owned() + "\n");
-            for text in &texts {
+            assert_eq!(input.concat(), text.to_owned() + "\n");
+            for text in &input {
                 assert!(
                     ends.iter().any(|end| text.ends_with(end) || text == "\n"),
                     "{size} {text:?}"

@@ -1,6 +1,6 @@
 //! `tidewire write`: line protocol from files or standard input to a server.
 
-mod texts;
+mod chunks;
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -9,17 +9,17 @@ use anyhow::anyhow;
 use serde_json::json;
 use tidewire_client::{Buffer, Status};
 
-use crate::base::error::{Remedy, Told};
-use crate::kinds::ingress::Precision;
+use crate::base::error::{AlreadyReported, Remedy};
 use crate::base::progress::Progress;
-use crate::kinds::ingress::upstream::{Sending, Upstream};
 use crate::base::{output, time};
-use texts::Texts;
+use crate::kinds::ingress::Precision;
+use crate::kinds::ingress::upstream::{Sending, Upstream};
+use chunks::Chunks;
 
 /// Refusals that are told one by one.
-const TOLD: usize = 100;
+const MAX_REPORTED_ERRORS: usize = 100;
 /// How often a folder is asked how it does.
-const NAP: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// `tidewire write`.
 #[derive(Debug, clap::Args)]
@@ -59,12 +59,12 @@ struct Outcome {
 
 /// Sends everything, or says what is missing.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    let upstream = args.sending.upstream(&args.server);
-    let texts = Texts::open(&args.files)?;
+    let upstream = Upstream { server: args.server.clone(), sending: args.sending.clone() };
+    let input = Chunks::open(&args.files)?;
     let mut progress = Progress::new(json);
-    let outcome = match &upstream.buffer {
-        Some(dir) => through_folder(args, &upstream, dir, texts, &mut progress),
-        None => at_once(args, &upstream, texts, &mut progress),
+    let outcome = match &upstream.sending.buffer {
+        Some(dir) => through_buffer(args, &upstream, dir, input, &mut progress),
+        None => at_once(args, &upstream, input, &mut progress),
     };
     progress.clear();
     let Outcome { stored, refused, waiting, dropped } = outcome?;
@@ -85,36 +85,36 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         let lines = output::number(dropped, "line");
         output::note(&format!("error: {lines} dropped, the oldest, as the folder was full"));
     }
-    if let Some(dir) = upstream.buffer.as_ref().filter(|_| waiting > 0) {
+    if let Some(dir) = upstream.sending.buffer.as_ref().filter(|_| waiting > 0) {
         let dir = dir.display();
         return Err(anyhow!("{} wait in {dir}", output::number(waiting, "line"))).remedy(format!(
             "send them later: tidewire write /dev/null --buffer {dir} {}",
             upstream.words()
         ));
     }
-    if refused + dropped > 0 { Err(Told.into()) } else { Ok(()) }
+    if refused + dropped > 0 { Err(AlreadyReported.into()) } else { Ok(()) }
 }
 
 /// Each text is stored before the next is sent.
 fn at_once(
     args: &Args,
     upstream: &Upstream,
-    mut texts: Texts,
+    mut input: Chunks,
     progress: &mut Progress,
 ) -> anyhow::Result<Outcome> {
     let client = upstream.client(args.precision.into(), args.timeout)?;
-    let (mut outcome, mut told) = (Outcome::default(), 0);
-    while let Some(text) = texts.next()? {
+    let (mut outcome, mut reported) = (Outcome::default(), 0);
+    while let Some(text) = input.next()? {
         let written = client.write(&text.bytes).remedy(format!(
             "{} were stored before; with --buffer DIR the others wait until the server takes them",
             output::number(outcome.stored, "line")
         ))?;
-        for mistake in written.mistakes.iter().take(TOLD - told) {
+        for error in written.mistakes.iter().take(MAX_REPORTED_ERRORS - reported) {
             progress.clear();
-            let (source, reason) = (&text.source, &mistake.reason);
-            let line = mistake.line.map(|line| format!(":{}", text.line + line - 1));
+            let (source, reason) = (&text.source, &error.reason);
+            let line = error.line.map(|line| format!(":{}", text.line + line - 1));
             output::note(&format!("{source}{}: {reason}", line.unwrap_or_default()));
-            told += 1;
+            reported += 1;
         }
         outcome.stored += written.stored;
         outcome.refused += written.refused;
@@ -124,21 +124,21 @@ fn at_once(
 }
 
 /// The folder takes what comes, and sends it meanwhile.
-fn through_folder(
+fn through_buffer(
     args: &Args,
     upstream: &Upstream,
     dir: &Path,
-    mut texts: Texts,
+    mut input: Chunks,
     progress: &mut Progress,
 ) -> anyhow::Result<Outcome> {
     let buffer = upstream.open(dir, args.precision.into())?;
-    let most = upstream.piece();
-    while let Some(text) = texts.next()? {
-        for piece in texts::pieces(&text.bytes, most) {
+    let max_bytes = upstream.piece();
+    while let Some(text) = input.next()? {
+        for piece in chunks::pieces(&text.bytes, max_bytes) {
             loop {
                 match buffer.push(piece) {
-                    Err(full) if full.is_full() && goes_on(&buffer, args.timeout) => {
-                        std::thread::sleep(NAP);
+                    Err(full) if full.is_full() && is_sending(&buffer, args.timeout) => {
+                        std::thread::sleep(POLL_INTERVAL);
                     }
                     taken => break taken?,
                 }
@@ -148,9 +148,9 @@ fn through_folder(
         progress.show(|| upstream.note(&buffer.status()));
     }
     buffer.sync()?;
-    while goes_on(&buffer, args.timeout) {
+    while is_sending(&buffer, args.timeout) {
         progress.show(|| upstream.note(&buffer.status()));
-        std::thread::sleep(NAP);
+        std::thread::sleep(POLL_INTERVAL);
     }
     let status = buffer.close(Duration::ZERO)?;
     let Status { sent_lines, refused_lines, waiting_lines, dropped_lines, .. } = status;
@@ -172,9 +172,9 @@ fn through_folder(
 }
 
 /// Whether lines wait, and the server may still take them.
-fn goes_on(buffer: &Buffer, patience: Duration) -> bool {
+fn is_sending(buffer: &Buffer, timeout: Duration) -> bool {
     let status = buffer.status();
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let away = |since: i64| now.saturating_sub(Duration::from_nanos(since.unsigned_abs()));
-    status.waiting_lines > 0 && status.away.is_none_or(|it| away(it.since) < patience)
+    status.waiting_lines > 0 && status.away.is_none_or(|it| away(it.since) < timeout)
 }

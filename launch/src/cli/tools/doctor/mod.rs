@@ -8,7 +8,7 @@ mod topics;
 use serde::Serialize;
 
 use crate::base::bus::Bus;
-use crate::base::error::Told;
+use crate::base::error::AlreadyReported;
 use crate::base::output::{self, paint};
 
 /// `tidewire doctor`.
@@ -84,5 +84,5 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             }
         }
     }
-    if failed { Err(Told.into()) } else { Ok(()) }
+    if failed { Err(AlreadyReported.into()) } else { Ok(()) }
 }

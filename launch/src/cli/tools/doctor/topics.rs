@@ -7,13 +7,13 @@ use tidewire_qos::Durability;
 
 use super::{Check, Verdict};
 use crate::base::bus::Bus;
+use crate::base::stop::Stop;
 use crate::cli::bus::topic::discovery;
-use crate::base::node::Stop;
 
 /// How long to look for topics.
-const LOOK: Duration = Duration::from_secs(3);
+const DISCOVERY_TIME: Duration = Duration::from_secs(3);
 /// Topics named.
-const NAMED: usize = 5;
+const MAX_NAMED_TOPICS: usize = 5;
 
 /// The most durable that is offered or requested.
 fn asked(topic: &TopicInfo) -> Durability {
@@ -34,7 +34,7 @@ pub fn durability(bus: &Bus) -> anyhow::Result<Check> {
             return Ok(Check::new(name, Verdict::Warn, found, remedy));
         }
     };
-    let topics = discovery::looked(&participant, LOOK, &stop);
+    let topics = discovery::looked(&participant, DISCOVERY_TIME, &stop);
     let domain = bus.domain;
     let durable: Vec<_> =
         topics.iter().filter(|topic| asked(topic) > Durability::TransientLocal).collect();
@@ -44,11 +44,11 @@ pub fn durability(bus: &Bus) -> anyhow::Result<Check> {
     }
     let mut names: Vec<_> = durable
         .iter()
-        .take(NAMED)
+        .take(MAX_NAMED_TOPICS)
         .map(|topic| format!("`{}` ({})", topic.name, asked(topic)))
         .collect();
-    if durable.len() > NAMED {
-        names.push(format!("{} more", durable.len() - NAMED));
+    if durable.len() > MAX_NAMED_TOPICS {
+        names.push(format!("{} more", durable.len() - MAX_NAMED_TOPICS));
     }
     let names = names.join(", ");
     let unserved = durable.iter().any(|topic| why::unserved(&participant, topic).is_some());

@@ -1,0 +1,74 @@
+//! The specification of a node, as the launcher passes it to the node's process.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+use tidewire_bus::Participant;
+use tidewire_graph::Resources;
+
+use super::bus::{self, Bus, Network};
+
+/// Everything a built-in node needs to know; the launcher hands it over as JSON.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NodeSpec {
+    /// Full name, its participant's name: `site/name`.
+    pub name: String,
+    /// Built-in kind.
+    pub kind: String,
+    /// DDS domain.
+    pub domain: u16,
+    /// Interfaces and peers.
+    pub network: Network,
+    /// IDL search paths.
+    pub types: Vec<PathBuf>,
+    /// `FILE[::PROFILE]`.
+    pub qos: Option<String>,
+    /// Topic name in code → on the bus.
+    pub remap: BTreeMap<String, String>,
+    /// Full names of participants that must read before the first sample is written.
+    pub wait_for: Vec<String>,
+    /// The kind's own options.
+    pub params: serde_json::Value,
+    /// What its launch file allows it, and asks of it.
+    pub resources: Resources,
+    /// Where its server was before it came back: open pages wait for it there. It is taken if any free port will do.
+    pub was_at: Option<SocketAddr>,
+}
+
+impl NodeSpec {
+    /// A node of a command, called `name` unless the arguments name it.
+    pub fn of(bus: &Bus, name: &str, kind: &str, params: serde_json::Value) -> Self {
+        Self {
+            name: bus.name.clone().unwrap_or_else(|| name.into()),
+            kind: kind.into(),
+            domain: bus.domain,
+            network: bus.network.clone(),
+            types: bus.types.clone(),
+            qos: bus.qos.clone(),
+            params,
+            ..Self::default()
+        }
+    }
+
+    /// Joins the node's domain.
+    pub(crate) fn join(&self) -> anyhow::Result<Participant> {
+        bus::join(self.domain, &self.name, &self.network, self.qos.as_deref())
+    }
+
+    /// The name on the bus of a topic that the node calls `topic`.
+    pub(crate) fn topic(&self, topic: &str) -> String {
+        self.remap.get(topic).map_or(topic, String::as_str).to_owned()
+    }
+}
+
+/// A domain, and how it is joined.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct BusSpec {
+    pub domain: u16,
+    pub network: Network,
+    /// `FILE[::PROFILE]`.
+    pub qos: Option<String>,
+}

@@ -1,0 +1,10 @@
+//! Commands for anomaly detection, forecasts, alerts and visualisation.
+
+pub mod alert;
+pub mod chart;
+pub mod detect;
+pub mod forecast;
+pub mod model;
+pub mod series;
+pub mod train;
+pub mod view;

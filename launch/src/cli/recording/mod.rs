@@ -1,0 +1,18 @@
+//! Commands that write, replay, convert and maintain recordings.
+
+pub mod backup;
+pub mod compact;
+pub mod delete;
+pub mod export;
+pub mod import;
+pub mod import_cache;
+pub mod info;
+mod interrupt;
+mod period;
+pub mod record;
+pub mod repair;
+pub mod replay;
+mod snapshot;
+mod tables;
+pub mod tier;
+pub mod verify;

@@ -1,0 +1,7 @@
+//! Commands that run, feed and administer the database server and its cluster.
+
+pub mod cluster;
+pub mod rules;
+pub mod serve;
+pub mod token;
+pub mod write;

@@ -1,0 +1,7 @@
+//! Benchmarks, diagnostics, shell completion and manual pages.
+
+pub mod bench;
+pub mod completion;
+pub mod doctor;
+pub mod man;
+mod tsdb;

@@ -1,0 +1,41 @@
+//! The `arm` simulator.
+
+use tidewire_graph::{Class, TopicHint};
+use tidewire_sim::arm;
+
+use super::shared::simulator::{self, Simulator};
+use crate::base::counts::Counts;
+use crate::base::spec::NodeSpec;
+use crate::base::stop::Stop;
+use crate::kinds::kind::{Kind, Phase, Placement, Profile, UrgentThread};
+use crate::kinds::params::{self, Declared};
+
+pub static KIND: Kind = Kind {
+    name: "arm",
+    summary: "Simulates a six-joint robot arm: IMU 200 Hz, joint states 100 Hz",
+    command: Some("sim arm"),
+    params: Params::keys,
+    takes_types: false,
+    check: |params| params::check::<arm::Options>(params).map(drop),
+    run,
+    stop_phase: Phase::Source,
+    resources: Profile::new(Class::Control, UrgentThread::Main),
+    placement: Placement::AnyHost,
+    reads: &[],
+    writes: &[TopicHint::Named("imu"), TopicHint::Named("joint_states"), TopicHint::Named("truth")],
+    hooks: simulator::HOOKS,
+};
+
+params::declare! {
+    /// Parameters of an `arm` node.
+    pub struct Params {
+        #[command(flatten)]
+        #[serde(flatten)]
+        pub simulator: Simulator => group(),
+    }
+}
+
+fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
+    let (participant, wiring, stats) = simulator::connect(spec, counts)?;
+    Ok(arm::run(&participant, &params::parse(spec)?, &wiring, stop.flag(), &stats)?)
+}

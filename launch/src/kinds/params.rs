@@ -1,0 +1,206 @@
+//! Declares each parameter of a node kind once, as a field of a struct.
+//!
+//! ```text
+//! params::declare! {
+//!     /// Parameters of a `pump` node.
+//!     pub struct Params {
+//!         /// Mean load, 0 to 1
+//!         #[arg(long, default_value_t = 0.7)]
+//!         pub load: f64 => optional(Float),
+//!     }
+//! }
+//! ```
+//!
+//! The doc comment is the description in `--help`, in errors of `tidewire check`, on the reference page and in the JSON Schema.
+//! `#[arg(…)]` is clap's attribute and defines the option; a key without an option has `#[arg(skip)]`. What follows `=>` defines the
+//! launch-file key, which has the name of the field; an option without a key has no `=>`:
+//!
+//! | after `=>` | meaning |
+//! |---|---|
+//! | `optional(TYPE)`, `required(TYPE)` | a key of this [`ParamType`] |
+//! | `….help("text")` | its description, where the key takes another form than the option |
+//! | `group()` | the keys of a flattened struct that is declared in the same way |
+
+use anyhow::Context;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
+use tidewire_graph::{ParamSpec, ParamType};
+
+use crate::base::error::Usage;
+use crate::base::spec::NodeSpec;
+
+/// A struct that [`declare!`] has declared.
+pub trait Declared: clap::Args + Serialize {
+    /// Its launch-file keys.
+    fn keys() -> Vec<Key>;
+
+    /// The parsed options as the parameters of a node. Null, empty lists and empty maps are omitted, so the node's defaults apply.
+    fn to_params(&self) -> Result<Value, Usage> {
+        let mut params = serde_json::to_value(self)
+            .map_err(|error| Usage(format!("cannot use an option: {error}")))?;
+        if let Value::Object(all) = &mut params {
+            all.retain(|_, value| match value {
+                Value::Null => false,
+                Value::Array(items) => !items.is_empty(),
+                Value::Object(entries) => !entries.is_empty(),
+                _ => true,
+            });
+        }
+        Ok(params)
+    }
+}
+
+/// A launch-file key.
+#[derive(Clone, Debug)]
+pub struct Key {
+    pub spec: ParamSpec,
+    /// The struct that declares it, if that is flattened into the kind's own. The reference page lists each group once.
+    pub group: Option<&'static str>,
+    /// The option that the same field defines.
+    pub option: Option<clap::Arg>,
+}
+
+impl Key {
+    /// Replaces the description that the doc comment gives.
+    pub fn help(mut self, help: &'static str) -> Self {
+        self.spec.help = help;
+        self
+    }
+}
+
+/// Adds to each key the option of the same field of `T`.
+pub fn with_options<T: clap::Args>(mut keys: Vec<Key>) -> Vec<Key> {
+    let command = T::augment_args(clap::Command::new("node"));
+    for key in &mut keys {
+        key.option = command.get_arguments().find(|arg| arg.get_id() == key.spec.name).cloned();
+    }
+    keys
+}
+
+/// A field of a declared struct. Its methods are what may follow `=>`.
+pub struct Field<T> {
+    name: &'static str,
+    doc: &'static str,
+    of: std::marker::PhantomData<T>,
+}
+
+impl<T> Field<T> {
+    pub fn new(name: &'static str, doc: &'static str) -> Self {
+        Self { name: name.trim_start_matches("r#"), doc: doc.trim(), of: std::marker::PhantomData }
+    }
+
+    pub fn optional(self, ty: ParamType) -> Key {
+        Key {
+            spec: ParamSpec::optional(self.name, ty, self.description()),
+            group: None,
+            option: None,
+        }
+    }
+
+    pub fn required(self, ty: ParamType) -> Key {
+        Key {
+            spec: ParamSpec::required(self.name, ty, self.description()),
+            group: None,
+            option: None,
+        }
+    }
+
+    pub fn group(self) -> Vec<Key>
+    where
+        T: Declared,
+    {
+        T::keys().into_iter().map(|key| Key { group: Some(self.name), ..key }).collect()
+    }
+
+    /// An option is repeated where a key takes a list.
+    fn description(&self) -> &'static str {
+        self.doc.trim_end_matches(" (repeatable)")
+    }
+}
+
+impl From<Key> for Vec<Key> {
+    fn from(key: Key) -> Self {
+        vec![key]
+    }
+}
+
+/// Defines a struct that implements `clap::Args`, `Serialize` and [`Declared`]. See the [module](self).
+macro_rules! declare {
+    (
+        $(#[$($outer:tt)*])*
+        pub struct $name:ident {
+            $(
+                $(#[$($attribute:tt)*])*
+                pub $field:ident: $ty:ty $(=> $($method:ident($($argument:expr)?)).+)?,
+            )*
+        }
+    ) => {
+        #[derive(Clone, Debug, clap::Args, serde::Serialize)]
+        #[group(skip)]
+        $(#[$($outer)*])*
+        pub struct $name {
+            $($(#[$($attribute)*])* pub $field: $ty,)*
+        }
+
+        impl $crate::kinds::params::Declared for $name {
+            fn keys() -> Vec<$crate::kinds::params::Key> {
+                #[allow(unused_imports)]
+                use tidewire_graph::ParamType::{
+                    self, Any, Bool, Choice, Float, InputFile, Int, List, Map, Path, String as Text,
+                };
+                let mut keys = Vec::new();
+                $(
+                    let _field = $crate::kinds::params::Field::<$ty>::new(
+                        stringify!($field),
+                        concat!($($crate::kinds::params::declare!(@doc $($attribute)*)),*),
+                    );
+                    $(keys.append(&mut Vec::from(_field$(.$method($($argument)?))+));)?
+                )*
+                $crate::kinds::params::with_options::<Self>(keys)
+            }
+        }
+    };
+    (@doc doc = $line:literal) => { $line };
+    (@doc $($other:tt)*) => { "" };
+}
+pub(crate) use declare;
+
+/// Deserialises the parameters of a running node.
+pub fn parse<T: DeserializeOwned>(spec: &NodeSpec) -> anyhow::Result<T> {
+    let params = if spec.params.is_null() { Map::new().into() } else { spec.params.clone() };
+    validated(spec, check(&params))
+}
+
+/// Reports the failure of a kind's own validation as [`parse`] does.
+pub fn validated<T>(spec: &NodeSpec, checked: Result<T, String>) -> anyhow::Result<T> {
+    checked.map_err(anyhow::Error::msg).with_context(|| InvalidParams(spec.name.clone()))
+}
+
+/// The context of an error of [`parse`], with the name of the node.
+#[derive(Debug)]
+pub struct InvalidParams(pub String);
+
+impl std::fmt::Display for InvalidParams {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "the parameters of `{}` are wrong", self.0)
+    }
+}
+
+/// Deserialises parameters for a kind's `check`.
+pub fn check<T: DeserializeOwned>(params: &Value) -> Result<T, String> {
+    T::deserialize(params).map_err(|error| error.to_string())
+}
+
+/// A value parser for an option whose key also takes a map.
+pub fn string_value(text: &str) -> Result<Value, std::convert::Infallible> {
+    Ok(text.into())
+}
+
+/// The type of a key that takes the values of an option's enum.
+pub fn choice<T: clap::ValueEnum>() -> ParamType {
+    // `ParamType` holds static strings. A process builds the keys only a few times.
+    let values = T::value_variants().iter().filter_map(T::to_possible_value);
+    let names = values.map(|value| &*value.get_name().to_owned().leak());
+    ParamType::Choice(names.collect::<Vec<_>>().leak())
+}

@@ -1,0 +1,93 @@
+//! What the simulators and the CSV player share.
+
+use std::time::Duration;
+
+use serde::{Serialize, Serializer};
+use tidewire_bus::Participant;
+use tidewire_sim::{Stats, Wiring};
+
+use crate::base::bus;
+use crate::base::control::{Report, TopicReport};
+use crate::base::counts::Counts;
+use crate::base::spec::NodeSpec;
+use crate::kinds::kind::Hooks;
+use crate::kinds::params;
+
+params::declare! {
+    /// Parameters of every simulator.
+    pub struct Simulator {
+        /// Collection point
+        #[arg(long)]
+        pub point: Option<String> => optional(Text)
+            .help("Collection point [default: the node's full name]"),
+        /// Seed of noise and faults
+        #[arg(long, default_value_t = 1)]
+        pub seed: u64 => optional(Int),
+        #[command(flatten)]
+        pub faults: Faults => optional(Any)
+            .help("Faults to inject: {kinds, first_s, every_s, lasts_s}"),
+    }
+}
+
+/// The options that make up the key `faults`.
+#[derive(Clone, Debug, clap::Args, Serialize)]
+pub struct Faults {
+    /// Faults to inject, comma-separated; `none` for none [default: depends on the simulator]
+    #[arg(long = "faults", value_delimiter = ',', value_name = "KIND")]
+    #[serde(serialize_with = "without_none")]
+    kinds: Option<Vec<Fault>>,
+    /// Seconds before the first fault
+    #[arg(long = "first-fault", default_value_t = 15.0, value_name = "S")]
+    first_s: f64,
+    /// Mean seconds between faults
+    #[arg(long = "fault-every", default_value_t = 30.0, value_name = "S")]
+    every_s: f64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize)]
+#[value(rename_all = "snake_case")]
+#[serde(rename_all = "snake_case")]
+enum Fault {
+    None,
+    Bearing,
+    StuckCurrent,
+    StuckTemperature,
+    Drift,
+    Collision,
+    FlashCrash,
+    StaleFeed,
+}
+
+fn without_none<S: Serializer>(kinds: &Option<Vec<Fault>>, to: S) -> Result<S::Ok, S::Error> {
+    let kinds =
+        kinds.as_ref().map(|all| all.iter().filter(|it| **it != Fault::None).collect::<Vec<_>>());
+    kinds.serialize(to)
+}
+
+pub const HOOKS: Hooks =
+    Hooks { defaults: |launch, params| launch.default_point(params), ..Hooks::NONE };
+
+/// Joins the bus and has `counts` report what the source writes.
+pub fn connect(spec: &NodeSpec, counts: &Counts) -> anyhow::Result<(Participant, Wiring, Stats)> {
+    let participant = spec.join()?;
+    let wiring = Wiring {
+        remap: spec.remap.clone(),
+        profile: bus::profile(spec.qos.as_deref())?,
+        wait_for: spec.wait_for.clone(),
+        patience: Duration::ZERO,
+    };
+    let stats = Stats::default();
+    counts.provide({
+        let stats = stats.clone();
+        move || report(&stats)
+    });
+    Ok((participant, wiring, stats))
+}
+
+fn report(stats: &Stats) -> Report {
+    let topics = stats.topics().into_iter().map(|t| {
+        let tidewire_sim::TopicCount { topic, written, refused, unread } = t;
+        (topic, TopicReport { written, refused, unread, ..TopicReport::default() })
+    });
+    Report { ready: stats.is_ready(), topics: topics.collect(), ..Report::default() }
+}

@@ -1,0 +1,79 @@
+//! Reads a launch file and validates it against the built-in kinds and this host.
+
+use std::path::Path;
+
+use tidewire_graph::{Command, Deployment, GraphError, LOCAL, Options, Problem, Reach};
+use tidewire_resources::host::{Abilities, Finding};
+
+use super::{demand, host_supervisor, plan};
+use crate::kinds;
+use crate::kinds::kind::Launch;
+
+/// Returns the deployment, or every problem with its place.
+pub fn load(file: &Path, args: &[String]) -> Result<Deployment, GraphError> {
+    let check_qos = |spec: &str| tidewire_qos::load(spec).map(drop).map_err(|e| e.to_string());
+    let options = Options { kinds: &kinds::SCHEMAS, args, check_qos: Some(&check_qos) };
+    let all = Deployment::load(file, &options)?;
+    let (graph, mut problems) = (&all.graph, Vec::new());
+    for host in &all.hosts {
+        if let Reach::Agent { key, .. } = &host.reach
+            && let Err(error) = tidewire_agent::Key::read(key)
+        {
+            let remedy =
+                "copy the agent's key with `scp -p`; paths start at the folder of the launch file"
+                    .to_owned();
+            problems.push(Problem { span: host.origin.clone(), what: error.to_string(), remedy });
+        }
+    }
+    // What a schema cannot say, such as the inside of `faults:`.
+    for node in &graph.nodes {
+        match &node.command {
+            Command::Builtin { .. } => {
+                let Some((kind, params)) = kinds::of(node) else { continue };
+                let (mut params, output) = (params.clone(), Path::new(""));
+                plan::take_types(&mut params);
+                let recording = plan::recording_for(graph, node, output);
+                let launch = Launch { graph, node, output, recording: recording.as_deref() };
+                problems.extend((kind.hooks.check_files)(&launch, &params));
+                if let Err(what) = (kind.check)(&params.into()) {
+                    let what = format!("the parameters of `{}` are wrong: {what}", node.name);
+                    problems.push(launch.problem(what, &kind.help_hint()));
+                }
+            }
+            Command::Executable { argv, cwd } => {
+                let program = argv.first().map_or("", String::as_str);
+                if plan::hosts(&all, node) == [LOCAL]
+                    && !host_supervisor::program_exists(program, cwd.as_deref(), &node.env)
+                {
+                    problems.push(Problem {
+                        span: node.origin.clone(),
+                        what: format!("the program `{program}` of `{}` does not exist", node.name),
+                        remedy:
+                            "give the path of an executable file, or install it: names without \
+                                 `/` are searched in PATH"
+                                .into(),
+                    });
+                }
+            }
+        }
+    }
+    if problems.is_empty() { Ok(all) } else { Err(GraphError::Invalid { problems }) }
+}
+
+/// What nodes ask for, and this host cannot give. Other hosts are asked when the file is run.
+pub fn warnings(all: &Deployment) -> Vec<String> {
+    let (abilities, mut lacks) = (Abilities::probe(), Vec::new());
+    for node in
+        all.graph.nodes.iter().filter(|node| plan::hosts(all, node).iter().any(|it| it == LOCAL))
+    {
+        let span = all.wishes.get(&node.name).map_or(&node.origin, |it| &it.origin);
+        for Finding { found, remedy } in abilities.lacks(&demand::asked(all, node)) {
+            let what = format!("`{}` does not get all that it asks for here: {found}", node.name);
+            lacks.push(
+                Problem { span: span.clone(), what, remedy: remedy.unwrap_or_default().to_owned() }
+                    .to_string(),
+            );
+        }
+    }
+    lacks
+}
