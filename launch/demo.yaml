@@ -1,19 +1,20 @@
+# yaml-language-server: $schema=launch.schema.json
 # Two sites on one machine: a plant with three pumps and a robot arm, an exchange with a trading
-# gateway. Each has a DDS domain of its own, a recorder and detectors; zenoh bridges carry anomalies
-# across, and the viewer shows both. Each recorder has a page of its own.
+# gateway. Each has a DDS domain of its own, a recorder and detectors; zenoh bridges forward anomalies
+# across, and the viewer shows both. Each recorder has its own dashboard.
 #
 #   tidewire up launch/demo.yaml
 #   tidewire up launch/demo.yaml --for 0 rate:=8000 view:=false
 version: 1
 
 args:
-  rate: {default: 5000, help: "quotes and trades a second"}
+  rate: {default: 5000, help: "quotes and trades per second"}
   seed: {default: 1, help: "seed of the market; the machines have their own"}
   quiet: {default: 12, help: "seconds before the first fault; 1e9: none, to train on"}
   view: {default: true, help: "whether to show it in Rerun"}
   target: {default: auto, help: "where the viewer shows: auto, spawn, web, save:FILE, connect:URL"}
   interface: {default: lo, help: "network interface of DDS; lo keeps the demo on this machine"}
-  page: {default: 0, help: "TCP port of the plant's page, on loopback; 0: a free one"}
+  page: {default: 0, help: "TCP port of the plant's dashboard, on loopback; 0: a free one"}
   port: {default: 7447, help: "TCP port of the bridge between the sites, on loopback"}
 
 sites:

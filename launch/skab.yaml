@@ -1,3 +1,4 @@
+# yaml-language-server: $schema=launch.schema.json
 # A recorded experiment of the Skoltech Anomaly Benchmark on the bus: a valve of a water circuit is
 # closed and opened again. The detector was trained on the anomaly-free part.
 #

@@ -1,4 +1,4 @@
-//! What a program needs that carries the command line: the binary, and the Python package. It is made for these two, and may change.
+//! The interface for programs that embed the command line: the binary and the Python package. It serves only these two, and may change.
 
 use std::ffi::OsString;
 use std::io::Write;
@@ -20,17 +20,16 @@ pub use crate::cli::tools::bench::Benches;
 pub use crate::kinds::python::Interpreter;
 pub use crate::kinds::run as run_node;
 
-/// What differs between them.
+/// What differs between the embedding programs.
 pub struct Host {
     /// Program and arguments that run a command line in a new process; none if this executable does.
     pub again: Vec<OsString>,
-    /// Runs a node of the kind `python`. Without it such a node becomes an interpreter that has the package.
+    /// Runs a node of the kind `python`. Without it, such a node executes an interpreter that has the package.
     pub python: Option<Interpreter>,
     /// From [`benches`]. The linker leaves them out of a program that does not ask for them.
     pub benches: Option<Benches>,
 }
 
-/// All benchmarks.
 pub fn benches() -> Benches {
     Benches(cli::tools::bench::measure)
 }
@@ -47,13 +46,13 @@ pub fn run(host: Host, args: Vec<OsString>) -> u8 {
         Ok(()) => crate::base::output::is_incomplete().into(),
         Err(error) => error::report(&error),
     };
-    // Whoever has closed it wants no more.
+    // A closed standard output is not an error.
     let _ = std::io::stdout().flush();
     code
 }
 
-/// Readies a process that runs no command line: warnings go to standard error, it may open as many files as it is allowed to,
-/// participants use the command's DDS, and recordings find what they have in object stores.
+/// Sets up a process that runs no command line: warnings go to standard error, the limit of open files is raised, participants use the
+/// command's DDS backend, and recordings can read their tiers.
 pub fn prepare() {
     process::prepare(0, None);
 }
@@ -64,8 +63,8 @@ pub fn explain(error: &anyhow::Error) -> String {
     text.trim_start_matches("error: ").trim_end().to_owned()
 }
 
-/// The folder of the recording at `path`, and what is not as in the file if that is one: it is imported into a cache then, and
-/// `tell` hears how far that is.
+/// The folder of the recording at `path`. A file is first imported into a cache: `progress` receives its progress, and the notes of the
+/// import are returned.
 ///
 /// # Errors
 /// The file cannot be read, or the cache not written.

@@ -1,17 +1,8 @@
 //! What scripts rely on: exit codes, clear errors, JSON.
 
-use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Child, Command, Stdio};
 
-fn command(args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_tidewire"));
-    command.args(args);
-    command
-}
-
-fn tidewire(args: &[&str]) -> Output {
-    command(args).output().unwrap()
-}
+use crate::common::{command, finish, text, tidewire};
 
 /// A pipe whose reader has gone.
 fn closed() -> Stdio {
@@ -19,24 +10,9 @@ fn closed() -> Stdio {
     writer.into()
 }
 
-/// The exit code of what ends by itself.
-fn ends(mut child: Child) -> Option<i32> {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    loop {
-        if let Some(status) = child.try_wait().unwrap() {
-            return status.code();
-        }
-        if Instant::now() > deadline {
-            child.kill().unwrap();
-            child.wait().unwrap();
-            panic!("it does not end");
-        }
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
-
-fn text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
+/// The exit code of a process that ends by itself.
+fn ends(child: Child) -> Option<i32> {
+    finish(child).status.code()
 }
 
 #[test]
@@ -229,7 +205,7 @@ fn graph_draws_mermaid_and_dot() {
 }
 
 #[test]
-fn what_a_profile_says_of_other_vendors_is_told_once() {
+fn vendor_settings_of_a_profile_are_reported_once() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("mixer.xml");
     let profiles = r#"<dds><qos_library name="Mixer"><qos_profile name="Torque">
@@ -238,12 +214,12 @@ fn what_a_profile_says_of_other_vendors_is_told_once() {
     std::fs::write(&path, profiles).unwrap();
     let spec = format!("{}::Mixer::Torque", path.display());
     let out = tidewire(&["qos", "check", &spec, &spec]);
-    let told = text(&out.stderr);
-    assert!(out.status.success(), "{told}");
+    let printed = text(&out.stderr);
+    assert!(out.status.success(), "{printed}");
     assert_eq!(
-        (told.lines().count(), told.matches("<participant_name> (line 2)").count()),
+        (printed.lines().count(), printed.matches("<participant_name> (line 2)").count()),
         (1, 1),
-        "{told}"
+        "{printed}"
     );
 }
 
@@ -259,7 +235,7 @@ fn qos_check_answers_by_exit_code_and_json() {
 }
 
 #[test]
-fn bad_idl_is_told_with_its_place() {
+fn bad_idl_is_reported_with_its_location() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("bad.idl");
     std::fs::write(&file, "module m {\n  struct S {\n    flaot x;\n  };\n};\n").unwrap();
@@ -269,7 +245,7 @@ fn bad_idl_is_told_with_its_place() {
 }
 
 #[test]
-fn a_mistake_in_an_included_file_is_told_once() {
+fn an_error_in_an_included_file_is_reported_once() {
     let dir = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
     write("valve.idl", "struct Valve { flaot x; };\n");
@@ -279,9 +255,9 @@ fn a_mistake_in_an_included_file_is_told_once() {
     for paths in [&["."][..], &["north.idl", "south.idl", "valve.idl"]] {
         let args = [&["idl", "check"][..], paths].concat();
         let out = command(&args).current_dir(dir.path()).output().unwrap();
-        let told = text(&out.stderr);
-        assert_eq!(out.status.code(), Some(1), "{told}");
-        assert_eq!(told.matches("valve.idl:1:").count(), 1, "{told}");
+        let printed = text(&out.stderr);
+        assert_eq!(out.status.code(), Some(1), "{printed}");
+        assert_eq!(printed.matches("valve.idl:1:").count(), 1, "{printed}");
     }
 }
 
@@ -311,13 +287,13 @@ fn an_unknown_topic_times_out_with_what_there_is() {
     assert_eq!(out.status.code(), Some(1));
     let error = text(&out.stderr);
     assert!(
-        error.contains("nobody writes topic `nowhere`") && error.contains("--domain"),
+        error.contains("no writer for topic `nowhere`") && error.contains("--domain"),
         "{error}"
     );
 }
 
 #[test]
-fn a_wrong_value_is_pointed_at_before_anybody_is_waited_for() {
+fn a_wrong_value_is_reported_before_waiting_for_readers() {
     let publish = |value: &str| {
         let ty = "tidewire::sensor::Temperature";
         let out = tidewire(&["topic", "pub", "t", ty, value, "--once"]);
@@ -357,7 +333,7 @@ fn completion_knows_commands_and_options_in_every_shell() {
 }
 
 #[test]
-fn an_answer_that_cannot_be_written_is_a_failure() {
+fn output_that_cannot_be_written_is_a_failure() {
     for args in [&["qos", "list"][..], &["qos", "check", "Telemetry", "Telemetry"]] {
         let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
         let out = command(args).stdout(full).output().unwrap();
@@ -368,7 +344,7 @@ fn an_answer_that_cannot_be_written_is_a_failure() {
 }
 
 #[test]
-fn a_verdict_counts_where_nobody_reads_it_to_the_end() {
+fn the_exit_code_of_a_check_survives_a_closed_pipe() {
     let dir = tempfile::tempdir().unwrap();
     let wrong = dir.path().join("wrong.yaml");
     std::fs::write(&wrong, "nodes: {p: {knid: pump}}\n").unwrap();
@@ -401,7 +377,7 @@ fn a_closed_standard_error_ends_nothing() {
 }
 
 #[test]
-fn viewers_and_bridges_look_where_they_are_told() {
+fn viewers_and_bridges_use_the_discovery_options() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("run.rrd").display().to_string();
     let domain = tidewire_bus::testing::free_domain().to_string();

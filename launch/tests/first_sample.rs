@@ -1,51 +1,20 @@
-//! What is written first on a new topic reaches a recorder and an echo that run already; where nobody reads it,
-//! that is said.
+//! The first sample of a new topic reaches a running recorder and echo. Samples without a reader are reported.
 
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Output;
 
 use serde_json::Value;
 use tidewire_bus::Participant;
 use tidewire_bus::testing::free_domain;
 
-/// What anything here gets before it counts as hanging.
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::common::{finish, interrupt, start, tidewire, until};
 
 const ROWS: &str = "time,level\n2026-02-03T04:05:06Z,7\n2026-02-03T04:05:07Z,8\n";
 
-fn start(args: &[&str], domain: u16) -> Child {
-    Command::new(env!("CARGO_BIN_EXE_tidewire"))
-        .args(args)
-        .args(["--domain", &domain.to_string()])
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap()
-}
-
-fn until(what: &str, mut done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !done() {
-        assert!(Instant::now() < deadline, "{what} did not happen");
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
-
-fn finish(mut child: Child) -> Output {
-    until("the end", || child.try_wait().unwrap().is_some());
-    child.wait_with_output().unwrap()
-}
-
-fn interrupt(child: Child) -> Output {
-    Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
-    finish(child)
-}
-
-/// What it says, if it ends well.
-fn said(output: &Output) -> String {
+/// The standard output of a command that must succeed.
+fn stdout_of(output: &Output) -> String {
     let errors = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(0), "{errors}");
     String::from_utf8(output.stdout.clone()).unwrap()
@@ -71,12 +40,8 @@ fn send(socket: &Path, lines: &str) {
 
 /// Samples of each topic in a recording.
 fn recorded(dir: &Path) -> Vec<(String, u64)> {
-    let output = Command::new(env!("CARGO_BIN_EXE_tidewire"))
-        .args(["info", "--json"])
-        .arg(dir)
-        .output()
-        .unwrap();
-    let info: Value = serde_json::from_str(&said(&output)).unwrap();
+    let output = tidewire(&["info", "--json", dir.to_str().unwrap()]);
+    let info: Value = serde_json::from_str(&stdout_of(&output)).unwrap();
     let topics = info["topics"].as_array().unwrap().iter();
     let count =
         |t: &Value| (t["topic"].as_str().unwrap().to_owned(), t["samples"].as_u64().unwrap());
@@ -89,7 +54,7 @@ fn recorded(dir: &Path) -> Vec<(String, u64)> {
 }
 
 #[test]
-fn who_runs_already_gets_the_first_sample() {
+fn running_readers_get_the_first_sample() {
     let (domain, dir) = (free_domain(), tempfile::tempdir().unwrap());
     let path = |name: &str| dir.path().join(name).display().to_string();
     let here = join(domain);
@@ -101,17 +66,17 @@ fn who_runs_already_gets_the_first_sample() {
 
     std::fs::write(path("tank.csv"), ROWS).unwrap();
     let args = ["sim", "csv", &path("tank.csv"), "--topic", "tank", "--speed", "0"];
-    let told = said(&finish(start(&args, domain)));
-    assert!(told.contains("tank: 2 samples written\n"), "{told}");
-    let echoed = said(&finish(echo));
+    let printed = stdout_of(&finish(start(&args, domain)));
+    assert!(printed.contains("tank: 2 samples written\n"), "{printed}");
+    let echoed = stdout_of(&finish(echo));
     let samples = echoed.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
     let numbers: Vec<Value> = samples.map(|sample| sample["sequence"].clone()).collect();
     assert_eq!(numbers, [1, 2], "{echoed}");
 
     let note = r#"{"point": "desk", "text": "hello"}"#;
     let args = ["topic", "pub", "greeting", "tidewire::event::Log", note, "--once", "--wait", "0"];
-    let told = said(&finish(start(&args, domain)));
-    assert!(told.contains("greeting: 1 sample written, 1 reader"), "{told}");
+    let printed = stdout_of(&finish(start(&args, domain)));
+    assert!(printed.contains("greeting: 1 sample written, 1 reader"), "{printed}");
 
     let socket = dir.path().join("in.sock");
     let ingress =
@@ -123,9 +88,9 @@ fn who_runs_already_gets_the_first_sample() {
         })
         .collect();
     send(&socket, &lines);
-    let told = said(&interrupt(ingress));
-    assert!(told.contains("brine: 3,334 samples written\n"), "{told}");
-    said(&interrupt(recorder));
+    let printed = stdout_of(&interrupt(ingress));
+    assert!(printed.contains("brine: 3,334 samples written\n"), "{printed}");
+    stdout_of(&interrupt(recorder));
     let expected = [("ash", 3333), ("brine", 3334), ("greeting", 1), ("steam", 3333), ("tank", 2)];
     let mut found = recorded(&dir.path().join("run"));
     found.sort();
@@ -133,29 +98,31 @@ fn who_runs_already_gets_the_first_sample() {
 }
 
 #[test]
-fn what_nobody_reads_is_said() {
+fn samples_without_a_reader_are_reported() {
     let (domain, dir) = (free_domain(), tempfile::tempdir().unwrap());
     let path = |name: &str| dir.path().join(name).display().to_string();
     std::fs::write(path("tank.csv"), ROWS).unwrap();
-    let nobody =
-        |topic: &str| format!("nobody read them: no reader for `{topic}` on domain {domain}");
+    let unread = |topic: &str| format!("2 unread: no reader for `{topic}` on domain {domain}");
     let csv = path("tank.csv");
     let args = ["sim", "csv", &csv, "--topic", "tank", "--speed", "0"];
-    let told = said(&finish(start(&args, domain)));
-    assert!(told.contains(&format!("tank: 2 samples written, {}", nobody("tank"))), "{told}");
-    let told = said(&finish(start(&[&args[..], &["--json"]].concat(), domain)));
-    let report: Value = serde_json::from_str(&told).unwrap();
+    let printed = stdout_of(&finish(start(&args, domain)));
+    assert!(printed.contains(&format!("tank: 2 samples written, {}", unread("tank"))), "{printed}");
+    let printed = stdout_of(&finish(start(&[&args[..], &["--json"]].concat(), domain)));
+    let report: Value = serde_json::from_str(&printed).unwrap();
     let topic = &report["topics"]["tank"];
-    assert_eq!((&topic["written"], &topic["unread"]), (&2.into(), &2.into()), "{told}");
+    assert_eq!((&topic["written"], &topic["unread"]), (&2.into(), &2.into()), "{printed}");
 
     let args = ["topic", "pub", "greeting", "tidewire::event::Log", "{}", "-n", "2", "-r", "50"];
-    let told = said(&finish(start(&[&args[..], &["--wait", "0"]].concat(), domain)));
-    assert!(told.contains(&nobody("greeting")), "{told}");
+    let printed = stdout_of(&finish(start(&[&args[..], &["--wait", "0"]].concat(), domain)));
+    assert!(printed.contains(&unread("greeting")), "{printed}");
 
     let socket = dir.path().join("in.sock");
     let ingress =
         start(&["ingress", "--listen", &format!("line+unix://{}", path("in.sock"))], domain);
     send(&socket, "brine level=1\nbrine level=2\n");
-    let told = said(&interrupt(ingress));
-    assert!(told.contains(&format!("brine: 2 samples written, {}", nobody("brine"))), "{told}");
+    let printed = stdout_of(&interrupt(ingress));
+    assert!(
+        printed.contains(&format!("brine: 2 samples written, {}", unread("brine"))),
+        "{printed}"
+    );
 }

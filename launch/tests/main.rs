@@ -1,6 +1,7 @@
 //! The tests of this crate from outside, as one program: each is a module below.
 
 mod command_line;
+mod common;
 mod first_sample;
 mod on_a_bus;
 mod up;

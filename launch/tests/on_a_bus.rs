@@ -1,8 +1,8 @@
-//! Commands on a bus where others come and go.
+//! Commands on a bus that other participants join and leave.
 
 use std::io::{BufRead, BufReader};
-use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Child, Output};
+use std::time::Duration;
 
 use serde_json::Value;
 use tidewire_bus::testing::free_domain;
@@ -11,8 +11,7 @@ use tidewire_qos::Qos;
 use tidewire_qos::policy::Ownership;
 use tidewire_types::sensor::Temperature;
 
-/// What anything here gets before it counts as hanging.
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::common::{TIMEOUT, finish, interrupt, start, text, until};
 
 fn join(domain: u16, name: &str) -> Participant {
     Participant::builder().domain(domain).name(name).build().unwrap()
@@ -23,45 +22,8 @@ fn write(participant: &Participant, topic: &str) -> RawWriter {
     participant.raw_writer(&topic, &Qos::reliable()).unwrap()
 }
 
-fn start(args: &[&str], domain: u16) -> Child {
-    Command::new(env!("CARGO_BIN_EXE_tidewire"))
-        .args(args)
-        .args(["--domain", &domain.to_string()])
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap()
-}
-
-fn until(what: &str, mut done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !done() {
-        assert!(Instant::now() < deadline, "{what} did not happen");
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
-
-fn finish(mut child: Child) -> Output {
-    let mut status = None;
-    let deadline = Instant::now() + PATIENCE;
-    while status.is_none() && Instant::now() < deadline {
-        std::thread::sleep(Duration::from_millis(10));
-        status = child.try_wait().unwrap();
-    }
-    if status.is_none() {
-        child.kill().unwrap();
-    }
-    let output = child.wait_with_output().unwrap();
-    assert!(status.is_some(), "it does not end: {}", text(&output.stderr));
-    output
-}
-
 fn say(args: &[&str], domain: u16) -> Output {
     finish(start(args, domain))
-}
-
-fn text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
 }
 
 fn is_there(participant: &Participant, name: &str) -> bool {
@@ -101,8 +63,8 @@ fn what_comes_late_is_waited_for() {
         let topic = RawTopic::new("late", "plant::Pump", false);
         let _reader = late.raw_reader(&topic, &Qos::reliable()).unwrap();
         let output = finish(child);
-        let told = text(&output.stderr);
-        assert_eq!(output.status.code(), Some(0), "{args:?}: {told}");
+        let printed = text(&output.stderr);
+        assert_eq!(output.status.code(), Some(0), "{args:?}: {printed}");
         assert!(text(&output.stdout).contains("plant/late"), "{}", text(&output.stdout));
     }
 }
@@ -138,8 +100,11 @@ fn names_of_others_cannot_drive_the_terminal() {
         &["topic", "echo", "no-such", "--timeout", "1s"],
     ] {
         let output = say(args, domain);
-        let told = [text(&output.stdout), text(&output.stderr)].concat();
-        assert!(told.contains("wild\\u{1b}[2J") && !told.contains('\x1b'), "{args:?}: {told:?}");
+        let printed = [text(&output.stdout), text(&output.stderr)].concat();
+        assert!(
+            printed.contains("wild\\u{1b}[2J") && !printed.contains('\x1b'),
+            "{args:?}: {printed:?}"
+        );
     }
 }
 
@@ -167,12 +132,12 @@ fn a_topic_that_cannot_be_measured_ends_no_other() {
     for tool in ["hz", "bw", "delay"] {
         for topics in [&["*"][..], &["secret", "temperature"]] {
             let output = measure(&[&[tool][..], topics].concat());
-            let told = text(&output.stderr);
-            assert_eq!(output.status.code(), Some(0), "{tool} {topics:?}: {told}");
-            let warnings = told.lines().filter(|line| line.starts_with("warning: "));
-            assert_eq!(warnings.count(), 1, "{told}");
+            let printed = text(&output.stderr);
+            assert_eq!(output.status.code(), Some(0), "{tool} {topics:?}: {printed}");
+            let warnings = printed.lines().filter(|line| line.starts_with("warning: "));
+            assert_eq!(warnings.count(), 1, "{printed}");
             for words in ["`secret` cannot be measured", "OWNERSHIP", "plant::Secret", "--types"] {
-                assert!(told.contains(words), "{told}");
+                assert!(printed.contains(words), "{printed}");
             }
             let line: Value = serde_json::from_slice(&output.stdout).expect("one topic");
             assert_eq!(line["topic"], "temperature");
@@ -180,10 +145,10 @@ fn a_topic_that_cannot_be_measured_ends_no_other() {
         }
         for topics in [&["secret"][..], &["secr*"]] {
             let output = measure(&[&[tool][..], topics].concat());
-            let told = text(&output.stderr);
-            assert_eq!(output.status.code(), Some(1), "{tool} {topics:?}: {told}");
-            assert!(told.contains("`secret` cannot be measured"), "{told}");
-            assert!(told.contains("error: ") && output.stdout.is_empty(), "{told}");
+            let printed = text(&output.stderr);
+            assert_eq!(output.status.code(), Some(1), "{tool} {topics:?}: {printed}");
+            assert!(printed.contains("`secret` cannot be measured"), "{printed}");
+            assert!(printed.contains("error: ") && output.stdout.is_empty(), "{printed}");
         }
     }
 }
@@ -205,8 +170,8 @@ fn types_that_are_given_are_used_to_measure() {
         child.try_wait().unwrap().is_some()
     });
     let output = finish(child);
-    let told = text(&output.stderr);
-    assert!(output.status.success() && !told.contains("cannot be measured"), "{told}");
+    let printed = text(&output.stderr);
+    assert!(output.status.success() && !printed.contains("cannot be measured"), "{printed}");
     let line: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert!(line["samples"].as_u64() > Some(0), "{line}");
 }
@@ -219,15 +184,14 @@ fn ros_names_are_written_too() {
     let reader = here.raw_reader(&topic, &Qos::reliable()).unwrap();
     let words = ["topic", "pub", "--ros", "/chatter", "std_msgs/msg/String", "{data: hi}"];
     let child = start(&[&words[..], &["--once", "--timeout", "40s"]].concat(), domain);
-    let sample = reader.recv_timeout(PATIENCE).unwrap().expect("it comes");
+    let sample = reader.recv_timeout(TIMEOUT).unwrap().expect("it comes");
     let output = finish(child);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
     assert!(sample.payload.ends_with(b"\x03\0\0\0hi\0"), "{:?}", sample.payload);
 }
 
 fn ends_well_when_interrupted(child: Child) {
-    Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
-    let output = finish(child);
+    let output = interrupt(child);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
 }
 
@@ -257,6 +221,6 @@ fn the_viewer_reads_topics_of_exclusive_ownership() {
     let owned = Qos { ownership: Ownership::Exclusive, ..Qos::reliable() };
     let writer = here.writer::<Temperature>("temperature", &owned).unwrap();
     let child = start(&["view", "--save", &file], domain);
-    writer.wait_for_readers(1, PATIENCE).unwrap();
+    writer.wait_for_readers(1, TIMEOUT).unwrap();
     ends_well_when_interrupted(child);
 }

@@ -1,4 +1,4 @@
-//! `tidewire up` for real: processes, a recording, balanced books, clean ends.
+//! `tidewire up` with real processes: a recording, matching sample counts, clean shutdowns.
 
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
@@ -65,7 +65,7 @@ fn wait_until(what: &str, mut done: impl FnMut() -> bool) {
 }
 
 #[test]
-fn the_books_of_a_short_run_balance() {
+fn the_sample_counts_of_a_short_run_match() {
     let dir = tempfile::tempdir().unwrap();
     let domain = tidewire_bus::testing::free_domain();
     let out = dir.path().join("run");
@@ -97,7 +97,7 @@ fn the_books_of_a_short_run_balance() {
 }
 
 #[test]
-fn a_killed_recorder_comes_back_and_the_gap_is_told() {
+fn a_killed_recorder_restarts_and_the_gap_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let domain = tidewire_bus::testing::free_domain();
     let out = dir.path().join("run");
@@ -106,9 +106,9 @@ fn a_killed_recorder_comes_back_and_the_gap_is_told() {
     let recorder = pids_of(&out)[0];
     Command::new("kill").args(["-9", &recorder.to_string()]).status().unwrap();
     let output = child.wait_with_output().unwrap();
-    let told = String::from_utf8_lossy(&output.stderr).into_owned();
+    let printed = String::from_utf8_lossy(&output.stderr).into_owned();
     let summary = summary(&output);
-    assert!(told.contains("recorder was down for"), "{told}");
+    assert!(printed.contains("recorder was down for"), "{printed}");
     for book in summary["topics"].as_array().unwrap() {
         assert_eq!(book["recorded"], book["queried"], "{book}");
         assert!(book["recorded"].as_u64() > Some(0), "{book}");
@@ -152,15 +152,15 @@ fn an_anomaly_has_what_came_before_it_recorded() {
     // The fault begins after 3 s: what was longer ago than 2 s is not there.
     assert!(book["recorded"].as_u64() < book["received"].as_u64(), "{book}");
 
-    // A parameter that is wrong is told with its place.
+    // A parameter that is wrong is reported with its place.
     std::fs::write(&file, text.replace("2s", "soon")).unwrap();
     let check = Command::new(env!("CARGO_BIN_EXE_tidewire")).arg("check").arg(&file).output();
     let check = check.unwrap();
-    let told = [check.stdout, check.stderr].concat();
-    let told = String::from_utf8_lossy(&told);
+    let printed = [check.stdout, check.stderr].concat();
+    let printed = String::from_utf8_lossy(&printed);
     assert!(
-        !check.status.success() && told.contains("`snapshot_duration` is a duration"),
-        "{told}"
+        !check.status.success() && printed.contains("`snapshot_duration` is a duration"),
+        "{printed}"
     );
 }
 
@@ -222,7 +222,7 @@ fn a_program_gets_its_sigterm_after_pkill_tidewire() {
 }
 
 #[test]
-fn a_node_that_cannot_start_is_told_with_its_last_words() {
+fn a_node_that_cannot_start_is_reported_with_its_log() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("broken.yaml");
     std::fs::write(&file, "nodes:\n  bad: {run: [sh, -c, 'echo I give up; exit 3'], respawn: {policy: never}, ready: {log: never}}\n").unwrap();
@@ -230,23 +230,26 @@ fn a_node_that_cannot_start_is_told_with_its_last_words() {
     let output =
         up(&file.display().to_string(), &out, &["--for", "5s"]).wait_with_output().unwrap();
     assert_eq!(output.status.code(), Some(1));
-    let told = String::from_utf8_lossy(&output.stderr);
-    assert!(told.contains("node `bad` failed to start") && told.contains("I give up"), "{told}");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        printed.contains("node `bad` failed to start") && printed.contains("I give up"),
+        "{printed}"
+    );
 }
 
 #[test]
 fn a_program_of_the_users_gets_its_cpu_and_priority() {
     let dir = tempfile::tempdir().unwrap();
-    let (file, told) = (dir.path().join("own.yaml"), dir.path().join("told"));
+    let (file, printed) = (dir.path().join("own.yaml"), dir.path().join("told"));
     let script = format!(
         "(nice; grep Cpus_allowed_list /proc/self/status) > {}; exec sleep 60",
-        told.display()
+        printed.display()
     );
     let text = format!("nodes:\n  own: {{run: [sh, -c, '{script}'], cpu: 0, nice: 7}}\n");
     std::fs::write(&file, text).unwrap();
     let out = dir.path().join("run");
     let child = up(&file.display().to_string(), &out, &["--for", "0"]);
-    let read = || std::fs::read_to_string(&told).unwrap_or_default();
+    let read = || std::fs::read_to_string(&printed).unwrap_or_default();
     wait_until("the program speaks", || read().lines().count() == 2);
     Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
     child.wait_with_output().unwrap();
@@ -264,9 +267,9 @@ fn a_node_that_keeps_failing_fails_the_run() {
     let out = dir.path().join("run");
     let output =
         up(&file.display().to_string(), &out, &["--for", "2s"]).wait_with_output().unwrap();
-    let told = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(1), "{told}");
-    assert!(told.contains("logger failed: ") && told.contains("no log.py"), "{told}");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{printed}");
+    assert!(printed.contains("logger failed: ") && printed.contains("no log.py"), "{printed}");
 }
 
 /// A program on `tidewire-bus` may have been built without Cyclone DDS.

@@ -1,11 +1,12 @@
-//! Looking after a recording: what `delete`, `compact` and `repair` say, do and refuse.
+//! Maintenance of a recording: the output, effects and refusals of `delete`, `compact` and `repair`.
 
 use std::path::Path;
-use std::process::{Command, Output};
 
 use serde_json::Value as Json;
 use tidewire_idl::{Sample, SampleInfo};
 use tidewire_store::{Kind, Store, StoreOptions, TableName, TopicMeta, Value};
+
+use crate::common::tidewire;
 
 const SECOND: i64 = 1_000_000_000;
 
@@ -39,24 +40,20 @@ fn recording(dir: &Path) {
     store.close().unwrap();
 }
 
-fn tidewire(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_tidewire")).args(args).output().unwrap()
-}
-
 fn fine(args: &[&str]) -> Json {
     let out = tidewire(args);
     assert!(out.status.success(), "{args:?}: {}", String::from_utf8_lossy(&out.stderr));
     serde_json::from_slice(&out.stdout).unwrap()
 }
 
-/// The exit code, and what is said on standard error.
+/// The exit code, and standard error.
 fn refused(args: &[&str]) -> (i32, String) {
     let out = tidewire(args);
     (out.status.code().unwrap(), String::from_utf8(out.stderr).unwrap())
 }
 
 #[test]
-fn rows_and_samples_are_deleted_as_asked_and_never_by_mistake() {
+fn rows_and_samples_are_deleted_as_asked_and_never_by_accident() {
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("run1").display().to_string();
     recording(dir.as_ref());
@@ -103,7 +100,7 @@ fn rows_and_samples_are_deleted_as_asked_and_never_by_mistake() {
 }
 
 #[test]
-fn a_damaged_recording_is_repaired_and_what_is_lost_is_said() {
+fn a_damaged_recording_is_repaired_and_losses_are_reported() {
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("run1").display().to_string();
     recording(dir.as_ref());

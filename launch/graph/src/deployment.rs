@@ -1,4 +1,4 @@
-//! Where the nodes of a graph run, and what they get there.
+//! The hosts and resources of a graph's nodes.
 //!
 //! ```
 //! use tidewire_graph::{Class, Deployment, Options};
@@ -26,7 +26,7 @@ use crate::Graph;
 /// What a launch file calls the host that it is started on.
 pub const LOCAL: &str = "local";
 
-/// All that a launch file says.
+/// A whole launch file: the graph, its hosts, and the placement of its nodes.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Deployment {
@@ -34,16 +34,16 @@ pub struct Deployment {
     pub graph: Graph,
     /// The hosts besides [`LOCAL`], in the order of the file.
     pub hosts: Vec<Host>,
-    /// Of each node, by its name.
+    /// The placement of each node, by its name.
     #[doc(alias = "placement")]
     pub wishes: BTreeMap<String, Placement>,
 }
 
-/// Where a node wants to run, and with what.
+/// The hosts and resources that a node requests.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Placement {
-    /// What `resources` says. Its `pin` is [`Node::cpu`](crate::Node::cpu).
+    /// The key `resources`. Its `pin` is [`Node::cpu`](crate::Node::cpu).
     pub resources: Resources,
     /// Names of the hosts it may run on; empty if the file does not say.
     pub hosts: Vec<String>,
@@ -51,31 +51,30 @@ pub struct Placement {
     pub origin: Span,
 }
 
-/// What a node is for, and how much it may take.
+/// A node's resource class and limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Resources {
-    /// What it is for.
     pub class: Option<Class>,
-    /// The most processors it may use, such as 0.5.
+    /// CPU limit in cores, such as 0.5.
     pub cpu: Option<f64>,
-    /// The most bytes it may hold.
+    /// Memory limit in bytes.
     pub memory: Option<u64>,
     /// How soon it has to run when it is due, or take a sample that was written.
     pub deadline: Option<Duration>,
 }
 
-/// What a node is for, the most urgent first.
+/// A resource class, the most urgent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Class {
-    /// It has little to do, and must do it at once.
+    /// Little work that must not be delayed.
     Control,
-    /// It keeps or carries samples, and must lose none.
+    /// Stores or forwards samples, and must lose none.
     Record,
-    /// It computes, and may be late.
+    /// Computes, and may lag.
     Compute,
-    /// It shows, and may leave out.
+    /// Displays samples, and may skip some.
     View,
 }
 
@@ -102,13 +101,13 @@ pub struct Host {
     pub name: String,
     /// How it is reached.
     pub reach: Reach,
-    /// After this long without a word it counts as dead.
+    /// After this long without a message it counts as dead.
     pub timeout: Duration,
     /// Where the file names it.
     pub origin: Span,
 }
 
-/// The way to a host.
+/// How a host is reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reach {
     /// `ssh` starts an agent there for this run.
@@ -126,7 +125,7 @@ pub enum Reach {
     Agent {
         /// `HOST` or `HOST:PORT`.
         address: String,
-        /// File with the agent's key, as good as from the working directory.
+        /// File with the agent's key; the path resolves from the working directory.
         key: PathBuf,
     },
 }

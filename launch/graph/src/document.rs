@@ -1,4 +1,4 @@
-//! One value in YAML or JSON, with a place for each part of it: what people type on a command line.
+//! One YAML or JSON value from a command line, with the source location of each part.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use tidewire_yaml::{Content, Node, Problem, Source, Span, Value, read, typed};
 
 use crate::error::GraphError;
 
-/// A value and where its parts stand.
+/// A value and the source locations of its parts.
 ///
 /// ```
 /// use tidewire_graph::Document;
@@ -39,18 +39,17 @@ impl Document {
         }
     }
 
-    /// The value; what JSON has no number for is `"NaN"`, `"Infinity"` and `"-Infinity"`.
+    /// The value as JSON. Non-finite numbers become `"NaN"`, `"Infinity"` and `"-Infinity"`.
     pub fn to_json(&self) -> Json {
         json(&self.root)
     }
 
-    /// Where the value at a path (`pose.position[2]`; empty: all of it) stands, else the nearest value
-    /// around it that is there.
+    /// The location of the value at a path (`pose.position[2]`; empty: the root), else of the nearest enclosing value.
     pub fn place(&self, path: &str) -> Span {
         self.find(path).0.span.clone()
     }
 
-    /// Where the key `name` of the map at `path` stands.
+    /// The location of the key `name` in the map at `path`.
     pub fn key(&self, path: &str, name: &str) -> Option<Span> {
         let (Node { value: Value::Map(entries), .. }, "") = self.find(path) else { return None };
         entries.iter().find(|(key, _)| key.text == name).map(|(key, _)| key.span.clone())
@@ -129,7 +128,7 @@ mod tests {
         let at = |path: &str| (value.place(path).line, value.place(path).column);
         assert_eq!(at("a.b[0]"), (2, 7));
         assert_eq!(at("a.b[1].c"), (2, 15));
-        // Where something is missing, what should hold it.
+        // A missing value has the location of its parent.
         assert_eq!(at("a.b[1].d"), at("a.b[1]"));
         assert_eq!(value.key("a.b[1]", "c").unwrap().column, 12);
         assert!(value.key("a.b[1]", "d").is_none() && value.key("a.x", "b").is_none());

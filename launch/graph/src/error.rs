@@ -1,4 +1,4 @@
-//! Why a launch file gives no graph.
+//! Errors in reading a launch file.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! The graph a launch file comes to: nodes in the order they start, everything resolved.
+//! The resolved graph of a launch file: nodes in start order.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -61,14 +61,14 @@ pub struct Node {
     pub domain: u16,
     /// Prefix of its topics, empty for none. See [`Node::topic`].
     pub namespace: String,
-    /// As of its site.
+    /// Those of its site.
     pub interfaces: Vec<String>,
-    /// As of its site.
+    /// Those of its site.
     pub peers: Vec<String>,
     pub command: Command,
     /// From the name the node knows to the name on the bus, before the namespace.
     pub remaps: Vec<(String, String)>,
-    /// `FILE[::PROFILE]` or a shipped profile; a file's path is as good as from the working directory.
+    /// `FILE[::PROFILE]` or a shipped profile; a file's path resolves from the working directory.
     pub qos: Option<String>,
     /// Names of nodes that must be ready before this one starts.
     pub needs: Vec<String>,
@@ -119,7 +119,7 @@ pub(crate) fn qualify(namespace: &str, name: &str) -> String {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Command {
-    /// A kind of ours with its parameters, checked against its [`crate::KindSchema`].
+    /// A built-in kind with its parameters, checked against its [`crate::KindSchema`].
     Builtin { kind: String, params: Map<String, Value> },
     /// Any program.
     Executable {
@@ -160,7 +160,7 @@ pub enum ReadyWhen {
     After(Duration),
     /// When a line of its output matches this regular expression.
     Log(String),
-    /// When it says so itself: the default of built-in kinds.
+    /// When it signals readiness itself: the default of built-in kinds.
     Signal,
 }
 

@@ -1,9 +1,8 @@
 //! Launch files: YAML in, a checked graph of nodes in start order out.
 //!
-//! The room knows the file format and nothing of processes, buses or kinds: the caller brings the kinds'
-//! schemas and runs the result. Of ours it uses only `tidewire-yaml`. Start at [`load`], which gives a [`Graph`] or
-//! every problem with file, line, column and remedy; [`to_mermaid`] and [`to_dot`] draw it. [`Document`] reads a
-//! single value the same way.
+//! This crate knows the file format and nothing of processes, buses or kinds: the caller supplies the kinds' schemas and runs the result.
+//! Start at [`load`], which returns a [`Graph`] or every problem with file, line, column and remedy; [`to_mermaid`] and [`to_dot`] draw it.
+//! [`Document`] reads a single value the same way.
 //!
 //! ```
 //! use tidewire_graph::{Command, KindSchema, Options, ParamSpec, ParamType, TopicHint, parse};
@@ -45,32 +44,7 @@
 //!
 //! # The file
 //!
-//! | key | what it holds |
-//! |---|---|
-//! | `version` | `1` |
-//! | `args` | arguments by name: a default value, or `{default, help, choices}`; without default it must be given |
-//! | `sites` | places by name, each `{domain, namespace}` |
-//! | `hosts` | other computers by name, each `{ssh, options, program, dir}` or `{agent, key}`, with `timeout` (10s) |
-//! | `site`, `domain`, `namespace`, `qos`, `env` | for all nodes of the file that do not say otherwise (`namespace` and `env` add up) |
-//! | `nodes` | nodes by name, or a list with `name` in each |
-//! | `include` | files, each a path or `{file, args, namespace, site, domain, if, unless}`; paths start at this file's folder; `namespace` goes before node names and topics |
-//! | `x-…` | anything, to hang YAML anchors on (`<<: *anchor` merges) |
-//!
-//! A node:
-//!
-//! | key | what it holds |
-//! |---|---|
-//! | `kind`, `params` | a built-in kind and its parameters, or else: |
-//! | `run`, `cwd` | a program and its arguments as a list, or as one line with quotes; the folder it runs in |
-//! | `site`, `domain` | where it is; the site brings the domain |
-//! | `namespace`, `remap` | prefix of its topics; other names for them (`/name` is under no namespace) |
-//! | `qos` | `FILE.xml[::PROFILE]` or the name of a shipped profile |
-//! | `needs` | nodes that must be ready first; `name?` only if it runs |
-//! | `ready` | `signal` (built-in kinds), `started` (programs), `{after: 2s}` or `{log: "regex"}`, with `timeout` (30s) |
-//! | `respawn` | `on-failure`, `always`, `never`, or `{policy, backoff: 500ms, max_backoff: 10s, max: 5}` (`max: unlimited`) |
-//! | `resources`, `host` | `{class, cpu, memory, pin, deadline}`, and the hosts it may run on: see [`Deployment`] |
-//! | `if`, `unless` | a condition: `${arg}`, words, `==`, `!=`, `and`, `or`, `not`, brackets |
-//! | `env`, `cpu`, `nice`, `stop_timeout` | environment, CPUs (`[0, 2]`, `0-3`), priority, time to end before it is killed (5s) |
+//! `launch/launch.schema.json` lists every key, and docs/launch.md explains them.
 //!
 //! In every value, `${name}` is an argument, `${env:NAME}` or `${env:NAME:-default}` the environment,
 //! `${launch_dir}` the file's folder, and `$${` a plain `${`. Inside `{…}` and `[…]` YAML wants quotes

@@ -21,7 +21,7 @@ pub struct KindSchema {
     pub name: &'static str,
     pub help: &'static str,
     pub params: Vec<ParamSpec>,
-    /// Topics it reads, for pictures and checks.
+    /// Topics it reads, for diagrams and checks.
     pub reads: Vec<TopicHint>,
     /// Topics it writes.
     pub writes: Vec<TopicHint>,
@@ -58,11 +58,11 @@ impl ParamSpec {
 pub enum ParamType {
     /// `true` or `false`.
     Bool,
-    /// A whole number.
+    /// An integer.
     Int,
     /// Any number.
     Float,
-    /// Text; numbers are taken as they are written.
+    /// A string; numbers are taken as they are written.
     String,
     /// A number and a unit (`250ms`, `10s`, `1h`); stays text.
     Duration,
@@ -85,9 +85,9 @@ impl ParamType {
     pub fn expected(&self) -> String {
         match self {
             Self::Bool => "true or false".to_owned(),
-            Self::Int => "a whole number".to_owned(),
+            Self::Int => "an integer".to_owned(),
             Self::Float => "a number".to_owned(),
-            Self::String => "text".to_owned(),
+            Self::String => "a string".to_owned(),
             Self::Duration => "a duration such as 250ms or 10s".to_owned(),
             Self::Path | Self::InputFile => "a path".to_owned(),
             Self::Choice(words) => format!("one of {}", words.join(", ")),

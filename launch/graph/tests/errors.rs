@@ -47,12 +47,12 @@ nodes:
         ),
         [
             "l.yaml:5:20: `rate` is a number, and `fast` is not",
-            "l.yaml:5:32: `seed` is a whole number, and `1.5` is not",
+            "l.yaml:5:32: `seed` is an integer, and `1.5` is not",
             "l.yaml:5:45: `faults` is true or false, and `maybe` is not",
             "l.yaml:5:58: `mode` is one of calm, rough, and `ruogh` is not",
             "l.yaml:5:73: `period` is a duration such as 250ms or 10s, and `5` is not",
             "l.yaml:7:11: `record` needs the parameter `dir`",
-            "l.yaml:8:22: `topics` is a list, each text, and here is a map",
+            "l.yaml:8:22: `topics` is a list, each a string, and here is a map",
         ]
     );
 }
@@ -82,8 +82,8 @@ nodes:
         [
             "l.yaml:2:10: version `2` of launch files is not known here",
             "l.yaml:3:1: a launch file has no key `colour`",
-            "l.yaml:4:25: a DDS domain is a whole number, and `300` is not one here",
-            "l.yaml:4:37: `hall7` is no IP address",
+            "l.yaml:4:25: a DDS domain is an integer, and `300` is not one here",
+            "l.yaml:4:37: `hall7` is not an IP address",
             "l.yaml:4:57: the site `hall` has no domain",
             "l.yaml:6:13: no kind of node is called `nothing`",
             "l.yaml:7:12: a node has either `kind` or `run`, not both",
@@ -92,16 +92,16 @@ nodes:
             "l.yaml:10:12: `run` has a `'` that is not closed",
             "l.yaml:11:21: no site `plnat`",
             "l.yaml:11:39: needs `a1`, and there is no such node",
-            "l.yaml:11:50: `nice` is a whole number, and `50` is not one here",
+            "l.yaml:11:50: `nice` is an integer, and `50` is not one here",
             "l.yaml:11:68: `stop_timeout` is a duration, not `5`",
-            "l.yaml:11:76: `0-x` is no CPU",
+            "l.yaml:11:76: `0-x` is not a CPU",
             "l.yaml:12:26: `params` are for built-in kinds",
             "l.yaml:13:21: `cwd` is for programs that `run` starts",
             "l.yaml:13:54: `soon` is no readiness",
             "l.yaml:13:78: `sometimes` is no respawn policy",
             "l.yaml:13:115: max_backoff is shorter than backoff (5s)",
             "l.yaml:14:23: `ready` has both `after` and `log`",
-            "l.yaml:14:28: `log` is no regular expression: unclosed group",
+            "l.yaml:14:28: `log` is not a regular expression: unclosed group",
             "l.yaml:14:50: `env` is a map, and here is a list",
             "l.yaml:14:66: `a` is one value, and here is a list",
             "l.yaml:15:3: `j k` cannot name a node",
@@ -110,21 +110,21 @@ nodes:
 }
 
 #[test]
-fn a_circle_of_needs() {
+fn a_cycle_of_needs() {
     assert_eq!(
         error(
             "nodes:\n  a: {run: x, needs: b}\n  b: {run: x, needs: c}\n  c: {run: x, needs: [a]}\n",
             &[]
         ),
         "\
-l.yaml:4:23: nodes need each other in a circle: a -> b -> c -> a
+l.yaml:4:23: nodes need each other in a cycle: a -> b -> c -> a
   |
 4 |   c: {run: x, needs: [a]}
   |                       ^
-  = take out one `needs` of the circle"
+  = remove one `needs` of the cycle"
     );
     let own = heads("nodes: {a: {run: x, needs: a}}", &[]);
-    assert_eq!(own, ["l.yaml:1:28: nodes need each other in a circle: a -> a"]);
+    assert_eq!(own, ["l.yaml:1:28: nodes need each other in a cycle: a -> a"]);
 }
 
 #[test]
@@ -155,10 +155,10 @@ argument:1:1: the launch file has no argument `sped`
     assert_eq!(
         heads(file, &["speed:=fast", "mode:=c", "on:=3", "speed", "on:=4"]),
         [
-            "argument:1:1: `speed` is no argument",
+            "argument:1:1: `speed` is not an argument",
             "argument:1:1: `on` is given twice",
             "argument:1:5: `on` is true or false, and `3` is not",
-            "argument:1:7: `c` is no choice of `mode`",
+            "argument:1:7: `c` is not a choice of `mode`",
             "argument:1:8: `speed` is a number, and `fast` is not",
             "l.yaml:2:57: the argument `must` has no value",
         ]
@@ -235,7 +235,7 @@ l.yaml:2:1: a tab as indentation, which YAML forbids
 }
 
 #[test]
-fn malformed_yaml_gets_a_remedy_for_the_usual_mistakes() {
+fn malformed_yaml_gets_a_remedy_for_common_errors() {
     for (text, remedy) in [
         ("args: {v: 1}\nnodes: {a: {run: x, if: ${v}}}", "put quotes around it"),
         ("args: {v: 1}\nnodes:\n  a: {run: [x, ${v}]}", "put quotes around it"),
@@ -308,7 +308,7 @@ fn includes_that_go_wrong() {
         [
             "a.yaml:1:26: cannot read gone.yaml: No such file or directory (os error 2)",
             "a.yaml:1:38: the include has no file",
-            "b.yaml:2:10: files include each other in a circle: a.yaml -> b.yaml -> a.yaml",
+            "b.yaml:2:10: files include each other in a cycle: a.yaml -> b.yaml -> a.yaml",
         ]
     );
     assert_eq!(
@@ -404,7 +404,7 @@ fn a_file_is_read_however_an_editor_saves_it() {
 }
 
 #[test]
-fn a_mistake_has_its_place_whatever_ends_the_lines() {
+fn an_error_has_its_location_with_any_line_ending() {
     let text = "\u{feff}nodes:\n  crane1:\n    kind: sim.pmup\n";
     for end in ["\n", "\r\n", "\r"] {
         let error = saved(text.replace('\n', end).as_bytes()).unwrap_err();

@@ -296,7 +296,7 @@ include:
 }
 
 #[test]
-fn pictures_show_sites_topics_and_needs() {
+fn diagrams_show_sites_topics_and_needs() {
     let graph = graph(
         "
 sites: {plant: {domain: 10}}

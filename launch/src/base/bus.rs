@@ -1,4 +1,4 @@
-//! The arguments every bus-facing command takes.
+//! The options of every command that joins the bus, and how it joins.
 
 use std::path::PathBuf;
 
@@ -11,7 +11,7 @@ use tidewire_qos::{DataRepresentation, Profile, Qos};
 use super::error::Remedy;
 use super::output;
 
-/// Which domain, which types, which QoS.
+/// The domain, types and QoS of a command.
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(next_help_heading = "Bus")]
 pub struct Bus {
@@ -19,7 +19,7 @@ pub struct Bus {
     #[arg(long, value_name = "N", default_value_t = 0, env = "TIDEWIRE_DOMAIN", value_parser = clap::value_parser!(u16).range(0..=232))]
     pub domain: u16,
 
-    /// Folder with IDL (*.idl) or ROS 2 (*.msg, *.srv, *.action) types; may be given again
+    /// Folder with IDL (*.idl) or ROS 2 (*.msg, *.srv, *.action) types (repeatable)
     #[arg(long, value_name = "DIR")]
     pub types: Vec<PathBuf>,
 
@@ -35,16 +35,15 @@ pub struct Bus {
     pub name: Option<String>,
 }
 
-/// How a participant finds others.
+/// Discovery settings of a participant.
 #[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Network {
-    /// Network interface by name or address, may be given again [default: all]
+    /// Network interface by name or address [default: all] (repeatable)
     #[arg(long = "interface", value_name = "NAME")]
     pub interfaces: Vec<String>,
 
-    /// Address of a host to look for participants on instead of by multicast, may be given again;
-    /// beyond this host on the Cyclone backend only
+    /// Host for unicast discovery instead of multicast; remote hosts need the Cyclone backend (repeatable)
     #[arg(long = "peer", value_name = "ADDRESS")]
     pub peers: Vec<String>,
 }
@@ -61,13 +60,12 @@ impl Bus {
         registry(&self.types)
     }
 
-    /// The profile of `--qos`.
     pub fn profile(&self) -> anyhow::Result<Option<Profile>> {
         profile(self.qos.as_deref())
     }
 }
 
-/// Joins a domain over `network`, as the profile of `qos` says.
+/// Joins a domain over `network`, with the profile that `qos` names.
 pub fn join(
     domain: u16,
     name: &str,
@@ -77,7 +75,7 @@ pub fn join(
     build(Participant::builder(), domain, name, network, qos)
 }
 
-/// The same over DDS alone, also between processes of this host.
+/// As [`join`], but over DDS only, also between processes of this host.
 pub fn join_dds(
     domain: u16,
     name: &str,
@@ -88,7 +86,7 @@ pub fn join_dds(
     build(builder, domain, name, network, qos)
 }
 
-/// The same from a builder that says more.
+/// As [`join`], with a builder that the caller has configured.
 pub fn build(
     builder: Builder,
     domain: u16,
@@ -106,11 +104,10 @@ pub fn build(
         .remedy("run `tidewire doctor`: it checks multicast, socket buffers and shared memory")
 }
 
-/// Files of one folder that are named each when they cannot be used; of more only the number is told.
+/// Warnings name this many unusable files of a folder, and count the rest.
 const MAX_NAMED_FILES: usize = 10;
 
-/// The shipped types and those in `dirs`. A file that cannot be used costs only itself, and is named on
-/// standard error.
+/// The shipped types and those in `dirs`. An unusable file is skipped with a warning on standard error.
 pub fn registry(dirs: &[PathBuf]) -> anyhow::Result<TypeRegistry> {
     let mut registry = tidewire_types::registry();
     // Files of one folder may include those of another.
@@ -127,7 +124,7 @@ pub fn registry(dirs: &[PathBuf]) -> anyhow::Result<TypeRegistry> {
         }
         let mut unusable = loaded.unusable.into_iter();
         if !dir.is_dir() || loaded.types.is_empty() {
-            // There is nothing else to go on with.
+            // Without any usable type, the first error is fatal.
             unusable.next().map_or(Ok(()), Err).with_context(cannot)?;
         }
         for error in unusable.by_ref().take(MAX_NAMED_FILES) {
@@ -144,7 +141,6 @@ pub fn registry(dirs: &[PathBuf]) -> anyhow::Result<TypeRegistry> {
     Ok(registry)
 }
 
-/// The profile `spec` names, if any.
 pub fn profile(spec: Option<&str>) -> anyhow::Result<Option<Profile>> {
     spec.map(|spec| tidewire_qos::load(spec).with_context(|| format!("cannot use QoS `{spec}`")))
         .transpose()

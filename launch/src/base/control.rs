@@ -1,9 +1,8 @@
-//! What the launcher and its nodes say to each other: one JSON object per line over a Unix socket.
+//! The control protocol between the launcher and its nodes: one JSON object per line over a Unix socket.
 //!
-//! A node finds the socket's path in the environment variable `TIDEWIRE_CONTROL` and its name in
-//! `TIDEWIRE_NODE`. Any program may speak this: it says hello, then `ready`, then now and then what
-//! it counted; it is told when to stop. One that does not counts as ready once it runs and is
-//! stopped with SIGTERM.
+//! A node finds the socket's path in the environment variable `TIDEWIRE_CONTROL` and its name in `TIDEWIRE_NODE`. Any program may use the
+//! protocol: it sends `hello`, then `ready`, then its counts periodically, and receives `stop`. A program that does not use it counts as
+//! ready once it runs, and is stopped with SIGTERM.
 //!
 //! ```text
 //! node → launcher   {"hello":{"node":"plant/pump1","pid":4711}}
@@ -27,50 +26,44 @@ use super::neighbour::Neighbourhood;
 /// Environment variable with the path of the launcher's socket.
 pub const SOCKET_ENV: &str = "TIDEWIRE_CONTROL";
 
-/// Environment variable with the node's full name.
 pub const NODE_ENV: &str = "TIDEWIRE_NODE";
 
-/// In the details of a [`Report`]: the node has got a signal to end.
+/// Key in the details of a [`Report`]: the node has received a termination signal.
 pub const SIGNALLED: &str = "signalled";
 
-/// From a node to the launcher.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FromNode {
-    /// Who speaks on this connection.
+    /// Identifies the node on this connection.
     Hello {
         /// Full name, as the launcher gave it.
         node: String,
-        /// Process id.
         pid: u32,
     },
     /// Its readers and writers exist: nodes that need it may start.
     Ready(bool),
-    /// What it counted so far.
+    /// Its counts so far.
     Stats(Report),
-    /// How long samples took since it said so last.
+    /// Latencies measured since the last such message.
     Latency(Vec<Measured>),
-    /// What it counted in all; nothing more follows.
+    /// Its final counts; no message follows.
     Final(Report),
 }
 
-/// From the launcher to a node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ToNode {
-    /// Stop.
     Stop(How),
-    /// The nodes of the graph, once a second. Recorders with a page hear of them, and nobody else.
+    /// An overview of all nodes, once a second. Sent only to recorders with a dashboard.
     Nodes(Neighbourhood),
-    /// How to work from now on. Built-in nodes alone are told.
+    /// New settings from the resource manager. Sent only to built-in nodes.
     Tune(Tuning),
-    /// Give back memory that is not needed. Built-in nodes alone are told.
+    /// Release unused memory. Sent only to built-in nodes.
     Tidy,
-    /// The launcher has begun to stop the graph, and will say when. Built-in nodes alone are told.
+    /// The shutdown has begun, and `Stop` will follow. Sent only to built-in nodes.
     Stopping,
 }
 
-/// How to stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum How {
@@ -78,14 +71,12 @@ pub enum How {
     Drain,
 }
 
-/// What a node counted.
+/// The counts and status of a node.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Report {
-    /// Whether it has all it needs to work.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub ready: bool,
-    /// By topic name.
     pub topics: BTreeMap<String, TopicReport>,
     /// How far behind it is, ms.
     #[serde(skip_serializing_if = "is_zero")]
@@ -93,40 +84,39 @@ pub struct Report {
     /// Bytes of its recording, if it keeps one.
     #[serde(skip_serializing_if = "is_none")]
     pub bytes_on_disk: u64,
-    /// Something a person should know.
+    /// A status line for the user.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub note: String,
-    /// What else its kind counts.
+    /// Further metrics, specific to its kind.
     #[serde(skip_serializing_if = "serde_json::Value::is_null")]
     pub details: serde_json::Value,
 }
 
-/// What a node counted on one topic.
+/// A node's counts on one topic.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct TopicReport {
     /// Samples handed to the bus.
     #[serde(skip_serializing_if = "is_none")]
     pub written: u64,
-    /// Samples that the bus refused, or the recording.
+    /// Samples that the bus or the recording refused.
     #[serde(skip_serializing_if = "is_none")]
     pub refused: u64,
-    /// Samples handed to the bus that nobody read.
+    /// Samples written while no reader matched.
     #[serde(skip_serializing_if = "is_none")]
     pub unread: u64,
     /// Samples taken from the bus.
     #[serde(skip_serializing_if = "is_none")]
     pub received: u64,
-    /// Samples the bus knows it lost on the way here.
+    /// Samples that the bus reports as lost.
     #[serde(skip_serializing_if = "is_none")]
     pub lost: u64,
-    /// Samples a filter kept back.
+    /// Samples that a filter rejected.
     #[serde(skip_serializing_if = "is_none")]
     pub filtered: u64,
     /// Samples on disk, acknowledged.
     #[serde(skip_serializing_if = "is_none")]
     pub recorded: u64,
-    /// Payload bytes received.
     #[serde(skip_serializing_if = "is_none")]
     pub bytes: u64,
     /// Time from writing to reception: median and 99th percentile, µs.

@@ -13,7 +13,7 @@ use super::neighbour::Neighbourhood;
 
 type Source = Box<dyn Fn() -> Report + Send + Sync>;
 
-/// What a node and those who run it know of each other: its counts, the nodes beside it, and how it is to work.
+/// Connects a node with its runner: the node's counts, an overview of the other nodes, and the resource manager's settings.
 #[derive(Clone, Default)]
 pub struct Counts {
     source: Arc<Mutex<Option<Source>>>,
@@ -24,7 +24,7 @@ pub struct Counts {
 }
 
 impl Counts {
-    /// The node says how its counts are read from now on.
+    /// Sets the function that reads the node's counts from now on.
     pub fn provide(&self, source: impl Fn() -> Report + Send + Sync + 'static) {
         *self.source.lock() = Some(Box::new(source));
     }
@@ -34,7 +34,7 @@ impl Counts {
         self.source.lock().as_ref().map(|source| source()).unwrap_or_default()
     }
 
-    /// The launcher says which nodes there are.
+    /// Stores the launcher's overview of all nodes.
     pub fn meet(&self, neighbours: Neighbourhood) {
         *self.neighbours.lock() = neighbours;
     }
@@ -44,19 +44,19 @@ impl Counts {
         self.neighbours.lock().clone()
     }
 
-    /// The launcher says how to work.
+    /// Applies settings of the resource manager.
     pub fn tune(&self, tuning: Tuning) {
         tuning.waiting.choose();
         self.shows.store(tuning.shows.unwrap_or(0), Ordering::Relaxed);
         self.commit_ms.store(tuning.commit_ms.unwrap_or(0), Ordering::Relaxed);
     }
 
-    /// Of how many samples a viewer is to show one.
+    /// A viewer displays one in this many samples.
     pub fn shows(&self) -> &AtomicU32 {
         &self.shows
     }
 
-    /// Has a store commit as often as the launcher has said, if it has.
+    /// Applies the resource manager's commit interval to a store, if it has set one.
     pub fn pace(&self, store: &Store) {
         match self.commit_ms.load(Ordering::Relaxed) {
             0 => {}

@@ -1,4 +1,4 @@
-//! How a command fails: what went wrong, why, what to do; and the exit code that says which it was.
+//! Errors of commands: message, causes, remedies and exit code.
 
 use std::fmt;
 use std::path::Path;
@@ -7,19 +7,12 @@ use anyhow::anyhow;
 
 use super::output;
 
-/// The arguments make no sense together: exit code 2.
-#[derive(Debug)]
+/// Wrong usage: exit code 2.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
 pub struct Usage(pub String);
 
-impl fmt::Display for Usage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for Usage {}
-
-/// A way out, put under an error with [`Remedy::remedy`].
+/// An error with a remedy, see [`Remedy::remedy`].
 #[derive(Debug)]
 struct Hint {
     text: String,
@@ -38,7 +31,6 @@ impl std::error::Error for Hint {
     }
 }
 
-/// Adds to an error what its reader can do.
 pub trait Remedy<T> {
     /// `hint` is a sentence in the imperative.
     fn remedy(self, hint: impl Into<String>) -> anyhow::Result<T>;
@@ -50,19 +42,12 @@ impl<T, E: Into<anyhow::Error>> Remedy<T> for Result<T, E> {
     }
 }
 
-/// The work was done and its answer is no (a check found problems): exit code 1, already told.
-#[derive(Debug)]
+/// The command has already printed its negative result, such as the problems that a check found: exit code 1.
+#[derive(Debug, thiserror::Error)]
+#[error("the problems above")]
 pub struct AlreadyReported;
 
-impl fmt::Display for AlreadyReported {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the problems above")
-    }
-}
-
-impl std::error::Error for AlreadyReported {}
-
-/// The work was done, but without damaged parts of a recording, of which warnings have told: exit code 1.
+/// Fails with exit code 1 if a command skipped damaged parts of a recording. Warnings have already named them.
 pub fn left_out(damaged: u64, dir: &Path) -> anyhow::Result<()> {
     let parts = match damaged {
         0 => return Ok(()),

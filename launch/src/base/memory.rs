@@ -1,13 +1,13 @@
-//! The memory of this process: how the allocator keeps it, giving it back, locking it.
+//! The memory of this process: allocator settings, trimming and locking.
 
 use rustix::mm::{MlockAllFlags, mlockall};
 use tidewire_resources::host::Abilities;
 
-/// Threads that answer questions give their memory back to others. Unless told, the allocator keeps eight times as many
-/// pools as there are cores, and each keeps what its largest answer took.
+/// Limits the allocator's arenas, so that query threads share freed memory. By default glibc keeps eight arenas per core, and each keeps
+/// what its largest result took.
 ///
-/// Batches of rows are some MB large, and soon gone. To give their memory back to the system each time, and to get it again, takes
-/// a recorder a tenth of its time.
+/// Also raises the thresholds for returning memory. Batches of rows are a few MB large and short-lived: unmapping and mapping them each
+/// time costs a recorder a tenth of its CPU time.
 #[cfg(target_env = "gnu")]
 pub fn share() {
     let cores = std::thread::available_parallelism().map_or(2, |cores| cores.get().max(2));
@@ -18,7 +18,7 @@ pub fn share() {
         (libc::M_TRIM_THRESHOLD, 128 << 20),
     ];
     for (name, number) in numbers {
-        // SAFETY: it sets a number, before there are other threads.
+        // SAFETY: `mallopt` sets a parameter, before any other thread exists.
         unsafe { libc::mallopt(name, number) };
     }
 }
@@ -26,7 +26,7 @@ pub fn share() {
 #[cfg(not(target_env = "gnu"))]
 pub fn share() {}
 
-/// Gives the system what writers and the allocator keep for later.
+/// Returns the memory that writers and the allocator have cached to the system.
 pub fn tidy() {
     tidewire_bus::tidy_writers();
     // SAFETY: any thread may call it at any time.
@@ -36,7 +36,7 @@ pub fn tidy() {
     };
 }
 
-/// Keeps every page in memory once it has been used, if the host allows that. The launcher says so where it does not.
+/// Locks each page into memory once it is touched, if the host allows that. Otherwise the launcher warns.
 pub fn lock() {
     let all = MlockAllFlags::CURRENT | MlockAllFlags::FUTURE | MlockAllFlags::ONFAULT;
     if Abilities::may_lock() {

@@ -13,3 +13,12 @@ pub mod screen;
 pub mod spec;
 pub mod stop;
 pub mod time;
+
+pub use bus::Bus;
+pub use control::{Report, TopicReport};
+pub use counts::Counts;
+pub use error::{AlreadyReported, Remedy, Usage};
+pub use progress::Progress;
+pub use screen::Screen;
+pub use spec::{BusSpec, NodeSpec};
+pub use stop::Stop;

@@ -1,4 +1,4 @@
-//! How the command line talks: colours only on a terminal, sizes and times people read.
+//! Output of the command line: colours only on a terminal, and readable sizes and times.
 
 use std::borrow::Cow;
 use std::io::{self, IsTerminal, Write};
@@ -17,7 +17,7 @@ pub fn paint(style: &str, text: &str) -> String {
     if coloured() { format!("\x1b[{style}m{text}\x1b[0m") } else { text.to_owned() }
 }
 
-/// Whether the exit code is the answer.
+/// See [`set_exit_code_is_result`].
 static EXIT_CODE_IS_RESULT: AtomicBool = AtomicBool::new(false);
 
 /// Whether the reader of standard output has gone.
@@ -26,13 +26,12 @@ static UNREAD: AtomicBool = AtomicBool::new(false);
 /// Whether text is missing from standard output.
 static INCOMPLETE: AtomicBool = AtomicBool::new(false);
 
-/// The exit code is the answer of this command: it goes on to its end also where its text cannot be
-/// written.
+/// Declares that the exit code is the command's result, so the command runs to its end even if its output cannot be written.
 pub fn set_exit_code_is_result() {
     EXIT_CODE_IS_RESULT.store(true, Ordering::Relaxed);
 }
 
-/// Whether text could not be written, which is told and a failure.
+/// Whether some output could not be written. That has been reported, and fails the command.
 pub fn is_incomplete() -> bool {
     INCOMPLETE.load(Ordering::Relaxed)
 }
@@ -68,13 +67,12 @@ pub fn say(line: &str) {
     print(&format!("{line}\n"));
 }
 
-/// Prints to standard error, made [`plain_lines`]. It may be closed: that ends nothing.
+/// Prints to standard error, escaped by [`plain_lines`]. A closed stream is ignored.
 pub fn note(line: &str) {
     let _ = writeln!(io::stderr().lock(), "{}", plain_lines(line));
 }
 
-/// What others have named or written, such as a topic, as a terminal may show it: control characters,
-/// which could move the cursor or rewrite what stands there, as escapes.
+/// Escapes control characters in untrusted text, such as a topic name. They could move the cursor or overwrite the terminal.
 pub fn plain(text: &str) -> Cow<'_, str> {
     escaped(text, &[])
 }
@@ -96,7 +94,6 @@ fn escaped<'a>(text: &'a str, but: &[char]) -> Cow<'a, str> {
     Cow::Owned(out)
 }
 
-/// Prints a value as indented JSON.
 pub fn json<T: serde::Serialize>(value: &T) -> anyhow::Result<()> {
     say(&serde_json::to_string_pretty(value)?);
     Ok(())
@@ -113,7 +110,7 @@ pub fn json_lines(values: &[serde_json::Value]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What people ask of an endpoint's policies first, and what it announces.
+/// An endpoint's main QoS policies, and the data that it announces.
 pub fn policies(qos: &Qos) -> String {
     let mut text = format!("{}, {}, {}", qos.reliability, qos.durability, qos.history);
     if qos.partition.iter().any(|name| !name.is_empty()) {
@@ -179,7 +176,7 @@ pub fn table(headers: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> S
     painted_table(headers, rows.into_iter().map(plain))
 }
 
-/// As [`table`], of cells that may have styles: text of others goes through [`plain`] before.
+/// As [`table`], for cells that may have styles. The caller passes untrusted text through [`plain`].
 pub fn painted_table(headers: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
     let mut table = Table::new();
     table.load_preset(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
@@ -202,12 +199,12 @@ pub fn painted_table(headers: &[&str], rows: impl IntoIterator<Item = Vec<String
     text.lines().enumerate().map(style).collect()
 }
 
-/// A name as a statement of SQL has it.
+/// Quotes an SQL identifier.
 pub fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
-/// A word as a shell takes it, in quotes where it needs them.
+/// Quotes a word for a shell, if it needs quotes.
 pub fn shell_word(text: &str) -> String {
     let plain = |c: char| c.is_alphanumeric() || "_-./:=@%+,".contains(c);
     if !text.is_empty() && text.chars().all(plain) {
@@ -222,7 +219,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn policies_that_are_not_the_usual_are_told() {
+    fn non_default_policies_are_listed() {
         let mut qos = Qos::event();
         assert_eq!(policies(&qos), "RELIABLE, TRANSIENT_LOCAL, KEEP_LAST(64)");
         qos.partition = vec!["plant/east".into(), "plant/n*".into()];

@@ -1,16 +1,17 @@
-//! This process: what it needs before any command, and how it starts another one of its kind.
+//! Set-up of this process, and how it starts another `tidewire` process.
 
 use std::ffi::OsString;
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{Once, OnceLock};
 
 use tidewire_bus::{BACKEND_VARIABLE, Backend};
 use tracing_subscriber::EnvFilter;
 
-/// Program and arguments, where this is not a program of its own.
+/// The program and arguments that run `tidewire`, if it is embedded in another program.
 static SELF_COMMAND: OnceLock<Vec<OsString>> = OnceLock::new();
 
-/// What `--dds` or its variable says.
+/// The value of `--dds` or its environment variable.
 static NAMED_BACKEND: OnceLock<Backend> = OnceLock::new();
 
 /// The DDS implementation that the user has named, if any.
@@ -18,12 +19,11 @@ pub fn named_backend() -> Option<Backend> {
     NAMED_BACKEND.get().copied()
 }
 
-/// Says how [`self_command`] comes here.
 pub fn set_self_command(words: Vec<OsString>) {
     SELF_COMMAND.get_or_init(|| words);
 }
 
-/// The interpreter that this runs in, if it does.
+/// The interpreter that embeds this process, if any.
 pub fn interpreter() -> Option<&'static OsString> {
     SELF_COMMAND.get()?.first()
 }
@@ -38,7 +38,8 @@ pub fn self_command() -> std::io::Result<Command> {
     Ok(command)
 }
 
-/// The first call counts. Participants use `dds`, else what the environment names, else Cyclone DDS where the build has it.
+/// Sets up logging, the DDS backend, the file limit and tiers, on the first call only. Participants use `dds`, else the backend that the
+/// environment names, else Cyclone DDS if it is built in.
 pub fn prepare(verbose: u8, dds: Option<Backend>) {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
@@ -54,52 +55,25 @@ pub fn prepare(verbose: u8, dds: Option<Backend>) {
     });
 }
 
-/// A question about years opens more files than a shell allows at first.
+/// A query over years of data opens more files than the default soft limit allows.
 fn open_more_files() {
     use rustix::process::{Resource, getrlimit, setrlimit};
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
     if let Err(error) = setrlimit(Resource::Nofile, limit) {
-        tracing::debug!(%error, "no more files can be open at a time than before");
+        tracing::debug!(%error, "cannot raise the limit of open files");
     }
 }
 
-/// Log lines go to standard error, so that standard output stays for answers.
+/// Logs to standard error, so that standard output has only results.
 fn log(verbose: u8) {
     let level = ["warn", "info", "debug"][usize::from(verbose.min(2))];
-    // Dependencies are chatty about what is ours to say. RustDDS's writer takes it for an error that the
-    // sample which introduces us to Cyclone DDS is for nobody, and its sockets leave groups that they never joined. openraft tells
-    // of every attempt to reach a recorder that has stopped.
+    // Silences false alarms of dependencies. RustDDS's writer logs an error when the sample that announces us to Cyclone DDS has no reader,
+    // and its sockets leave groups that they never joined. openraft logs every attempt to reach a stopped recorder.
     let others = "error,openraft=off,rustdds::rtps::writer=off,rustdds::network::udp_listener=off";
-    let own = [
-        "qos",
-        "graph",
-        "sim",
-        "viewer",
-        "bus",
-        "dds",
-        "cyclone",
-        "shm",
-        "bridge",
-        "ingress",
-        "table",
-        "store",
-        "capture",
-        "replay",
-        "query",
-        "client",
-        "server",
-        "detect",
-        "alert",
-        "models",
-        "stream",
-        "cluster",
-        "tiers",
-        "resources",
-        "agent",
-    ]
-    .map(|name| format!(",tidewire_{name}={level}"))
-    .concat();
+    let own = "qos graph sim viewer bus dds cyclone shm bridge ingress table store capture replay query client server detect \
+               alert models stream cluster tiers resources agent";
+    let own: String = own.split(' ').map(|name| format!(",tidewire_{name}={level}")).collect();
     let default = format!("{others},tidewire={level}{own}");
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(default));
     let colours = std::io::IsTerminal::is_terminal(&std::io::stderr())
@@ -110,4 +84,11 @@ fn log(verbose: u8) {
         .with_ansi(colours)
         .try_init()
         .ok();
+}
+
+/// Tidewire's folder under an XDG base directory: the one that `variable` names, else `default` in the home folder.
+pub fn xdg_dir(variable: &str, default: &str) -> Option<PathBuf> {
+    let named = std::env::var_os(variable).map(PathBuf::from).filter(|path| path.is_absolute());
+    let home = || Some(PathBuf::from(std::env::var_os("HOME")?).join(default));
+    Some(named.or_else(home)?.join("tidewire"))
 }

@@ -23,7 +23,6 @@ pub struct Screen {
 }
 
 impl Screen {
-    /// Nothing is drawn yet.
     pub fn new() -> Self {
         Self { live: io::stdout().is_terminal(), lines: 0 }
     }
@@ -33,8 +32,7 @@ impl Screen {
         self.live
     }
 
-    /// Puts `text` where the last one stood. A closed terminal is no reason to stop what it shows; a
-    /// closed pipe is, see [`output::print`].
+    /// Replaces the previous text. A closed terminal is ignored; for a closed pipe see [`output::print`].
     pub fn put(&mut self, text: &str) {
         if self.live {
             let _ = self.draw(text);
@@ -43,7 +41,6 @@ impl Screen {
         }
     }
 
-    /// Removes what is drawn.
     pub fn clear(&mut self) {
         if self.live {
             self.put("");
@@ -57,7 +54,7 @@ impl Screen {
             queue!(out, cursor::MoveToPreviousLine(self.lines))?;
         }
         queue!(out, terminal::Clear(terminal::ClearType::FromCursorDown))?;
-        // More lines than the window has could not be taken back.
+        // Lines that scroll out of the window could not be erased.
         let shown: Vec<_> = text.lines().take(usize::from(height.saturating_sub(1))).collect();
         for line in &shown {
             writeln!(out, "{}", cut(line, usize::from(columns)))?;
@@ -67,7 +64,7 @@ impl Screen {
     }
 }
 
-/// A line cut to the width of the window; styles take no room.
+/// Truncates a line to the width of the window. Escape sequences have no width.
 fn cut(line: &str, columns: usize) -> String {
     let (mut out, mut width, mut style) = (String::new(), 0, false);
     for c in line.chars() {

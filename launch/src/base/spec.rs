@@ -16,11 +16,8 @@ use super::bus::{self, Bus, Network};
 pub struct NodeSpec {
     /// Full name, its participant's name: `site/name`.
     pub name: String,
-    /// Built-in kind.
     pub kind: String,
-    /// DDS domain.
     pub domain: u16,
-    /// Interfaces and peers.
     pub network: Network,
     /// IDL search paths.
     pub types: Vec<PathBuf>,
@@ -32,9 +29,9 @@ pub struct NodeSpec {
     pub wait_for: Vec<String>,
     /// The kind's own options.
     pub params: serde_json::Value,
-    /// What its launch file allows it, and asks of it.
+    /// The resources that its launch file declares.
     pub resources: Resources,
-    /// Where its server was before it came back: open pages wait for it there. It is taken if any free port will do.
+    /// The address of its HTTP server before a restart, where open dashboards reconnect. It is reused if any free port will do.
     pub was_at: Option<SocketAddr>,
 }
 
@@ -53,7 +50,6 @@ impl NodeSpec {
         }
     }
 
-    /// Joins the node's domain.
     pub(crate) fn join(&self) -> anyhow::Result<Participant> {
         bus::join(self.domain, &self.name, &self.network, self.qos.as_deref())
     }

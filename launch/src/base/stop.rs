@@ -20,8 +20,7 @@ impl Stop {
         Ok(stop)
     }
 
-    /// Like [`Stop::on_signals`], and a second signal ends the process at once: the way out, for
-    /// someone at the keyboard, of a node that hangs.
+    /// As [`Stop::on_signals`], but a second signal exits at once, so that a user can end a node that hangs.
     pub fn at_keyboard() -> anyhow::Result<Self> {
         let stop = Self::default();
         for signal in [signal_hook::consts::SIGINT, signal_hook::consts::SIGTERM] {
@@ -32,12 +31,10 @@ impl Stop {
         Ok(stop)
     }
 
-    /// Stops.
     pub fn set(&self) {
         self.0.store(true, Ordering::Release);
     }
 
-    /// Whether it was asked to stop.
     pub fn is_set(&self) -> bool {
         self.0.load(Ordering::Acquire)
     }
@@ -47,7 +44,7 @@ impl Stop {
         &self.0
     }
 
-    /// Sleeps until asked to stop or until `done` says so.
+    /// Sleeps until the flag is set or `done` returns true.
     pub fn wait_or(&self, mut done: impl FnMut() -> bool) {
         while !self.is_set() && !done() {
             std::thread::sleep(Duration::from_millis(20));

@@ -1,4 +1,4 @@
-//! Durations and times as people type them.
+//! Parses durations and times on the command line.
 
 use std::time::Duration;
 
@@ -12,17 +12,16 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     let is_number = text.chars().all(|c| c.is_ascii_digit() || c == '.');
     parse_duration(&format!("{text}{}", if is_number { "s" } else { "" })).ok_or_else(|| {
         format!(
-            "`{text}` is no duration; write for example 10s, 500ms, 1.5m, 2h, 7d or plain seconds"
+            "`{text}` is not a duration; write for example 10s, 500ms, 1.5m, 2h, 7d or plain seconds"
         )
     })
 }
 
-/// A duration in seconds.
 pub fn seconds(text: &str) -> Result<f64, String> {
     duration(text).map(|duration| duration.as_secs_f64())
 }
 
-/// Reads a time as RFC 3339 has it, in ns since the Unix epoch. Without a zone, as in `2026-11-22`, it is of UTC; `30d` was so long ago.
+/// Parses an RFC 3339 time into ns since the Unix epoch. A time without a zone, such as `2026-11-22`, is UTC; `30d` is 30 days ago.
 pub fn instant(text: &str) -> anyhow::Result<i64> {
     let utc = || {
         let civil: jiff::civil::DateTime = text.parse().ok()?;
@@ -36,7 +35,7 @@ pub fn instant(text: &str) -> anyhow::Result<i64> {
     let stamp = text.parse().ok().or_else(utc).or_else(ago);
     let time = stamp.and_then(|stamp: jiff::Timestamp| i64::try_from(stamp.as_nanosecond()).ok());
     Ok(time.ok_or_else(|| {
-        let what = "is no time: write RFC 3339, such as 2026-11-22T10:00:00Z, a day, or 30d for 30 days ago";
+        let what = "is not a time: write RFC 3339, such as 2026-11-22T10:00:00Z, a day, or 30d for 30 days ago";
         Usage(format!("`{text}` {what}"))
     })?)
 }

@@ -2,11 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::base::control::Report;
-use crate::base::counts::Counts;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
-use crate::base::time;
+use crate::base::{Counts, NodeSpec, Report, Stop, time};
 use crate::kinds;
 
 /// The option `--for`.

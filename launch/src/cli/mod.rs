@@ -23,8 +23,8 @@ use self::server::{cluster, rules, serve, token, write};
 use self::tools::{bench, completion, doctor, man};
 use crate::base::output;
 
-/// Telemetry middleware for robots, plants and trading gateways: carry, record, query, detect,
-/// view and replay typed samples on a DDS bus.
+/// DDS middleware and time-series database for robots, plants and trading gateways: publish, record, query, replay and view telemetry, and
+/// detect anomalies in it.
 #[derive(Debug, Parser)]
 #[command(
     name = "tidewire",
@@ -34,121 +34,119 @@ use crate::base::output;
     max_term_width = 100,
     after_help = "Examples:\n  tidewire demo\n  tidewire topic echo vibration --domain 42\n  \
                   tidewire record -o run1 --for 10s\n  tidewire query -d run1 'SELECT * FROM vibration LIMIT 5'\n\n\
-                  Exit codes: 0 fine, 1 the work failed, 2 wrong usage."
+                  Exit codes: 0 success, 1 failure, 2 wrong usage."
 )]
 pub struct Cli {
-    /// What to do.
     #[command(subcommand)]
     pub command: Command,
 
-    /// JSON instead of text, for machines
+    /// Print JSON instead of text
     #[arg(long, global = true, help_heading = "Global options")]
     pub json: bool,
 
-    /// DDS implementation: cyclone or rustdds [default: cyclone, where the build has it]
+    /// DDS implementation: cyclone or rustdds [default: cyclone, if built in]
     #[arg(long, global = true, value_name = "NAME", env = BACKEND_VARIABLE, hide_env_values = true, value_parser = backend, help_heading = "Global options")]
     pub dds: Option<Backend>,
 
-    /// Say more (-v: what happens, -vv: everything); RUST_LOG sets it in detail
+    /// Log more (-v: info, -vv: debug); RUST_LOG sets it in detail
     #[arg(short, long, global = true, action = clap::ArgAction::Count, help_heading = "Global options")]
     pub verbose: u8,
 }
 
-/// The commands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run the demo: a plant and an exchange, and what goes wrong in them
+    /// Run the demo: a simulated plant and exchange, with injected faults
     Demo(demo::Args),
-    /// Run a launch file: start its nodes, watch them, balance the books
+    /// Run a launch file: start and supervise its nodes, limit their CPU and memory, check sample counts
     Up(up::Args),
-    /// Run the nodes of launch files that are started on other hosts
+    /// Run nodes on this host for launchers on other hosts
     Agent(agent::Args),
-    /// Say how long the samples of a run took, stage by stage
+    /// Show the latency of a run's samples, stage by stage
     Latency(latency::Args),
     /// Check a launch file without running it
     Check(check::Args),
     /// Draw a launch file's nodes and topics
     Graph(graph::Args),
-    /// Look at the topics of a domain, ours or anyone's
+    /// Inspect and publish the topics of a domain, of any DDS vendor
     #[command(subcommand)]
     Topic(topic::Command),
-    /// Look at the participants of a domain, ours or anyone's
+    /// Inspect the participants of a domain, of any DDS vendor
     #[command(subcommand)]
     Node(node::Command),
-    /// Say who exchanges samples on a topic with whom, and why the others do not
+    /// Explain which writers and readers of a topic match, and why the others do not
     Why(why::Args),
     /// Record topics into a folder
     Record(record::Args),
-    /// Keep a recording that programs write and ask over HTTP
+    /// Run the time-series database server: writes and queries over HTTP
     Serve(serve::Args),
-    /// Look after recorders that keep the same rows
+    /// Manage a Raft cluster: its leader, followers and replicas
     #[command(subcommand)]
     Cluster(cluster::Command),
     /// Send line protocol to a server
     Write(write::Args),
-    /// Say who may use a recording's server from other machines
+    /// Manage the access tokens of a server
     #[command(subcommand)]
     Token(token::Command),
-    /// Try rules that rows are checked and put right by
+    /// Test rules that validate and correct rows
     #[command(subcommand)]
     Rules(rules::Command),
-    /// Say what a recording holds
+    /// Show the topics and tables of a recording
     Info(info::Args),
     /// Check a recording for damage
     Verify(verify::Args),
-    /// Make a damaged recording whole again with all that can be read
+    /// Repair a damaged recording, keeping all that can be read
     Repair(repair::Args),
     /// Back up a recording, also while it is written
     Backup(backup::BackupArgs),
     /// Restore a recording from a backup
     Restore(backup::RestoreArgs),
-    /// Make a recording as small as it gets
+    /// Run a full compaction of a recording
     Compact(compact::Args),
-    /// Remove rows of a table or samples of a topic from a recording
+    /// Delete rows of a table or samples of a topic from a recording
     Delete(delete::Args),
-    /// Move what is old to a folder or bucket, as Parquet that queries go on reading
+    /// Move old data to a folder or object store, as Parquet that stays queryable
     Tier(tier::Args),
-    /// Ask a recording in SQL or InfluxQL
+    /// Query a recording in SQL or InfluxQL
     Query(query::Args),
-    /// Ask a recording or a server by hand, statement after statement
+    /// Query a recording or a server in an interactive shell
     Sql(sql::Args),
-    /// Answer SQL as time goes on: over live topics, or a recording that is being written
+    /// Run a continuous SQL query over live topics or a growing recording
     Stream(stream::Args),
-    /// Take files into a recording: MCAP, ROS 2 bags, CSV, Parquet, Arrow, JSON lines, line protocol, MDF 4, Rerun
+    /// Import files into a recording: MCAP, ROS 2 bags, CSV, Parquet, Arrow, JSON lines, line protocol, MDF 4, Rerun
     Import(import::Args),
-    /// Write topics and tables of a recording as MCAP, Parquet, Arrow, CSV, JSON lines, line protocol or for Rerun
+    /// Export topics and tables as MCAP, Parquet, Arrow, CSV, JSON lines, line protocol or for Rerun
     Export(export::Args),
-    /// Play a recording back onto the bus
+    /// Replay a recording onto the bus
     Replay(replay::Args),
     /// Train an anomaly model from a recording
     Train(train::Args),
-    /// Look at model files, and change them under running detectors
+    /// Inspect model files, and swap them under running detectors
     #[command(subcommand)]
     Model(model::Command),
-    /// Find what is unusual in a CSV file, on live topics or in a recording
+    /// Detect anomalies in a CSV file, on live topics or in a recording
     Detect(detect::Args),
-    /// Say what comes next in a CSV file, on live topics or in a recording
+    /// Forecast the time series of a CSV file, of live topics or of a recording
     Forecast(forecast::Args),
-    /// Evaluate alert rules over a recording and anomalies, and tell who is concerned
+    /// Evaluate alert rules over a recording and anomalies, and notify receivers
     Alert(alert::Args),
     /// Show samples and anomalies in Rerun
     View(view::Args),
-    /// Carry topics to other sites over zenoh
+    /// Forward topics between sites over zenoh
     Bridge(bridge::Args),
-    /// Take samples from Unix sockets and UDP: CDR frames, line protocol
+    /// Publish samples from Unix sockets and UDP: CDR frames, line protocol
     Ingress(ingress::Args),
     /// Publish simulated or recorded signals
     #[command(subcommand)]
     Sim(sim::Command),
-    /// Work with QoS profiles
+    /// Check and list QoS profiles
     #[command(subcommand)]
     Qos(qos::Command),
-    /// Work with IDL types
+    /// Check and print IDL types
     #[command(subcommand)]
     Idl(idl::Command),
-    /// Measure ourselves beside others
+    /// Run benchmarks against other software
     Bench(bench::Args),
-    /// Say what works on this machine and how to mend the rest
+    /// Diagnose this machine, and suggest fixes
     Doctor(doctor::Args),
     /// Print a script that completes commands and options in a shell
     Completion(completion::Args),
@@ -157,7 +155,7 @@ pub enum Command {
 }
 
 impl Command {
-    /// Whether its exit code says yes or no.
+    /// Whether its exit code is its result, as for a check.
     fn exit_code_is_result(&self) -> bool {
         match self {
             Self::Demo(_)
@@ -180,7 +178,6 @@ impl Command {
 }
 
 impl Cli {
-    /// Does what was asked.
     pub fn run(self, benches: Option<bench::Benches>) -> anyhow::Result<()> {
         let json = self.json;
         if self.command.exit_code_is_result() {

@@ -8,11 +8,7 @@ use serde_json::{Value, json};
 use tidewire_alert::{Alert, AlertStats, Options, Rules, RulesError, Status};
 use tidewire_graph::{Problem, TopicHint};
 
-use crate::base::control::{Report, TopicReport};
-use crate::base::counts::Counts;
-use crate::base::output;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
+use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, output};
 use crate::kinds::kind::{Hooks, Kind, Launch, ParamMap, Phase, Placement, Profile};
 use crate::kinds::params::{self, Declared};
 
@@ -84,7 +80,7 @@ fn check_files(launch: &Launch, params: &ParamMap) -> Vec<Problem> {
     }
 }
 
-/// The same, with another ear for what changes.
+/// Evaluates the rules until stopped, and passes each change of an alert to `emit`.
 pub fn run(
     spec: &NodeSpec,
     stop: &Stop,
@@ -112,7 +108,7 @@ pub fn run(
     Ok(())
 }
 
-/// A change on one line: when, what, and for people.
+/// A change of an alert as one line of text.
 pub fn line(alert: &Alert) -> String {
     let time = output::time(alert.ends.unwrap_or(alert.starts));
     let colour = if alert.fires() { "31" } else { "32" };

@@ -8,10 +8,7 @@ use tidewire_graph::{Class, TopicHint};
 use tidewire_sim::csv;
 
 use super::shared::simulator;
-use crate::base::bus;
-use crate::base::counts::Counts;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
+use crate::base::{Counts, NodeSpec, Stop, bus};
 use crate::kinds::kind::{Hooks, Kind, ParamMap, Phase, Placement, Profile, UrgentThread};
 use crate::kinds::params::{self, Declared};
 
@@ -103,7 +100,6 @@ params::declare! {
 }
 
 impl CsvFormat {
-    /// The options of the CSV reader.
     pub fn options(&self) -> tidewire_csv::Options {
         tidewire_csv::Options {
             separator: self.separator.clone(),

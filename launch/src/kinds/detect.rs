@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, ensure};
 use serde_json::Value;
 use tidewire_bus::Participant;
 use tidewire_detect::options::FALSE_ALARMS;
@@ -11,12 +11,7 @@ use tidewire_detect::{DetectOptions, DetectStats, Detection, Near};
 use tidewire_graph::TopicHint;
 use tidewire_idl::nearest;
 
-use crate::base::control::{Report, TopicReport};
-use crate::base::counts::Counts;
-use crate::base::error::Remedy;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
-use crate::base::{bus, output};
+use crate::base::{Counts, NodeSpec, Remedy, Report, Stop, TopicReport, bus, output};
 use crate::kinds::kind::{Hooks, Kind, Phase, Placement, Profile, Role};
 use crate::kinds::params::{self, Declared};
 
@@ -61,7 +56,7 @@ params::declare! {
         /// History depth of the readers [default: 4096]
         #[arg(skip)]
         pub depth: Option<u32> => optional(Int),
-        /// When scores open and close an anomaly
+        /// Hysteresis: {open_after, open_at, close_below, close_after, cool_down_ms, min_duration_ms}
         #[arg(skip)]
         pub events: Option<Value> => optional(Any),
     }
@@ -81,7 +76,7 @@ fn alarms(text: &str) -> Result<f64, String> {
     number.ok_or_else(|| "write a number of false alarms a day, such as 1 or 0.1".to_owned())
 }
 
-/// The same, and tells what is found.
+/// Detects until stopped, and passes each detection to `emit`.
 pub fn run(
     spec: &NodeSpec,
     stop: &Stop,
@@ -94,7 +89,8 @@ pub fn run(
         *topic = spec.topic(topic);
     }
     for model in &options.models {
-        check_model(&model.file)?;
+        check_model(&model.file)
+            .remedy("train one with `tidewire train -d RECORDING --topic TOPIC -o FILE`")?;
     }
     let types = bus::registry(&spec.types)?;
     let participant = bus::join(spec.domain, &spec.name, &spec.network, options.qos.as_deref())?;
@@ -109,15 +105,12 @@ pub fn run(
     Ok(())
 }
 
-/// A model that is missing is the likeliest mistake: said before anything starts.
+/// A missing model is the likeliest error, so it is reported before anything starts.
 fn check_model(file: &PathBuf) -> anyhow::Result<()> {
-    let checked = if file.is_file() { Ok(()) } else { check_is_file(file) };
-    checked.remedy("train one with `tidewire train -d RECORDING --topic TOPIC -o FILE`")
-}
-
-fn check_is_file(file: &PathBuf) -> anyhow::Result<()> {
-    std::fs::metadata(file).with_context(|| format!("no model at {}", file.display()))?;
-    bail!("{} is no file", file.display())
+    let found =
+        std::fs::metadata(file).with_context(|| format!("no model at {}", file.display()))?;
+    ensure!(found.is_file(), "{} is not a file", file.display());
+    Ok(())
 }
 
 fn report(

@@ -6,11 +6,7 @@ use tidewire_detect::{AheadOptions, DetectStats};
 use tidewire_graph::TopicHint;
 use tidewire_types::event::Forecast;
 
-use crate::base::control::{Report, TopicReport};
-use crate::base::counts::Counts;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
-use crate::base::{bus, time};
+use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, bus, time};
 use crate::kinds::kind::{Hooks, Kind, Phase, Placement, Profile};
 use crate::kinds::params::{self, Declared};
 
@@ -44,7 +40,7 @@ params::declare! {
         pub steps: u32 => optional(Int),
         /// Average faster topics and recordings over intervals of this length
         #[arg(long = "every", value_name = "TIME", value_parser = time::millis, default_value = "1s")]
-        pub every_ms: i64 => optional(Int).help("Average faster topics over this many ms"),
+        pub every_ms: i64 => optional(Int).help("Average faster topics over this many ms [default: 1000]"),
         /// Topic for the forecasts of live topics
         #[arg(long, default_value = "forecast")]
         pub output: String => optional(Text),
@@ -54,7 +50,7 @@ params::declare! {
     }
 }
 
-/// Foretells until stopped.
+/// Forecasts until stopped, and passes each forecast to `emit`.
 pub fn run(
     spec: &NodeSpec,
     stop: &Stop,
@@ -84,7 +80,7 @@ pub fn run(
             if s.lost > 0 {
                 notes.push(format!("{} samples lost on the way", s.lost));
             }
-            // Others may wait for it before they write.
+            // Always ready, since its sources may wait for it before they write.
             Report {
                 ready: true,
                 topics: [(output.clone(), count)].into(),

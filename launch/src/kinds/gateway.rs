@@ -4,9 +4,7 @@ use tidewire_graph::{Class, TopicHint};
 use tidewire_sim::gateway;
 
 use super::shared::simulator::{self, Simulator};
-use crate::base::counts::Counts;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
+use crate::base::{Counts, NodeSpec, Stop};
 use crate::kinds::kind::{Kind, Phase, Placement, Profile, UrgentThread};
 use crate::kinds::params::{self, Declared};
 

@@ -6,9 +6,7 @@ use serde_json::{Map, Value};
 use tidewire_graph::{Class, Graph, KindSchema, Node, ParamSpec, ParamType, Problem, TopicHint};
 
 use super::params::Key;
-use crate::base::counts::Counts;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
+use crate::base::{Counts, NodeSpec, Stop};
 
 /// The `params` of a node in a launch file.
 pub type ParamMap = Map<String, Value>;
@@ -46,7 +44,7 @@ impl Kind {
         keys.extend(self.takes_types.then_some(Key {
             spec,
             group: None,
-            option: Some(clap::Arg::new(TYPES).long(TYPES)),
+            option: self.command.map(|_| clap::Arg::new(TYPES).long(TYPES)),
         }));
         keys
     }
@@ -190,7 +188,7 @@ pub enum Role {
     StoresRows,
     /// Writes anomalies, which the status table counts.
     WritesAnomalies,
-    /// Writes rows that carry the time of their window, so their age is no latency.
+    /// Writes rows that carry the time of their window, so their age is not a latency.
     WritesWindows,
     /// Runs the user's code: the summary prints its last note as a warning.
     RunsUserCode,

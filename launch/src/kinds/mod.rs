@@ -32,10 +32,7 @@ use tidewire_graph::{Command, KindSchema, Node};
 
 use self::kind::{Kind, ParamMap};
 use self::params::InvalidParams;
-use crate::base::counts::Counts;
-use crate::base::error::{Remedy, Usage};
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
+use crate::base::{Counts, NodeSpec, Remedy, Stop, Usage};
 
 /// All kinds, in the order of the reference page.
 pub static ALL: &[&Kind] = &[

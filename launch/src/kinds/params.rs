@@ -27,8 +27,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use tidewire_graph::{ParamSpec, ParamType};
 
-use crate::base::error::Usage;
-use crate::base::spec::NodeSpec;
+use crate::base::{NodeSpec, Usage};
 
 /// A struct that [`declare!`] has declared.
 pub trait Declared: clap::Args + Serialize {
@@ -178,14 +177,9 @@ pub fn validated<T>(spec: &NodeSpec, checked: Result<T, String>) -> anyhow::Resu
 }
 
 /// The context of an error of [`parse`], with the name of the node.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("the parameters of `{0}` are wrong")]
 pub struct InvalidParams(pub String);
-
-impl std::fmt::Display for InvalidParams {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "the parameters of `{}` are wrong", self.0)
-    }
-}
 
 /// Deserialises parameters for a kind's `check`.
 pub fn check<T: DeserializeOwned>(params: &Value) -> Result<T, String> {

@@ -11,10 +11,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tidewire_graph::TopicHint;
 
-use crate::base::counts::Counts;
-use crate::base::error::Remedy;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
+use crate::base::{Counts, NodeSpec, Remedy, Stop};
 use crate::kinds::kind::{Hooks, Kind, ParamMap, Phase, Placement, Profile, Role};
 use crate::kinds::params::{self, Declared};
 
@@ -66,7 +63,7 @@ params::declare! {
     }
 }
 
-/// Runs such a node in the interpreter that this process is.
+/// Runs a `python` node in the interpreter that embeds this process.
 pub type Interpreter = fn(&NodeSpec, &Stop, &Counts) -> anyhow::Result<()>;
 
 static INTERPRETER: OnceLock<Option<Interpreter>> = OnceLock::new();
@@ -81,10 +78,9 @@ except ImportError as error:
     sys.exit(f'error: {sys.executable} has no package tidewire ({error})\\n  try: pip install tidewire, or name another interpreter in the parameter `python`')
 sys.exit(main())";
 
-/// Whether the parameters make sense.
 fn check(params: &Value) -> Result<(), String> {
     let params: Params = params::check(params)?;
-    // One with a whole path may be on the node's host alone.
+    // A file with an absolute path may exist only on the node's host.
     if params.file.is_relative() && !params.file.is_file() {
         return Err(format!("there is no file {} beside the launch file", params.file.display()));
     }
@@ -96,17 +92,17 @@ fn check(params: &Value) -> Result<(), String> {
     Err(wrong.to_owned())
 }
 
-/// Says whether this process is an interpreter.
+/// Sets the embedding interpreter, if there is one.
 pub fn set_interpreter(interpreter: Option<Interpreter>) {
     INTERPRETER.get_or_init(|| interpreter);
 }
 
-/// The one that this process is, or else that of the `PATH`.
+/// The embedding interpreter, else `python3` from the `PATH`.
 pub fn interpreter() -> OsString {
     crate::base::process::interpreter().cloned().unwrap_or_else(|| "python3".into())
 }
 
-/// Becomes the node's interpreter, and begins anew there, unless this process is that already.
+/// Replaces this process with the node's interpreter, unless it already is that interpreter.
 fn exec(spec: &NodeSpec) -> anyhow::Result<()> {
     let named = Params::deserialize(&spec.params)?.python;
     if named.is_none() && matches!(INTERPRETER.get(), Some(Some(_))) {
@@ -121,8 +117,7 @@ fn exec(spec: &NodeSpec) -> anyhow::Result<()> {
         .remedy("name an interpreter that has the package tidewire in the parameter `python`")
 }
 
-/// Calls the function until stopped.
 fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     let interpreter = INTERPRETER.get().copied().flatten();
-    interpreter.context("this process is no Python interpreter")?(spec, stop, counts)
+    interpreter.context("this process is not a Python interpreter")?(spec, stop, counts)
 }

@@ -15,11 +15,15 @@ use super::{ALL, SCHEMAS};
 const INTRODUCTION: &str = "\
 # Node kinds
 
-<!-- Generated from launch/src/kinds: run `TIDEWIRE_BLESS=1 cargo test -p tidewire reference`. -->
+<!-- Generated from launch/src/kinds: run its tests with TIDEWIRE_BLESS=1. -->
 
 The `params` of each `kind` in a launch file. A key is also the command's option of that name (`max_size` is `--max-size`),
-unless the table shows another option, an argument (arg), or none (–). **Bold** keys are required. A list may be a single value. A
-relative *file* is looked up beside the launch file first. Kinds stop in this order: source, detector, bridge, recorder.
+unless the table shows another option, an argument (arg), or none of its own (–). **Bold** keys are required. A list may be a single value. A
+relative *file* is looked up beside the launch file first. *Topics* in italics are those that this key names.
+
+Each kind has a default resource class and a default host: any, the launcher's (local), or its recorder's. Kinds stop in this order:
+source, detector, bridge, recorder, viewer. A `record` node has no `--filter` and no `--max-hz`, since `tidewire up` compares written
+and recorded samples; with snapshots, fewer may be recorded. In a cluster, all members share `keep`, `rollup` and `rules`.
 ";
 
 /// The description of a key, with the default of its option unless it names its own.
@@ -60,10 +64,10 @@ fn table<'a>(keys: impl Iterator<Item = &'a Key>) -> String {
             Some(Some(long)) => format!("`--{long}`"),
         };
         let bold = if required { "**" } else { "" };
-        let text = describe(key).replace("[default: ", "(default ").replace("[ab]", "[ab\0");
-        let text = text.replace(']', ")").replace('\0', "]");
         // Outside code spans, Markdown takes a pair of asterisks for emphasis.
-        let text = if text.contains('`') { text } else { text.replace('*', "\\*") };
+        let escape =
+            |(at, part): (usize, &str)| part.replace('*', if at % 2 == 0 { "\\*" } else { "*" });
+        let text = describe(key).split('`').enumerate().map(escape).collect::<Vec<_>>().join("`");
         format!("|{bold}`{name}`{bold}|{}|{option}|{text}|\n", type_name(ty))
     };
     let rows: String = keys.map(row).collect();
@@ -146,10 +150,7 @@ fn integer(min: i64, max: i64) -> Value {
 
 /// A map with exactly these keys, each with its schema and description.
 fn object<S: AsRef<str>>(keys: impl IntoIterator<Item = (&'static str, Value, S)>) -> Value {
-    let property = |(name, schema, help): (&str, Value, S)| {
-        // In draft 7, `$ref` hides the keywords beside it.
-        let mut schema =
-            if schema["$ref"].is_null() { schema } else { json!({ "allOf": [schema] }) };
+    let property = |(name, mut schema, help): (&str, Value, S)| {
         schema["description"] = help.as_ref().into();
         (name.to_owned(), schema)
     };
@@ -327,6 +328,24 @@ fn schema() -> Value {
     })
 }
 
+/// JSON with one line per key of the launch file.
+fn layout(value: &Value, indent: &str) -> String {
+    let (line, inner) = (value.to_string(), format!("{indent}  "));
+    let (open, close, items): (_, _, Vec<_>) = match value {
+        _ if line.len() <= 240 => return line,
+        Value::Array(all) => ('[', ']', all.iter().map(|item| layout(item, &inner)).collect()),
+        Value::Object(all) => (
+            '{',
+            '}',
+            all.iter()
+                .map(|(key, item)| format!("{}: {}", json!(key), layout(item, &inner)))
+                .collect(),
+        ),
+        _ => return line,
+    };
+    format!("{open}\n{inner}{}\n{indent}{close}", items.join(&format!(",\n{inner}")))
+}
+
 fn compare(file: &str, generated: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
     if std::env::var_os("TIDEWIRE_BLESS").is_some() {
@@ -344,7 +363,7 @@ fn the_reference_page_is_current() {
 
 #[test]
 fn the_json_schema_is_current() {
-    compare("launch.schema.json", &format!("{:#}\n", schema()));
+    compare("launch.schema.json", &format!("{}\n", layout(&schema(), "")));
 }
 
 /// The parser lists the keys that it knows when it meets an unknown one.

@@ -9,11 +9,7 @@ use tidewire_graph::{Class, TopicHint};
 use tidewire_qos::names::ROS_CLOCK;
 use tidewire_replay::{Progress, ReplayOptions, Summary};
 
-use crate::base::control::{Report, TopicReport};
-use crate::base::counts::Counts;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
-use crate::base::{bus, time};
+use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, bus, time};
 use crate::kinds::kind::{Hooks, Kind, Phase, Placement, Profile, UrgentThread};
 use crate::kinds::params::{self, Declared};
 
@@ -94,13 +90,12 @@ params::declare! {
     }
 }
 
-/// Plays until the end, or until stopped.
 fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     let mut options: ReplayOptions = params::parse(spec)?;
     options.qos = spec.qos.clone().or(options.qos);
     ensure!(
         !options.start_paused || options.control.is_some(),
-        "`start_paused`: nobody could end the pause; add `control: TOPIC`"
+        "`start_paused`: nothing could end the pause; add `control: TOPIC`"
     );
     let seen: Arc<Mutex<Option<Progress>>> = Arc::default();
     counts.provide({

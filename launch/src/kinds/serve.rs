@@ -12,21 +12,15 @@ use tidewire_cluster::Cluster;
 use tidewire_graph::Class;
 use tidewire_server::Figures;
 use tidewire_store::store::disk_bytes;
-use tidewire_store::{Scrub, Store};
 
+use super::kind::{Hooks, Kind, Phase, Placement, Profile, Role, UrgentThread};
+use super::params::{self, Declared};
 use super::shared::cluster::{self, ClusterParams};
+use super::shared::database::{self, Config, Database};
 use super::shared::http::{self, Access, Http, Meter, StoreStats};
-use super::shared::retention::{self, Policy, Retention};
-use super::shared::rules::{self, RowRules};
-use super::shared::settings::Settings;
-use super::shared::{memory_limit, tier};
-use crate::base::control::Report;
-use crate::base::counts::Counts;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
-use crate::base::{neighbour, output};
-use crate::kinds::kind::{Hooks, Kind, Phase, Placement, Profile, Role, UrgentThread};
-use crate::kinds::params::{self, Declared};
+use super::shared::retention::{Policy, Retention};
+use super::shared::rules;
+use crate::base::{Counts, NodeSpec, Report, Stop, neighbour, output};
 
 pub static KIND: Kind = Kind {
     name: "serve",
@@ -81,65 +75,46 @@ impl Params {
     }
 }
 
-/// The port of a server.
 const DEFAULT_PORT: u16 = 8080;
 
-/// Where it listens unless told. Recorders that join others may share a machine with them.
+/// The default listen address. A joining recorder may share its machine with other members.
 fn default_address(joins: bool) -> Http {
     let place = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
     let is_free = |port: &u16| joins && TcpListener::bind(place(*port)).is_ok();
     Http(place((DEFAULT_PORT + 1..DEFAULT_PORT + 100).find(is_free).unwrap_or(DEFAULT_PORT)))
 }
 
-/// Serves until stopped.
 fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     let mut params: Params = params::parse(spec)?;
     while serve(&mut params, spec, stop, counts)? {}
     Ok(())
 }
 
-/// Returns whether to begin again, since another recorder of the cluster has sent all it has, or other settings.
+/// Returns whether to restart, because another member has sent a snapshot or new settings.
 fn serve(
     params: &mut Params,
     spec: &NodeSpec,
     stop: &Stop,
     counts: &Counts,
 ) -> anyhow::Result<bool> {
-    let policy = params::validated(spec, params.check())?;
-    let replication = params.replication.clone();
-    let http = params.http.unwrap_or_else(|| default_address(replication.joins()));
-    tier::check(policy.tier.as_ref(), &params.dir, replication.is_alone())?;
-    let rules = RowRules::load(params.rules.as_ref())?;
-    let listener = http::bind(http, params.access.clone(), spec.was_at)?;
-    Cluster::prepare(&params.dir)?;
-    let store =
-        Store::open(&params.dir, memory_limit::fit(replication.store(), spec.resources.memory))
-            .with_context(|| format!("cannot serve {}", params.dir.display()))?;
-    let (keep, rollups) = (policy.keep, policy.rollups);
-    let settings = Settings::resolve(
-        &params.dir,
-        &replication,
-        keep,
-        rollups,
-        (params.rules.as_ref(), rules),
-    )?;
-    let rules = settings.rules.clone();
-    rules.guard(&store);
-    let scrub = Scrub::start(&store).context("cannot start the scrub")?;
-    let (store, dir) = (Arc::new(store), params.dir.clone());
-    let cluster = replication.start(&store, listener.url(), &settings)?;
-    if let Some(cluster) = &cluster {
-        cluster.catch_up(cluster::CATCH_UP_TIMEOUT);
-    }
-    let keep = retention::keep(settings.keep(), policy.max_size, policy.min_free);
-    let rollups = settings.rollups.start(&store, keep)?;
-    let moving = tier::start(policy.tier, &store)?;
+    let http = params.http.unwrap_or_else(|| default_address(params.replication.joins()));
+    let config = Config {
+        dir: &params.dir,
+        http: Some((http, params.access.clone())),
+        rules: params.rules.as_ref(),
+        policy: params::validated(spec, params.check())?,
+        replication: params.replication.clone(),
+        commit_ms: None,
+        records_topics: false,
+    };
+    let Database { listener, settings, store, cluster, background } = database::open(spec, config)?;
+    let (rules, dir) = (settings.rules.clone(), params.dir.clone());
     let figures = {
         let (counts, rules) = (counts.clone(), rules.clone());
         Figures::new(move || [neighbour::figures(&counts.neighbours()), rules.figures()].concat())
     };
-    let server = listener.within(spec.resources.memory).open(&store, figures)?;
-    // A port that was free is kept.
+    let server = listener.context("no address is bound")?.open(&store, figures)?;
+    // A restart reuses the port.
     params.http = Some(Http(server.inner.address()));
     let report = {
         let (place, url, dir) = (server.details(), server.url.clone(), dir.clone());
@@ -184,15 +159,15 @@ fn serve(
     let failure = failure();
     let again = is_replaced() && !stop.is_set();
     server.inner.stop();
-    drop((rollups, moving, scrub));
+    drop(background);
     drop(cluster);
     let mut held = StoreStats::of(&store);
-    // The meter lets go of the store.
+    // This drops the meter's reference to the store.
     counts.provide({
         let (report, held) = (report.clone(), held.clone());
         move || report(&held)
     });
-    // Somebody may be counting its rows right now.
+    // A report may still hold a reference while it counts rows.
     for _ in 0..100 {
         if again && Arc::strong_count(&store) > 1 {
             std::thread::sleep(Duration::from_millis(20));

@@ -10,11 +10,7 @@ use serde_json::Value;
 use tidewire_graph::{Class, TopicHint};
 use tidewire_standing::{Options, Row, Stats};
 
-use crate::base::control::{Report, TopicReport};
-use crate::base::counts::Counts;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
-use crate::base::{output, time};
+use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, output, time};
 use crate::kinds::kind::{Hooks, Kind, Phase, Placement, Profile, Role, UrgentThread};
 use crate::kinds::params::{self, Declared};
 
@@ -55,7 +51,7 @@ params::declare! {
         pub output: Option<String> => required(Text),
         /// Allowed lateness: how late a sample may still change a row
         #[arg(long = "late", value_name = "TIME", value_parser = lateness, default_value = "1m")]
-        pub late_ms: Option<u64> => optional(Int).help("Allowed lateness of samples, ms"),
+        pub late_ms: Option<u64> => optional(Int).help("Allowed lateness of samples, ms [default: 60000]"),
         /// Start this long ago, not at the start of the recording
         #[arg(long = "since", value_name = "TIME", value_parser = since)]
         pub since_ns: Option<i64> => optional(Int).help("Only windows from this Unix time on, ns"),
@@ -74,17 +70,15 @@ fn since(text: &str) -> Result<i64, String> {
     time::duration(text).map(tidewire_standing::ago)
 }
 
-/// How late a sample may come, unless told.
 const DEFAULT_LATENESS: Duration = Duration::from_secs(60);
 
-/// The statement has to be one.
 fn check(params: &Value) -> Result<(), String> {
     tidewire_query::check_sql(&params::check::<Params>(params)?.sql)
         .map(drop)
         .map_err(|error| error.to_string())
 }
 
-/// Answers until stopped.
+/// Runs the query until stopped, and passes each row to `emit`.
 pub fn run(
     spec: &NodeSpec,
     stop: &Stop,

@@ -10,11 +10,7 @@ use serde_json::{Value, json};
 use tidewire_graph::{Class, TopicHint};
 use tidewire_viewer::{SiteSource, Target, ViewOptions, ViewStats};
 
-use crate::base::control::Report;
-use crate::base::counts::Counts;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
-use crate::base::{bus, output};
+use crate::base::{Counts, NodeSpec, Report, Stop, bus, output};
 use crate::kinds::kind::{Hooks, Kind, Launch, ParamMap, Phase, Placement, Profile, UrgentThread};
 use crate::kinds::params::{self, Declared};
 
@@ -111,7 +107,6 @@ json!({ "name": s.name, "domain": s.domain, "interfaces": s.interfaces, "peers":
     params.entry("sites").or_insert_with(|| sites.collect());
 }
 
-/// Shows until stopped.
 fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     let options = options(spec)?;
     if !matches!(options.target, Target::Save(_)) {
@@ -126,13 +121,13 @@ fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     });
     tidewire_viewer::run_thinned(&options, &types, stop.flag(), &stats, counts.shows(), |line| {
         *place.lock() = Some(line.to_owned());
-        // For the log of a launched viewer, and for a person at a terminal.
+        // For the log of a launched viewer, and for a user at a terminal.
         output::note(line);
     })?;
     Ok(())
 }
 
-/// Sites that do not say how others are found there are as the node's own.
+/// Sites without discovery settings get those of the node.
 fn options(spec: &NodeSpec) -> anyhow::Result<ViewOptions> {
     let mut options: ViewOptions = params::parse(spec)?;
     options.qos = spec.qos.clone().or(options.qos);
@@ -147,8 +142,7 @@ fn options(spec: &NodeSpec) -> anyhow::Result<ViewOptions> {
     Ok(options)
 }
 
-/// Nothing is lost with a live picture: a viewer that is slow to close down does not hold up the
-/// end of a run.
+/// A live view has nothing to save, so a viewer that closes slowly must not delay the end of a run.
 fn end_soon_after(stop: &Stop) -> std::io::Result<()> {
     let stop = stop.clone();
     let watch = move || {

@@ -1,4 +1,4 @@
-//! Asks the recordings of a run what they hold: row counts, faults and anomalies.
+//! Queries the recordings of a run for row counts, faults and anomalies.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,23 +11,21 @@ use tidewire_query::Engine;
 use super::summary::{Anomaly, Fault};
 use crate::base::output::quoted;
 
-/// What a recording holds.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Audit {
-    /// Samples of each topic by the recording's own books.
+    /// Samples of each topic, by the recording's own index.
     pub recorded: BTreeMap<String, u64>,
-    /// Rows by `SELECT count(*)`, of its topics and of the tables that were asked for.
+    /// Rows by `SELECT count(*)`, of its topics and of the requested tables.
     pub rows: BTreeMap<String, Result<u64, String>>,
     pub faults: Vec<Fault>,
     pub anomalies: Vec<Anomaly>,
-    /// What could not be asked, each after the name of its topic.
+    /// Failed queries, each prefixed with its topic.
     pub problems: Vec<String>,
-    /// Bytes on disk.
     pub disk: u64,
 }
 
 impl Audit {
-    /// Asks the recording in `dir`, also for those of `tables` that are no topics.
+    /// Audits the recording in `dir`, including those of `tables` that are not topics.
     pub fn open(dir: &Path, tables: &[String]) -> anyhow::Result<Self> {
         let query =
             Queries(Engine::open(dir).with_context(|| format!("cannot query {}", dir.display()))?);
@@ -56,7 +54,6 @@ impl Audit {
     }
 }
 
-/// A recording open for questions.
 struct Queries(Engine);
 
 impl Queries {
@@ -88,7 +85,6 @@ impl Queries {
             .collect())
     }
 
-    /// The anomalies announced on `anomaly`.
     fn anomalies(&self, anomaly: &str) -> anyhow::Result<Vec<Anomaly>> {
         // As an integer: a timestamp's text would have to be parsed again.
         let sql = format!(

@@ -1,4 +1,4 @@
-//! The controller of a host as a process: it answers each reading with a decision, and publishes steps on the buses of its nodes.
+//! The process of a host's resource controller. It returns a decision for each reading, and publishes steps on the buses of its nodes.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,10 +10,9 @@ use tidewire_qos::{Durability, History, Qos};
 use tidewire_resources::{Controller, Reading, Step};
 use tidewire_types::event;
 
-use crate::base::spec::BusSpec;
-use crate::base::{bus, control};
+use crate::base::{BusSpec, bus, control};
 
-/// From a keeper to its controller, which answers a reading with a [`Decision`](tidewire_resources::Decision) or `null`.
+/// From a host supervisor to its controller, which replies to a reading with a [`Decision`](tidewire_resources::Decision) or `null`.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ToController {
@@ -68,7 +67,7 @@ fn publish(host: &str, messages: &Receiver<ToController>) {
 fn join(host: &str, spec: &BusSpec) -> anyhow::Result<(Participant, Writer<event::Step>)> {
     let participant =
         bus::join(spec.domain, &format!("{host}/resources"), &spec.network, spec.qos.as_deref())?;
-    // Who comes late gets what holds.
+    // A late joiner gets the current settings.
     let qos = Qos {
         durability: Durability::TransientLocal,
         history: History::KeepLast(4),

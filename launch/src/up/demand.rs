@@ -8,7 +8,7 @@ use crate::kinds;
 use crate::kinds::kind::{Phase, UrgentThread};
 use crate::kinds::shared::cluster::is_clustered;
 
-/// What its launch file asks for a node.
+/// The demand that its launch file declares for a node.
 pub fn asked(all: &Deployment, node: &Node) -> Demand {
     let resources = all.wishes.get(&node.name).map(|it| it.resources).unwrap_or_default();
     let kind = kinds::of(node).map(|(kind, _)| kind);

@@ -1,4 +1,4 @@
-//! Paths of a node that runs on another host, and the files that it takes along.
+//! Maps the paths of a node on another host, and copies its input files there.
 
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt;
@@ -14,31 +14,30 @@ use super::plan::Program;
 use super::protocol::Start;
 use crate::kinds;
 
-/// What one node may take along: bytes, files, and folders within folders.
+/// Limits of one node's files: bytes, number, and depth of folders.
 const MAX_BYTES: u64 = 64 << 20;
 const MAX_FILES: usize = 10_000;
 const MAX_DEPTH: usize = 16;
 
-/// The folders of a run.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Folders {
     /// Of the launch file.
     pub launch: PathBuf,
     /// Of recordings and logs.
     pub output: PathBuf,
-    /// The same on other hosts, from the folder of their agent.
+    /// The same on other hosts, relative to the folder of their agent.
     pub remote: PathBuf,
 }
 
 impl Folders {
-    /// Where something of the run's folder is on another host. Other paths stay as they are.
+    /// Maps a path in the run's folder to another host. Other paths are unchanged.
     pub fn remote(&self, path: &Path) -> PathBuf {
         path.strip_prefix(&self.output)
             .map_or_else(|_| path.to_owned(), |rest| self.remote.join(rest))
     }
 
-    /// Makes a start fit for another host. It takes along the files that it reads, unless an absolute path names them outside the
-    /// launch file's folder.
+    /// Adapts a start request to another host. It includes the node's input files, except those with an absolute path outside the launch
+    /// file's folder.
     pub fn pack(&self, start: &mut Start) -> anyhow::Result<()> {
         let Program::Builtin(spec) = &mut start.program else { return Ok(()) };
         let to = self.remote.join("files").join(start.node.replace('/', "-"));
@@ -84,7 +83,7 @@ struct Staging<'a> {
 }
 
 impl Staging<'_> {
-    /// Returns where it is on the other host.
+    /// Adds a file or folder, and returns its path on the other host.
     fn take(&mut self, path: &Path) -> anyhow::Result<PathBuf> {
         if path.is_absolute() && !path.starts_with(self.launch) || !path.exists() {
             return Ok(path.to_owned());
@@ -95,7 +94,7 @@ impl Staging<'_> {
             .join(path.file_name().unwrap_or("folder".as_ref()));
         let remedy = "put it onto that host, and name it by its absolute path there";
         self.add(path, to.clone(), 0)
-            .with_context(|| format!("{} cannot go along; {remedy}", path.display()))?;
+            .with_context(|| format!("{} cannot be copied; {remedy}", path.display()))?;
         Ok(to)
     }
 
@@ -120,7 +119,7 @@ impl Staging<'_> {
     }
 }
 
-/// Puts the files in their places, for this user alone: keys may be among them.
+/// Writes the files, readable only by this user, since keys may be among them.
 pub fn unpack(files: &[(PathBuf, Option<String>)]) -> anyhow::Result<()> {
     files.iter().try_for_each(|(path, content)| {
         let write = || {

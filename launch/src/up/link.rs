@@ -1,4 +1,4 @@
-//! The way to the keeper of a host: a thread for our own, `ssh` or an agent for another. A way that breaks is tried again.
+//! The link to a host supervisor: a thread on this host, `ssh` or an agent on another. A broken link reconnects.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
@@ -25,22 +25,21 @@ use super::protocol::{Greeting, HostConfig, HostEvent, Request};
 use crate::base::control;
 use crate::base::output::shell_word;
 
-/// Between two tries to reach a host.
 const RECONNECT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The least time that a host has to answer at first.
 const MIN_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What a link tells the supervisor.
+/// From a link to the supervisor.
 pub enum LinkEvent {
-    /// The keeper takes orders, until this is dropped.
+    /// The host supervisor accepts requests until this is dropped.
     Open(Sender<Request>),
     HostEvent(HostEvent),
-    /// The keeper cannot be reached, and why.
+    /// The host supervisor is unreachable, for this reason.
     Lost(String),
 }
 
-/// Starts the keeper of this host.
+/// Starts the supervisor of this host.
 pub fn local(
     config: HostConfig,
     emit: impl Fn(LinkEvent) -> bool + Clone + Send + 'static,
@@ -51,15 +50,15 @@ pub fn local(
     let local_supervisor =
         HostSupervisor::new(config, move |event| _ = pass(LinkEvent::HostEvent(event)))?;
     let work = move || {
-        // Nobody may wait for the answer of one that has panicked.
+        // Report a panic, or the launcher would wait for a response for ever.
         if catch_unwind(AssertUnwindSafe(|| local_supervisor.run(&requests))).is_err() {
-            emit(LinkEvent::Lost("its keeper has failed".to_owned()));
+            emit(LinkEvent::Lost("its host supervisor has failed".to_owned()));
         }
     };
     Ok(thread::Builder::new().name("keeper".into()).spawn(work)?)
 }
 
-/// Keeps in touch with another host as long as `tell` finds a listener. What `ssh` says goes to `log`.
+/// Keeps a connection to another host until `emit` returns false. The standard error of `ssh` goes to `log`.
 pub fn remote(
     host: Host,
     config: HostConfig,
@@ -97,7 +96,7 @@ fn open(host: &Host, log: &Path, ssh: &mut Option<Child>) -> anyhow::Result<Unix
         }
         Reach::Ssh { destination, options, program, dir } => (destination, options, program, dir),
     };
-    // The shell there knows the home folder.
+    // The remote shell expands `~`.
     let word = |path: &str| {
         path.strip_prefix("~/")
             .map_or_else(|| shell_word(path), |rest| format!("~/{}", shell_word(rest)))
@@ -173,7 +172,7 @@ fn talk(
     heard
 }
 
-/// Writes messages until there are no more, and a `beat` often enough that the other side's `timeout` never passes.
+/// Writes messages until the channel closes, and a heartbeat often enough that the other side's `timeout` never passes.
 pub fn pump<M: Serialize>(
     messages: &Receiver<M>,
     mut out: impl Write,
@@ -189,7 +188,7 @@ pub fn pump<M: Serialize>(
     }
 }
 
-/// A reader that notes when bytes came last: a long message on a slow link is no silence.
+/// A reader that records when bytes last arrived, so that a long message on a slow link is not taken for silence.
 pub struct ActivityReader<R>(R, Arc<Mutex<Instant>>);
 
 impl<R> ActivityReader<R> {

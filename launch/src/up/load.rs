@@ -25,7 +25,7 @@ pub fn load(file: &Path, args: &[String]) -> Result<Deployment, GraphError> {
             problems.push(Problem { span: host.origin.clone(), what: error.to_string(), remedy });
         }
     }
-    // What a schema cannot say, such as the inside of `faults:`.
+    // Checks that the types of the keys cannot express, such as the contents of `faults:`.
     for node in &graph.nodes {
         match &node.command {
             Command::Builtin { .. } => {
@@ -60,7 +60,7 @@ pub fn load(file: &Path, args: &[String]) -> Result<Deployment, GraphError> {
     if problems.is_empty() { Ok(all) } else { Err(GraphError::Invalid { problems }) }
 }
 
-/// What nodes ask for, and this host cannot give. Other hosts are asked when the file is run.
+/// Requested resources that this host cannot provide. Other hosts are checked when the file is run.
 pub fn warnings(all: &Deployment) -> Vec<String> {
     let (abilities, mut lacks) = (Abilities::probe(), Vec::new());
     for node in

@@ -1,4 +1,4 @@
-//! A node as a child of `tidewire up`.
+//! The process of a node under `tidewire up`.
 
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
@@ -12,19 +12,14 @@ use rustix::process::{Signal, set_parent_process_death_signal};
 use tidewire_bus::latency;
 
 use crate::base::control::{self, FromNode, NODE_ENV, SIGNALLED, SOCKET_ENV, ToNode};
-use crate::base::counts::Counts;
-use crate::base::memory;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
+use crate::base::{Counts, NodeSpec, Stop, memory};
 use crate::kinds;
 
-/// How often counts go to the launcher.
 const REPORT_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How often what was timed does.
 const LATENCY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Signals to the launcher and to a node within this time are one.
+/// Signals to the launcher and to a node within this time count as one.
 const SAME_SIGNAL_WINDOW: Duration = Duration::from_secs(1);
 
 /// Runs the node of a JSON spec.
@@ -75,7 +70,7 @@ pub fn run(spec: &str) -> anyhow::Result<()> {
     outcome
 }
 
-/// Becomes another program that ends with the launcher.
+/// Replaces this process with a program that ends with the launcher.
 pub fn exec(program: &[String]) -> anyhow::Result<()> {
     await_priority()?;
     let (program, args) = program.split_first().context("no program given")?;
@@ -94,7 +89,7 @@ fn await_priority() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Stops the node when the launcher says so, or is gone.
+/// Handles the launcher's messages. Stops the node on `stop`, or when the launcher is gone.
 fn listen(
     launcher: UnixStream,
     stop: Stop,
@@ -152,7 +147,7 @@ fn report(launcher: &UnixStream, counts: &Counts, signalled: &Stop, done: &Stop)
     loop {
         if timed.elapsed() >= LATENCY_INTERVAL {
             timed = Instant::now();
-            // That the launcher is gone shows below.
+            // The next send detects a launcher that is gone.
             let _ = send_times(launcher);
         }
         let mut report = counts.get();
@@ -160,7 +155,7 @@ fn report(launcher: &UnixStream, counts: &Counts, signalled: &Stop, done: &Stop)
         if was_signalled && (report.details.is_null() || report.details.is_object()) {
             report.details[SIGNALLED] = true.into();
         }
-        // Who hears that it is ready finds its address here.
+        // The report precedes `ready`, so the launcher already has the node's address.
         if control::send(launcher, &FromNode::Stats(report)).is_err() {
             return;
         }
@@ -169,7 +164,7 @@ fn report(launcher: &UnixStream, counts: &Counts, signalled: &Stop, done: &Stop)
             return;
         }
         let begun = Instant::now();
-        // Short naps until ready: others wait for it.
+        // Poll faster until ready, since other nodes wait for it.
         let pause = if ready { REPORT_INTERVAL } else { REPORT_INTERVAL / 10 };
         done.wait_or(|| begun.elapsed() >= pause || signalled.is_set() != was_signalled);
         if done.is_set() {

@@ -1,6 +1,5 @@
 //! What the launcher runs: a launch file's graph, resolved to processes.
 
-use crate::base::spec::{BusSpec, NodeSpec};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -14,42 +13,34 @@ use super::demand;
 use super::file_staging::Folders;
 use super::protocol::Management;
 use crate::base::bus::Network;
+use crate::base::{BusSpec, NodeSpec};
 use crate::kinds;
 use crate::kinds::kind::{self, Kind, Launch, ParamMap, Phase, Placement, Role};
 use crate::kinds::shared::cluster::is_clustered;
 
-/// What to start.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Program {
-    /// A kind of ours, in a process of its own.
+    /// A built-in kind, in a process of its own.
     Builtin(Box<NodeSpec>),
-    /// Any executable.
     External {
-        /// Program and arguments.
         argv: Vec<String>,
-        /// Folder it runs in.
         cwd: Option<PathBuf>,
     },
 }
 
-/// One node of the plan.
 #[derive(Clone, Debug)]
 pub struct NodePlan {
     /// Full name: `site/name`.
     pub name: String,
     /// The site it belongs to; empty without sites.
     pub site: String,
-    /// What to start.
     pub program: Program,
     /// `None` for an external program.
     pub kind: Option<&'static Kind>,
-    /// When to stop.
     pub phase: Phase,
     /// Full names of nodes that must be ready before this one starts.
     pub needs: Vec<String>,
-    /// When it counts as ready.
     pub readiness: Readiness,
-    /// Whether it comes back.
     pub respawn: Respawn,
     /// Environment variables on top of the launcher's.
     pub env: Vec<(String, String)>,
@@ -57,24 +48,23 @@ pub struct NodePlan {
     pub stop_timeout: Duration,
     /// Where the site's samples are recorded, for recorders.
     pub recording: Option<PathBuf>,
-    /// What its launch file asks of its host.
+    /// The demand that its launch file declares.
     pub asked: Demand,
-    /// The same with what is usual for its kind.
+    /// The same with the defaults of its kind.
     pub demand: Demand,
     /// Names of the hosts it may run on; never none.
     pub hosts: Vec<String>,
-    /// Full name of the recorder whose folder it reads, and whose host it goes to.
+    /// Full name of the recorder whose folder it reads and whose host it shares.
     pub beside: Option<String>,
-    /// Where steps are published for it. A program that declares nothing may have nothing to do with any bus.
+    /// The bus on which steps are published for it. `None` for a program that declares no resources, which may not use a bus at all.
     pub bus: Option<BusSpec>,
 }
 
-/// A launch file, resolved.
 #[derive(Clone, Debug)]
 pub struct Plan {
     /// Every node after those it needs.
     pub nodes: Vec<NodePlan>,
-    /// Besides our own.
+    /// The remote hosts.
     pub hosts: Vec<Host>,
     pub folders: Folders,
 }
@@ -259,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn what_keeps_or_reads_a_recording_does_not_wander() {
+    fn nodes_that_write_or_read_a_recording_stay_on_its_host() {
         let text = "hosts: {edge: {ssh: edge}}\nsites: {a: {domain: 1}, b: {domain: 2}}\nnodes:\n  \
                       here: {kind: record, site: a}\n  \
                       there: {kind: record, site: b, host: edge}\n  \
@@ -277,12 +267,12 @@ mod tests {
     fn a_graph_becomes_processes() {
         let text = "sites: {plant: {domain: 42, namespace: north}, lab: {domain: 43, interfaces: [lo]}}\n\
                     nodes:\n  \
-                      keeper: {kind: record, site: plant}\n  \
-                      door: {kind: serve, site: plant, params: {keep: 30d}}\n  \
-                      pump1: {kind: pump, site: plant, needs: keeper, remap: {current: motor}, params: {seed: 3}}\n  \
+                      rec: {kind: record, site: plant}\n  \
+                      db: {kind: serve, site: plant, params: {keep: 30d}}\n  \
+                      pump1: {kind: pump, site: plant, needs: rec, remap: {current: motor}, params: {seed: 3}}\n  \
                       eyes: {kind: view, site: lab}\n  \
                       bell: {kind: alert, site: plant, params: {rules: r.yaml}}\n  \
-                      gong: {kind: alert, site: lab, needs: door, params: {rules: r.yaml, output: gong}}\n  \
+                      gong: {kind: alert, site: lab, needs: db, params: {rules: r.yaml, output: gong}}\n  \
                       other: {run: [sleep, '1'], site: lab}\n";
         let options = tidewire_graph::Options { kinds: &kinds::SCHEMAS, ..Default::default() };
         let all = Deployment::parse("a.yaml", text, &options).unwrap();
@@ -300,21 +290,21 @@ mod tests {
         assert!(
             plan.nodes.iter().filter_map(|it| it.recording.as_ref()).eq([Path::new("out/plant")])
         );
-        assert_eq!(spec("plant/keeper").params["dir"], "out/plant");
-        assert_eq!(spec("plant/door").params["dir"], "out/door");
+        assert_eq!(spec("plant/rec").params["dir"], "out/plant");
+        assert_eq!(spec("plant/db").params["dir"], "out/db");
         let pump = spec("plant/pump1");
-        assert_eq!((pump.domain, pump.wait_for.as_slice()), (42, &["plant/keeper".to_owned()][..]));
+        assert_eq!((pump.domain, pump.wait_for.as_slice()), (42, &["plant/rec".to_owned()][..]));
         assert_eq!(pump.remap["current"], "north/motor");
         assert_eq!(pump.remap["vibration"], "north/vibration");
         assert_eq!(
             (&pump.params["seed"], &pump.params["point"]),
             (&3.into(), &"plant/pump1".into())
         );
-        assert_eq!(node("plant/pump1").needs, ["plant/keeper"]);
+        assert_eq!(node("plant/pump1").needs, ["plant/rec"]);
         let (bell, gong) = (spec("plant/bell"), spec("lab/gong"));
         assert_eq!(
             (&bell.params["dir"], &gong.params["dir"]),
-            (&"out/plant".into(), &"out/door".into())
+            (&"out/plant".into(), &"out/db".into())
         );
         assert_eq!(bell.params["state"], "out/plant-bell.alerts.json");
         assert_eq!((&*bell.remap["alert"], &*gong.remap["gong"]), ("north/alert", "gong"));

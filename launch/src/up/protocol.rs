@@ -1,4 +1,4 @@
-//! What the supervisor and the keeper of a host say to each other. Between two hosts each is a line of JSON.
+//! The protocol between the supervisor and a host supervisor. Between hosts each message is a line of JSON.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,23 +9,23 @@ use tidewire_resources::{Demand, Reading, Step};
 
 use super::audit::Audit;
 use super::plan::Program;
+use crate::base::BusSpec;
 use crate::base::control::{FromNode, ToNode};
-use crate::base::spec::BusSpec;
 
-/// How far a keeper manages the resources of its host.
+/// How far a host supervisor manages the resources of its host.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Management {
-    /// Nodes get what they declare, and a controller moves it.
+    /// Nodes get what they declare, and a controller adapts that to the load.
     #[default]
     Adaptive,
     /// They get what they declare.
     Frozen,
-    /// They get what `nice` and the pinned CPUs say, and nothing else.
+    /// Only `nice` and CPU pinning apply.
     Off,
 }
 
-/// What an agent says first. Both sides have to be the same release.
+/// The first message of an agent. Both sides must be the same release.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Greeting {
     pub tidewire: String,
@@ -37,7 +37,7 @@ impl Greeting {
     }
 }
 
-/// What a keeper is told first.
+/// The first message to a host supervisor.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct HostConfig {
     /// What the launch file calls its host.
@@ -45,39 +45,34 @@ pub struct HostConfig {
     pub management: Management,
     /// Where the logs of its nodes go.
     pub logs: PathBuf,
-    /// The DDS implementation.
     pub backend: String,
     /// The user has named none, so each node has its own default: programs on `tidewire-bus` may have RustDDS alone. Agents of
     /// earlier releases do not know this field, and take `backend`.
     #[serde(default)]
     pub is_backend_default: bool,
-    /// After this long without a word the other side counts as dead; `None` on the launcher's own host.
+    /// After this long without a message the other side counts as dead; `None` on the launcher's own host.
     pub timeout: Option<Duration>,
 }
 
-/// From the supervisor to a keeper.
+/// From the supervisor to a host supervisor.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Request {
     Start(Box<Start>),
-    /// The node works.
     Ready(String),
     #[serde(rename = "tell")]
     Forward(String, ToNode),
-    /// Have the node finish.
     Stop(String),
     Kill(String),
-    /// The run ends: change nothing any more.
+    /// The run is ending: stop adapting resources.
     #[serde(rename = "rest")]
     Freeze,
-    /// Say what the recording in this folder holds, also in these tables.
+    /// Audit the recording in this folder, including these tables.
     Audit(PathBuf, Vec<String>),
-    /// The launcher is still there.
     #[serde(rename = "beat")]
     Heartbeat,
 }
 
-/// A process to start.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Start {
     /// Full name.
@@ -87,16 +82,16 @@ pub struct Start {
     pub demand: Demand,
     /// Where steps are published for it.
     pub bus: Option<BusSpec>,
-    /// Files that it needs: where to put each, and what is in it, in Base64. A folder has nothing.
+    /// Its input files: the path of each, and its contents in Base64; `None` for a folder.
     #[serde(rename = "luggage")]
     pub files: Vec<(PathBuf, Option<String>)>,
 }
 
-/// From a keeper to the supervisor.
+/// From a host supervisor to the supervisor.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum HostEvent {
-    /// The first word.
+    /// The first event.
     Hello(Abilities),
     /// Once a second.
     Read(Reading),
@@ -109,21 +104,19 @@ pub enum HostEvent {
     Message(String, FromNode),
     /// What a node has logged, from another host.
     Logged(String, String),
-    /// After all that the node has said.
+    /// Follows all messages of the node.
     Ended(String, End),
     Audited(Result<Audit, String>),
-    /// The keeper is still there.
     #[serde(rename = "beat")]
     Heartbeat,
 }
 
-/// How a process has ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct End {
     /// `None` if a signal has ended it.
     pub code: Option<i32>,
-    /// For people.
+    /// As text.
     pub how: String,
-    /// It did not end by its own will: it was stopped for its memory, or its host was lost.
+    /// It was killed for its memory use, or its host was lost.
     pub is_forced: bool,
 }

@@ -18,21 +18,18 @@ use super::supervisor::{Node, Supervisor};
 use crate::base::output::{self, plain};
 use crate::kinds::kind::{Phase, Role};
 
-/// How a run ended.
 pub struct Outcome {
-    /// The books and the score.
+    /// The sample counts and the detectors' score.
     pub summary: Summary,
-    /// Recorders that were away: name, for how long, samples written meanwhile and not recorded.
     pub gaps: Vec<Gap>,
     /// Nodes that failed for good, or kept failing until the end.
     pub failures: Vec<String>,
-    /// What could not be asked.
     pub problems: Vec<String>,
     /// Site and folder of every recording on this host.
     pub recordings: Vec<(String, PathBuf)>,
-    /// What the nodes hold that were written over HTTP, and where other hosts have their recordings.
+    /// What the database servers hold, and where other hosts have their recordings.
     pub served: Vec<String>,
-    /// Nodes that were stopped against their will, and samples that Python functions have missed: a line each.
+    /// Nodes that were killed, and samples that Python functions have missed: a line each.
     pub warnings: Vec<String>,
     pub nodes: Vec<NodeLocation>,
     /// Steps of the resource manager after each node's first one.
@@ -49,26 +46,22 @@ pub struct NodeLocation {
     restarts: u32,
 }
 
-/// A time in which a recorder was away.
 pub struct Gap {
-    /// Recorder.
     pub node: String,
-    /// How long.
     pub down: Duration,
     /// Samples written at its site that it did not record.
     pub missing: u64,
-    /// Samples recorded twice: TRANSIENT_LOCAL writers tell the newcomer their history again.
+    /// Samples recorded twice, since TRANSIENT_LOCAL writers resend their history to the restarted recorder.
     pub again: u64,
 }
 
 impl Outcome {
-    /// Topics whose counts disagree.
     pub fn mismatched(&self) -> impl Iterator<Item = &TopicCounts> {
         self.summary.topics.iter().filter(|b| !b.counts_match())
     }
 }
 
-/// Runs `plan` for `lasts` (zero: until a signal).
+/// Runs `plan` for `limit` (zero: until a signal).
 pub fn run(
     plan: Plan,
     management: Management,
@@ -101,7 +94,7 @@ pub fn run(
         show_places(&supervisor, quiet);
     }
     table.begin();
-    // Who stops it before all are up, has seen those that were.
+    // If the start is interrupted, rates count from the launch.
     let begun = if interrupted { started } else { Instant::now() };
     while !interrupted && (limit.is_zero() || begun.elapsed() < limit) && supervisor.has_sources() {
         interrupted = supervisor.turn(Duration::from_millis(50));
@@ -113,7 +106,7 @@ pub fn run(
     Ok(conclude(&mut supervisor, lasted))
 }
 
-/// Says which host has which nodes, and what they do not get there.
+/// Prints the nodes of each host, and the resources that they do not get there.
 fn show_hosts(supervisor: &Supervisor, management: Management, quiet: bool) {
     let print = if quiet { output::note } else { output::say };
     for (at, host) in supervisor.hosts.iter().enumerate() {
@@ -152,7 +145,7 @@ fn show_hosts(supervisor: &Supervisor, management: Management, quiet: bool) {
     }
 }
 
-/// Says where there is something to look at.
+/// Prints the addresses of dashboards and viewers.
 fn show_places(supervisor: &Supervisor, quiet: bool) {
     let print = if quiet { output::note } else { output::say };
     let several = supervisor.nodes.iter().filter(|node| node.page().is_some()).count() > 1;
@@ -172,7 +165,7 @@ fn show_places(supervisor: &Supervisor, quiet: bool) {
     }
 }
 
-/// A graph that never came up is worth nothing: its failure is told with the node's last words.
+/// Stops the run if a node has failed to start, and reports the end of that node's log.
 fn give_up_on_failures(supervisor: &mut Supervisor, table: &mut StatusTable) -> anyhow::Result<()> {
     if let Err(error) = supervisor.check_hosts() {
         table.clear();
@@ -185,7 +178,7 @@ fn give_up_on_failures(supervisor: &mut Supervisor, table: &mut StatusTable) -> 
     table.clear();
     let log = supervisor.log(&failed);
     let mut words = supervisor.last_lines(&failed, 12);
-    // Each try says the same.
+    // Each restart logs the same lines.
     let mut seen = BTreeSet::new();
     words.retain(|line| seen.insert(line.clone()));
     supervisor.stop();
@@ -212,7 +205,7 @@ fn conclude(supervisor: &mut Supervisor, lasted: Duration) -> Outcome {
         let (site, Some(dir)) = (node.plan.site.clone(), node.plan.recording.clone()) else {
             continue;
         };
-        // Whoever stops a graph at once finds no recording.
+        // A run that is stopped at once has no recording.
         if !node.has_worked {
             continue;
         }
@@ -297,7 +290,7 @@ fn counts(
     let kept = || reports().filter(|report| report.received > 0);
     counts.received = kept().map(|report| report.received).min().unwrap_or(0);
     counts.recorded = kept().map(|report| report.recorded).min().unwrap_or(0);
-    // All others have to have everything.
+    // Recorders outside snapshot mode must have everything.
     let waits = |node: &&Node| !node.report.details["snapshot"].is_null();
     let is_whole = |node: &Node| node.topic(topic).recorded == node.topic(topic).received;
     let (some, others): (Vec<&Node>, Vec<&Node>) = recorders(supervisor, site).partition(waits);
@@ -330,7 +323,7 @@ fn counts(
 }
 
 fn at_site<'a>(supervisor: &'a Supervisor, site: &'a str) -> impl Iterator<Item = &'a Node> {
-    // Only what is written or recorded has books: a viewer's or detector's own reading has not.
+    // Only written and recorded samples are counted, not those that a viewer or detector reads.
     supervisor.nodes.iter().filter(move |n| n.plan.site == site && n.plan.phase != Phase::Viewer)
 }
 
@@ -369,7 +362,7 @@ fn failures(supervisor: &Supervisor) -> Vec<String> {
         .collect()
 }
 
-/// What the nodes of a kind have said last.
+/// The last notes of the nodes with this role.
 fn notes(supervisor: &Supervisor, role: Role) -> Vec<String> {
     let nodes =
         supervisor.nodes.iter().filter(|it| it.has_role(role) && !it.report.note.is_empty());

@@ -1,5 +1,4 @@
-//! The picture of a running graph: a table redrawn in place on a terminal, a line every few seconds
-//! elsewhere.
+//! The status of a run: a table redrawn in place on a terminal, a line every few seconds elsewhere.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -7,12 +6,10 @@ use std::time::{Duration, Instant};
 use tidewire_resources::Step;
 
 use super::supervisor::{Host, Node, State, Supervisor};
-use crate::base::control::TopicReport;
 use crate::base::output::{bytes, count, micros, paint, plain, table};
-use crate::base::screen::Screen;
+use crate::base::{Screen, TopicReport};
 use crate::kinds::kind::{Phase, Role};
 
-/// Draws what the supervisor knows.
 pub struct StatusTable {
     screen: Screen,
     quiet: bool,
@@ -20,7 +17,7 @@ pub struct StatusTable {
     every: Duration,
     before: BTreeMap<(String, String), u64>,
     begun: Instant,
-    /// Steps that have been told.
+    /// Steps that have been printed.
     changes: u64,
 }
 
@@ -32,7 +29,7 @@ struct Row {
 }
 
 impl StatusTable {
-    /// A picture on standard output; none at all when `quiet`.
+    /// A table on standard output; none when `quiet`.
     pub fn new(quiet: bool) -> Self {
         let screen = Screen::new();
         let every = Duration::from_millis(if screen.live() { 500 } else { 5000 });
@@ -75,7 +72,6 @@ impl StatusTable {
         self.screen.put(&text);
     }
 
-    /// Removes the live table.
     pub fn clear(&mut self) {
         if !self.quiet {
             self.screen.clear();
@@ -98,7 +94,7 @@ fn rows(nodes: &[Node]) -> BTreeMap<(String, String), Row> {
             }
         }
     }
-    // Rows of windows are as old as their window: that is no time on the way.
+    // Rows of windows carry the time of their window, so their age is not a latency.
     for node in nodes.iter().filter(|node| node.has_role(Role::WritesWindows)) {
         for topic in node.topics() {
             if let Some(row) = rows.get_mut(&(node.plan.site.clone(), topic.clone())) {
@@ -114,7 +110,7 @@ fn host(host: &Host) -> String {
         return format!("{}: not there\n", host.name);
     };
     format!(
-        "{}: {:.1} of {} processors free, {} available\n",
+        "{}: {:.1} of {} CPUs free, {} available\n",
         host.name,
         load.free,
         load.processors,

@@ -1,4 +1,4 @@
-//! The end of a run: do the books balance, and were the faults found?
+//! The summary of a run: whether the sample counts match, and which injected faults were detected.
 //!
 //! For each topic at each site four counts must agree: samples handed to the bus by the writers of
 //! that site (a bridge's re-publishing included), samples its recorder received, samples it
@@ -26,7 +26,6 @@ pub struct Summary {
 pub struct TopicCounts {
     /// Namespace of the site in the launch file.
     pub site: String,
-    /// Topic name.
     pub topic: String,
     /// By all writers of the site.
     pub written: u64,
@@ -39,16 +38,16 @@ pub struct TopicCounts {
     /// It is a table of rows: lines that share time and tags are one row.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub table: bool,
-    /// Rules may have stopped some of it.
+    /// Rules may have rejected some of it.
     #[serde(skip)]
     pub ruled: bool,
-    /// It was recorded by snapshots: what was in none of them is not on disk.
+    /// It was recorded in snapshot mode, so only the samples of snapshots are on disk.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub snapshots: bool,
 }
 
 impl TopicCounts {
-    /// Whether all four counts agree. What only programs outside the launch file write has no count of written samples.
+    /// Whether all four counts match. A topic that only programs outside the launch file write has no count of written samples.
     pub fn counts_match(&self) -> bool {
         let found = match self.table {
             _ if self.ruled => self.queried <= self.recorded,
@@ -64,7 +63,6 @@ impl TopicCounts {
 /// How the announced anomalies compare with the injected faults.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Score {
-    /// Faults injected.
     pub injected: usize,
     /// Of these, on how many an anomaly of the same point and topic was announced.
     pub found: usize,
@@ -77,16 +75,13 @@ pub struct Score {
     pub delay_ms_p50: Option<f64>,
 }
 
-/// A fault as the recording tells it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Fault {
-    /// Collection point.
     pub point: String,
     /// Topic it shows on.
     pub topic: String,
     /// What broke.
     pub kind: String,
-    /// Its number.
     pub id: u64,
     /// ns since the Unix epoch.
     pub start_ns: i64,
@@ -94,16 +89,13 @@ pub struct Fault {
     pub end_ns: i64,
 }
 
-/// An anomaly as the recording tells it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Anomaly {
-    /// Collection point.
     pub point: String,
     /// Topic it was seen on.
     pub topic: String,
-    /// Start of the strange stretch, ns since the Unix epoch.
+    /// Start of the anomaly, ns since the Unix epoch.
     pub start_ns: i64,
-    /// Its end.
     pub end_ns: i64,
     /// When it was announced.
     pub said_ns: i64,
@@ -200,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_told_twice_counts_once() {
+    fn a_fault_announced_twice_counts_once() {
         let score = score(&[fault(1, 10, 0), fault(1, 10, 20)], &[anomaly("vibration", 10, 11)]);
         assert_eq!((score.injected, score.found, score.missed, score.false_alarms), (1, 1, 0, 0));
         assert_eq!(score.delay_ms_p50, Some(1005.0));
@@ -238,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn books_balance_to_the_sample() {
+    fn counts_must_match_exactly() {
         let counts = TopicCounts {
             written: 5,
             received: 5,

@@ -1,8 +1,6 @@
 //! Graphviz: `tidewire graph --format dot FILE | dot -Tsvg`.
 
-use std::fmt::Write;
-
-use super::Diagram;
+use super::{Diagram, put};
 use crate::graph::Graph;
 
 /// The graph in Graphviz' language: a box per node, an ellipse per topic, a cluster per site.
@@ -36,11 +34,6 @@ pub fn to_dot(graph: &Graph) -> String {
     }
     out.push_str("}\n");
     out
-}
-
-fn put(out: &mut String, text: std::fmt::Arguments) {
-    // Writing to a String cannot fail.
-    let _ = out.write_fmt(text);
 }
 
 fn escape(text: &str) -> String {

@@ -1,8 +1,6 @@
 //! Mermaid: <https://mermaid.js.org>, drawn by many Markdown viewers.
 
-use std::fmt::Write;
-
-use super::Diagram;
+use super::{Diagram, put};
 use crate::graph::Graph;
 
 /// The graph as a Mermaid flowchart: a box per node, a round one per topic, a frame per site.
@@ -34,11 +32,6 @@ pub fn to_mermaid(graph: &Graph) -> String {
         put(&mut out, format_args!("  n{needed} -.-> n{needing}\n"));
     }
     out
-}
-
-fn put(out: &mut String, text: std::fmt::Arguments) {
-    // Writing to a String cannot fail.
-    let _ = out.write_fmt(text);
 }
 
 /// Mermaid's entities for what would end a quoted label or start markup.

@@ -1,4 +1,4 @@
-//! Pictures of a graph: nodes by site, the topics between them, needs dashed.
+//! Diagrams of a graph: nodes by site, the topics between them, dependencies dashed.
 //!
 //! ```
 //! use tidewire_graph::{Options, parse, to_dot, to_mermaid};
@@ -18,7 +18,7 @@ use tidewire_qos::names::matches;
 
 use crate::graph::Graph;
 
-/// What both pictures show.
+/// What both formats draw.
 struct Diagram<'g> {
     graph: &'g Graph,
     topics: Vec<Topic>,
@@ -63,7 +63,7 @@ impl<'g> Diagram<'g> {
                 let matching: Vec<usize> = (0..written)
                     .filter(|&t| topics[t].domain == node.domain && matches(name, &topics[t].name))
                     .collect();
-                // A pattern nothing answers is shown as it stands, so that the reader is not alone.
+                // A pattern without a match is drawn as a topic, so that its reader has an edge.
                 let matching = if matching.is_empty() {
                     vec![at(&mut topics, node.domain, name)]
                 } else {
@@ -123,4 +123,9 @@ fn group(graph: &Graph, topics: &[Topic]) -> Vec<Group> {
         }
     }
     groups.into_iter().map(|(_, _, group)| group).filter(|group| !group.nodes.is_empty()).collect()
+}
+
+fn put(out: &mut String, text: std::fmt::Arguments) {
+    // Writing to a String cannot fail.
+    let _ = std::fmt::Write::write_fmt(out, text);
 }

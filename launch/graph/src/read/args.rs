@@ -27,7 +27,7 @@ impl Context<'_> {
             let span = Span::new(&source, 1, 1, argument.chars().count());
             let Some((name, value)) = argument.split_once(":=") else {
                 let remedy = "write name:=value without blanks around `:=`";
-                self.problem(&span, format!("`{argument}` is no argument"), remedy);
+                self.problem(&span, format!("`{argument}` is not an argument"), remedy);
                 continue;
             };
             if given.iter().any(|other| other.name == name) {
@@ -46,8 +46,8 @@ impl Context<'_> {
         given
     }
 
-    /// The file's arguments with their values, and complaints about what is given beside them.
-    /// `asked` is where a value that is missing should have been given.
+    /// Resolves the file's arguments, and reports given ones that it does not declare. `asked` is where a missing value should have been
+    /// given.
     pub(super) fn arguments(
         &mut self,
         declared: Option<&Node>,
@@ -79,7 +79,7 @@ impl Context<'_> {
                         ),
                     };
                     self.problem(place, what, remedy);
-                    // So that uses of it bring no second complaint.
+                    // A placeholder, so that its uses cause no further errors.
                     Some(ArgText { text: String::new(), plain: false })
                 }
             };
@@ -153,12 +153,12 @@ impl Context<'_> {
         Some(ArgText { text: text.text, plain: text.plain })
     }
 
-    /// A number stays a number, a switch a switch, and a choice one of the choices.
+    /// A given value must have the type of the default, and be one of the choices.
     fn fits(&mut self, given: &Given, default: Option<&ArgText>, choices: &[String]) -> bool {
         let Given { name, value, value_span, .. } = given;
         if !choices.is_empty() && !choices.contains(&value.text) {
             let names: Vec<&str> = choices.iter().map(String::as_str).collect();
-            let what = format!("`{}` is no choice of `{name}`", value.text);
+            let what = format!("`{}` is not a choice of `{name}`", value.text);
             self.problem(value_span, what, suggest::remedy(&value.text, &names));
             return false;
         }

@@ -115,7 +115,7 @@ impl Parser<'_, '_> {
     fn or(&mut self, depth: usize) -> Option<bool> {
         let mut value = self.and(depth)?;
         while self.take(&Token::Or) {
-            // Both sides are read, so that a mistake in either shows.
+            // Both sides are evaluated, so that an error in either is reported.
             value |= self.and(depth)?;
         }
         Some(value)

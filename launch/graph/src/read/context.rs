@@ -14,14 +14,14 @@ pub(super) struct Context<'a> {
     pub problems: Problems,
     pub sites: Vec<(Site, Span)>,
     pub hosts: Vec<Host>,
-    /// Names of hosts whose mistakes are told already.
+    /// Names of hosts whose errors have been reported.
     pub wrong_hosts: Vec<String>,
     pub nodes: Vec<PendingNode>,
     /// Names of nodes that a condition leaves out.
     pub disabled: Vec<String>,
     pub args: Vec<Arg>,
     pub files: Vec<PathBuf>,
-    /// The files being read, outermost first, to see an include's circle.
+    /// The files being read, outermost first, to detect include cycles.
     pub stack: Vec<PathBuf>,
 }
 
@@ -30,7 +30,7 @@ pub(super) struct PendingNode {
     pub node: Node,
     pub site: Option<(String, Span)>,
     pub domain: Option<(u16, Span)>,
-    /// The site's namespace goes between nothing and this.
+    /// Its namespace, without that of its site.
     pub namespace: String,
     pub needs: Vec<Need>,
     /// The name prefix of its include, where `needs` look first.

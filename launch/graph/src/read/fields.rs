@@ -1,4 +1,4 @@
-//! The values under keys, with `${…}` put in.
+//! Reads typed values, with `${…}` substituted.
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use tidewire_yaml::{Fields, Key, Node, Span};
 
 use super::context::{Context, Scope};
 
-/// A scalar with its `${…}` put in.
+/// A scalar with `${…}` substituted.
 #[derive(Clone, Debug)]
 pub(super) struct Text {
     pub text: String,
@@ -16,7 +16,6 @@ pub(super) struct Text {
 }
 
 impl Context<'_> {
-    /// A scalar with its `${…}` put in.
     pub(super) fn text(&mut self, node: &Node, what: &str, scope: &Scope) -> Option<Text> {
         let scalar = self.problems.scalar(node, what)?;
         self.substitute(scalar, &node.span, scope)
@@ -26,7 +25,7 @@ impl Context<'_> {
         self.text(node, what, scope).map(|text| text.text)
     }
 
-    /// The texts of the list `key`; each is `what`.
+    /// The strings of the list `key`; `what` names an item in errors.
     pub(super) fn strings(
         &mut self,
         fields: &Fields,
@@ -38,7 +37,7 @@ impl Context<'_> {
         items.iter().filter_map(|item| self.string(item, what, scope)).collect()
     }
 
-    /// A whole number in a range.
+    /// An integer in a range.
     pub(super) fn integer<T: FromStr + PartialOrd + std::fmt::Display>(
         &mut self,
         node: &Node,
@@ -51,7 +50,7 @@ impl Context<'_> {
         match text.text.parse::<T>() {
             Ok(value) if value >= min && value <= max => Some(value),
             _ => {
-                let what = format!("{what} is a whole number, and `{}` is not one here", text.text);
+                let what = format!("{what} is an integer, and `{}` is not one here", text.text);
                 self.problem(&text.span, what, format!("give a number from {min} to {max}"));
                 None
             }
@@ -75,7 +74,7 @@ impl Context<'_> {
         self.problems.choice(&text.text, &text.span, what, words)
     }
 
-    /// A map of texts.
+    /// A map of strings.
     pub(super) fn pairs(&mut self, node: &Node, what: &str, scope: &Scope) -> Vec<(Key, Text)> {
         let Some(fields) = self.problems.map(node, what) else { return Vec::new() };
         let mut pairs = Vec::new();

@@ -98,7 +98,7 @@ impl Context<'_> {
         Some(fields)
     }
 
-    /// What the file says for all its nodes. An include's `site` and `domain` go before it.
+    /// The file's defaults for all its nodes. An include's `site` and `domain` take precedence.
     fn defaults(&mut self, fields: &Fields, scope: &mut Scope) {
         if let Some(node) = fields.get("namespace")
             && let Some(namespace) = self.string(node, "`namespace`", scope)
@@ -168,7 +168,7 @@ impl Context<'_> {
         let peers = self.strings(fields, "peers", "a peer", scope);
         let wrong = peers.iter().find(|peer| peer.parse::<IpAddr>().is_err());
         if let (Some(peer), Some(node)) = (wrong, fields.get("peers")) {
-            let what = format!("`{peer}` is no IP address");
+            let what = format!("`{peer}` is not an IP address");
             self.problem(&node.span, what, "write the address of the host, as 10.0.0.2");
         }
         peers
@@ -254,8 +254,8 @@ impl Context<'_> {
                 .chain([&real])
                 .map(|path| path.file_name().unwrap_or_default().to_string_lossy().into_owned())
                 .collect();
-            let what = format!("files include each other in a circle: {}", names.join(" -> "));
-            self.problem(&name.span, what, "take out one include of the circle");
+            let what = format!("files include each other in a cycle: {}", names.join(" -> "));
+            self.problem(&name.span, what, "remove one include of the cycle");
             return;
         }
         if self.files.len() >= MAX_FILES {
@@ -274,7 +274,7 @@ impl Context<'_> {
         }
     }
 
-    /// What `if` and `unless` come to.
+    /// Evaluates `if` and `unless`.
     pub(super) fn enabled(&mut self, fields: &Fields, scope: &Scope) -> Option<bool> {
         let mut enabled = true;
         if let Some(node) = fields.get("if") {

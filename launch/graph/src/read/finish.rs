@@ -1,4 +1,4 @@
-//! The last step: sites, needs and topics looked up, nodes put into the order they start in.
+//! The last step: resolves sites, dependencies and topics, and sorts the nodes into start order.
 
 use tidewire_text::pattern::has_wildcard;
 use tidewire_yaml::{Problem, Span, suggest};
@@ -144,7 +144,7 @@ impl Context<'_> {
         found
     }
 
-    /// Each node after those it needs, else in the order of the file; a circle is a problem.
+    /// Sorts the nodes topologically, else in the order of the file, and reports cycles.
     fn order(&mut self, names: &[String], edges: &[Vec<(usize, Span)>]) -> Vec<usize> {
         let mut order = Vec::new();
         let mut state = vec![State::New; names.len()];
@@ -178,8 +178,8 @@ impl Context<'_> {
                             .chain([names[*needed].as_str()])
                             .collect();
                         let what =
-                            format!("nodes need each other in a circle: {}", circle.join(" -> "));
-                        self.problem(span, what, "take out one `needs` of the circle");
+                            format!("nodes need each other in a cycle: {}", circle.join(" -> "));
+                        self.problem(span, what, "remove one `needs` of the cycle");
                     }
                 }
             }

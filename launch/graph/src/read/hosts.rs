@@ -11,7 +11,6 @@ const SSH_KEYS: [&str; 3] = ["options", "program", "dir"];
 const KEYS: [&str; 7] = ["ssh", "options", "program", "dir", "agent", "key", "timeout"];
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// `host: any`.
 const ANY: &str = "any";
 
 impl Context<'_> {
@@ -84,7 +83,7 @@ impl Context<'_> {
         let destination = self.string(node, "`ssh`", scope)?;
         if destination.is_empty() || destination.starts_with('-') || destination.contains(' ') {
             let remedy = "write `user@host` or `ssh://user@host:2222`; more goes into `options`";
-            self.problem(&node.span, format!("`{destination}` is no destination of ssh"), remedy);
+            self.problem(&node.span, format!("`{destination}` is not an ssh destination"), remedy);
         }
         let options = self.strings(fields, "options", "an option of ssh", scope);
         let program = fields.get("program").and_then(|it| self.string(it, "`program`", scope));
@@ -108,13 +107,13 @@ impl Context<'_> {
         if address.is_empty() || port.is_some_and(|(_, port)| port.parse::<u16>().is_err()) {
             self.problem(
                 &node.span,
-                format!("`{address}` is no address"),
+                format!("`{address}` is not an address"),
                 "write HOST, or HOST:PORT with a port up to 65535",
             );
         }
         let Some(key) = fields.get("key") else {
             let remedy = "add `key: FILE`, a copy of the file that `tidewire agent --key` names";
-            self.problem(&node.span, "an agent obeys only who holds its key", remedy);
+            self.problem(&node.span, "an agent accepts only launchers that hold its key", remedy);
             return None;
         };
         Some(Reach::Agent { address, key: scope.folder.join(self.string(key, "`key`", scope)?) })

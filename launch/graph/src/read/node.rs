@@ -215,7 +215,7 @@ impl Context<'_> {
                 match words::split(&text.text) {
                     Ok(words) => words,
                     Err(wrong) => {
-                        let remedy = "mend the quotes, or write a list: `run: [program, argument]`";
+                        let remedy = "fix the quotes, or write a list: `run: [program, argument]`";
                         self.problem(&text.span, format!("`run` has {wrong}"), remedy);
                         return None;
                     }
@@ -313,7 +313,7 @@ impl Context<'_> {
             if let Err(error) = regex::Regex::new(&text.text) {
                 let message = error.to_string();
                 let last = message.lines().last().unwrap_or("").trim_start_matches("error: ");
-                let what = format!("`log` is no regular expression: {last}");
+                let what = format!("`log` is not a regular expression: {last}");
                 self.problem(&text.span, what, "put `\\` before characters meant as they are");
             }
             readiness.when = ReadyWhen::Log(text.text);

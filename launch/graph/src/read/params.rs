@@ -109,7 +109,7 @@ impl Context<'_> {
         }
     }
 
-    /// Whatever the YAML says, as JSON.
+    /// Converts any YAML value to JSON.
     fn any(&mut self, node: &Node, scope: &Scope) -> Option<Json> {
         match &node.value {
             Value::Scalar(scalar) => {
@@ -135,7 +135,7 @@ impl Context<'_> {
 
 fn convert_scalar(text: &Text, ty: ParamType, scope: &Scope) -> Option<Json> {
     match ty {
-        // Quotes are forgiven: inside `{…}` YAML asks for them around `${…}`.
+        // Quoted values are accepted, since inside `{…}` YAML requires quotes around `${…}`.
         ParamType::Bool => typed(&text.text).as_bool().map(Json::Bool),
         ParamType::Int => match typed(&text.text) {
             Json::Number(number) => match (number.as_i64(), number.as_f64()) {

@@ -46,8 +46,8 @@ impl Context<'_> {
         });
         let share = read.next().filter(|share| (0.01..=1024.0).contains(share));
         if share.is_none() {
-            let what = format!("`{}` is no number of processors from 0.01 to 1024", text.text);
-            let remedy = "write 0.5, 50% or 500m for half a processor; `pin` takes CPUs by number";
+            let what = format!("`{}` is not a number of CPUs from 0.01 to 1024", text.text);
+            let remedy = "write 0.5, 50% or 500m for half a CPU; `pin` takes CPUs by number";
             self.problem(&text.span, what, remedy);
         }
         share
@@ -58,7 +58,7 @@ impl Context<'_> {
         let bytes =
             parse_size(&text.text).filter(|bytes| (MIN_MEMORY_BYTES..1 << 50).contains(bytes));
         if bytes.is_none() {
-            let what = format!("`{}` is no size of memory that a node can run in", text.text);
+            let what = format!("`{}` is not a memory size that a node can run in", text.text);
             self.problem(
                 &text.span,
                 what,
@@ -85,7 +85,7 @@ impl Context<'_> {
             match (from.trim().parse::<usize>(), to.trim().parse::<usize>()) {
                 (Ok(from), Ok(to)) if from <= to && to < 1024 => cpus.extend(from..=to),
                 _ => {
-                    let what = format!("`{}` is no CPU", text.text);
+                    let what = format!("`{}` is not a CPU", text.text);
                     self.problem(
                         &text.span,
                         what,

@@ -1,4 +1,4 @@
-//! A command line in one text, split as a shell would: blanks, quotes, backslashes; nothing else.
+//! Splits a command line as a shell would, with blanks, quotes and backslashes only.
 
 /// The words, or what is wrong with them.
 pub(super) fn split(line: &str) -> Result<Vec<String>, &'static str> {
@@ -37,7 +37,7 @@ pub(super) fn split(line: &str) -> Result<Vec<String>, &'static str> {
                 Some(c) => word.get_or_insert_default().push(c),
                 None => return Err("a `\\` at the end"),
             },
-            // Word processors put these in place of what a shell knows.
+            // Office software substitutes these typographic characters.
             '“' | '”' | '„' => return Err("a quote that is none to a shell: write `\"`"),
             '‘' | '’' if word.is_none() => {
                 return Err("a quote that is none to a shell: write `'`");

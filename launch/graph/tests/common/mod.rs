@@ -43,13 +43,11 @@ pub fn kinds() -> Vec<KindSchema> {
 }
 
 /// The graph of `l.yaml`.
-#[allow(dead_code)]
 pub fn graph(text: &str, args: &[&str]) -> Graph {
     read(text, args).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// What the user sees for it.
-#[allow(dead_code)]
 pub fn error(text: &str, args: &[&str]) -> String {
     match read(text, args) {
         Ok(graph) => panic!("no error: {graph:#?}"),
@@ -58,7 +56,6 @@ pub fn error(text: &str, args: &[&str]) -> String {
 }
 
 /// The first lines of each problem.
-#[allow(dead_code)]
 pub fn heads(text: &str, args: &[&str]) -> Vec<String> {
     match read(text, args) {
         Ok(graph) => panic!("no error: {graph:#?}"),

@@ -5,29 +5,23 @@ use std::sync::mpsc::channel;
 use serde_json::{Value, json};
 use tidewire_alert::{Alert, Rules, once};
 
-use crate::base::bus::Bus;
-use crate::base::counts::Counts;
-use crate::base::error::{AlreadyReported, Usage};
 use crate::base::output::{self, number};
-use crate::base::progress::Progress;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
+use crate::base::{AlreadyReported, Bus, Counts, NodeSpec, Progress, Stop, Usage};
 use crate::cli::foreground::{self, TimeLimit};
 use crate::kinds::alert;
 use crate::kinds::params::Declared;
 
-/// `tidewire alert`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  tidewire alert rules.yaml -d plant --once\n  \
                   tidewire alert rules.yaml -d plant\n  \
                   tidewire alert rules.yaml -d plant --output alert --domain 42 --state alerts.json\n\n\
-                  A line is printed when an alert begins to fire and when it is resolved. The rules say who else is \
-                  told. `tidewire check rules.yaml` finds mistakes in them.\n\
-                  Exit code 1 if --once finds something that would fire.")]
+                        A line is printed when an alert fires and when it is resolved. The rules name further receivers. `tidewire \
+                        check rules.yaml` finds errors in them.\n\
+                        Exit code 1 if --once finds an alert that would fire.")]
 pub struct Args {
     #[command(flatten)]
     pub params: alert::Params,
-    /// Ask each query once and print what would fire; rules about anomalies are left out
+    /// Run each query once and print what would fire; rules about anomalies are skipped
     #[arg(long, conflicts_with_all = ["output", "state", "for_"])]
     pub once: bool,
     #[command(flatten)]
@@ -36,11 +30,10 @@ pub struct Args {
     pub bus: Bus,
 }
 
-/// Evaluates the rules.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let rules = Rules::load(&args.params.rules)?;
     if rules.ask_a_recording() && args.params.dir.is_none() {
-        let what = "the rules ask a recording: name its folder with -d DIR";
+        let what = "the rules query a recording: name its folder with -d DIR";
         return Err(Usage(what.to_owned()).into());
     }
     if args.once { evaluate_once(args, &rules, json) } else { live(args, json) }
@@ -57,7 +50,7 @@ fn live(args: &Args, json: bool) -> anyhow::Result<()> {
         false => output::say(&alert::line(alert)),
     };
     let node = || {
-        // Who hears it lives for as long as the node.
+        // The receiver outlives the node.
         alert::run(&spec, &stop, &counts, |alert| drop(sender.send(alert.clone())))
     };
     let outcome = foreground::run_with(node, &stop, &counts, args.limit.for_, |elapsed, report| {

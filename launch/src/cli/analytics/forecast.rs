@@ -1,6 +1,5 @@
-//! `tidewire forecast`: what a file, a recording or a live topic is expected to do next.
+//! `tidewire forecast`: forecasts of a CSV file, a recording or live topics.
 
-use crate::cli::analytics::chart::{page, terminal};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -13,25 +12,20 @@ use tidewire_types::event::Forecast;
 
 use super::chart::{Chart, Page, Prediction};
 use super::series::{self, Table};
-use crate::base::bus::Bus;
-use crate::base::counts::Counts;
-use crate::base::error::{self, Usage};
 use crate::base::output::{self, count};
-use crate::base::progress::Progress;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
+use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, Usage, error};
+use crate::cli::analytics::chart::{page, terminal};
 use crate::cli::foreground::{self, TimeLimit};
 use crate::cli::recording::import_cache;
 use crate::kinds::csv::CsvFormat;
 use crate::kinds::forecast;
 
-/// `tidewire forecast`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire forecast data.csv --plot\n  tidewire forecast data.csv --field load --steps 48\n  \
                   tidewire forecast --live temperature --every 1m\n  tidewire forecast -d recordings/run1 --topic cpu\n\n\
-                  Nine of ten values should lie within the band. ERROR is the mean error lately, beside that of\n\
-                  saying that the last value stays: 1 is no better than that."
+                  The band is a 90 % prediction interval. ERROR is the recent mean error, relative to that of\n\
+                  repeating the last value: 1 is no better than that."
 )]
 pub struct Args {
     /// A CSV file
@@ -39,22 +33,22 @@ pub struct Args {
     pub file: Option<PathBuf>,
     #[command(flatten)]
     pub params: forecast::Params,
-    /// Look at this recording instead of live topics
+    /// Forecast from this recording instead of live topics
     #[arg(short, long, value_name = "DIR", conflicts_with_all = ["file", "topics"])]
     pub dir: Option<PathBuf>,
-    /// Of a recording only this topic or table (may be given again)
+    /// Recording: only this topic or table (repeatable)
     #[arg(long, value_name = "TOPIC", requires = "dir")]
     pub topic: Vec<String>,
-    /// Of a CSV file, also try a small neural network, which takes some seconds to train
+    /// CSV file: also try a small neural network, which takes some seconds to train
     #[arg(long)]
     pub network: bool,
-    /// Of prices in a CSV file: say what acting on the forecasts would have earned if a trade costs so much
+    /// CSV file of prices: backtest trading on the forecasts, with this cost per trade
     #[arg(long, value_name = "COST", value_parser = cost)]
     pub cost: Option<f64>,
-    /// Draw the last values, and the next ones behind them
+    /// Plot the last values and the forecast
     #[arg(long)]
     pub plot: bool,
-    /// Of a CSV file, write a page with pictures
+    /// CSV file: write an HTML report with charts
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
     #[command(flatten)]
@@ -65,20 +59,17 @@ pub struct Args {
     pub bus: Bus,
 }
 
-/// A cost as people type it.
 fn cost(text: &str) -> Result<f64, String> {
     let number = text.parse().ok().filter(|cost: &f64| cost.is_finite() && *cost >= 0.0);
     number.ok_or_else(|| "write a number in the unit of the prices, such as 0.0002".to_owned())
 }
 
-/// Foretells.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     match (&args.file, &args.dir) {
         (Some(file), _) => of_file(file, args, json),
         (None, Some(dir)) => of_recording(dir, args, json),
         (None, None) if args.params.topics.is_empty() => {
-            Err(Usage("say what to look at: a CSV file, --live TOPIC, or -d RECORDING".into())
-                .into())
+            Err(Usage("name an input: a CSV file, --live TOPIC, or -d RECORDING".into()).into())
         }
         (None, None) => live(args, json),
     }
@@ -135,7 +126,7 @@ fn of_file(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What comes after the last row, for each field that still has values.
+/// Forecasts each field that still has values at the end of the table.
 fn forecast_table(
     table: &mut Table,
     args: &Args,
@@ -171,7 +162,8 @@ fn forecast_table(
         if let Some(cost) = args.cost {
             let Earned { forecasts, trades, paid, sum, chance } = forecaster.earned(cost);
             table.notes.push(format!(
-                "{}: of {forecasts} forecasts {trades} promised more than {cost}; {paid} of them paid, and all together earned {sum:.4}. By chance it may be {chance:.4} more or less, and who says that the last value stays earns 0",
+                "{}: of {forecasts} forecasts {trades} promised more than {cost}; {paid} of them paid, and all together earned \
+                 {sum:.4}. Chance accounts for ± {chance:.4}; repeating the last value earns 0",
                 table.name(field)
             ));
         }
@@ -197,10 +189,10 @@ fn forecast_table(
     Ok(found)
 }
 
-/// Rows of a field that a network learns from, at most.
+/// The most rows of a field that the network is trained on.
 const MAX_TRAINING_ROWS: usize = 20_000;
 
-/// How many of some rows a network learns from. With the others it is compared.
+/// The size of the training set. The remaining rows are for the backtest.
 fn training_rows(rows: usize) -> usize {
     rows / 10 * 7
 }
@@ -224,7 +216,10 @@ fn train(
     let series: Vec<Vec<f64>> = series.collect();
     let network = Mixer::train(&series, steps, 1, &mut |it| {
         progress.show(|| {
-            format!("the network learns: {} of {}, loss {:.4}", it.epoch, it.epochs, it.loss)
+            format!(
+                "training the network: epoch {} of {}, loss {:.4}",
+                it.epoch, it.epochs, it.loss
+            )
         });
     })?;
     if network.is_none() {
@@ -233,7 +228,7 @@ fn train(
     Ok(network)
 }
 
-/// The usual time from row to row. Where clocks are coarse, several rows have one time.
+/// The median interval between rows. With a coarse clock, several rows have the same time.
 fn step(rows: &[(i64, f64)]) -> i64 {
     let mut between: Vec<i64> =
         rows.windows(2).map(|pair| pair[1].0.saturating_sub(pair[0].0)).collect();
@@ -246,7 +241,7 @@ fn step(rows: &[(i64, f64)]) -> i64 {
     }
 }
 
-/// The last values, and those that are expected behind them.
+/// The last values and their forecast.
 fn chart(table: &Table, field: usize, next: &Forecast) -> Chart {
     let shown = (6 * next.values.len()).max(100);
     let points = table.column(field);
@@ -302,13 +297,13 @@ fn row(next: &Forecast) -> Vec<String> {
     ]
 }
 
-/// Decimals that tell the values apart, and how sure they are.
+/// The decimals needed to distinguish the values and their intervals.
 fn digits(next: &Forecast) -> usize {
     let finite = || next.values.iter().copied().filter(|value| value.is_finite());
     let spread = finite().fold(f64::MIN, f64::max) - finite().fold(f64::MAX, f64::min);
     let widths = next.high.iter().zip(&next.values).map(|(high, value)| high - value);
     let least = widths.chain([spread]).filter(|size| *size > 0.0).fold(f64::INFINITY, f64::min);
-    // Where nothing is known of that, five digits do.
+    // Without a spread, five significant digits suffice.
     let scale = match least.is_finite() {
         true => least,
         false => finite().fold(1.0, |_, value| value.abs().max(1e-9)) / 1e3,
@@ -326,7 +321,7 @@ fn about(next: &Forecast) -> String {
     format!("by {}{error}", next.method)
 }
 
-/// A line for each field; of a single one each value.
+/// Prints a line per field, and every value if there is only one field.
 fn show(all: &[Forecast]) {
     output::print(&output::table(&HEADERS, all.iter().map(row)));
     if let [next] = all {
@@ -363,7 +358,7 @@ fn of_recording(dir: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     let stats = Arc::new(DetectStats::default());
     let types = args.bus.registry()?;
     let all = tidewire_detect::foretell_recorded(dir, &types, &args.options(), &stats)
-        .with_context(|| format!("cannot look through {}", dir.display()))?;
+        .with_context(|| format!("cannot scan {}", dir.display()))?;
     if all.is_empty() {
         anyhow::bail!(
             "{} has too little to go on: record for longer, or take a shorter --every",

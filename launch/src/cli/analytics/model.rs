@@ -1,4 +1,4 @@
-//! `tidewire model`: model files, and changing them under running detectors.
+//! `tidewire model`: inspects model files, and swaps them under running detectors.
 
 use std::path::{Path, PathBuf};
 
@@ -9,57 +9,42 @@ use tidewire_models::Model;
 
 use crate::base::output;
 
-/// What to do with model files.
 #[derive(Debug, Subcommand)]
 #[command(after_help = "Examples:\n  tidewire model show vibration.twm\n  \
                   tidewire model swap vibration.twm new.twm\n  tidewire model back vibration.twm\n\n\
-                  A detector that runs with the file takes the new one between two samples.")]
+                        A running detector switches to the new file between two samples.")]
 pub enum Command {
-    /// Say what models look at, and what they were trained on
-    Show(Show),
-    /// Put a new model in the place of one that is in use; the old one is kept
-    Swap(Swap),
-    /// Take the model before it again
-    Back(Back),
+    /// Show the inputs of models, and what they were trained on
+    Show {
+        /// Model files
+        #[arg(required = true, value_name = "MODEL")]
+        models: Vec<PathBuf>,
+    },
+    /// Replace a model that is in use; the old one is kept
+    Swap {
+        /// The file that detectors use
+        #[arg(value_name = "MODEL")]
+        model: PathBuf,
+        /// The new one
+        #[arg(value_name = "NEW")]
+        new: PathBuf,
+    },
+    /// Roll back to the previous model
+    Back {
+        /// The file that detectors use
+        #[arg(value_name = "MODEL")]
+        model: PathBuf,
+    },
 }
 
-/// `tidewire model show`.
-#[derive(Debug, clap::Args)]
-pub struct Show {
-    /// Model files
-    #[arg(required = true, value_name = "MODEL")]
-    pub models: Vec<PathBuf>,
-}
-
-/// `tidewire model swap`.
-#[derive(Debug, clap::Args)]
-pub struct Swap {
-    /// The file that detectors use
-    #[arg(value_name = "MODEL")]
-    pub model: PathBuf,
-    /// The new one
-    #[arg(value_name = "NEW")]
-    pub new: PathBuf,
-}
-
-/// `tidewire model back`.
-#[derive(Debug, clap::Args)]
-pub struct Back {
-    /// The file that detectors use
-    #[arg(value_name = "MODEL")]
-    pub model: PathBuf,
-}
-
-/// Looks at them, or changes them.
 pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     match command {
-        Command::Show(Show { models }) => show(models, json),
-        Command::Swap(Swap { model, new }) => {
+        Command::Show { models } => show(models, json),
+        Command::Swap { model, new } => {
             let (old, next) = (Model::load(model)?, Model::load(new)?);
             let header = next.header();
-            old.check_schema(&header.type_name, &header.fields).with_context(|| {
-                format!("{} cannot take the place of {}", new.display(), model.display())
-            })?;
+            old.check_schema(&header.type_name, &header.fields)
+                .with_context(|| format!("{} cannot replace {}", new.display(), model.display()))?;
             anyhow::ensure!(
                 old.header().topic == header.topic,
                 "{} is for topic {}, and {} for {}",
@@ -72,11 +57,11 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
             next.save(model)?;
             print_active(model, &next, json)
         }
-        Command::Back(Back { model }) => {
+        Command::Back { model } => {
             let before = previous(model);
             let old = Model::load(&before)
                 .with_context(|| format!("{} has had no other model", model.display()))?;
-            // Also one that cannot be read goes out of the way.
+            // Renaming also works for a model that cannot be read.
             let (aside, failed) = (model.with_extension("twm.aside"), |error| {
                 format!("cannot move {}: {error}", model.display())
             });
@@ -88,7 +73,7 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     }
 }
 
-/// Where the model is kept that was there before.
+/// The path of the previous model.
 fn previous(model: &Path) -> PathBuf {
     let mut name = model.as_os_str().to_owned();
     name.push(".previous");
@@ -100,7 +85,7 @@ fn print_active(file: &Path, model: &Model, json: bool) -> anyhow::Result<()> {
         return output::json(&json!({ "file": file, "model": model.header() }));
     }
     output::say(&format!("{} is {} now", file.display(), model.header().id));
-    output::note("detectors that use it take it within a second");
+    output::note("running detectors load it within a second");
     Ok(())
 }
 

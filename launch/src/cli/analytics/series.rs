@@ -1,4 +1,4 @@
-//! The numbers of a CSV file over time, for commands that look at them without a bus.
+//! Reads the numeric time series of a CSV file, for commands that analyse them without a bus.
 
 use std::collections::{BTreeSet, HashMap};
 use std::fs::File;
@@ -13,41 +13,37 @@ use crate::base::output;
 use crate::cli::recording::import::rejected_notes;
 use crate::kinds::csv::CsvFormat;
 
-/// A table whose numbers are looked at.
+/// The numeric columns of a CSV file.
 pub struct Table {
-    /// Names of the columns.
     columns: Vec<String>,
     /// Names of the collection points: each has fields of its own.
     points: Vec<String>,
-    /// The places of their rows.
+    /// For each collection point, the indices of its rows.
     places: Vec<Vec<usize>>,
     /// In order of time.
     pub rows: Vec<Row>,
-    /// What was guessed, and what is not looked at.
+    /// What was guessed, and what is ignored.
     pub notes: Vec<String>,
 }
 
-/// One line of it.
 pub struct Row {
     /// In ns since the Unix epoch.
     pub time: i64,
-    /// Its collection point, by its place.
+    /// The index of its collection point.
     pub point: usize,
     /// A value for each column; NaN where there is none.
     pub values: Vec<f64>,
 }
 
-/// Rows that are told of one by one.
 const MAX_REPORTED_ROWS: usize = 10;
 
-/// The column that tells collection points apart.
 const POINT: &str = "point";
 
 /// Whether a path is that of a table, not of a model.
 pub fn is_table(path: &Path) -> bool {
     let extension = path.extension().and_then(|it| it.to_str()).unwrap_or_default();
     let known = ["csv", "tsv", "txt"].iter().any(|known| extension.eq_ignore_ascii_case(known));
-    // What is read of a pipe is gone.
+    // Reading from a pipe would consume its data.
     let is_pipe = path.metadata().is_ok_and(|it| !it.is_file() && !it.is_dir());
     let mut head = [0; 8];
     let read = |mut file: File| file.read(&mut head).map(|_| ());
@@ -56,11 +52,11 @@ pub fn is_table(path: &Path) -> bool {
         || extension != "twm" && File::open(path).and_then(read).is_ok() && head != *b"TWMODEL\n"
 }
 
-/// Refuses to write a page in the place of the table that it is about.
+/// Refuses an HTML report that would overwrite its input.
 pub fn keep_apart(file: &Path, page: Option<&Path>) -> anyhow::Result<()> {
     let place = |path: &Path| path.canonicalize().ok();
     if page.is_some_and(|page| place(page).is_some() && place(page) == place(file)) {
-        anyhow::bail!("--html would take the place of {}: give another file", file.display());
+        anyhow::bail!("--html would overwrite {}: give another file", file.display());
     }
     Ok(())
 }
@@ -71,8 +67,7 @@ pub fn is_folder(dir: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Reads a file. Rows that are wrong are left out, and told. Of its columns all are taken but labels, or those that are `wanted`, and
-/// of its collection points `only` some.
+/// Reads the `wanted` columns, or all but labels, of the collection points in `only`, or of all. Invalid rows are reported and skipped.
 pub fn read(
     file: &Path,
     reading: &CsvFormat,
@@ -84,7 +79,7 @@ pub fn read(
         "{0} is a folder: for a recording write -d {0}",
         file.display()
     );
-    let failed = || format!("cannot look through {}", file.display());
+    let failed = || format!("cannot scan {}", file.display());
     let mut source = tidewire_csv::Reading::open(file, &reading.options()).with_context(failed)?;
     let of_points = source.columns().iter().position(|it| it.name.eq_ignore_ascii_case(POINT));
     of_points.iter().for_each(|at| source.take_as_text(*at));
@@ -185,7 +180,6 @@ impl Table {
         (self.columns.len(), self.points.len())
     }
 
-    /// What a series is called.
     pub fn name(&self, field: usize) -> String {
         let column = &self.columns[field % self.columns.len()];
         match &self.points[..] {

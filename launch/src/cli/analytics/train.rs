@@ -6,19 +6,16 @@ use anyhow::Context;
 use serde_json::json;
 use tidewire_detect::{TrainOptions, Trained};
 
-use crate::base::error::{self, Usage};
-use crate::base::output;
-use crate::base::progress::Progress;
 use crate::base::time::instant;
+use crate::base::{Progress, Usage, error, output};
 use crate::cli::recording::import_cache;
 
-/// `tidewire train`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire train -d run1 --topic vibration -o vibration.twm\n  \
                   tidewire train -d run1 --topic cpu --field usage_idle -o cpu.twm\n  \
                   tidewire train -d run1 --topic current --kind pca --exclude-faults truth -o current.twm\n\n\
-                  The recording is taken for normal operation; --exclude-faults leaves out what was faulty."
+                  The recording is assumed to show normal operation; --exclude-faults removes known faults."
 )]
 pub struct Args {
     /// Folder of the recording, or a file that can be imported
@@ -30,16 +27,16 @@ pub struct Args {
     /// Model file to write
     #[arg(short, long, value_name = "FILE")]
     pub output: PathBuf,
-    /// Main detector: autoencoder, pca, drift or shock; rules for stuck and silent sensors come along
+    /// Main detector: autoencoder, pca, drift or shock; rules for stuck and silent sensors are added
     #[arg(long, default_value = "autoencoder")]
     pub kind: String,
     /// Name that anomalies carry [default: <TOPIC>-<KIND>]
     #[arg(long)]
     pub id: Option<String>,
-    /// Field to look at, may be given again [default: every numeric one]
+    /// Field to train on [default: every numeric one] (repeatable)
     #[arg(long, value_name = "FIELD")]
     pub field: Vec<String>,
-    /// Only this collection point, may be given again
+    /// Only this collection point (repeatable)
     #[arg(long, value_name = "POINT")]
     pub point: Vec<String>,
     /// Start of the range (RFC 3339)
@@ -48,19 +45,19 @@ pub struct Args {
     /// End of the range (RFC 3339), not included
     #[arg(long, value_name = "TIME")]
     pub end: Option<String>,
-    /// Rows per window, 0: by the rate
+    /// Rows per window; 0: derived from the rate
     #[arg(long, default_value_t = 0)]
     pub window: usize,
-    /// Rows from window to window, 0: by the window
+    /// Rows from window to window; 0: derived from the window
     #[arg(long, default_value_t = 0)]
     pub hop: usize,
-    /// Take means of this many rows
+    /// Average this many rows into one
     #[arg(long, default_value_t = 0)]
     pub decimate: usize,
-    /// Topic with the faults that were injected, to leave them out
+    /// Topic with the injected faults, to exclude them
     #[arg(long, value_name = "TOPIC")]
     pub exclude_faults: Option<String>,
-    /// Model of a similar machine to begin with, if that is better than to begin from nothing
+    /// Fine-tune this model of a similar machine, if that beats training from scratch
     #[arg(long, value_name = "MODEL")]
     pub from: Option<PathBuf>,
     /// Passes over the windows, 0: about 1,500 steps in all
@@ -69,12 +66,11 @@ pub struct Args {
     /// Seed of weights and shuffling
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// Folder with IDL of types the recording does not describe; may be given again
+    /// Folder with IDL of types the recording does not describe (repeatable)
     #[arg(long, value_name = "DIR")]
     pub types: Vec<PathBuf>,
 }
 
-/// Trains and saves.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let mut options = TrainOptions {
         topic: args.topic.clone(),

@@ -6,18 +6,12 @@ use serde_json::json;
 use tidewire_replay::ReplayOptions;
 use tidewire_viewer::Recorded;
 
-use crate::base::bus::{Bus, Network};
-use crate::base::control::Report;
-use crate::base::counts::Counts;
-use crate::base::error::Usage;
-use crate::base::output;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
+use crate::base::bus::Network;
+use crate::base::{Bus, Counts, NodeSpec, Report, Stop, Usage, output};
 use crate::kinds::params::Declared;
 use crate::kinds::shared::rerun;
 use crate::kinds::{self, view};
 
-/// `tidewire view`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire view --domain 42\n  tidewire view --site plant=42 --site exchange=43\n  \
@@ -32,7 +26,7 @@ pub struct Args {
     /// The same as RECORDING
     #[arg(short, long, value_name = "DIR", group = "recorded", conflicts_with = "sites")]
     pub dir: Option<PathBuf>,
-    /// How many times faster than recorded to play it; `inf`: at once
+    /// Playback speed factor; `inf`: as fast as possible
     #[arg(long, default_value_t = 1.0, requires = "recorded")]
     pub rate: f64,
     #[command(flatten)]
@@ -47,7 +41,7 @@ pub struct Args {
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     if args.rate.is_nan() || args.rate <= 0.0 {
         return Err(Usage(format!(
-            "--rate {} makes no sense: give how many times faster than recorded",
+            "--rate {} is not valid: give how many times faster than recorded",
             args.rate
         ))
         .into());
@@ -81,7 +75,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A file needs nobody to play it.
+/// Writes an .rrd file directly, without a replay.
 fn save((dir, name): (&Path, &str), file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     let recording = tidewire_store::StoreReader::open(dir)?;
     let sees = |topic: &str| {
@@ -102,7 +96,7 @@ fn save((dir, name): (&Path, &str), file: &Path, args: &Args, json: bool) -> any
     Ok(())
 }
 
-/// A recording is shown by playing it on a domain nobody else is in.
+/// Shows a recording by replaying it in an unused domain.
 fn play(
     spec: &NodeSpec,
     dir: &Path,
@@ -110,7 +104,7 @@ fn play(
     stop: &Stop,
     counts: &Counts,
 ) -> anyhow::Result<()> {
-    // Before anything opens: a folder that is no recording is the likeliest mistake.
+    // Fail before a viewer opens: a folder that is not a recording is the likeliest error.
     tidewire_store::StoreReader::open(dir)?;
     std::thread::scope(|scope| {
         let viewer = scope.spawn(|| kinds::run(spec, stop, counts));

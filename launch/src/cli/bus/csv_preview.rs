@@ -3,10 +3,9 @@
 use serde_json::json;
 use tidewire_sim::csv::{Options, Preview};
 
-use crate::base::bus::Bus;
-use crate::base::output;
+use crate::base::{Bus, output};
 
-/// Nanoseconds: times that count from something else than 1970 lie before that.
+/// In ns. Times that do not count from 1970 are smaller.
 const YEAR: i64 = 365 * 86_400 * 1_000_000_000;
 
 /// Prints how the file is read and its first `rows`; publishes nothing.
@@ -55,7 +54,7 @@ pub fn run(options: Options, bus: &Bus, rows: usize, json: bool) -> anyhow::Resu
         let labels = preview.labels.join(", ");
         output::say(&format!("  labels, on {}_label: {}", options.topic, output::plain(&labels)));
     }
-    // Members stand below each other: a file may have a hundred columns.
+    // One member per row, since a file may have a hundred columns.
     let times = preview.first.iter().map(|(time, _)| output::time(*time));
     let headers: Vec<String> =
         ["MEMBER", "TYPE", "COLUMN"].map(str::to_owned).into_iter().chain(times).collect();

@@ -1,4 +1,4 @@
-//! `tidewire idl`: are these types right, and what are they?
+//! `tidewire idl`: checks and prints types.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -7,10 +7,8 @@ use anyhow::Context;
 use serde_json::json;
 use tidewire_idl::IdlError;
 
-use crate::base::error::{AlreadyReported, Remedy};
-use crate::base::output;
+use crate::base::{AlreadyReported, Remedy, output};
 
-/// `tidewire idl`.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
     /// Check IDL and ROS 2 .msg, .srv and .action files
@@ -30,13 +28,12 @@ pub enum Command {
     Print {
         /// Scoped name; without one, all names
         name: Option<String>,
-        /// Folder with IDL or ROS 2 types; may be given again
+        /// Folder with IDL or ROS 2 types (repeatable)
         #[arg(long, value_name = "DIR")]
         types: Vec<PathBuf>,
     },
 }
 
-/// Runs the subcommand.
 pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     match command {
         Command::Check { paths } => check(paths, json),
@@ -54,7 +51,7 @@ fn check(paths: &[PathBuf], json: bool) -> anyhow::Result<()> {
     }
     for path in paths {
         if json {
-            // Each path has its own answer there.
+            // In JSON, each path has its own result.
             reported.clear();
         }
         let (types, errors) = match shipped.clone().load(path) {
@@ -83,7 +80,7 @@ fn check(paths: &[PathBuf], json: bool) -> anyhow::Result<()> {
     if failed { Err(AlreadyReported.into()) } else { Ok(()) }
 }
 
-/// Each mistake once: one in an included file is found again with every file that includes it.
+/// Renders each error once. An error in an included file is found again with every file that includes it.
 fn render_errors(
     errors: &[IdlError],
     reported: &mut HashSet<(PathBuf, usize, usize, String)>,
@@ -94,7 +91,7 @@ fn render_errors(
             texts.push(error.to_string());
         }
         for diagnostic in error.diagnostics() {
-            // The file of an include has its whole path, another one the path as given.
+            // An included file has an absolute path, other files the path as given.
             let file = Path::new(&diagnostic.file);
             let file = file.canonicalize().unwrap_or_else(|_| file.to_owned());
             if reported.insert((
@@ -133,7 +130,7 @@ fn print(name: Option<&str>, types: &[PathBuf], json: bool) -> anyhow::Result<()
     Ok(())
 }
 
-/// What to do where no type has this name: types may have it behind a module or before `_Request`.
+/// The remedy for an unknown type name: types that have it after a module or before `_Request`.
 fn alike(name: &str, names: &[String]) -> String {
     let last = |name: &str| name.rsplit([':', '/', '.']).next().unwrap_or_default().to_lowercase();
     let wanted = last(name);

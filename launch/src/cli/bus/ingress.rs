@@ -1,18 +1,11 @@
-//! `tidewire ingress`: samples from programs that link nothing of ours.
+//! `tidewire ingress`: samples from programs that link no Tidewire library.
 
 use super::written;
-use crate::base::bus::Bus;
-use crate::base::counts::Counts;
-use crate::base::error::Usage;
-use crate::base::output;
-use crate::base::progress::Progress;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
+use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, Usage, output};
 use crate::cli::foreground::{self, TimeLimit};
 use crate::kinds::ingress;
 use crate::kinds::params::Declared;
 
-/// `tidewire ingress`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire ingress --listen unix:///run/tidewire.sock --listen line+udp://127.0.0.1:8089\n  \
@@ -27,7 +20,7 @@ pub struct Args {
     pub params: ingress::Params,
     #[command(flatten)]
     pub limit: TimeLimit,
-    /// Wait until this participant reads a new topic before writing to it; may be given again
+    /// Wait until this participant reads a new topic before writing to it (repeatable)
     #[arg(long, value_name = "NAME")]
     pub wait_for: Vec<String>,
     #[command(flatten)]

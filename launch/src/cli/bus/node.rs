@@ -1,4 +1,4 @@
-//! `tidewire node`: who is on a domain; and what `tidewire up` starts its nodes with.
+//! `tidewire node`: the participants of a domain, and the hidden subcommands that `tidewire up` starts its nodes with.
 
 use std::time::Duration;
 
@@ -8,20 +8,17 @@ use tidewire_bus::{EndpointInfo, Participant, ParticipantInfo, TopicInfo};
 
 use super::ros::{Graph, await_graph, read_graph};
 use super::topic::discovery;
-use crate::base::bus::Bus;
 use crate::base::output::{self, plain};
-use crate::base::stop::Stop;
-use crate::base::time;
+use crate::base::{Bus, Stop, time};
 
-/// The subcommands.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// List the participants of a domain, ours or anyone's
+    /// List the participants of a domain, of any DDS vendor
     #[command(
         after_help = "Examples:\n  tidewire node list --domain 42\n  tidewire node list --watch\n  tidewire node list --json"
     )]
     List(List),
-    /// Tell what a participant writes and reads
+    /// Show what a participant writes and reads
     #[command(after_help = "Example:\n  tidewire node info plant/pump1 --domain 42")]
     Info(Info),
     /// A built-in node of `tidewire up`
@@ -45,33 +42,30 @@ pub enum Command {
     },
 }
 
-/// `tidewire node list`.
 #[derive(Debug, clap::Args)]
 pub struct List {
-    /// How long to look at most
+    /// Maximum time for discovery
     #[arg(long, value_name = "TIME", value_parser = time::duration, default_value = "3s")]
     pub timeout: Duration,
-    /// Show it as it changes, until Ctrl-C
+    /// Update the list until Ctrl-C
     #[arg(short, long, conflicts_with = "timeout")]
     pub watch: bool,
     #[command(flatten)]
     pub bus: Bus,
 }
 
-/// `tidewire node info`.
 #[derive(Debug, clap::Args)]
 pub struct Info {
     /// Name of the participant or of a ROS 2 node in it, or the start of its GUID prefix in hexadecimal
     #[arg(value_name = "NAME")]
     pub node: String,
-    /// How long to look for it at most
+    /// Maximum time for discovery
     #[arg(long, value_name = "TIME", value_parser = time::duration, default_value = "3s")]
     pub timeout: Duration,
     #[command(flatten)]
     pub bus: Bus,
 }
 
-/// Runs the subcommand.
 pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     match command {
         Command::List(args) => list(args, json),
@@ -85,7 +79,6 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
 /// A participant with its endpoints and their topics.
 struct Member {
     info: ParticipantInfo,
-    /// ROS 2 nodes in it.
     ros: Vec<String>,
     writers: Vec<(String, EndpointInfo)>,
     readers: Vec<(String, EndpointInfo)>,
@@ -109,7 +102,7 @@ fn members(participant: &Participant, topics: &[TopicInfo], graph: &Graph) -> Ve
         .collect()
 }
 
-/// Whether a person means the participant by `name`.
+/// Whether `name` refers to the participant.
 fn is_called(name: &str, info: &ParticipantInfo, graph: &Graph) -> bool {
     *info.name == *name
         || hex(info).starts_with(name)
@@ -120,7 +113,7 @@ fn list(args: &List, json: bool) -> anyhow::Result<()> {
     let participant = args.bus.participant("node-list")?;
     let stop = Stop::at_keyboard()?;
     if args.watch {
-        // What ROS 2 processes tell comes when it comes: the next picture shows it.
+        // ROS 2 processes announce their nodes with a delay: a later redraw shows them.
         let mut graph = Graph::default();
         return discovery::redrawn(&stop, || {
             let topics = participant.topics();
@@ -155,8 +148,7 @@ fn values(members: &[Member]) -> Vec<Value> {
 fn text(args: &List, members: &[Member]) -> String {
     if members.is_empty() {
         return format!(
-            "nobody else in domain {}; `--domain N` looks at another one, `tidewire doctor` checks \
-             multicast\n",
+            "no other participant in domain {}; `--domain N` selects another one, `tidewire doctor` checks multicast\n",
             args.bus.domain
         );
     }
@@ -197,7 +189,7 @@ fn info(args: &Info, json: bool) -> anyhow::Result<()> {
         let mut names: Vec<String> = members.iter().map(|m| m.info.name.to_string()).collect();
         names.extend(members.iter().flat_map(|m| m.ros.iter().cloned()));
         let there = if names.is_empty() {
-            "nobody else is there".to_owned()
+            "there is no other participant".to_owned()
         } else {
             format!("there are: {}", names.join(", "))
         };
@@ -250,7 +242,7 @@ fn place(info: &ParticipantInfo) -> &'static str {
     if info.local { "this host" } else { "remote" }
 }
 
-/// Who made its DDS (the vendor ids the OMG has given out).
+/// The name of its DDS vendor, by the vendor ids that the OMG has assigned.
 fn vendor(info: &ParticipantInfo) -> String {
     match info.vendor {
         None => "shared memory only".to_owned(),

@@ -1,13 +1,12 @@
-//! `tidewire qos`: would these two match, and what would it take?
+//! `tidewire qos`: checks whether two profiles match, and which policies the bus supports.
 
 use serde_json::json;
 use tidewire_qos::Qos;
 use tidewire_qos::support::{self, Entry, Support};
 
-use crate::base::error::{AlreadyReported, Usage};
 use crate::base::output::{self, paint};
+use crate::base::{AlreadyReported, Usage};
 
-/// `tidewire qos`.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
     /// Check a writer's profile against a reader's
@@ -18,7 +17,7 @@ pub enum Command {
     Check(Check),
     /// List the shipped profiles
     List,
-    /// Show which policies the bus keeps, on which transport
+    /// Show which policies the bus supports on each transport
     #[command(
         after_help = "Examples:\n  tidewire qos support\n  tidewire qos support --policy OWNERSHIP --json\n\nThe \
                       table is what the conformance suite of the bus finds: every policy on every transport, \
@@ -27,7 +26,6 @@ pub enum Command {
     Support(SupportOf),
 }
 
-/// `tidewire qos support`.
 #[derive(Debug, clap::Args)]
 pub struct SupportOf {
     /// Only policies whose name contains this, such as `LIFESPAN`
@@ -35,7 +33,6 @@ pub struct SupportOf {
     pub policy: String,
 }
 
-/// `tidewire qos check`.
 #[derive(Debug, clap::Args)]
 pub struct Check {
     /// Profile of the writer: FILE[::PROFILE] or a shipped one
@@ -49,7 +46,6 @@ pub struct Check {
     pub topic: String,
 }
 
-/// Runs the subcommand.
 pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     match command {
         Command::Check(args) => check(args, json),

@@ -4,18 +4,12 @@ use serde_json::json;
 use tidewire_sim::fault::Plan;
 
 use super::{csv_preview, written};
-use crate::base::bus::Bus;
-use crate::base::counts::Counts;
-use crate::base::output;
-use crate::base::progress::Progress;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
+use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, output};
 use crate::cli::foreground::{self, TimeLimit};
 use crate::kinds::kind::Kind;
 use crate::kinds::params::Declared;
 use crate::kinds::{arm, csv, gateway, pump};
 
-/// The sources.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
     /// A pump: vibration 1 kHz, current 100 Hz, temperature 10 Hz
@@ -47,10 +41,9 @@ pub struct SimulatorArgs<P: clap::Args> {
     pub bus: Bus,
 }
 
-/// `tidewire sim csv`.
 #[derive(Debug, clap::Args)]
 pub struct Csv {
-    /// Show what would be published, with so many samples [default: 5], and publish nothing
+    /// Preview this many samples [default: 5], and publish nothing
     #[arg(
         long,
         value_name = "N",
@@ -59,7 +52,7 @@ pub struct Csv {
         default_missing_value = "5"
     )]
     pub head: Option<usize>,
-    /// Wait until this participant reads the topic (may be given again)
+    /// Wait until this participant reads the topic (repeatable)
     #[arg(long, value_name = "NAME")]
     pub wait_for: Vec<String>,
     #[command(flatten)]

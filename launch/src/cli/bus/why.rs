@@ -1,4 +1,4 @@
-//! `tidewire why`: who exchanges samples on a topic with whom, and why the others do not.
+//! `tidewire why`: which writers and readers of a topic match, and why the others do not.
 
 use std::time::Duration;
 
@@ -9,13 +9,9 @@ use tidewire_bus::{EndpointInfo, Participant, TopicInfo};
 
 use super::ros::Names;
 use super::topic::discovery;
-use crate::base::bus::Bus;
-use crate::base::error::AlreadyReported;
 use crate::base::output::{self, paint, plain, plain_lines};
-use crate::base::stop::Stop;
-use crate::base::time;
+use crate::base::{AlreadyReported, Bus, Stop, time};
 
-/// `tidewire why`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire why vibration --domain 42\n  tidewire why rt/chatter --json\n\n\
@@ -24,7 +20,7 @@ use crate::base::time;
 pub struct Args {
     /// Topic name
     pub topic: String,
-    /// How long to look for its endpoints at most
+    /// Maximum time for discovery
     #[arg(long, value_name = "TIME", value_parser = time::duration, default_value = "5s")]
     pub timeout: Duration,
     #[command(flatten)]
@@ -33,7 +29,7 @@ pub struct Args {
     pub bus: Bus,
 }
 
-/// Prints every writer-reader pair of the topic with what keeps it apart and how to mend it.
+/// Prints every writer-reader pair of the topic, with its incompatibilities and their remedies.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let participant = args.bus.participant("why")?;
     let name = args.names.on_bus(&args.topic);
@@ -47,7 +43,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             advice = format!("but there is `{}`: names must be equal to the letter", other.name);
         }
         bail!(
-            "nobody writes or reads topic `{name}` in domain {}; {advice}{}",
+            "no writer or reader for topic `{name}` in domain {}; {advice}{}",
             args.bus.domain,
             silent(&participant, &topics)
         );
@@ -73,12 +69,12 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     if fine { Ok(()) } else { Err(AlreadyReported.into()) }
 }
 
-/// Which side is not there, and who may be meant instead.
+/// Which side is missing, and a similar topic that may be meant.
 fn missing(topic: &TopicInfo, lookalikes: &[&TopicInfo]) -> Option<String> {
     let (side, other) = match (topic.writers.is_empty(), topic.readers.is_empty()) {
         (false, false) => return None,
-        (true, _) => ("nobody writes it", lookalikes.iter().find(|t| !t.writers.is_empty())),
-        (_, true) => ("nobody reads it", lookalikes.iter().find(|t| !t.readers.is_empty())),
+        (true, _) => ("it has no writer", lookalikes.iter().find(|t| !t.writers.is_empty())),
+        (_, true) => ("it has no reader", lookalikes.iter().find(|t| !t.readers.is_empty())),
     };
     Some(match other {
         Some(other) => format!(
@@ -90,7 +86,7 @@ fn missing(topic: &TopicInfo, lookalikes: &[&TopicInfo]) -> Option<String> {
     })
 }
 
-/// A word on participants that say nothing of their endpoints: often they do not hear us.
+/// A note on participants that announce no endpoints. Often they do not receive our discovery traffic.
 fn silent(participant: &Participant, topics: &[TopicInfo]) -> String {
     let speaks = |prefix: &[u8; 12]| {
         let endpoints = topics.iter().flat_map(|t| t.writers.iter().chain(&t.readers));
@@ -106,9 +102,9 @@ fn silent(participant: &Participant, topics: &[TopicInfo]) -> String {
         return String::new();
     }
     format!(
-        "\nparticipants that are heard but have told of no reader or writer: {}. They have none, or \
-         do not hear us: look at firewalls (UDP 7400 and up) and `--interface`. Or DDS Security keeps \
-         them and us apart: look at the certificates of both",
+        "\nparticipants that were discovered but have announced no reader or writer: {}. They have none, or do not receive from \
+         us: check firewalls (UDP 7400 and up) and `--interface`. Or DDS Security separates them from us: check the certificates \
+         of both",
         silent.join(", ")
     )
 }
@@ -131,8 +127,8 @@ fn print_report(
     output::say(&format!(
         "{} in domain {domain}: {}, {}",
         plain(&topic.name),
-        count(topic.writers.len(), "writer"),
-        count(topic.readers.len(), "reader")
+        output::number(topic.writers.len() as u64, "writer"),
+        output::number(topic.readers.len() as u64, "reader")
     ));
     for pair in pairs {
         let way = format!("{} -> {}", name(pair.writer), name(pair.reader));
@@ -165,7 +161,7 @@ fn print_report(
     }
 }
 
-/// A word on users who share the host, but no memory.
+/// A note on other users of this host, with whom no memory is shared.
 fn users() -> Option<String> {
     let others: Vec<String> = tidewire_bus::other_users().iter().map(u32::to_string).collect();
     (!others.is_empty()).then(|| {
@@ -175,10 +171,6 @@ fn users() -> Option<String> {
             others.join(", ")
         )
     })
-}
-
-fn count(n: usize, what: &str) -> String {
-    if n == 1 { format!("1 {what}") } else { format!("{n} {what}s") }
 }
 
 fn pair_json(pair: &Pair<'_>) -> Value {

@@ -10,22 +10,21 @@ use anyhow::Context;
 use serde_json::json;
 use tidewire_agent::{Door, Key};
 
-use crate::base::error::Remedy;
+use crate::base::Remedy;
 use crate::base::output::{self, shell_word};
 use crate::up::host_supervisor::session;
 
-/// `tidewire agent`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire agent --key edge.key\n  tidewire agent --key edge.key --listen 10.0.0.6 --dir /data\n\n\
-                  Who holds the key may run any program as this user. A launch file names the agent so:\n  \
-                  hosts: {edge: {agent: 10.0.0.6, key: edge.key}}"
+                  Any holder of the key may run any program as this user. A launch file names the agent like this:\n  hosts: \
+                  {edge: {agent: 10.0.0.6, key: edge.key}}"
 )]
 pub struct Args {
-    /// File with the key; it is made if it does not exist
+    /// File with the key, created if missing
     #[arg(long, value_name = "FILE", required_unless_present = "stdio")]
     pub key: Option<PathBuf>,
-    /// Where to listen; the port is 7350 unless given
+    /// Listen address; the default port is 7350
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1")]
     pub listen: String,
     /// Folder that nodes run in, and that gets their recordings and logs
@@ -36,7 +35,6 @@ pub struct Args {
     pub stdio: bool,
 }
 
-/// Serves launchers until it is ended.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let is_new = args.key.as_ref().is_some_and(|file| !file.exists());
     let key = args.key.as_deref().map(if is_new { Key::create } else { Key::read }).transpose()?;

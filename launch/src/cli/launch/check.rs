@@ -1,4 +1,4 @@
-//! `tidewire check`: a launch file without running it, or a file of rules.
+//! `tidewire check`: validates a launch file or a file of rules.
 
 use std::path::{Path, PathBuf};
 
@@ -6,11 +6,9 @@ use serde_json::json;
 use tidewire_alert::{Rules, RulesError};
 use tidewire_graph::GraphError;
 
-use crate::base::error::AlreadyReported;
-use crate::base::output;
+use crate::base::{AlreadyReported, output};
 use crate::up::load;
 
-/// `tidewire check`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire check launch/demo.yaml\n  tidewire check rules.yaml\n\nExit code 1 with file:line:column and the fix for each problem."
@@ -23,7 +21,7 @@ pub struct Args {
     pub args: Vec<String>,
 }
 
-/// Says what is wrong, or that nothing is.
+/// Prints every problem, or that there is none.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let mut warnings = Vec::new();
     let outcome = match Rules::are_in(&args.file) {
@@ -53,7 +51,6 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Checks a file of alert rules.
 fn rules(file: &Path) -> Result<String, GraphError> {
     match Rules::load(file) {
         Ok(rules) => Ok(output::number(rules.names().count() as u64, "alert rule")),
@@ -62,7 +59,6 @@ fn rules(file: &Path) -> Result<String, GraphError> {
     }
 }
 
-/// Checks a file of rules for rows.
 fn rules_of_rows(file: &Path) -> Result<tidewire_rules::Rules, GraphError> {
     use tidewire_rules::RulesError::{Invalid, Read};
     tidewire_rules::Rules::load(file).map_err(|error| match error {

@@ -1,4 +1,4 @@
-//! `tidewire demo`: the demo graph, out of the binary.
+//! `tidewire demo`: runs the demo's launch file, which is embedded in the binary.
 
 use std::path::{Path, PathBuf};
 
@@ -7,7 +7,8 @@ use anyhow::Context;
 use super::up::{self, Run};
 
 /// `launch/demo.yaml` and the files it names, by their paths beside it.
-const FILES: [(&str, &[u8]); 7] = [
+const FILES: [(&str, &[u8]); 8] = [
+    ("launch.schema.json", include_bytes!("../../../launch.schema.json")),
     ("demo.yaml", include_bytes!("../../../demo.yaml")),
     ("boards/plant/pumps.yaml", include_bytes!("../../../boards/plant/pumps.yaml")),
     ("boards/exchange/quotes.yaml", include_bytes!("../../../boards/exchange/quotes.yaml")),
@@ -17,18 +18,17 @@ const FILES: [(&str, &[u8]); 7] = [
     ("models/vibration.twm", include_bytes!("../../../models/vibration.twm")),
 ];
 
-/// `tidewire demo`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire demo\n  tidewire demo --for 0\n  tidewire demo rate:=8000 view:=false -o /tmp/demo\n\n\
-                  Its launch file lies in the run's folder, to read, change and start with `tidewire up`."
+                  Its launch file is written to the run's folder, where you can edit it and start it with `tidewire up`."
 )]
 pub struct Args {
     #[command(flatten)]
     run: Run,
 }
 
-/// Writes the launch file and its models into the run's folder, unless they lie there, and runs it from there.
+/// Writes the launch file and its models into the run's folder, unless they exist, and runs it from there.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let output =
         args.run.output.clone().unwrap_or_else(|| up::default_output(Path::new("demo.yaml")));
@@ -46,7 +46,7 @@ fn write(folder: &Path) -> std::io::Result<()> {
     for (name, content) in FILES {
         let path: PathBuf = folder.join(name);
         std::fs::create_dir_all(path.parent().unwrap_or(folder))?;
-        // Somebody may have changed it.
+        // The user may have edited it.
         if !path.exists() {
             std::fs::write(path, content)?;
         }

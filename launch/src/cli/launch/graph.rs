@@ -1,4 +1,4 @@
-//! `tidewire graph`: a picture of a launch file.
+//! `tidewire graph`: a diagram of a launch file.
 
 use std::path::PathBuf;
 
@@ -6,7 +6,6 @@ use clap::ValueEnum;
 
 use crate::base::output;
 
-/// `tidewire graph`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  tidewire graph launch/demo.yaml > demo.mmd\n  \
                   tidewire graph launch/demo.yaml --format dot | dot -Tsvg -o demo.svg")]
@@ -16,12 +15,11 @@ pub struct Args {
     /// Values for the file's arguments
     #[arg(value_name = "NAME:=VALUE")]
     pub args: Vec<String>,
-    /// Language of the picture
+    /// Language of the diagram
     #[arg(short, long, value_enum, default_value_t = Format::Mermaid)]
     pub format: Format,
 }
 
-/// Languages of pictures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Format {
     /// For Markdown
@@ -30,7 +28,7 @@ pub enum Format {
     Dot,
 }
 
-/// Prints the picture; with `--json` the resolved graph.
+/// Prints the diagram; with `--json` the resolved graph.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let graph = crate::up::load::load(&args.file, &args.args)?.graph;
     if json {

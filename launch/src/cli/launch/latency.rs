@@ -7,15 +7,13 @@ use tidewire_bus::latency::{Histogram, Measured, Stage};
 use tidewire_resources::report::{PERCENTILES, Report, meaning};
 use tidewire_store::StoreReader;
 
-use crate::base::error::Remedy;
 use crate::base::output::{self, count};
-use crate::base::progress::Progress;
+use crate::base::{Progress, Remedy};
 
 /// What `tidewire up` leaves in the folder of a run.
 const DATA: &str = "latency.json";
 pub const PAGE: &str = "latency.html";
 
-/// `tidewire latency`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire latency recordings/demo-20261225-101500\n  tidewire latency run1 --html run1.html"
@@ -24,12 +22,11 @@ pub struct Args {
     /// The folder of a run of `tidewire up`, or any recording
     #[arg(value_name = "DIR")]
     pub dir: PathBuf,
-    /// Also write a page with a picture
+    /// Also write an HTML report with a chart
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
 }
 
-/// Prints the report.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let data = args.dir.join(DATA);
     let report = if data.exists() {
@@ -87,7 +84,6 @@ fn of_recording(dir: &Path, json: bool) -> anyhow::Result<Report> {
     Ok(report)
 }
 
-/// For a terminal.
 pub fn table(report: &Report) -> String {
     let lines = report.lines();
     if lines.is_empty() {

@@ -8,9 +8,8 @@ use tidewire_graph::Graph;
 use tidewire_store::{StoreReader, TopicSummary};
 
 use super::latency;
-use crate::base::error::AlreadyReported;
 use crate::base::output::{self, count, paint, plain, shell_word};
-use crate::base::time;
+use crate::base::{AlreadyReported, time};
 use crate::up::file_staging::Folders;
 use crate::up::load;
 use crate::up::plan::{self, Plan};
@@ -20,12 +19,11 @@ use crate::up::supervisor::STEPS;
 
 const DAY_S: i64 = 86_400;
 
-/// `tidewire up`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire up launch/demo.yaml\n  tidewire up launch/demo.yaml --for 0\n  \
                   tidewire up launch/demo.yaml --for 10s --json\n  tidewire up launch/demo.yaml rate:=8000 -o /data/run1\n\n\
-                  Exit code 1 if a node failed or if written, received, recorded and queried samples do not agree."
+                  Exit code 1 if a node failed, or if the counts of written, received, recorded and queried samples differ."
 )]
 pub struct Args {
     /// The launch file
@@ -46,10 +44,10 @@ pub struct Run {
     /// Folder of the recordings and logs [default: recordings/<file>-<time>]
     #[arg(short, long, value_name = "DIR")]
     pub output: Option<PathBuf>,
-    /// Folder with IDL (*.idl) or ROS 2 (*.msg, *.srv, *.action) types for all nodes; may be given again
+    /// Folder with IDL (*.idl) or ROS 2 (*.msg, *.srv, *.action) types for all nodes (repeatable)
     #[arg(long, value_name = "DIR")]
     pub types: Vec<PathBuf>,
-    /// Samples lost while a recorder was restarting are told but do not fail the run
+    /// Report samples lost while a recorder was restarting, but do not fail the run
     #[arg(long)]
     pub allow_gaps: bool,
     /// Give nodes the resources that they declare, and do not adapt them to the load
@@ -58,12 +56,12 @@ pub struct Run {
     /// Manage no resources at all, for comparison
     #[arg(long, conflicts_with = "frozen")]
     pub unmanaged: bool,
-    /// Print at the end how long samples took, stage by stage
+    /// Print the latency of each stage at the end
     #[arg(long)]
     pub latency: bool,
 }
 
-/// Runs the graph and tells how it went.
+/// Runs the launch file and prints the summary.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let output = args.run.output.clone().unwrap_or_else(|| default_output(&args.file));
     launch(&args.file, &output, &args.run, json)
@@ -169,7 +167,7 @@ fn notes(outcome: &Outcome) -> Vec<String> {
         ));
     }
     lines.extend(outcome.failures.iter().cloned());
-    lines.extend(outcome.problems.iter().map(|p| format!("could not be asked: {p}")));
+    lines.extend(outcome.problems.iter().map(|p| format!("could not be queried: {p}")));
     lines
 }
 
@@ -230,9 +228,12 @@ fn print_summary(outcome: &Outcome, graph: &Graph, folder: &Path) {
             true => "received, and those of the snapshots were recorded and found",
             false => "received, recorded and found",
         };
-        output::say(&paint("32", &format!("The books balance: every sample written was {kept}.")));
+        output::say(&paint(
+            "32",
+            &format!("The sample counts match: every sample written was {kept}."),
+        ));
     } else {
-        output::say(&paint("31", &format!("The books of {off} topic(s) do not balance.")));
+        output::say(&paint("31", &format!("The sample counts of {off} topic(s) do not match.")));
     }
     if let Some((site, dir)) = outcome.recordings.first() {
         // So that the replay printed goes where the data came from.
@@ -245,7 +246,7 @@ fn print_summary(outcome: &Outcome, graph: &Graph, folder: &Path) {
         let domain = known.map_or(0, |node| node.domain);
         let topics = StoreReader::open(dir).map(|reader| reader.topics()).unwrap_or_default();
         let replay_offsets = replay_offsets(&topics);
-        // A viewer shows reports at the time that they speak of, once it has them.
+        // A viewer shows events at their own timestamps, once it has received them.
         let rate = if replay_offsets.is_empty() { "" } else { " --rate inf" };
         let dir = shell_word(&dir.display().to_string());
         let topic = summary.topics.iter().filter(|b| b.site == *site).max_by_key(|b| b.recorded);
@@ -262,8 +263,8 @@ fn print_summary(outcome: &Outcome, graph: &Graph, folder: &Path) {
     }
 }
 
-/// Options that keep a replay to the time of the busiest topic, where others lie more than a day from it: what a
-/// detector says today of a file from another year would come after years.
+/// Options that limit a replay to the time range of the busiest topic, if other topics lie more than a day from it. Otherwise today's
+/// anomalies about a file from another year would play years later.
 fn replay_offsets(topics: &[TopicSummary]) -> String {
     let busiest = topics.iter().max_by_key(|t| t.samples).and_then(|t| t.first.zip(t.last));
     let begin = topics.iter().filter_map(|t| t.first).min();

@@ -13,35 +13,33 @@ use signal_hook::iterator::Signals;
 use tidewire_query::{Engine, QueryError};
 
 use self::sql::source::{self, Source, SourceArgs};
-use crate::base::error::Usage;
+use crate::base::Usage;
 
-/// `tidewire query`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  tidewire query -d run1 'SELECT count(*) FROM vibration'\n  \
                   tidewire query -d run1 \"SELECT time, celsius FROM temperature WHERE point = 'plant/pump1' ORDER BY time\"\n  \
                   tidewire query -d run1 --format csv 'SELECT * FROM \"plant/imu\"' > imu.csv\n  \
                   tidewire query -d run1 'SHOW TABLES'\n  \
                   tidewire query -d run1 --influxql 'SELECT mean(celsius) FROM temperature GROUP BY time(1m), point'\n\n\
-                  In SQL each topic is a table with the columns time, point and the fields of its type. What came as \
-                  lines or over HTTP is in tables with time, tags and fields. Quote names with anything but lower-case \
-                  letters, digits and _ in double quotes.\n\
-                  In InfluxQL both are measurements. The tags of a topic are point and the members that are keys.\n\
-                  Times are UTC. To see them as the clocks in Berlin show them, ask for time AT TIME ZONE \
-                  'Europe/Berlin' in SQL, and end a statement of InfluxQL with tz('Europe/Berlin').")]
+                        In SQL each topic is a table with the columns time, point and the fields of its type. Data written as line \
+                        protocol or over HTTP is in tables with time, tags and fields. Put names with anything but lower-case \
+                        letters, digits and _ in double quotes.\n\
+                        In InfluxQL both are measurements. The tags of a topic are point and its key members.\n\
+                        Times are UTC. For local time, select time AT TIME ZONE 'Europe/Berlin' in SQL, or end an InfluxQL \
+                        statement with tz('Europe/Berlin').")]
 pub struct Args {
     #[command(flatten)]
     pub source_args: SourceArgs,
     /// One SQL statement; `-` reads it from standard input, and without one a terminal gets `tidewire sql`
     pub sql: Option<String>,
-    /// One statement of InfluxQL in place of SQL; `-` reads it from standard input
+    /// One InfluxQL statement instead of SQL; `-` reads it from standard input
     #[arg(long, value_name = "STATEMENT", conflicts_with_all = ["sql", "server"])]
     pub influxql: Option<String>,
-    /// How to print the answer
+    /// Format of the result
     #[arg(short, long, value_enum, default_value_t = Format::Table)]
     pub format: Format,
 }
 
-/// Output formats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Format {
     /// Aligned columns
@@ -53,7 +51,7 @@ pub enum Format {
 }
 
 impl Format {
-    /// The same for an answer, with `--json`.
+    /// The format of a result; `--json` turns a table into JSON.
     pub fn of(self, json: bool) -> tidewire_query::Format {
         match self {
             Self::Table if json => tidewire_query::Format::Json,
@@ -64,7 +62,6 @@ impl Format {
     }
 }
 
-/// Runs the statement.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let format = args.format.of(json);
     let Some(mut text) = args.influxql.clone().or(args.sql.clone()) else {
@@ -97,7 +94,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             }
         }
     };
-    // What there is comes before what is missing.
+    // Print the partial result before the error.
     let flushed = out.flush().map_err(QueryError::from);
     match written.and(flushed) {
         // The reader of standard output has gone (`| head`): it has what it wanted.
@@ -119,11 +116,11 @@ fn write_influxql(
         table.notes().iter().for_each(|note| tracing::warn!("{note}"));
     }
     table.write(format, out)?;
-    // Only now, after the rest.
+    // Report damage only after the result.
     table.whole().map(drop)
 }
 
-/// Ctrl-C ends a statement at once, but for its temporary files, which go first.
+/// On these signals, removes the running query's temporary files and exits.
 pub fn clean_up_on_signals(engine: &Arc<Engine>, signals: &[i32]) -> anyhow::Result<()> {
     let engine = Arc::downgrade(engine);
     let mut signals = Signals::new(signals)?;

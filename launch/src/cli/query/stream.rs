@@ -1,30 +1,25 @@
-//! `tidewire stream`: SQL whose answer goes on.
+//! `tidewire stream`: a continuous SQL query.
 
 use std::path::PathBuf;
 
 use serde_json::{Value, json};
 use tidewire_standing::Row;
 
-use crate::base::bus::Bus;
-use crate::base::counts::Counts;
 use crate::base::output::{self, paint};
-use crate::base::progress::Progress;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
+use crate::base::{Bus, Counts, NodeSpec, Progress, Stop};
 use crate::cli::analytics::series;
 use crate::cli::foreground::{self, TimeLimit};
 use crate::kinds::params::Declared;
 use crate::kinds::{self, stream};
 
-/// `tidewire stream`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire stream \"SELECT date_bin(INTERVAL '1 minute', time) AS time, point, avg(celsius) AS mean \
                   FROM temperature GROUP BY 1, 2\" -d plant\n  \
                   tidewire stream \"SELECT time, point, celsius FROM temperature WHERE celsius > 90\" --domain 42\n  \
                   tidewire stream \"…\" -d plant --output per_minute\n\n\
-                  A row is told once its window is complete, and again if a sample comes late.\n\
-                  In the end they are the rows that the same SQL gives over the whole recording."
+                  A row is emitted once its window is complete, and again if a late sample changes it.\n\
+                  The final rows are those that the same SQL returns over the whole recording."
 )]
 pub struct Args {
     #[command(flatten)]
@@ -35,7 +30,6 @@ pub struct Args {
     pub bus: Bus,
 }
 
-/// Answers.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     args.params.dir.as_deref().map(series::is_folder).transpose()?;
     let stop = Stop::at_keyboard()?;
@@ -100,17 +94,17 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     })
 }
 
-/// How folders of temporary recordings begin.
+/// The prefix of the folders of temporary recordings.
 const TEMP_PREFIX: &str = "tidewire-stream-";
 
-/// Removes what is left of processes that were killed: nobody has such a recording open.
+/// Removes the temporary recordings of killed processes, which no process has open.
 fn remove_stale_recordings() {
     let Ok(entries) = std::fs::read_dir(std::env::temp_dir()) else { return };
     for entry in entries.flatten() {
         let is_ours = entry.file_name().to_str().is_some_and(|name| name.starts_with(TEMP_PREFIX));
         let recording = entry.path().join("recording");
         if is_ours && recording.join("lock").exists() {
-            // Somebody else's stays.
+            // Another user's folder cannot be removed.
             let _ = tidewire_store::agree::while_closed(&recording, || {
                 std::fs::remove_dir_all(entry.path())
             });

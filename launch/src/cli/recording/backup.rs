@@ -10,17 +10,15 @@ use tidewire_cluster::BackupClient;
 use tidewire_store::volumes::Lend;
 
 use super::verify;
-use crate::base::error::AlreadyReported;
 use crate::base::output::{self, bytes};
-use crate::base::progress::Progress;
+use crate::base::{AlreadyReported, Progress};
 use crate::kinds::shared::cluster::SECRET_ENV;
 
-/// `tidewire backup`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire backup -d plant --to /mnt/backups/plant\n  tidewire backup -d plant --to s3://backups/plant\n\n\
-                  The server or recorder may run meanwhile. Only what the place lacks is copied. In a cluster, back up any one\n\
-                  recorder, with TIDEWIRE_CLUSTER_SECRET set. Exit code 1 also if the backup was made of a damaged recording."
+                  The server or recorder may keep running. Backups are incremental. In a cluster, back up any one\n\
+                  recorder, with TIDEWIRE_CLUSTER_SECRET set. Exit code 1 also if the recording is damaged."
 )]
 pub struct BackupArgs {
     /// Folder of the recording
@@ -31,7 +29,6 @@ pub struct BackupArgs {
     pub to: String,
 }
 
-/// `tidewire restore`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire restore --from /mnt/backups/plant -d plant\n  tidewire restore --from /mnt/backups/plant --list\n  \
@@ -64,7 +61,6 @@ fn object(backup: &Backup) -> Value {
     json!({ "id": backup.id, "source": backup.source, "bytes": backup.bytes(), "damage": backup.damage })
 }
 
-/// Makes a backup.
 pub fn backup(args: &BackupArgs, json: bool) -> anyhow::Result<()> {
     let (repository, mut line) = (Repository::open(&args.to)?, Progress::new(json));
     let client = BackupClient::of(&args.dir, &std::env::var(SECRET_ENV).unwrap_or_default())?;
@@ -95,7 +91,7 @@ pub fn backup(args: &BackupArgs, json: bool) -> anyhow::Result<()> {
     if backup.damage.is_empty() { Ok(()) } else { Err(AlreadyReported.into()) }
 }
 
-/// Has the recorder take in what its cluster has acknowledged. Returns a warning if it cannot.
+/// Has the recorder apply all that its cluster has committed. Returns a warning if it cannot.
 fn catch_up(client: &BackupClient, dir: &Path) -> anyhow::Result<Option<String>> {
     let why = match client.flush() {
         Ok(()) => return Ok(None),
@@ -109,7 +105,7 @@ fn catch_up(client: &BackupClient, dir: &Path) -> anyhow::Result<Option<String>>
         Err(error) => {
             return Err(error).with_context(|| {
                 format!(
-                    "cannot reach the recorder of {}; set {SECRET_ENV} as it has it",
+                    "cannot reach the recorder of {}; set {SECRET_ENV} to the recorder's value",
                     dir.display()
                 )
             });
@@ -118,7 +114,6 @@ fn catch_up(client: &BackupClient, dir: &Path) -> anyhow::Result<Option<String>>
     Ok(Some(format!("the backup may lack the newest rows of the cluster: {why}")))
 }
 
-/// Restores, checks or lists.
 pub fn restore(args: &RestoreArgs, json: bool) -> anyhow::Result<()> {
     let (repository, mut line) = (Repository::open(&args.from)?, Progress::new(json));
     if args.list {

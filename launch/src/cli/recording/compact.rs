@@ -1,4 +1,4 @@
-//! `tidewire compact`: makes a recording as small as it gets.
+//! `tidewire compact`: a full compaction of a recording.
 
 use std::path::PathBuf;
 
@@ -6,20 +6,18 @@ use anyhow::Context;
 use serde_json::json;
 use tidewire_store::tables::compact;
 
+use crate::base::Progress;
 use crate::base::output::{self, bytes, number};
-use crate::base::progress::Progress;
 
-/// `tidewire compact`.
 #[derive(Debug, clap::Args)]
-#[command(
-    after_help = "Example:\n  tidewire compact run1\n\nWhile a recorder or a server writes, it does the same by itself, a little at a time."
-)]
+#[command(after_help = "Example:\n  tidewire compact run1\n\n\
+                  A running recorder or server compacts in the background.")]
 pub struct Args {
     /// Folder of the recording
     pub dir: PathBuf,
 }
 
-/// Does it, and tells the sizes before and after.
+/// Compacts, and prints the sizes before and after.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let mut line = Progress::new(json);
     let done = compact(&args.dir, |files| {

@@ -1,4 +1,4 @@
-//! `tidewire delete`: removes rows of a table or samples of a topic from a recording.
+//! `tidewire delete`: deletes rows of a table or samples of a topic from a recording.
 
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -11,12 +11,11 @@ use tidewire_query::influx::deletion_from;
 use tidewire_store::deletion::Deletion;
 use tidewire_store::{Store, StoreError, StoreOptions, StoreReader, TableName};
 
-use crate::base::error::{Remedy, Usage};
 use crate::base::output::{self, number};
 use crate::base::time::instant;
+use crate::base::{Remedy, Usage};
 use crate::cli::server::cluster::ensure_standalone;
 
-/// `tidewire delete`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire delete -d run1 --table cpu --where \"host = 'test'\" --dry-run\n  \
@@ -31,24 +30,23 @@ pub struct Args {
     /// Table or topic, as `tidewire info` calls it
     #[arg(long, value_name = "NAME")]
     pub table: String,
-    /// Only rows with these tags, as InfluxQL has it: "host = 'a' AND site != 'b'"; a topic's tags are `point` and its key
+    /// Only rows with these tags, in InfluxQL: "host = 'a' AND site != 'b'"; a topic's tags are `point` and its key
     #[arg(long, value_name = "TAGS")]
     pub r#where: Option<String>,
-    /// Only what is before this time, such as 2026-11-22T10:00:00Z, 2026-11-22, or 30d for 30 days ago
+    /// Only data before this time, such as 2026-11-22T10:00:00Z, 2026-11-22, or 30d for 30 days ago
     #[arg(long, value_name = "TIME")]
     pub before: Option<String>,
-    /// Only what is from this time on
+    /// Only data from this time on
     #[arg(long, value_name = "TIME")]
     pub after: Option<String>,
     /// Everything, and the table itself
     #[arg(long, conflicts_with_all = ["where", "before", "after"])]
     pub all: bool,
-    /// Only say how much would go
+    /// Only count what would be deleted
     #[arg(long)]
     pub dry_run: bool,
 }
 
-/// Removes it, and says how much there was.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let Args { dir, table: name, .. } = args;
     if !args.all && args.r#where.is_none() && args.before.is_none() && args.after.is_none() {
@@ -71,7 +69,10 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let store = match args.dry_run {
         true => None,
         false => {
-            ensure_standalone(dir, "ask one of its recorders: DELETE FROM … WHERE …, over HTTP")?;
+            ensure_standalone(
+                dir,
+                "send the statement to one of its recorders: DELETE FROM … WHERE …, over HTTP",
+            )?;
             Some(open(dir).with_context(failed)?)
         }
     };
@@ -100,7 +101,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The rows or samples that are meant, and the windows of their rollups.
+/// The number of matching rows or samples, and of the windows of their rollups.
 fn counts(
     dir: &Path,
     deletion: &Deletion,
@@ -113,7 +114,7 @@ fn counts(
     Ok((deletion.count(&reader, (table, is_topic))?, windows.sum::<Result<_, _>>()?))
 }
 
-/// The topic or table that is called so, and whether it is a topic.
+/// The topic or table of this name, and whether it is a topic.
 fn find(reader: &StoreReader, name: &str) -> anyhow::Result<(TableName, bool)> {
     let (topics, tables) = (reader.topics(), reader.tables());
     let named = tables.catalog().named(topics.iter().map(|topic| &*topic.meta.name));
@@ -133,8 +134,9 @@ fn find(reader: &StoreReader, name: &str) -> anyhow::Result<(TableName, bool)> {
 fn open(dir: &Path) -> anyhow::Result<Store> {
     let store = Store::open(dir, StoreOptions::default());
     if matches!(store, Err(StoreError::Locked { .. })) {
-        return store
-            .remedy("if it is `tidewire serve`, ask that: DELETE FROM … WHERE …, over HTTP");
+        return store.remedy(
+            "if it is `tidewire serve`, send it the statement: DELETE FROM … WHERE …, over HTTP",
+        );
     }
     Ok(store?)
 }

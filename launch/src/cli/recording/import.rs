@@ -9,62 +9,59 @@ use tidewire_files::{FilesError, Import, Imported, LeftOut};
 use tidewire_store::{Store, StoreOptions};
 
 use super::interrupt;
-use crate::base::bus;
-use crate::base::error::{self, AlreadyReported};
 use crate::base::output::{self, count};
-use crate::base::progress::Progress;
+use crate::base::{AlreadyReported, Progress, bus, error};
 use crate::kinds::csv::CsvFormat;
 use crate::kinds::shared::rules::RowRules;
 
-/// `tidewire import`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire import drive.mcap -d run1\n  tidewire import rosbag2_2026_03_01 -d run1\n  \
                   tidewire import tank.csv weather.parquet -d run1\n  \
                   tidewire import pumps.csv -d run1 --table pump --tag site --zone Europe/Berlin\n\n\
-                  What the recording has from a file already does not come again: an import that was interrupted goes on.\n\
-                  What is wrong with one file costs only that."
+                  Data that the recording already has from a file is skipped, so an interrupted import resumes.\n\
+                  An error in one file does not affect the others."
 )]
 pub struct Args {
     /// MCAP files, ROS 2 bags (`.db3` or their folders), and tables: CSV, Parquet, Arrow, JSON lines, line protocol, MDF 4, Rerun's `.rrd`
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
-    /// Folder of the recording; made if it is not there
+    /// Folder of the recording, created if missing
     #[arg(short, long, value_name = "DIR")]
     pub dir: PathBuf,
     /// Collection point of messages that name none [default: the name of the file or folder]
     #[arg(long, value_name = "POINT")]
     pub point: Option<String>,
-    /// Folder or file with your types (`.idl`, `.msg`, `.srv`, `.action`), for files that do not define them; may be given again
+    /// Folder or file with your types (`.idl`, `.msg`, `.srv`, `.action`), for files that do not define them (repeatable)
     #[arg(long, value_name = "DIR")]
     pub types: Vec<PathBuf>,
     /// Table that rows go to [default: the file's name]
     #[arg(long, value_name = "NAME")]
     pub table: Option<String>,
-    /// Column that tells series apart, such as a site or a machine (may be given again)
+    /// Column that identifies a series, such as a site or a machine (repeatable)
     #[arg(long, value_name = "COLUMN")]
     pub tag: Vec<String>,
-    /// Put values in the place of others that the recording has for the same rows
+    /// Overwrite the values that the recording has for the same rows
     #[arg(long)]
     pub replace: bool,
     /// Write the rows that are rejected to this CSV file, with their lines and the reasons
     #[arg(long, value_name = "FILE")]
     pub rejected: Option<PathBuf>,
-    /// Check rows and messages and put rows right by the rules in this file, before they are recorded
+    /// Validate rows and messages, and correct rows, with the rules in this file
     #[arg(long, value_name = "FILE")]
     pub rules: Option<PathBuf>,
     #[command(flatten)]
     pub reading: CsvFormat,
 }
 
-/// What came out of a file.
+/// The result of importing one file.
 pub enum FileImport {
     Messages(Imported),
     Rows(rows::Imported),
 }
 
 impl FileImport {
-    /// What is not as in the file, or could be meant otherwise.
+    /// Notes on what was skipped or guessed.
     pub fn notes(&self) -> Vec<String> {
         match self {
             Self::Messages(taken) => taken.left_out.iter().map(left_note).collect(),
@@ -73,7 +70,6 @@ impl FileImport {
     }
 }
 
-/// Takes them in, one after the other.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let Args { files, dir, point, types, .. } = args;
     if let Some(missing) = files.iter().find(|file| !file.exists()) {
@@ -88,10 +84,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     };
     let mut rejects = match &args.rejected {
         Some(path) if files.iter().any(|file| is_same(file, path)) => {
-            anyhow::bail!(
-                "--rejected would take the place of {}: give another file",
-                path.display()
-            )
+            anyhow::bail!("--rejected would overwrite {}: give another file", path.display())
         }
         path => path.as_deref().map(Rejects::create).transpose()?,
     };
@@ -99,7 +92,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let store = Store::open(dir, StoreOptions::default());
     let store = store.with_context(|| format!("cannot import into {}", dir.display()))?;
     rules.guard(&store);
-    interrupt::on_interrupt("what came so far is recorded: the same command goes on from there")?;
+    interrupt::on_interrupt("the data so far is recorded: the same command resumes from there")?;
     let (mut progress, mut all) = (Progress::new(json), Vec::new());
     for (at, file) in files.iter().enumerate() {
         let name = file.display();
@@ -149,18 +142,18 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         });
         output::json(&all.collect::<Vec<_>>())?;
     } else {
-        output::note(&format!("ask for them: tidewire info {}", dir.display()));
+        output::note(&format!("next: tidewire info {}", dir.display()));
     }
     if is_whole { Ok(()) } else { Err(AlreadyReported.into()) }
 }
 
-/// Whether it is the recording that refuses: then it refuses the next file, too.
+/// Whether the error comes from the recording, so that the next file would fail, too.
 fn is_of_recording(error: &anyhow::Error) -> bool {
     matches!(error.downcast_ref(), Some(RowsError::Store(_)))
         || matches!(error.downcast_ref(), Some(FilesError::Store(_)))
 }
 
-/// Takes one in, whatever it is.
+/// Imports one file of any format.
 pub fn take(
     file: &Path,
     store: &Store,
@@ -230,7 +223,7 @@ fn say_rows(taken: &rows::Imported, file: &str, rejected: Option<&Path>) {
     }
 }
 
-/// Rows that stay in the file: how many, and the first of them.
+/// The number of rejected rows, and the first of them.
 pub fn rejected_notes(taken: &rows::Imported) -> Vec<String> {
     let count = (taken.rejected > 0)
         .then(|| format!("{} rejected:", output::number(taken.rejected, "row")));
@@ -245,7 +238,6 @@ fn known(known: u64) -> String {
     }
 }
 
-/// What a file or a recording cannot have.
 pub fn print_left_out(left_out: &[LeftOut]) {
     left_out.iter().for_each(|left| output::note(&left_note(left)));
 }
@@ -259,7 +251,7 @@ fn left_note(LeftOut { topic, messages, why }: &LeftOut) -> String {
     }
 }
 
-/// The same for machines.
+/// The same as JSON.
 pub fn left(left_out: &[LeftOut]) -> Vec<serde_json::Value> {
     let left = |it: &LeftOut| json!({"topic": it.topic, "messages": it.messages, "why": it.why});
     left_out.iter().map(left).collect()

@@ -1,4 +1,4 @@
-//! Files in the place of a recording: imported once, into a cache.
+//! Lets commands take a file instead of a recording, by importing it once into a cache.
 
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -8,27 +8,24 @@ use std::time::{Duration, SystemTime};
 use anyhow::Context;
 use tidewire_files::Import;
 use tidewire_files::rows::{Kind, Options};
+use tidewire_store::store::disk_bytes;
 use tidewire_store::{Store, StoreOptions};
 
 use super::import;
-use crate::base::error::Remedy;
-use crate::base::output;
-use crate::base::progress::Progress;
+use crate::base::{Progress, Remedy, output, process};
 
-/// Bytes that the cache may take.
 const MAX_CACHE_BYTES: u64 = 16 << 30;
 
-/// What was used since is kept, whatever it takes.
+/// An entry used more recently is kept even if the cache is too large.
 const MIN_AGE: Duration = Duration::from_secs(24 * 3600);
 
-/// What a file was before it changed goes sooner: it may grow all the time.
+/// The entry of a file that has changed expires sooner, since the file may grow continuously.
 const MIN_AGE_OF_OUTDATED: Duration = Duration::from_secs(600);
 
-/// Another way to read a file needs another name.
+/// Part of the cache key. Increase it when imports change.
 const VERSION: u32 = 4;
 
-/// The folder of a recording. If `path` is a file or a bag of ROS 2, that is a recording with what the file has. It is made when it is
-/// asked for first, and kept for the next time.
+/// The folder of the recording at `path`. A file or a ROS 2 bag is imported on first use, and cached.
 pub fn folder(path: &Path, json: bool) -> anyhow::Result<PathBuf> {
     let Cached { folder, notes, is_new } = kept(path, &mut Progress::new(json))?;
     if let Some(own) = folder.parent().filter(|_| is_new) {
@@ -38,15 +35,14 @@ pub fn folder(path: &Path, json: bool) -> anyhow::Result<PathBuf> {
     Ok(folder)
 }
 
-/// A recording, maybe of a file.
+/// A recording, possibly imported from a file.
 pub struct Cached {
     pub folder: PathBuf,
-    /// What is not as in the file.
     pub notes: Vec<String>,
     is_new: bool,
 }
 
-/// As [`folder`], but it says nothing by itself.
+/// As [`folder`], without printing.
 pub fn kept(path: &Path, progress: &mut Progress) -> anyhow::Result<Cached> {
     let is_bag = || !path.join("tidewire.json").exists() && tidewire_files::is_bag(path);
     if !path.is_file() && !is_bag() {
@@ -70,25 +66,25 @@ pub fn kept(path: &Path, progress: &mut Progress) -> anyhow::Result<Cached> {
         }
     }
     let notes = fs::read_to_string(&notes).unwrap_or_default().lines().map(Into::into).collect();
-    // What was used last goes last.
+    // Eviction is least recently used first.
     let _ = fs::File::open(&own).and_then(|own| own.set_modified(SystemTime::now()));
     Ok(Cached { folder: recording, notes, is_new })
 }
 
-/// Makes a recording of a file, and tells what is not as in the file.
+/// Imports a file into a new recording, and returns the notes.
 fn make(path: &Path, recording: &Path, progress: &mut Progress) -> anyhow::Result<String> {
     let store = Store::open(recording, StoreOptions::default())?;
     let taken = import::take(path, &store, &Options::default(), &Import::default(), None, progress);
     progress.clear();
     let file = path.display();
     let taken = taken.with_context(|| format!("cannot read {file}")).remedy(format!(
-        "`tidewire import {file} -d DIR` has options that say how to read it; then ask DIR"
+        "`tidewire import {file} -d DIR` has options for its format; then query DIR"
     ))?;
     store.close()?;
     Ok(taken.notes().into_iter().map(|note| format!("{file}: {note}\n")).collect())
 }
 
-/// What tells a file, or a folder of files, from others and from what it was before.
+/// The cache key of a file or folder: its path, and the sizes and modification times of its files.
 fn name(path: &Path) -> std::io::Result<String> {
     let path = path.canonicalize()?;
     let mut hasher = DefaultHasher::new();
@@ -97,7 +93,7 @@ fn name(path: &Path) -> std::io::Result<String> {
     let mut files: Vec<PathBuf> = match path.is_dir() {
         true => fs::read_dir(&path)?.flatten().map(|entry| entry.path()).collect(),
         false => {
-            // Where SQLite has what it wrote last.
+            // SQLite's write-ahead log.
             let mut log = path.clone().into_os_string();
             log.push("-wal");
             [path.clone(), log.into()].into_iter().filter(|file| file.exists()).collect()
@@ -114,16 +110,13 @@ fn name(path: &Path) -> std::io::Result<String> {
     Ok(format!("{stem}-{place:016x}-{:016x}", hasher.finish()))
 }
 
-/// Where such recordings are (XDG Base Directory Specification).
+/// The folder of the cache (XDG Base Directory Specification).
 fn cache() -> anyhow::Result<PathBuf> {
-    let own =
-        std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
-    let home = || Some(PathBuf::from(std::env::var_os("HOME")?).join(".cache"));
-    let cache = own.or_else(home).context("there is no folder for a cache: set XDG_CACHE_HOME")?;
-    Ok(cache.join("tidewire/files"))
+    let cache = process::xdg_dir("XDG_CACHE_HOME", ".cache");
+    Ok(cache.context("there is no folder for a cache: set XDG_CACHE_HOME")?.join("files"))
 }
 
-/// Removes what a file was before, and what was not used for longest while it is too much.
+/// Evicts outdated versions of a file, and the least recently used entries while the cache is too large.
 fn clean(cache: &Path, own: &Path) {
     let place = |path: &Path| Some(path.file_name()?.to_str()?.rsplit_once('-')?.0.to_owned());
     let entries = fs::read_dir(cache).into_iter().flatten().flatten();
@@ -131,7 +124,7 @@ fn clean(cache: &Path, own: &Path) {
     let mut all: Vec<(SystemTime, PathBuf)> =
         entries.filter_map(|entry| Some((used(&entry)?, entry.path()))).collect();
     all.sort();
-    let sizes: Vec<u64> = all.iter().map(|(_, path)| size(path)).collect();
+    let sizes: Vec<u64> = all.iter().map(|(_, path)| disk_bytes(path)).collect();
     let mut total: u64 = sizes.iter().sum();
     for ((used, path), size) in all.iter().zip(sizes) {
         let is_part =
@@ -148,16 +141,7 @@ fn clean(cache: &Path, own: &Path) {
     }
 }
 
-fn size(path: &Path) -> u64 {
-    let entries = fs::read_dir(path).into_iter().flatten().flatten();
-    let own = |entry: fs::DirEntry| match entry.file_type() {
-        Ok(kind) if kind.is_dir() => size(&entry.path()),
-        _ => entry.metadata().map_or(0, |about| about.len()),
-    };
-    entries.map(own).sum()
-}
-
-/// Whether a file has a table or messages that only a recording of it can show.
+/// Whether a file must be imported to be read, unlike a CSV file.
 pub fn is_other(path: &Path) -> bool {
     path.is_file() && !matches!(Kind::of(path), Ok(Some(Kind::Csv)) | Err(_))
 }

@@ -10,7 +10,6 @@ use super::tables::{self, TableSummary};
 use super::tier;
 use crate::base::output::{self, bytes, count};
 
-/// `tidewire info`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire info run1\n  tidewire info run1 --json\n\nWorks while the recording grows, too."
@@ -116,11 +115,11 @@ fn of_tables(tables: &[TableSummary]) -> String {
     output::table(&["TABLE", ">ROWS", ">SERIES", "TAGS", "FIELDS", "FIRST", "LAST"], rows)
 }
 
-/// What cannot be read is missing from the counts: then they are no answer to rely on.
+/// Fails if something cannot be read, since the counts are then incomplete.
 fn damage(reader: &StoreReader, unread: Vec<String>) -> anyhow::Result<()> {
     let mut problems: Vec<_> =
         reader.problems().iter().map(ToString::to_string).chain(unread).collect();
-    // What others keep is no damage, and is missing all the same.
+    // Volumes on other recorders are not damage, but are missing from the counts, too.
     let topics = reader.topics();
     let whole = topics.first().map_or(Ok(()), |topic| reader.require_whole(&topic.meta.name));
     if let Err(error @ StoreError::Away { .. }) = whole

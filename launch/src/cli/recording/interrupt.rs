@@ -1,4 +1,4 @@
-//! A word for who ends a command at the keyboard.
+//! Prints a message when the user interrupts a command.
 
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
@@ -6,7 +6,7 @@ use signal_hook::low_level::emulate_default_handler;
 
 use crate::base::output;
 
-/// Ends as without it, but says something before.
+/// Prints `what` on SIGINT or SIGTERM, then lets the signal end the process.
 pub fn on_interrupt(what: &'static str) -> anyhow::Result<()> {
     let mut signals = Signals::new([SIGINT, SIGTERM])?;
     std::thread::spawn(move || {

@@ -1,11 +1,10 @@
-//! The options that say which time of a recording is meant.
+//! The options that select a time range of a recording.
 
 use tidewire_store::Order;
 
-use crate::base::error::Usage;
+use crate::base::Usage;
 use crate::base::time::instant;
 
-/// `--from`, `--to` and `--order`.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct Period {
     /// Begin at this time, such as 2026-11-22T10:00:00Z, or 10m for 10 minutes ago
@@ -14,13 +13,13 @@ pub struct Period {
     /// End before this time
     #[arg(long, value_name = "TIME")]
     pub to: Option<String>,
-    /// The time that samples go by [default: reception for topics of ROS 2, else source; rows of a table file always go by source]
+    /// The timestamp that orders samples [default: reception for topics of ROS 2, else source; rows of a table file always use source]
     #[arg(long, value_name = "TIME", value_parser = ["source", "reception"])]
     pub order: Option<String>,
 }
 
 impl Period {
-    /// The first time, and the first one that is not meant, in ns since the Unix epoch.
+    /// The inclusive start and the exclusive end, in ns since the Unix epoch.
     pub fn times(&self) -> anyhow::Result<(Option<i64>, Option<i64>)> {
         let (from, to) = (
             self.from.as_deref().map(instant).transpose()?,

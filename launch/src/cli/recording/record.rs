@@ -4,13 +4,7 @@ use serde_json::Value;
 use tidewire_capture::{RateLimit, TopicFilter};
 
 use super::snapshot;
-use crate::base::bus::Bus;
-use crate::base::counts::Counts;
-use crate::base::error::Usage;
-use crate::base::output;
-use crate::base::progress::Progress;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
+use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, Usage, output};
 use crate::cli::bus::ros::Names;
 use crate::cli::foreground::{self, TimeLimit};
 use crate::cli::server::rules;
@@ -18,10 +12,9 @@ use crate::cli::server::serve::{print_address, report_cluster};
 use crate::kinds::params::Declared;
 use crate::kinds::record;
 
-/// Nobody has told the sources to stop: samples under way are still taken for so long.
+/// The sources keep writing, so the recorder accepts samples in flight only for this long.
 const DRAIN_MS: u64 = 250;
 
-/// `tidewire record`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire record -o run1 --for 10s\n  tidewire record 'plant/*' truth -o run1 --domain 42\n  \
@@ -58,7 +51,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     args.params.retention.check_options()?;
     args.params.snapshots.options().map_err(|what| Usage(format!("--max-cache-size: {what}")))?;
     if args.params.access.boards.is_some() && args.params.http.is_none() {
-        let text = "--boards needs a page to show them on: add --http 127.0.0.1:8080";
+        let text = "--boards needs the dashboard: add --http 127.0.0.1:8080";
         return Err(Usage(text.to_owned()).into());
     }
     let mut params = record::Params { drain_ms: Some(DRAIN_MS), ..args.params.clone() };

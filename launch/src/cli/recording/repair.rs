@@ -1,4 +1,4 @@
-//! `tidewire repair`: makes a damaged recording whole again with all that can be read.
+//! `tidewire repair`: repairs a damaged recording, keeping all that can be read.
 
 use std::path::PathBuf;
 
@@ -8,12 +8,10 @@ use tidewire_idl::TypeDescriptor;
 use tidewire_store::repair::{Damage, RepairOptions, repair};
 
 use crate::base::bus::registry;
-use crate::base::error::AlreadyReported;
 use crate::base::output::{self, number, paint, time};
-use crate::base::progress::Progress;
+use crate::base::{AlreadyReported, Progress};
 use crate::cli::server::cluster::ensure_standalone;
 
-/// `tidewire repair`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  tidewire repair run1 --dry-run\n  tidewire repair run1\n\n\
                   What can be read stays. Damaged files are kept as they were, in the folder `damaged` of the recording.\n\
@@ -21,15 +19,14 @@ use crate::cli::server::cluster::ensure_standalone;
 pub struct Args {
     /// Folder of the recording
     pub dir: PathBuf,
-    /// Only say what is damaged and what would be lost
+    /// Only report what is damaged and what would be lost
     #[arg(long)]
     pub dry_run: bool,
-    /// Folder with IDL or ROS 2 types, for topics whose types are lost; may be given again
+    /// Folder with IDL or ROS 2 types, for topics whose types are lost (repeatable)
     #[arg(long, value_name = "DIR")]
     pub types: Vec<PathBuf>,
 }
 
-/// Repairs it, and tells of each damaged place.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let dir = args.dir.display();
     if !args.dry_run {
@@ -88,7 +85,7 @@ fn describe(damage: &Damage) -> String {
     let lost = [(*samples, "sample"), (*rows, "row"), (*values, "value")];
     let lost = lost.into_iter().filter(|(count, _)| *count > 0);
     let mut lost: Vec<String> = lost.map(|(count, thing)| number(count, thing)).collect();
-    lost.extend(uncounted.then(|| "nobody can tell how much".to_owned()));
+    lost.extend(uncounted.then(|| "an unknown amount".to_owned()));
     let mut text = format!("{}, offset {offset}: {what}", file.display());
     if !lost.is_empty() {
         text += &format!("; lost: {}", lost.join(", "));

@@ -1,4 +1,4 @@
-//! A recorder that keeps the last samples in memory until somebody wants them.
+//! Prints the state of a recorder in snapshot mode.
 
 use std::path::Path;
 
@@ -6,14 +6,14 @@ use serde_json::Value;
 
 use crate::base::output;
 
-/// What a running recorder has told of its snapshots.
+/// Tracks which snapshots have been reported.
 #[derive(Default)]
 pub struct Notices {
     snapshots: u64,
 }
 
 impl Notices {
-    /// Says when a snapshot is written, once.
+    /// The message for a snapshot that has just been written.
     pub fn next(&mut self, details: &Value, dir: &Path) -> Option<String> {
         let now = &details["snapshot"];
         let count = now["snapshots"].as_u64()?;
@@ -30,7 +30,7 @@ impl Notices {
     }
 }
 
-/// What is in memory; `None` if the recorder writes all at once.
+/// What is buffered; `None` outside snapshot mode.
 pub fn buffered(details: &Value) -> Option<String> {
     let now = &details["snapshot"];
     let bytes = output::bytes(now["bytes"].as_u64()?);

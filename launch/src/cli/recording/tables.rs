@@ -10,7 +10,7 @@ use tidewire_table::Layer;
 
 const ALL_TIME: RangeInclusive<i64> = i64::MIN..=i64::MAX;
 
-/// One table, as `--json` tells of it.
+/// One table, as `--json` prints it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct TableSummary {
     /// As SQL calls it.
@@ -21,7 +21,6 @@ pub struct TableSummary {
     pub rows: u64,
     pub series: usize,
     pub tags: Vec<String>,
-    /// The kind of each field.
     pub fields: BTreeMap<String, &'static str>,
     /// ns since the Unix epoch.
     pub first: Option<i64>,
@@ -33,7 +32,7 @@ pub fn list(reader: &StoreReader) -> (Vec<TableSummary>, Vec<String>) {
     let (mut found, mut problems) = (Vec::new(), Vec::new());
     let (tables, topics) = (reader.tables(), reader.topics());
     for named in tables.catalog().named(topics.iter().map(|topic| &*topic.meta.name)) {
-        // Most of them have rows in the same files.
+        // Tables share files, so the same error repeats.
         let mut report = |what: String| {
             if !problems.contains(&what) {
                 problems.push(what);

@@ -1,4 +1,4 @@
-//! `tidewire tier`: moves what is old out of a recording, and back.
+//! `tidewire tier`: moves old data to a folder or object store, and back.
 
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -10,20 +10,18 @@ use tidewire_store::volumes::VolumeState;
 use tidewire_store::{Store, StoreOptions};
 use tidewire_tiers::{Manifest, Moved, Place, bring_back, send};
 
-use crate::base::error::Usage;
 use crate::base::output::{self, bytes, count, number};
-use crate::base::progress::Progress;
+use crate::base::{Progress, Usage};
 use crate::cli::server::cluster::ensure_standalone;
 use crate::kinds::shared::retention;
 
-/// `tidewire tier`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire tier -d run1 --to s3://plant/line1 --older 30d\n  tidewire tier -d run1                 # what is where\n  \
                   tidewire tier -d run1 --back\n\n\
-                  Queries, exports and replays of the recording read what was moved as before. A recorder does the same by\n\
-                  itself with --tier. Credentials and endpoint of a bucket come from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY,\n\
-                  AWS_REGION and AWS_ENDPOINT_URL. A command that was interrupted goes on when it is started again."
+                  Queries, exports and replays read moved data as before. A recorder with --tier moves data in the\n\
+                  background. Credentials and endpoint of a bucket come from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY,\n\
+                  AWS_REGION and AWS_ENDPOINT_URL. An interrupted command resumes when it is started again."
 )]
 pub struct Args {
     /// Folder of the recording
@@ -32,13 +30,13 @@ pub struct Args {
     /// Move old rows and samples there: a folder, or s3://bucket/prefix
     #[arg(long, value_name = "PLACE", requires = "older")]
     pub to: Option<String>,
-    /// What is older goes, e.g. 30d
+    /// Move data older than this, such as 30d
     #[arg(long, value_name = "AGE", requires = "to")]
     pub older: Option<String>,
     /// Bring everything back, and remove it there
     #[arg(long, conflicts_with = "to")]
     pub back: bool,
-    /// Go on without the objects that are missing or damaged there
+    /// Abandon the objects that are missing or damaged there
     #[arg(long, conflicts_with_all = ["to", "back"])]
     pub give_up: bool,
     /// Own the objects again after the recording was moved to another disk; a copy deletes none
@@ -46,10 +44,9 @@ pub struct Args {
     pub adopt: bool,
 }
 
-/// What a recording has in one place.
+/// What a recording has in one tier.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct TierUsage {
-    /// Its address.
     pub place: String,
     pub rows: u64,
     pub samples: u64,
@@ -60,7 +57,7 @@ pub struct TierUsage {
     pub last: i64,
 }
 
-/// Moves, brings back, or tells what is where.
+/// Moves data, brings it back, or lists the tiers.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let Args { dir, to, older, back, give_up, adopt } = args;
     if *adopt {
@@ -84,7 +81,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             let place = Place::open(to)?;
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
             let until = i64::try_from(now.saturating_sub(older).as_nanos()).unwrap_or(i64::MAX);
-            let failed = || format!("cannot move all that is old from {}", dir.display());
+            let failed = || format!("cannot move all old data from {}", dir.display());
             let store = open(dir).with_context(failed)?;
             let moved = store.seal().and_then(|()| store.flush()).map_err(Into::into);
             let moved = moved.and_then(|()| send(&store, &place, until, &|| false, progress));
@@ -154,7 +151,7 @@ fn without_lost(dir: &Path, json: bool) -> anyhow::Result<()> {
 
 fn open(dir: &Path) -> anyhow::Result<Store> {
     ensure_standalone(dir, "its recorders keep old rows and samples for each other")?;
-    // A folder that is no recording does not become one.
+    // Do not create a recording in a folder that has none.
     tidewire_store::Manifest::read(dir)?;
     Ok(Store::open(dir, StoreOptions::default())?)
 }
@@ -168,7 +165,7 @@ fn what(moved: &Moved) -> String {
     }
 }
 
-/// What a recording has elsewhere, by place.
+/// What a recording has in each tier.
 pub fn held(dir: &Path) -> anyhow::Result<Vec<TierUsage>> {
     let mut all: Vec<TierUsage> = Vec::new();
     for manifest in Manifest::all(dir)? {
@@ -213,7 +210,6 @@ fn list(dir: &Path, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A table of places.
 pub fn of_places(held: &[TierUsage]) -> String {
     let rows = held.iter().map(|held| {
         vec![

@@ -1,4 +1,4 @@
-//! `tidewire verify`: reads a whole recording back and tells what is damaged.
+//! `tidewire verify`: reads a whole recording and reports damage.
 
 use std::path::{Path, PathBuf};
 
@@ -7,11 +7,9 @@ use serde_json::json;
 use tidewire_store::{Problem, StoreReader};
 
 use super::tables;
-use crate::base::error::AlreadyReported;
 use crate::base::output::{self, count, paint};
-use crate::base::progress::Progress;
+use crate::base::{AlreadyReported, Progress};
 
-/// `tidewire verify`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Example:\n  tidewire verify run1\n\nExit code 1 if anything is damaged; nothing is changed."
@@ -21,7 +19,6 @@ pub struct Args {
     pub dir: PathBuf,
 }
 
-/// Reads everything and prints the problems.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let mut line = Progress::new(json);
     let outcome = tidewire_store::verify(&args.dir, |p| {
@@ -80,7 +77,7 @@ pub fn moved(dir: &Path, line: &mut Progress) -> anyhow::Result<Vec<Problem>> {
     });
     line.clear();
     let remedy =
-        format!("put it back, or go on without it: `tidewire tier -d {} --give-up`", dir.display());
+        format!("restore it, or abandon it: `tidewire tier -d {} --give-up`", dir.display());
     let problem = |wrong: tidewire_tiers::Wrong| Problem {
         file: wrong.object.into(),
         offset: 0,
@@ -93,7 +90,6 @@ pub fn moved(dir: &Path, line: &mut Progress) -> anyhow::Result<Vec<Problem>> {
     Ok(wrong?.into_iter().map(problem).collect())
 }
 
-/// A problem as JSON.
 pub fn object(problem: &Problem) -> serde_json::Value {
     let Problem { file, offset, what, remedy } = problem;
     json!({ "file": file, "offset": offset, "what": what, "remedy": remedy })

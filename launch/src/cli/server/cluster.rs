@@ -1,4 +1,4 @@
-//! `tidewire cluster`: the recorders that keep the same rows.
+//! `tidewire cluster`: inspects and changes a Raft cluster of recorders.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -12,14 +12,12 @@ use serde_json::json;
 use tidewire_client::{Client, Precision};
 use tidewire_store::agree::{Member, Share, Shares};
 
-use crate::base::error::{AlreadyReported, Remedy};
 use crate::base::output::{self, shell_word};
+use crate::base::{AlreadyReported, Remedy};
 use crate::kinds::ingress::upstream::{Sending, Upstream};
 
-/// Where a recorder answers unless told.
 const DEFAULT_SERVER: &str = "http://127.0.0.1:8080";
 
-/// What to do with a cluster.
 #[derive(Debug, Subcommand)]
 #[command(after_help = "Examples:\n  tidewire cluster status --server http://127.0.0.1:8081\n  \
                   tidewire cluster add n4\n  \
@@ -27,105 +25,81 @@ const DEFAULT_SERVER: &str = "http://127.0.0.1:8080";
                   tidewire cluster drain 127.0.0.1:9003\n  \
                   tidewire cluster remove 127.0.0.1:9003 --server http://127.0.0.1:8081")]
 pub enum Command {
-    /// Say which recorders there are; the exit code is 1 if one is missing
+    /// Show the leader and followers; the exit code is 1 if one is missing
     Status(Server),
-    /// Say with which command one more recorder joins, on this machine or another
-    Add(Add),
-    /// Say who keeps old rows and samples: where there are many recorders, only some do
+    /// Print the command with which another recorder joins, on this machine or another
+    Add {
+        /// Folder for its recording, on its machine
+        #[arg(default_value = "recording")]
+        dir: String,
+        #[command(flatten)]
+        server: Server,
+    },
+    /// Show which recorders hold each volume (shard of old data)
     Volumes(Server),
-    /// Say how many recorders keep old rows and samples, and what is old
-    Copies(Copies),
-    /// Have others take over what a recorder keeps, since it is to leave
-    Drain(Drain),
-    /// Have a recorder keep a volume instead of another one
-    Move(Move),
-    /// Give up a volume that nobody has any more, so that questions no longer fail for it
-    GiveUp(GiveUp),
-    /// Go on without a recorder that has stopped for good
-    Remove(Remove),
+    /// Set the replication factor of old data, and the age from which data is old
+    Copies {
+        /// Replicas of each volume
+        #[arg(value_parser = copies)]
+        copies: u64,
+        /// Age from which data is old, such as 7d [default: unchanged, 1d at first]
+        #[arg(long, value_name = "DURATION", value_parser = crate::base::time::duration)]
+        after: Option<Duration>,
+        #[command(flatten)]
+        server: Server,
+    },
+    /// Move all volumes off a recorder that is to leave
+    Drain {
+        /// Its address, as `status` shows it
+        address: String,
+        /// Cancel the drain
+        #[arg(long)]
+        stop: bool,
+        #[command(flatten)]
+        server: Server,
+    },
+    /// Move a volume from one recorder to another
+    Move {
+        /// Its number, as `volumes` shows it
+        volume: u64,
+        /// Address of the recorder that deletes its replica once the other has it
+        from: String,
+        /// Address of the recorder that takes it
+        to: String,
+        #[command(flatten)]
+        server: Server,
+    },
+    /// Abandon a volume without any replica, so that queries no longer fail on it
+    GiveUp {
+        /// Its number, as `volumes` shows it
+        volume: u64,
+        #[command(flatten)]
+        server: Server,
+    },
+    /// Remove a recorder that has stopped permanently
+    Remove {
+        /// Its address, as `status` shows it
+        address: String,
+        #[command(flatten)]
+        server: Server,
+    },
 }
 
 /// Any recorder of the cluster.
 #[derive(Debug, clap::Args)]
 pub struct Server {
-    /// Where a recorder of the cluster answers over HTTP
+    /// HTTP address of any recorder of the cluster
     #[arg(long, value_name = "URL", default_value = DEFAULT_SERVER)]
     pub server: String,
-    /// File that holds the token for it
+    /// File with the token for it
     #[arg(long, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
-    /// Certificates (PEM) that may sign the server's [default: the public authorities]
+    /// CA certificates (PEM) for the server [default: the public authorities]
     #[arg(long, value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
 }
 
-/// `tidewire cluster add`.
-#[derive(Debug, clap::Args)]
-pub struct Add {
-    /// Folder for its recording, on its machine
-    #[arg(default_value = "recording")]
-    pub dir: String,
-    #[command(flatten)]
-    pub server: Server,
-}
-
-/// `tidewire cluster copies`.
-#[derive(Debug, clap::Args)]
-pub struct Copies {
-    /// Recorders that keep each volume
-    #[arg(value_parser = copies)]
-    pub copies: u64,
-    /// Age from which on rows and samples are old, such as 7d [default: as it is, 1d at first]
-    #[arg(long, value_name = "DURATION", value_parser = crate::base::time::duration)]
-    pub after: Option<Duration>,
-    #[command(flatten)]
-    pub server: Server,
-}
-
-/// `tidewire cluster drain`.
-#[derive(Debug, clap::Args)]
-pub struct Drain {
-    /// Its address, as `status` shows it
-    pub address: String,
-    /// It stays after all
-    #[arg(long)]
-    pub stop: bool,
-    #[command(flatten)]
-    pub server: Server,
-}
-
-/// `tidewire cluster move`.
-#[derive(Debug, clap::Args)]
-pub struct Move {
-    /// Its number, as `volumes` shows it
-    pub volume: u64,
-    /// Address of the recorder that lets go of it, once the other one has it
-    pub from: String,
-    /// Address of the recorder that takes it
-    pub to: String,
-    #[command(flatten)]
-    pub server: Server,
-}
-
-/// `tidewire cluster give-up`.
-#[derive(Debug, clap::Args)]
-pub struct GiveUp {
-    /// Its number, as `volumes` shows it
-    pub volume: u64,
-    #[command(flatten)]
-    pub server: Server,
-}
-
-/// `tidewire cluster remove`.
-#[derive(Debug, clap::Args)]
-pub struct Remove {
-    /// Its address, as `status` shows it
-    pub address: String,
-    #[command(flatten)]
-    pub server: Server,
-}
-
-/// What the server says.
+/// The response of `/api/v1/cluster`.
 #[derive(Deserialize)]
 struct Cluster {
     recorders: Vec<Recorder>,
@@ -147,10 +121,9 @@ impl Cluster {
     }
 }
 
-/// A number of copies as people type it.
 fn copies(text: &str) -> Result<u64, String> {
     let number = text.parse().ok().filter(|copies| (1..=1000).contains(copies));
-    number.ok_or_else(|| "write a whole number from 1 to 1000, such as 3".to_owned())
+    number.ok_or_else(|| "write an integer from 1 to 1000, such as 3".to_owned())
 }
 
 impl Server {
@@ -162,15 +135,15 @@ impl Server {
         upstream.client(Precision::default(), Duration::ZERO)
     }
 
-    /// What it says of its cluster.
     fn fetch(&self) -> anyhow::Result<Cluster> {
-        let remedy = "each recorder says at its start where programs write and ask: give that address with --server";
+        let remedy =
+            "each recorder prints its HTTP address at its start: give that address with --server";
         let text = self.client()?.get("/api/v1/cluster").remedy(remedy)?;
         serde_json::from_str(&text)
-            .with_context(|| format!("{} answers as no Tidewire does", self.server))
+            .with_context(|| format!("{} does not respond like a Tidewire server", self.server))
     }
 
-    /// Changes who keeps what.
+    /// Changes the placement of volumes.
     fn arrange(&self, parameters: &[(&str, &str)], done: &str, json: bool) -> anyhow::Result<()> {
         self.client()?.post("/api/v1/cluster", parameters)?;
         if json {
@@ -187,7 +160,7 @@ impl Server {
         Ok(())
     }
 
-    /// How a command finds the same server.
+    /// The option with which a suggested command reaches the same server.
     fn option(&self) -> String {
         match self.server.as_str() {
             DEFAULT_SERVER => String::new(),
@@ -196,13 +169,12 @@ impl Server {
     }
 }
 
-/// Asks or changes.
 pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     match command {
         Command::Status(server) => status(server, json),
-        Command::Add(Add { dir, server }) => add(dir, server, json),
+        Command::Add { dir, server } => add(dir, server, json),
         Command::Volumes(server) => volumes(server, json),
-        Command::Copies(Copies { copies, after, server }) => {
+        Command::Copies { copies, after, server } => {
             let copies = copies.to_string();
             let after = after.map(|after| after.as_secs().to_string());
             let mut parameters = vec![("copies", copies.as_str())];
@@ -213,24 +185,24 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
             };
             server.arrange(&parameters, &done, json)
         }
-        Command::Drain(Drain { address, stop: false, server }) => server.arrange(
+        Command::Drain { address, stop: false, server } => server.arrange(
             &[("drain", address)],
             &format!("others take over what {address} keeps"),
             json,
         ),
-        Command::Drain(Drain { address, stop: true, server }) => {
+        Command::Drain { address, stop: true, server } => {
             server.arrange(&[("stay", address)], &format!("{address} stays"), json)
         }
-        Command::Move(Move { volume, from, to, server }) => {
+        Command::Move { volume, from, to, server } => {
             let number = volume.to_string();
             let parameters = [("volume", number.as_str()), ("from", from), ("to", to)];
             server.arrange(&parameters, &format!("{to} takes volume {volume} from {from}"), json)
         }
-        Command::GiveUp(GiveUp { volume, server }) => {
+        Command::GiveUp { volume, server } => {
             let number = volume.to_string();
             server.arrange(&[("lost", &number)], &format!("volume {volume} is given up"), json)
         }
-        Command::Remove(Remove { address, server }) => {
+        Command::Remove { address, server } => {
             let shares = server.fetch()?.shares.unwrap_or_default();
             let lone = |share: &&Share| share.keepers.iter().all(|keeper| keeper == address);
             let lone = shares.volumes.iter().filter(lone).count() as u64;
@@ -244,7 +216,7 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
             if json {
                 return output::json(&json!({ "removed": address }));
             }
-            output::say(&format!("the cluster goes on without {address}"));
+            output::say(&format!("the cluster continues without {address}"));
             Ok(())
         }
     }
@@ -275,7 +247,9 @@ fn status(server: &Server, json: bool) -> anyhow::Result<()> {
     let voters = || recorders.iter().filter(|member| member.votes);
     let (here, all) = (voters().filter(|member| member.answers).count(), voters().count());
     if 2 * here <= all && all > 0 {
-        output::note(&format!("{here} of {all} answer: nothing can be written until more do"));
+        output::note(&format!(
+            "{here} of {all} answer: no quorum, so nothing can be written until more do"
+        ));
     }
     let at = server.option();
     for member in recorders.iter().filter(|member| !member.answers) {
@@ -304,7 +278,7 @@ fn status(server: &Server, json: bool) -> anyhow::Result<()> {
     if here == recorders.len() && damaged.is_empty() { Ok(()) } else { Err(AlreadyReported.into()) }
 }
 
-/// Says how one more recorder is started. Nobody can do that for another machine.
+/// Prints the command that starts another recorder, which the user runs on its machine.
 fn add(dir: &str, server: &Server, json: bool) -> anyhow::Result<()> {
     let recorders = server.fetch()?.members();
     let there: Vec<&str> =
@@ -316,7 +290,9 @@ fn add(dir: &str, server: &Server, json: bool) -> anyhow::Result<()> {
     let voters = || recorders.iter().filter(|member| member.votes);
     let (here, all) = (voters().filter(|member| member.answers).count(), voters().count());
     if 2 * here <= all {
-        output::note(&format!("{here} of {all} answer: nobody can join until more do"));
+        output::note(&format!(
+            "{here} of {all} answer: no quorum, so no recorder can join until more do"
+        ));
     }
     let command = ["tidewire", "serve", "-d", dir, "--join", &there.join(",")];
     if json {
@@ -395,7 +371,7 @@ fn volumes(server: &Server, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Refuses to change the recording of one recorder where others keep the same. `instead` says what to do.
+/// Refuses to change one replica of a cluster's recording. `instead` is the remedy.
 pub fn ensure_standalone(dir: &Path, instead: &str) -> anyhow::Result<()> {
     if !dir.join("cluster/node.json").exists() {
         return Ok(());

@@ -1,4 +1,4 @@
-//! `tidewire rules`: rules for rows, tried before they are put to work.
+//! `tidewire rules`: tests rules for rows before they are deployed.
 
 use std::fs::File;
 use std::io::{IsTerminal, Read};
@@ -12,29 +12,26 @@ use tidewire_points::{CsvOptions, Format, Heads, Reader, Report, Target};
 use tidewire_rules::{Keeper, Rules, Trial};
 use tidewire_store::{Batch, StoreReader, TopicSummary};
 
-use crate::base::error::AlreadyReported;
+use crate::base::AlreadyReported;
 use crate::base::output::{self, number};
 use crate::kinds::csv::CsvFormat;
 use crate::kinds::shared::rules::object;
 
-/// Bytes that are read at once.
 const READ_BYTES: usize = 1 << 20;
 
-/// What to do with rules.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Show what rules make of some rows; nothing is stored
+    /// Show the effect of rules on some rows; nothing is stored
     Test(Test),
 }
 
-/// `tidewire rules test`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  tidewire rules test rules.yaml points.txt\n  \
                   echo 'pump,site=oslo level=212' | tidewire rules test rules.yaml\n  \
                   tidewire rules test rules.yaml tanks.csv --tags site,tank\n  \
                   tidewire rules test rules.yaml run1\n\n\
-                  Rows that no rule changes or stops are counted alone. `tidewire serve --rules rules.yaml` puts the\n\
-                  rules to work.")]
+                        Rows that no rule changes or rejects are only counted. `tidewire serve --rules rules.yaml` applies\n\
+                        the rules.")]
 pub struct Test {
     /// File of rules
     #[arg(value_name = "RULES")]
@@ -42,7 +39,7 @@ pub struct Test {
     /// Line protocol, CSV or JSON lines, or a recording, for rules of topics [default: standard input]
     #[arg(value_name = "FILE")]
     pub file: Option<PathBuf>,
-    /// What the file is [default: as its name ends, else lines]
+    /// Format of the file [default: by its extension, else lines]
     #[arg(long, value_name = "FORMAT")]
     pub format: Option<Form>,
     /// CSV: the table of the rows [default: the file's name]
@@ -51,14 +48,13 @@ pub struct Test {
     /// CSV: columns that are tags
     #[arg(long, value_name = "COLUMN", value_delimiter = ',')]
     pub tags: Vec<String>,
-    /// Show so many rows
+    /// Show this many rows
     #[arg(long, value_name = "N", default_value_t = 20)]
     pub rows: usize,
     #[command(flatten)]
     pub reading: CsvFormat,
 }
 
-/// How rows are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Form {
     /// Line protocol
@@ -69,7 +65,6 @@ pub enum Form {
     Json,
 }
 
-/// Tries rules.
 pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     let Command::Test(args) = command;
     let engine = Arc::new(Keeper::new(&Rules::load(&args.rules)?));
@@ -90,7 +85,7 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
         _ => read(args, &engine, &mut on_row)?,
     };
     let counts = engine.counts();
-    // Where no row can be read, the rules were not tried.
+    // If no row can be read, the rules were not tested.
     let done =
         if report.taken == 0 && report.refused > 0 { Err(AlreadyReported.into()) } else { Ok(()) };
     if json {
@@ -127,7 +122,7 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     done
 }
 
-/// Words that name parameters of a URL, as the server tells them, with the options of this command.
+/// Replaces the URL parameters in the server's messages with this command's options.
 fn as_options(words: &str) -> String {
     let options =
         ["time", "time-format", "zone", "decimal", "separator", "encoding", "missing", "text"];
@@ -138,7 +133,7 @@ fn as_options(words: &str) -> String {
     signs.iter().fold(named, |words, (code, sign)| words.replace(code, sign))
 }
 
-/// Reads all rows, and has the rules look at them.
+/// Applies the rules to all rows of the input.
 fn read(
     args: &Test,
     engine: &Arc<Keeper>,
@@ -174,7 +169,7 @@ fn read(
     Ok(report)
 }
 
-/// Has the rules look at the samples of a recording, topic by topic.
+/// Applies the rules to the samples of a recording, topic by topic.
 fn read_recording(
     dir: &Path,
     engine: &Keeper,
@@ -256,14 +251,14 @@ fn value(row: &Trial) -> Value {
     })
 }
 
-/// Says how many rows did not pass, and where they are. `counts` are those of a node's report.
+/// Prints how many rows failed, and where they are. `counts` come from a node's report.
 pub fn report_failures(counts: &Value, dir: &Path) {
     let failed = |count: &Value| count["failed"].as_u64().unwrap_or(0);
     let failed: u64 = counts.as_array().into_iter().flatten().map(failed).sum();
     if failed > 0 {
         output::note(&format!(
             "the rules found {}: tidewire query -d {} 'SELECT * FROM quarantine'",
-            number(failed, "mistake"),
+            number(failed, "error"),
             dir.display()
         ));
     }

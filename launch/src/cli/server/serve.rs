@@ -1,28 +1,23 @@
-//! `tidewire serve`: a recording that programs write and ask over HTTP.
+//! `tidewire serve`: the time-series database server.
 
 use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 
 use super::rules;
-use crate::base::counts::Counts;
-use crate::base::output;
-use crate::base::progress::Progress;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
+use crate::base::{Counts, NodeSpec, Progress, Stop, output};
 use crate::cli::foreground::{self, TimeLimit};
 use crate::kinds::params::Declared;
 use crate::kinds::serve;
 
-/// `tidewire serve`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire serve -d plant\n  tidewire serve -d plant --http 127.0.0.1:9000 --keep 30d --keep 'cpu*=7d' --max-size 100GB\n  \
                   tidewire serve -d n1 --cluster 127.0.0.1:9000\n  \
                   tidewire serve -d n2 --join 127.0.0.1:9000\n\n\
-                  It takes JSON, CSV, Protobuf and line protocol, and answers SQL and InfluxQL. Programs made for InfluxDB,\n\
-                  Prometheus and Arrow Flight SQL work with it. A row that was answered for is on disk.\n\
-                  An existing recording is continued. TIDEWIRE_CLUSTER_SECRET holds what all recorders of a cluster know."
+                  It accepts JSON, CSV, Protobuf and line protocol, and runs SQL and InfluxQL queries. Clients of InfluxDB,\n\
+                  Prometheus and Arrow Flight SQL work with it. An acknowledged row is on disk.\n\
+                  An existing recording is continued. TIDEWIRE_CLUSTER_SECRET holds the shared secret of a cluster."
 )]
 pub struct Args {
     #[command(flatten)]
@@ -102,7 +97,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Says who is in the cluster, if there is one, whenever that has changed.
+/// Prints the cluster's size and leader whenever they change.
 pub fn report_cluster(details: &Value, known: &mut Value, progress: &mut Progress) {
     if details["cluster"] != *known {
         *known = details["cluster"].clone();
@@ -111,7 +106,7 @@ pub fn report_cluster(details: &Value, known: &mut Value, progress: &mut Progres
     }
 }
 
-/// Says where a door is, and a command to try.
+/// Prints the address of the HTTP server, and commands to try.
 pub fn print_address(details: &Value) {
     let Some(url) = details["url"].as_str() else { return };
     let http = details["http"].as_str().and_then(|http| http.parse::<SocketAddr>().ok());

@@ -1,4 +1,4 @@
-//! `tidewire token`: who may use a recording's server from other machines.
+//! `tidewire token`: access tokens for clients on other machines.
 
 use std::path::PathBuf;
 
@@ -8,10 +8,8 @@ use serde_json::json;
 use tidewire_server::tokens::{Scope, Tokens};
 use tidewire_store::{Store, StoreOptions};
 
-use crate::base::error::Usage;
-use crate::base::output;
+use crate::base::{Usage, output};
 
-/// What to do with tokens.
 #[derive(Debug, Subcommand)]
 #[command(
     after_help = "Examples:\n  tidewire token add telegraf -d plant --write\n  tidewire token add grafana -d plant --read 'cpu*' --read disk\n  \
@@ -19,15 +17,14 @@ use crate::base::output;
                   Programs send the token as `Authorization: Bearer …`, or as the password of any user."
 )]
 pub enum Command {
-    /// Make a token and print it; it is shown only now
+    /// Create a token and print it; it is shown only now
     Add(Add),
-    /// Say which tokens there are
+    /// List the tokens
     List(Folder),
-    /// Make a token worthless
+    /// Revoke a token
     Revoke(Revoke),
 }
 
-/// Whose tokens.
 #[derive(Debug, clap::Args)]
 pub struct Folder {
     /// Folder of the recording
@@ -35,12 +32,11 @@ pub struct Folder {
     pub dir: PathBuf,
 }
 
-/// `tidewire token add`.
 #[derive(Debug, clap::Args)]
 pub struct Add {
-    /// What to call it, such as the program that gets it
+    /// Its name, such as that of the program that gets it
     pub name: String,
-    /// Topics and tables that it may ask: names or patterns with `*`; without a name all
+    /// Topics and tables that it may query: names or patterns with `*`; without a name all
     #[arg(long, value_name = "TABLE", num_args = 0..=1, default_missing_value = "*")]
     pub read: Vec<String>,
     /// Tables that it may write; without a name all
@@ -53,7 +49,6 @@ pub struct Add {
     pub folder: Folder,
 }
 
-/// `tidewire token revoke`.
 #[derive(Debug, clap::Args)]
 pub struct Revoke {
     /// The token's name
@@ -62,7 +57,6 @@ pub struct Revoke {
     pub folder: Folder,
 }
 
-/// Adds, lists or revokes.
 pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     match command {
         Command::Add(args) => add(args, json),
@@ -87,7 +81,7 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
 }
 
 fn of(folder: &Folder) -> anyhow::Result<Tokens> {
-    // Of a recording that is not there yet, too: its server may start later.
+    // The recording may not exist yet, since its server may start later.
     if !folder.dir.join("tidewire.json").exists() {
         output::note(&format!("note: {} is a new recording", folder.dir.display()));
         Store::open(&folder.dir, StoreOptions::default())
@@ -107,7 +101,7 @@ fn add(args: &Add, json: bool) -> anyhow::Result<()> {
     for pattern in args.read.iter().chain(&args.write) {
         if pattern.is_empty() || pattern.contains(',') {
             let remedy = "one name or pattern stands behind each --read and --write: `--read cpu --read 'disk*'`";
-            return Err(Usage(format!("{pattern:?} is no name of a table; {remedy}")).into());
+            return Err(Usage(format!("{pattern:?} is not a table name; {remedy}")).into());
         }
     }
     let text = of(&args.folder)?.add(&args.name, scope)?;

@@ -1,4 +1,4 @@
-//! `tidewire bench`: ourselves beside others, in one run.
+//! `tidewire bench`: benchmarks against other software, in one run.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -7,11 +7,8 @@ use clap::ValueEnum;
 use tidewire_bench::Figure;
 
 use super::tsdb;
-use crate::base::error::{Remedy, Usage};
-use crate::base::output;
-use crate::base::progress::Progress;
+use crate::base::{Progress, Remedy, Usage, output};
 
-/// `tidewire bench`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire bench bus\n  tidewire bench dds --only '64 B'\n  tidewire bench store --json\n  tidewire bench ingress --runs 9\n  \
@@ -29,7 +26,7 @@ pub struct Args {
     /// Interleaved runs, at least 5
     #[arg(long, default_value_t = 5)]
     pub runs: usize,
-    /// Only the figures whose name contains this, such as `64 B` (bus, dds, ingress, server, cluster, sites, path, tsdb, python)
+    /// Only the measurements whose name contains this, such as `64 B` (bus, dds, ingress, server, cluster, sites, path, tsdb, python)
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     pub only: String,
     /// Cyclone DDS's own measuring program (dds) [default: that of deploy/ddsperf.sh, else of the system]
@@ -48,34 +45,33 @@ pub struct Args {
     pub tsdb: tsdb::Args,
 }
 
-/// The benchmarks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Name {
-    /// Latency and throughput beside raw iceoryx2, raw RustDDS and, if built in, raw Cyclone DDS
+    /// Latency and throughput against raw iceoryx2, raw RustDDS and, if built in, raw Cyclone DDS
     Bus,
-    /// The Cyclone backend, if built in, beside Cyclone DDS's own ddsperf
+    /// The Cyclone backend, if built in, against Cyclone DDS's own ddsperf
     Dds,
-    /// Recording beside MCAP
+    /// Recording against MCAP
     Store,
-    /// A recorder of two 1080p cameras, a lidar and an IMU beside MCAP with zstd
+    /// Recording two 1080p cameras, a lidar and an IMU, against MCAP with zstd
     Robot,
-    /// An import of MCAP beside reading alone
+    /// An import of MCAP against only reading it
     Files,
-    /// UDP by every way beside blocking recv, between network namespaces (takes root)
+    /// Each UDP receive path against blocking recv, between network namespaces (needs root)
     Ingress,
-    /// Points written over HTTP in each format beside InfluxDB, and with 200 subscribers
+    /// HTTP writes in each format against InfluxDB, and with 200 subscribers
     Server,
-    /// One recorder beside clusters of two and three, each with the same share of the processors (takes root)
+    /// One recorder against clusters of two and three, each with the same CPU share (needs root)
     Cluster,
-    /// Bridges between two sites beside raw zenoh, and catching up over a slow link
+    /// Bridges between two sites against raw zenoh, and catching up over a slow link
     Sites,
     /// The latency of the demo with and without the resource manager, alone and beside `stress-ng`
     Path,
-    /// What `detect` and `forecast` find in public data (NAB, SKAB, ETT), beside something that does not look at them
+    /// `detect` and `forecast` on public data (NAB, SKAB, ETT), against trivial baselines
     Detect,
-    /// Rows written and asked over HTTP beside VictoriaMetrics and InfluxDB, which `apt-get install victoria-metrics influxdb` brings
+    /// HTTP writes and queries against VictoriaMetrics and InfluxDB (`apt-get install victoria-metrics influxdb`)
     Tsdb,
-    /// The Python package beside `cyclonedds` and `duckdb`: `pip install tidewire cyclonedds duckdb pandas`
+    /// The Python package against `cyclonedds` and `duckdb`: `pip install tidewire cyclonedds duckdb pandas`
     Python,
 }
 
@@ -83,7 +79,6 @@ pub enum Name {
 #[derive(Clone, Copy)]
 pub struct Benches(pub(crate) fn(&Args, bool) -> anyhow::Result<()>);
 
-/// Measures and prints one line per figure.
 pub fn run(args: &Args, json: bool, benches: Option<Benches>) -> anyhow::Result<()> {
     if args.runs < 5 {
         return Err(
@@ -107,7 +102,6 @@ fn python(args: &Args, json: bool) -> anyhow::Result<()> {
     print(&figures?, json)
 }
 
-/// What [`Benches`] does.
 pub fn measure(args: &Args, json: bool) -> anyhow::Result<()> {
     if let Some(job) = &args.far_end {
         match args.name {
@@ -126,46 +120,27 @@ pub fn measure(args: &Args, json: bool) -> anyhow::Result<()> {
     };
     let mut line = Progress::new(json);
     let mut progress = |what: &str| line.show(|| what.to_owned());
+    let mut note = |what: &str| output::note(&format!("note: {what}"));
+    let Args { runs, ref only, ref dir, .. } = *args;
     let figures = match args.name {
-        Name::Bus => tidewire_bench::bus::run(args.runs, &args.only, &far, &mut progress)?,
+        Name::Bus => tidewire_bench::bus::run(runs, only, &far, &mut progress)?,
         Name::Dds => {
-            let mut note = |what: &str| output::note(&format!("note: {what}"));
             let ddsperf = args.ddsperf.as_deref();
-            let only = &args.only;
-            tidewire_bench::dds::run(args.runs, only, ddsperf, &far, &mut progress, &mut note)?
+            tidewire_bench::dds::run(runs, only, ddsperf, &far, &mut progress, &mut note)?
         }
-        Name::Store => {
-            tidewire_bench::store::run(&args.dir, args.samples, args.runs, &mut progress)?
-        }
-        Name::Robot => tidewire_bench::robot::run(&this, &args.dir, args.runs, &mut progress)?,
-        Name::Files => tidewire_bench::files::run(&args.dir, args.runs, &mut progress)?,
-        Name::Ingress => {
-            let mut note = |what: &str| output::note(&format!("note: {what}"));
-            tidewire_bench::ingress::run(args.runs, &args.only, &mut progress, &mut note)?
-        }
+        Name::Store => tidewire_bench::store::run(dir, args.samples, runs, &mut progress)?,
+        Name::Robot => tidewire_bench::robot::run(&this, dir, runs, &mut progress)?,
+        Name::Files => tidewire_bench::files::run(dir, runs, &mut progress)?,
+        Name::Ingress => tidewire_bench::ingress::run(runs, only, &mut progress, &mut note)?,
         Name::Server => tsdb::beside(&this, json, |programs, listener| {
-            tidewire_bench::server::run(args.runs, &args.only, programs, &args.dir, listener)
+            tidewire_bench::server::run(runs, only, programs, dir, listener)
         })?,
         Name::Cluster => tsdb::beside(&this, json, |programs, listener| {
-            tidewire_bench::cluster::run(args.runs, &args.only, programs, &args.dir, listener)
+            tidewire_bench::cluster::run(runs, only, programs, dir, listener)
         })?,
-        Name::Sites => {
-            tidewire_bench::sites::run(&this, &args.dir, args.runs, &args.only, &mut progress)?
-        }
-        Name::Path => {
-            let mut note = |what: &str| output::note(&format!("note: {what}"));
-            tidewire_bench::path::run(
-                &this,
-                &args.dir,
-                args.runs,
-                &args.only,
-                &mut progress,
-                &mut note,
-            )?
-        }
-        Name::Detect => {
-            tidewire_bench::detect::run(&args.data, args.runs, &args.only, &mut progress)?
-        }
+        Name::Sites => tidewire_bench::sites::run(&this, dir, runs, only, &mut progress)?,
+        Name::Path => tidewire_bench::path::run(&this, dir, runs, only, &mut progress, &mut note)?,
+        Name::Detect => tidewire_bench::detect::run(&args.data, runs, only, &mut progress)?,
         Name::Tsdb => return tsdb::run(args, &this, json),
         Name::Python => return python(args, json),
     };
@@ -196,12 +171,11 @@ fn print(figures: &[Figure], json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Decimals of a figure.
 fn digits(figure: &Figure) -> usize {
     if figure.ours.abs() < 10.0 { 3 } else { 1 }
 }
 
-/// A figure, if there was somebody to measure.
+/// Formats a measurement; NaN means that the peer was not available.
 pub fn measured(value: f64, digits: usize) -> String {
     if value.is_nan() { "not measured".into() } else { format!("{value:.digits$}") }
 }

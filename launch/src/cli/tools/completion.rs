@@ -1,4 +1,4 @@
-//! `tidewire completion`: commands and options at the press of TAB.
+//! `tidewire completion`: shell completion scripts.
 
 use clap::CommandFactory;
 use clap_complete::Shell;
@@ -7,7 +7,6 @@ use serde_json::json;
 use crate::base::output;
 use crate::cli::Cli;
 
-/// `tidewire completion`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
         tidewire completion bash > ~/.local/share/bash-completion/completions/tidewire\n  \
@@ -21,7 +20,6 @@ pub struct Args {
     pub shell: Shell,
 }
 
-/// Prints the script.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut Cli::command(), "tidewire", &mut script);

@@ -9,11 +9,10 @@ use serde_json::json;
 use crate::base::output;
 use crate::cli::Cli;
 
-/// `tidewire man`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  tidewire man ~/.local/share/man/man1 && man tidewire-record")]
 pub struct Args {
-    /// Folder, made if it is not there
+    /// Folder, created if missing
     #[arg(value_name = "DIR")]
     pub folder: PathBuf,
 }

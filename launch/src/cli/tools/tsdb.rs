@@ -1,4 +1,4 @@
-//! `tidewire bench tsdb`: rows over HTTP, beside other databases.
+//! `tidewire bench tsdb`: HTTP writes and queries, against other time-series databases.
 
 use std::path::Path;
 use std::process::Command;
@@ -8,12 +8,9 @@ use tidewire_bench::BenchError;
 use tidewire_bench::tsdb::{self, Comparison, Listener, Load, Options, Programs};
 
 use super::bench::{self, measured};
-use crate::base::error::Usage;
-use crate::base::progress::Progress;
-use crate::base::stop::Stop;
-use crate::base::{output, time};
+use crate::base::{Progress, Stop, Usage, output, time};
 
-/// What is loaded and asked.
+/// The workload.
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "tsdb")]
 pub struct Args {
@@ -26,7 +23,7 @@ pub struct Args {
     /// Seconds between two rows of a host
     #[arg(long, default_value_t = 10, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=3600))]
     pub step: u32,
-    /// Seed of the rows and the questions
+    /// Seed of the rows and the queries
     #[arg(long, default_value_t = 1, value_name = "N")]
     pub seed: u64,
     /// Decimals of the values
@@ -35,21 +32,20 @@ pub struct Args {
     /// Write the values as integers
     #[arg(long, conflicts_with = "decimals")]
     pub ints: bool,
-    /// Rows of a write; the sizes take turns
+    /// Rows per write; the sizes alternate
     #[arg(long, value_name = "N", value_delimiter = ',', default_value = "1000,5000,10000")]
     pub batch: Vec<usize>,
-    /// Connections that write at a time
+    /// Concurrent writing connections
     #[arg(long, default_value_t = 2, value_name = "N")]
     pub clients: usize,
-    /// Questions of each shape; 0: only write
+    /// Queries of each shape; 0: only write
     #[arg(long, default_value_t = 20, value_name = "N")]
     pub questions: usize,
-    /// How long a database's files must rest to count as settled
+    /// How long a database's files must be unchanged to count as settled
     #[arg(long, value_name = "TIME", value_parser = time::duration, default_value = "20s")]
     pub rest: Duration,
 }
 
-/// Measures and prints one line per figure.
 pub fn run(all: &bench::Args, this: &Path, json: bool) -> anyhow::Result<()> {
     let args = &all.tsdb;
     let positive = |ok: bool, option: &str| {
@@ -89,7 +85,7 @@ pub fn run(all: &bench::Args, this: &Path, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Measures with programs of this machine, until it is done or somebody interrupts it.
+/// Runs a benchmark with the programs of this machine, until it ends or the user interrupts it.
 pub fn beside<T>(
     this: &Path,
     json: bool,

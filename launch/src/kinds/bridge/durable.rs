@@ -1,5 +1,6 @@
-//! The durable bridge as a node, and the parameters that it has beside those of any bridge.
+//! The durable (store-and-forward) bridge, and its parameters.
 
+use crate::base::process;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -12,10 +13,10 @@ use tidewire_bridge::{BridgeOptions, Mode, Tls};
 use tidewire_idl::TypeRegistry;
 
 use super::recording::{Recorded, Recorder};
-use crate::base::control::Report;
-use crate::base::counts::Counts;
+use crate::base::Counts;
+use crate::base::Report;
+use crate::base::Stop;
 use crate::base::output;
-use crate::base::stop::Stop;
 use crate::kinds::params::{self, Declared};
 use crate::kinds::shared::retention::{self, MaxAges, Size};
 
@@ -145,23 +146,20 @@ fn pair<T: std::str::FromStr + Into<Value>>(text: &str) -> Result<(String, Value
     })
 }
 
-/// Bytes a second: `2Mbit` or `250kB`.
+/// Bytes per second: `2Mbit` or `250kB`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Bandwidth(u64);
 
-/// The folder that has the logs of bridges that name none (XDG Base Directory Specification).
+/// The parent folder of the logs of bridges that name none (XDG Base Directory Specification).
 pub fn default_log_dir() -> anyhow::Result<PathBuf> {
-    let own =
-        std::env::var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
-    let home = || Some(PathBuf::from(std::env::var_os("HOME")?).join(".local/state"));
-    let state = own
-        .or_else(home)
-        .context("there is no home folder: name the folder of the bridge's log")?;
-    Ok(state.join("tidewire/bridge"))
+    let state = process::xdg_dir("XDG_STATE_HOME", ".local/state");
+    Ok(state
+        .context("there is no home folder: name the folder of the bridge's log")?
+        .join("bridge"))
 }
 
 impl Durable {
-    /// Takes its own out of a bridge's parameters, and returns the others beside them.
+    /// Splits a bridge's parameters into these and the rest.
     pub fn split(all: &Value) -> Result<(Self, Value), String> {
         let names: Vec<&str> = Self::keys().iter().map(|key| key.spec.name).collect();
         let all = all.as_object().cloned().unwrap_or_default().into_iter();
@@ -194,11 +192,11 @@ impl Durable {
         if let Some(name) =
             others.iter().find(|name| **name != "durable").filter(|_| !self.is_durable())
         {
-            return Err(format!("`{name}` is for durable bridges: say `durable`, too"));
+            return Err(format!("`{name}` is for durable bridges: set `durable`, too"));
         }
         if self.record.is_none() && !self.keep.is_empty() {
             return Err(
-                "`keep` speaks of the recording that `record` names; `max_size` limits the log"
+                "`keep` applies to the recording that `record` names; `max_size` limits the log"
                     .to_owned(),
             );
         }
@@ -206,7 +204,7 @@ impl Durable {
         if self.record.is_some()
             && self.record.as_ref().map(place) == self.fill_from.as_ref().map(place)
         {
-            return Err("`fill_from` names the recording of a recorder that goes on while the bridge does not, not the bridge's own".to_owned());
+            return Err("`fill_from` names the recording of a recorder that runs while the bridge is down, not the bridge's own".to_owned());
         }
         self.options(PathBuf::new())?.check().map_err(|error| error.to_string())
     }
@@ -263,12 +261,11 @@ impl TryFrom<String> for Bandwidth {
             .zip(each)
             .map(|(number, (_, each))| number * scale * each);
         let bytes = bytes
-            .ok_or_else(|| format!("`{text}` is no bandwidth: write 2Mbit, 512kbit or 250kB"))?;
+            .ok_or_else(|| format!("`{text}` is not a bandwidth: write 2Mbit, 512kbit or 250kB"))?;
         Ok(Self(bytes as u64))
     }
 }
 
-/// Bridges until stopped.
 pub fn run(
     bridge: &BridgeOptions,
     params: Durable,
@@ -281,7 +278,7 @@ pub fn run(
         _ => default_log_dir()?.join(&bridge.site),
     };
     let mut options = params.options(dir).map_err(anyhow::Error::msg)?;
-    // Behind a router all sites are neighbours.
+    // Behind a router all sites are directly connected.
     options.relay = params.relay.unwrap_or(bridge.mode == Mode::Peer);
     let keep = retention::keep(params.keep.try_into().map_err(anyhow::Error::msg)?, None, None);
     let mut recorder = params.record.map(|dir| Recorder::open(&dir, keep)).transpose()?;
@@ -291,11 +288,11 @@ pub fn run(
         let last = last.clone();
         move || last.lock().clone()
     });
-    let told = |status: &Status| *last.lock() = report(status);
+    let on_status = |status: &Status| *last.lock() = report(status);
     let mut beside = Beside::default();
     beside.recording = recorder.as_mut().map(|recorder| recorder as _);
     beside.past = recorded.as_mut().map(|recorded| recorded as _);
-    beside.told = Some(&told);
+    beside.told = Some(&on_status);
     durable::run(bridge, &options, types, stop.flag(), beside)?;
     recorder.map_or(Ok(()), Recorder::close)
 }

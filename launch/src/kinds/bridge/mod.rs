@@ -12,12 +12,7 @@ use tidewire_bridge::{BridgeOptions, BridgeStats, Tls};
 use tidewire_graph::{Class, TopicHint};
 
 use self::durable::Durable;
-use crate::base::bus;
-use crate::base::control::{Report, TopicReport};
-use crate::base::counts::Counts;
-use crate::base::error::Usage;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
+use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, Usage, bus};
 use crate::kinds::kind::{Hooks, Kind, Phase, Placement, Profile, UrgentThread};
 use crate::kinds::params::{self, Declared};
 
@@ -75,20 +70,18 @@ params::declare! {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Mode {
-    /// Talks to other bridges directly
+    /// Connects to other bridges directly
     Peer,
-    /// Talks through a router (`zenohd`)
+    /// Connects through a router (`zenohd`)
     Client,
 }
 
-/// Refuses parameters that make no sense.
 fn check(params: &serde_json::Value) -> Result<(), String> {
     let (own, rest) = Durable::split(params)?;
     params::check::<BridgeOptions>(&rest)?;
     own.check()
 }
 
-/// Bridges until stopped.
 fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     let (own, params) = Durable::split(&spec.params).map_err(Usage)?;
     own.check().map_err(Usage)?;
@@ -116,7 +109,7 @@ fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Warns if TLS fails at an endpoint, as soon as that can be reached.
+/// Warns if the TLS handshake with an endpoint fails, as soon as the endpoint is reachable.
 fn try_tls(tls: Tls, endpoint: String) {
     std::thread::spawn(move || {
         let why = loop {
@@ -150,7 +143,7 @@ fn report(stats: &BridgeStats, ready: bool) -> Report {
     Report { ready, topics: topics.collect(), note, ..Report::default() }
 }
 
-/// What a user should know: who is there, and refused, lost and waiting samples.
+/// The status line: connected sites, and refused, lost and blocked samples.
 fn note(stats: &BridgeStats) -> String {
     let refused = stats.refused.load(Ordering::Relaxed);
     let [other, missed, unsent] =
@@ -186,7 +179,7 @@ mod tests {
     use crate::base::bus::Network;
 
     #[test]
-    fn who_is_there_and_what_is_lost_or_waits_is_told() {
+    fn the_note_lists_sites_losses_and_blocked_topics() {
         let stats = BridgeStats::default();
         assert_eq!(note(&stats), "");
         stats.sites.lock().insert("yard".into(), "1f".into());

@@ -1,4 +1,4 @@
-//! Recordings beside a durable bridge: the one that it writes, and the one that it fills its gaps from.
+//! The recordings of a durable bridge: the one that it writes, and the one that it backfills from.
 
 use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
@@ -10,19 +10,18 @@ use tidewire_qos::Qos;
 use tidewire_store::tables::Keep;
 use tidewire_store::{Scan, Store, StoreError, StoreOptions, StoreReader, TopicMeta};
 
-/// Samples that are handed over at once.
 const BATCH_SAMPLES: usize = 256;
 
-/// Records what crosses, with the writers, numbers, times and collection points that samples have at their own site.
+/// Records the forwarded samples, with their original writers, sequence numbers, times and collection points.
 pub struct Recorder {
     store: Store,
-    /// What it had when this round began, once that was asked.
+    /// A snapshot of the recording from the start of this round, opened on first use.
     before: Option<StoreReader>,
-    /// Topics of whose last samples it had some. It may have more: a bridge with a new log gets all again that others still have.
+    /// Topics whose last batch had duplicates. More may follow: a bridge with a new log receives again all that other sites still have.
     repeating: HashSet<String>,
 }
 
-/// What tells a sample from all others of its topic.
+/// Identifies a sample within its topic.
 type Identity = ([u8; 16], u64, i64, [u8; 16], u8);
 
 fn identity(info: &SampleInfo) -> Identity {
@@ -41,7 +40,7 @@ impl Recorder {
         Ok(self.store.close()?)
     }
 
-    /// What it has of a topic at the times of these samples.
+    /// The recorded samples of a topic in the time range of `samples`.
     fn known(&mut self, topic: &str, samples: &[Sample]) -> Result<HashSet<Identity>, StoreError> {
         let mut known = HashSet::new();
         if !self.store.has_topic(topic) {
@@ -67,7 +66,7 @@ impl Recorder {
                 if is_near { chunk.samples() } else { Ok(Vec::new()) }
             });
             match read {
-                // What is damaged comes again.
+                // Damaged samples count as missing, and are recorded again.
                 Err(StoreError::Damaged { .. }) => {}
                 read => known.extend(read?.iter().map(|sample| identity(&sample.info))),
             }
@@ -91,7 +90,7 @@ impl Recorder {
         for sample in
             samples.iter().filter(|it| known.is_empty() || !known.contains(&identity(&it.info)))
         {
-            // As a recorder has it: the key's `point` goes before the name of the writer's participant.
+            // As in a recorder, the key's `point` takes precedence over the name of the writer's participant.
             let point = key.as_ref().and_then(|key| match sample.info.state {
                 InstanceState::Alive => key.point(&sample.payload).ok()?,
                 _ => key.point_of_key(&sample.payload).ok()?,
@@ -136,7 +135,7 @@ impl Past for Recorded {
             let qos = serde_json::from_value(qos).unwrap_or_else(|_| Qos::reliable());
             let topic = Topic { name, type_name, keyed, descriptor, qos };
             let warn = |error: &StoreError| {
-                tracing::warn!("samples of topic {:?} cannot be made up for: {error}", topic.name)
+                tracing::warn!("samples of topic {:?} cannot be backfilled: {error}", topic.name)
             };
             let samples = reader.merged_at(&[&topic.name], None, Some(time), None)?;
             let mut samples =

@@ -12,12 +12,7 @@ use tidewire_graph::{Class, TopicHint};
 use tidewire_ingress::{EndpointReport, Format, IngressOptions, IngressStats, LineSink, Outputs};
 
 use self::upstream::{Sending, Upstream};
-use crate::base::bus;
-use crate::base::control::{Report, TopicReport};
-use crate::base::counts::Counts;
-use crate::base::error::Usage;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
+use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, Usage, bus};
 use crate::kinds::kind::{Hooks, Kind, Launch, ParamMap, Phase, Placement, Profile, UrgentThread};
 use crate::kinds::params::{self, Declared};
 
@@ -104,7 +99,6 @@ params::declare! {
     }
 }
 
-/// Units of timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Precision {
@@ -125,7 +119,7 @@ impl From<Precision> for tidewire_client::Precision {
     }
 }
 
-/// Ways of datagrams.
+/// Receive paths of datagrams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Rung {
@@ -163,8 +157,7 @@ fn check(params: &Value) -> Result<(), String> {
     read(params.clone()).map(drop)
 }
 
-/// What the parameters say: of the ingress, and of the server that gets its lines. Whom to wait for comes from
-/// the node itself.
+/// Splits the parameters into those of the ingress and those of the server that receives its lines.
 fn read(mut params: Value) -> Result<(IngressOptions, Option<Upstream>), String> {
     let upstream = Upstream::take(&mut params)?;
     let options: IngressOptions = serde_json::from_value(params).map_err(|e| e.to_string())?;
@@ -176,14 +169,14 @@ fn read(mut params: Value) -> Result<(IngressOptions, Option<Upstream>), String>
             return Err(what.into());
         }
         if !options.measurements.is_empty() {
-            let what = "lines for a server go on as they are: leave out `measurements` (--map)";
+            let what =
+                "lines for a server are forwarded as they are: leave out `measurements` (--map)";
             return Err(what.into());
         }
     }
     Ok((options, upstream))
 }
 
-/// Listens until stopped.
 fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     let (mut options, upstream) = read(spec.params.clone()).map_err(Usage)?;
     options.wait_for.extend(spec.wait_for.iter().cloned());
@@ -210,7 +203,7 @@ fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     Ok(ended?)
 }
 
-/// The way to a server.
+/// Forwards lines to a server through a disk buffer.
 struct Forwarder {
     upstream: Upstream,
     buffer: Buffer,
@@ -228,14 +221,14 @@ impl Forwarder {
         Ok(Self { buffer: upstream.open(&dir, precision)?, upstream })
     }
 
-    /// Sends what it can in a short time, and leaves the counts.
+    /// Flushes the buffer for a short time, and publishes the final counts.
     fn close(self: Arc<Self>, stats: &Arc<IngressStats>, counts: &Counts) -> anyhow::Result<()> {
         let upstream = self.upstream.clone();
         let publish = |status: Status| {
             let (stats, upstream) = (stats.clone(), upstream.clone());
             counts.provide(move || report(&stats, Some((&upstream, status.clone()))));
         };
-        // The counts let go of the buffer.
+        // This drops the reference to the buffer that `counts` holds.
         publish(self.buffer.status());
         if let Ok(Self { buffer, .. }) = Arc::try_unwrap(self) {
             publish(buffer.close(upstream::FLUSH_TIMEOUT)?);
@@ -266,7 +259,7 @@ fn report(stats: &IngressStats, upstream: Option<(&Upstream, Status)>) -> Report
     }
 }
 
-/// What a person should know of an endpoint, if anything.
+/// The status line of an endpoint that has refused or dropped something.
 fn note(endpoint: &EndpointReport) -> Option<String> {
     let refused: u64 = endpoint.rejected.values().sum();
     let lost = endpoint.dropped_by_kernel + endpoint.over_rate + endpoint.foreign;

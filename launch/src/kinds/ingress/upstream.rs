@@ -1,4 +1,4 @@
-//! A server elsewhere that takes lines, and the folder in which they wait for it.
+//! Store-and-forward of line protocol to a server.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -11,8 +11,7 @@ use tidewire_client::{
 };
 use tidewire_ingress::{Reason, Reject};
 
-use crate::base::error::Usage;
-use crate::base::output;
+use crate::base::{Usage, output};
 use crate::kinds::params::{self, Declared};
 use crate::kinds::shared::retention::Size;
 
@@ -57,7 +56,7 @@ params::declare! {
 }
 
 impl Upstream {
-    /// Takes these parameters out of those of a node; `None` if it names no server.
+    /// Removes these parameters from those of a node; `None` if they name no server.
     pub fn take(params: &mut Value) -> Result<Option<Self>, String> {
         let Some(all) = params.as_object_mut() else { return Ok(None) };
         let mut own = serde_json::Map::new();
@@ -78,13 +77,13 @@ impl Upstream {
         }
     }
 
-    /// Says what is wrong, without connecting.
+    /// Validates the parameters without connecting.
     pub fn check(&self) -> Result<(), String> {
         self.buffer_options().map(drop)
     }
 
-    /// The client. `patience`: how long it tries again to write something.
-    pub fn client(&self, precision: Precision, patience: Duration) -> anyhow::Result<Client> {
+    /// A client that retries a write for `retry_for`.
+    pub fn client(&self, precision: Precision, retry_for: Duration) -> anyhow::Result<Client> {
         let usual = ClientOptions::default();
         let options = ClientOptions {
             server: self.server.clone(),
@@ -93,7 +92,7 @@ impl Upstream {
             stamp: self.sending.stamp,
             token_file: self.sending.token_file.clone(),
             ca_file: self.sending.ca_file.clone(),
-            patience,
+            patience: retry_for,
             ..usual
         };
         Client::new(options).map_err(|error| match error {
@@ -102,14 +101,14 @@ impl Upstream {
         })
     }
 
-    /// Opens the folder and begins to send what waits there.
+    /// Opens the buffer and starts to send its contents.
     pub fn open(&self, dir: &Path, precision: Precision) -> anyhow::Result<Buffer> {
         let options = self.buffer_options().map_err(Usage)?;
         Buffer::open(dir, self.client(precision, Duration::ZERO)?, options)
-            .with_context(|| format!("lines for {} cannot wait", self.server))
+            .with_context(|| format!("cannot buffer lines for {}", self.server))
     }
 
-    /// So many bytes of lines are handed to the folder at once: a small one takes no large pieces.
+    /// The most bytes to append to the buffer at once. A small buffer does not accept large pieces.
     pub fn piece(&self) -> usize {
         let max_bytes = self.buffer_options().unwrap_or_default().max_bytes / 32;
         usize::try_from(max_bytes).unwrap_or(usize::MAX)
@@ -140,7 +139,6 @@ impl Upstream {
         Ok(options)
     }
 
-    /// What a person should know.
     pub fn note(&self, status: &Status) -> String {
         let mut note =
             format!("{} sent to {}", output::number(status.sent_lines, "line"), self.server);
@@ -161,7 +159,7 @@ impl Upstream {
         note
     }
 
-    /// The same for programs.
+    /// The status as JSON.
     pub fn details(&self, status: &Status) -> Value {
         let mut details = json!({ "server": self.server, "buffer": self.sending.buffer });
         if let (Some(all), Ok(Value::Object(status))) =
@@ -173,7 +171,7 @@ impl Upstream {
     }
 }
 
-/// Gives a line to a buffer, as an ingress does it.
+/// Appends a line to a buffer, with errors as the ingress reports them.
 pub fn push_line(buffer: &Buffer, line: &[u8]) -> Result<(), Reject> {
     buffer.push(line).map_err(|error| {
         let reason = match &error {
@@ -185,7 +183,7 @@ pub fn push_line(buffer: &Buffer, line: &[u8]) -> Result<(), Reject> {
     })
 }
 
-/// How long a node that ends still sends.
+/// How long a stopping node keeps sending.
 pub const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[cfg(test)]
@@ -204,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn the_note_tells_what_waits_and_why() {
+    fn the_note_reports_the_backlog_and_its_cause() {
         let upstream = Upstream { server: "http://plant".into(), ..Upstream::default() };
         let away = tidewire_client::Away { since: 0, why: "it answers 503".into() };
         let status =

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::bail;
 use serde::Deserialize;
 use serde_json::Value;
 use tidewire_capture::{CaptureOptions, CaptureStats, DurableOptions, Recorder, StatsHandle};
@@ -16,22 +16,17 @@ use tidewire_cluster::Cluster;
 use tidewire_graph::{Class, TopicHint};
 use tidewire_server::{Figure, Figures};
 use tidewire_store::store::disk_bytes;
-use tidewire_store::{Scrub, Store};
 
 use self::snapshot::Snapshots;
+use super::kind::{Hooks, Kind, Phase, Placement, Profile, Role, UrgentThread};
+use super::params::{self, Declared};
 use super::shared::cluster::{self, ClusterParams};
-use super::shared::http::{self, Access, Http, HttpListener, HttpServer};
-use super::shared::retention::{self, MaxAges, Policy, Retention};
-use super::shared::rules::{self, RowRules};
-use super::shared::settings::Settings;
-use super::shared::{memory_limit, tier};
-use crate::base::control::{Report, SOCKET_ENV, TopicReport};
-use crate::base::counts::Counts;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
-use crate::base::{bus, neighbour};
-use crate::kinds::kind::{Hooks, Kind, Phase, Placement, Profile, Role, UrgentThread};
-use crate::kinds::params::{self, Declared};
+use super::shared::database::{self, Config, Database};
+use super::shared::http::{self, Access, Http, HttpServer};
+use super::shared::retention::{Policy, Retention};
+use super::shared::rules;
+use crate::base::control::SOCKET_ENV;
+use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, bus, neighbour};
 
 pub static KIND: Kind = Kind {
     name: "record",
@@ -148,63 +143,41 @@ fn parse_all<T: FromStr<Err = String>>(texts: &[String]) -> Result<Vec<T>, Strin
     texts.iter().map(|text| text.parse()).collect()
 }
 
-/// How long a stopping recorder waits for samples still on their way from sources that have ended. It is well below the
-/// default `stop_timeout`, since other programs may go on writing.
+/// How long a stopping recorder waits for samples in flight from sources that have ended. It is well below the default `stop_timeout`,
+/// since other programs may keep writing.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Nothing is under way for an hour.
+/// No sample is in flight for an hour: a larger value is not a latency.
 const MAX_LATENCY_NS: i64 = 3_600_000_000_000;
 
-/// Records until stopped.
 fn run(spec: &NodeSpec, stop: &Stop, counts: &Counts) -> anyhow::Result<()> {
     let params: Params = params::parse(spec)?;
     while record(spec, params.clone(), stop, counts)? {}
     Ok(())
 }
 
-/// Returns whether to begin again, since another recorder of the cluster has sent all it has or other settings, or the bus was told that
-/// this one is dead.
+/// Returns whether to restart: another member has sent a snapshot or new settings, or the cluster has declared this recorder dead.
 fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyhow::Result<bool> {
     let policy = params::validated(spec, params.check())?;
-    let replication = params.replication.clone();
-    let mut options = memory_limit::fit(replication.store(), spec.resources.memory);
-    if let Some(ms) = params.commit_ms {
-        options.commit_interval = Duration::from_millis(ms);
-    }
+
     let types = bus::registry(&spec.types)?;
     let profile = bus::profile(spec.qos.as_deref())?;
     params.check_combination().map_err(anyhow::Error::msg)?;
-    tier::check(policy.tier.as_ref(), &params.dir, replication.is_alone())?;
-    let rules = RowRules::load(params.rules.as_ref())?;
+
     let snapshot = params::validated(spec, params.snapshots.options())?;
     let filters = params::validated(spec, parse_all(&params.filters))?;
     let max_hz = params::validated(spec, parse_all(&params.max_hz))?;
-    let listener =
-        params.http.map(|http| http::bind(http, params.access, spec.was_at)).transpose()?;
-    Cluster::prepare(&params.dir)?;
-    let store = Store::open(&params.dir, options)
-        .with_context(|| format!("cannot record into {}", params.dir.display()))?;
-    let (keep, rollups) = (policy.keep, policy.rollups);
-    let settings = Settings::resolve(
-        &params.dir,
-        &replication,
-        keep,
-        rollups,
-        (params.rules.as_ref(), rules),
-    )?;
+    let config = Config {
+        dir: &params.dir,
+        http: params.http.map(|http| (http, params.access)),
+        rules: params.rules.as_ref(),
+        policy,
+        replication: params.replication,
+        commit_ms: params.commit_ms,
+        records_topics: true,
+    };
+    let Database { listener, settings, store, cluster, background } = database::open(spec, config)?;
     let rules = settings.rules.clone();
-    rules.guard(&store);
-    let scrub = Scrub::start(&store).context("cannot start the scrub")?;
-    let store = Arc::new(store);
-    let url = listener.as_ref().map(HttpListener::url).unwrap_or_default();
-    let cluster = replication.start(&store, url, &settings)?;
-    if let Some(cluster) = cluster.as_ref().filter(|_| settings.keep() != MaxAges::default()) {
-        // The retention may have changed while this recorder was away.
-        cluster.catch_up(cluster::CATCH_UP_TIMEOUT);
-    }
-    let keep = retention::keep(settings.keep(), policy.max_size, policy.min_free);
-    let rollups = settings.rollups.start(&store, keep)?;
-    let moving = tier::start(policy.tier, &store)?;
     let known: Arc<OnceLock<StatsHandle>> = Arc::default();
     let figures = {
         let (known, counts, rules) = (known.clone(), counts.clone(), rules.clone());
@@ -215,11 +188,9 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
             all
         })
     };
-    let server = listener
-        .map(|listener| listener.within(spec.resources.memory).open(&store, figures))
-        .transpose()?;
+    let server = listener.map(|listener| listener.open(&store, figures)).transpose()?;
     let http = server.as_ref().map_or(Value::Null, HttpServer::details);
-    // A writer numbers its samples anew for each transport, and all recorders have to call them the same.
+    // Sequence numbers differ between transports, and all members must see the same ones.
     let join = if cluster.is_some() { bus::join_dds } else { bus::join };
     let participant = join(spec.domain, &spec.name, &spec.network, spec.qos.as_deref())?;
     let capture = CaptureOptions {
@@ -241,7 +212,7 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
     drop(known);
     let view = cluster.as_ref().map(Cluster::view);
     let prefix = tidewire_bus::Guid::prefix_text(&participant.guid_prefix());
-    // By this sources on other hosts know it.
+    // Sources on other hosts identify the recorder by this prefix.
     let prefix = std::env::var_os(SOCKET_ENV).map(|_| prefix);
     let details = move || {
         let mut details = http.clone();
@@ -269,7 +240,7 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
         }
         recorder.has_ended() || is_new() || failure().is_some()
     });
-    // It may have been asked for just before the end.
+    // A snapshot may have been requested just before the end.
     if wanted.swap(false, Ordering::AcqRel) {
         recorder.snapshot();
     }
@@ -284,7 +255,7 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
         params.drain_ms.map_or(DRAIN_TIMEOUT, Duration::from_millis)
     };
     let stats = recorder.stop(drain)?;
-    drop((rollups, moving, scrub));
+    drop(background);
     drop(cluster);
     let dir = store.dir().to_owned();
     let last = stats.clone();
@@ -302,14 +273,14 @@ fn record(spec: &NodeSpec, params: Params, stop: &Stop, counts: &Counts) -> anyh
     Ok(again)
 }
 
-/// What the recorder adds to the figures of its server.
+/// The recorder's metrics for `/metrics`.
 fn figures(stats: &CaptureStats) -> Vec<Figure> {
     let label = |name: &str, value: &str| (name.to_owned(), value.to_owned());
     let latency = stats.topics.iter().flat_map(|t| {
         let of = |quantile: &str, ns: Option<i64>| {
             ns.filter(|ns| *ns < MAX_LATENCY_NS).map(|ns| Figure {
                 name: "topic_latency_seconds",
-                help: "From writing a sample to its reception",
+                help: "Time from writing a sample to its reception",
                 labels: vec![label("topic", &t.topic), label("quantile", quantile)],
                 value: ns as f64 / 1e9,
             })
@@ -319,8 +290,8 @@ fn figures(stats: &CaptureStats) -> Vec<Figure> {
     let topics = stats.topics.iter().flat_map(|t| {
         let labels = vec![label("topic", &t.topic)];
         [
-            ("topic_received_total", "Samples that came over the bus", t.received as f64),
-            ("topic_lost_total", "Samples that did not", t.lost as f64),
+            ("topic_received_total", "Samples received from the bus", t.received as f64),
+            ("topic_lost_total", "Samples lost on the bus", t.lost as f64),
             (
                 "topic_lag_seconds",
                 "Age of the oldest sample that is not on disk",

@@ -47,7 +47,7 @@ impl Snapshots {
     }
 }
 
-/// Seconds, or a text such as `30s`.
+/// Seconds, or a string such as `30s`.
 fn seconds<'de, D: Deserializer<'de>>(from: D) -> Result<Option<f64>, D::Error> {
     let text = match Value::deserialize(from)? {
         Value::Null => return Ok(None),

@@ -1,4 +1,4 @@
-//! What launch files and command lines say of a cluster.
+//! The cluster parameters of a recorder, and how it joins the cluster.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket};
 use std::str::FromStr;
@@ -18,13 +18,13 @@ use crate::base::output;
 use crate::kinds::kind::ParamMap;
 use crate::kinds::params;
 
-/// The environment variable with what all recorders of a cluster know, and nobody else.
+/// The environment variable with the shared secret of a cluster.
 pub const SECRET_ENV: &str = "TIDEWIRE_CLUSTER_SECRET";
 
-/// How long a name may be unknown: those of new machines take a moment.
+/// How long to wait for a host name to resolve. The names of new machines take a moment.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Where others reach a recorder: an address such as `127.0.0.1:9001`, or a name with a port.
+/// The cluster address of a recorder: `127.0.0.1:9001`, or a host name with a port.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String")]
 pub struct Address(String);
@@ -33,7 +33,7 @@ impl FromStr for Address {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        // A variable may be there and say nothing.
+        // An environment variable may be set and empty.
         let is_one = text.is_empty()
             || text.parse::<SocketAddr>().is_ok()
             || text.rsplit_once(':').is_some_and(|(name, port)| {
@@ -43,7 +43,7 @@ impl FromStr for Address {
         match is_one {
             true => Ok(Self(text.to_owned())),
             false => {
-                Err(format!("`{text}` is no address: write 127.0.0.1:9001, or recorder1:9001"))
+                Err(format!("`{text}` is not an address: write 127.0.0.1:9001, or recorder1:9001"))
             }
         }
     }
@@ -62,7 +62,7 @@ impl Address {
         !self.0.is_empty()
     }
 
-    /// Where it is now, and what it is called if that is a name.
+    /// Resolves the address, and returns its host name if it has one.
     fn find(self) -> anyhow::Result<(SocketAddr, Option<String>)> {
         if let Ok(address) = self.0.parse() {
             return Ok((address, None));
@@ -71,9 +71,9 @@ impl Address {
         let mut warned = false;
         loop {
             let error = match self.0.to_socket_addrs().map(|mut found| found.next()) {
-                // A name that has moved here may still be known at its old address.
+                // A name that has moved here may still resolve to its old address.
                 Ok(Some(address)) => match UdpSocket::bind((address.ip(), 0)) {
-                    // Many systems know their own name so.
+                    // Many systems resolve their own name to loopback.
                     Ok(_) if address.ip().is_loopback() && !self.0.starts_with("localhost:") => {
                         anyhow!("here it is {}, where no other machine finds it", address.ip())
                     }
@@ -84,18 +84,18 @@ impl Address {
                 Err(error) => error.into(),
             };
             if begun.elapsed() >= RESOLVE_TIMEOUT {
-                let what = "which is to be this machine: give an address instead, or mend the name";
+                let what = "which is to be this machine: give an address instead, or fix the name";
                 return Err(error.context(format!("cannot use {}, {what}", self.0)));
             }
             if !std::mem::replace(&mut warned, true) {
-                tracing::warn!(%error, "waits until {} is known", self.0);
+                tracing::warn!(%error, "waiting until {} resolves", self.0);
             }
             sleep(Duration::from_millis(500));
         }
     }
 }
 
-/// This machine's address on the way to others.
+/// This machine's address on the route to the other members.
 fn local_address_towards(others: &[String]) -> anyhow::Result<SocketAddr> {
     let way = |other: &String| {
         let there = other.to_socket_addrs().ok()?.next()?;
@@ -110,7 +110,7 @@ fn local_address_towards(others: &[String]) -> anyhow::Result<SocketAddr> {
     };
     others.iter().find_map(way).ok_or_else(|| {
         let all = others.join(", ");
-        anyhow!("no way leads to {all}; say with `cluster` where others reach this recorder")
+        anyhow!("no route to {all}; set `cluster` to the address where others reach this recorder")
     })
 }
 
@@ -141,17 +141,16 @@ impl ClusterParams {
         self.keep_log.clone().map(Size::try_from).transpose()
     }
 
-    /// Whether there are no others.
+    /// Whether the recorder runs without a cluster.
     pub fn is_alone(&self) -> bool {
         !self.cluster.iter().chain(&self.join).any(Address::is_set)
     }
 
-    /// Whether it joins others.
     pub fn joins(&self) -> bool {
         self.join.iter().any(Address::is_set)
     }
 
-    /// How the store is opened. In a cluster a log of its own makes rows safe, so that the store's journal has time.
+    /// The options of the store. In a cluster the Raft log makes rows durable, so the store's journal may commit less often.
     pub fn store(&self) -> StoreOptions {
         let usual = StoreOptions::default();
         match self.is_alone() {
@@ -164,7 +163,7 @@ impl ClusterParams {
         }
     }
 
-    /// Takes part, if there is a cluster.
+    /// Starts or joins the cluster, if there is one.
     pub fn start(
         self,
         store: &Arc<Store>,
@@ -175,8 +174,7 @@ impl ClusterParams {
             let dir = store.dir().display();
             anyhow::ensure!(
                 !Cluster::is_member(store.dir()),
-                "{dir} belongs to a cluster: say --cluster or --join as before; to go on with this recording alone, \
-                 remove {dir}/cluster"
+                "{dir} belongs to a cluster: give --cluster or --join as before; to continue with this recording alone, remove {dir}/cluster"
             );
             return Ok(None);
         }
@@ -212,7 +210,7 @@ impl Gossip for SharedTokens {
     }
 }
 
-/// What people want to know of it: how many there are, and which one leads.
+/// The status line of a cluster: its size and its leader.
 pub fn describe(view: &View) -> Option<String> {
     let Status { node: own, leader, nodes, .. } = view.status();
     if nodes.is_empty() {
@@ -224,7 +222,7 @@ pub fn describe(view: &View) -> Option<String> {
     Some(match leader.and_then(place) {
         Some(address) => format!("{recorders}, {address} leads{own}"),
         None => format!(
-            "{recorders}, and none leads: too few of them answer, or they are about to agree on one"
+            "{recorders}, and none leads: there is no quorum, or a leader election is under way"
         ),
     })
 }
@@ -234,19 +232,16 @@ pub fn is_clustered(params: &ParamMap) -> bool {
     ["cluster", "join"].iter().any(|key| params.contains_key(*key))
 }
 
-/// How long programs wait for a recorder that starts in a cluster.
-pub const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
-
 #[cfg(test)]
 mod tests {
     use super::{Address, ClusterParams};
 
     #[test]
-    fn places_as_typed() {
+    fn addresses_as_typed() {
         for fine in ["127.0.0.1:9001", "[::1]:0", "localhost:9001", "tidewire-0.tidewire:9001"] {
             assert!(fine.parse::<Address>().is_ok(), "{fine}");
         }
-        // Variables that say nothing.
+        // Empty environment variables.
         let empty = || "".parse::<Address>().unwrap();
         let params = ClusterParams {
             cluster: Some(empty()),

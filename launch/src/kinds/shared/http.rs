@@ -42,7 +42,7 @@ params::declare! {
     }
 }
 
-/// How often a store is measured: that walks over its files.
+/// How often a store is measured, which walks over its files.
 const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Where to listen, such as `127.0.0.1:8080`.
@@ -57,7 +57,7 @@ impl FromStr for Http {
         let local = text.strip_prefix("localhost:").map(|port| format!("127.0.0.1:{port}"));
         let address = local.as_deref().unwrap_or(text).parse();
         address.map(Self).map_err(|_| {
-            format!("`{text}` is no address to listen on: write 127.0.0.1:8080, or port 0 for a free one")
+            format!("`{text}` is not an address to listen on: write 127.0.0.1:8080, or port 0 for a free one")
         })
     }
 }
@@ -76,7 +76,7 @@ fn options(access: Access) -> anyhow::Result<ServerOptions> {
         (None, None) => None,
         _ => bail!("HTTPS needs both a certificate and its key: `tls_cert` and `tls_key`"),
     };
-    // A wrong file is told before there is a folder of a recording.
+    // Report an invalid file before the recording's folder is created.
     tls.as_ref().map(TlsFiles::check).transpose()?;
     if let Some(folder) = access.boards.as_ref().filter(|folder| !folder.is_dir()) {
         bail!("there is no folder {} with boards: make it, or name another one", folder.display());
@@ -91,14 +91,14 @@ fn options(access: Access) -> anyhow::Result<ServerOptions> {
     })
 }
 
-/// An address that is taken for a door.
+/// A bound address that does not serve yet.
 pub struct HttpListener {
     listener: Listener,
     options: ServerOptions,
 }
 
 impl HttpListener {
-    /// Has requests and answers refused that would not fit into so many bytes of memory.
+    /// Limits requests and responses to what fits into the node's memory limit.
     pub fn within(mut self, memory: Option<u64>) -> Self {
         let options = &mut self.options;
         options.max_request_bytes = part(memory, 16, options.max_request_bytes);
@@ -111,14 +111,14 @@ impl HttpListener {
     pub fn url(&self) -> String {
         let scheme = if self.options.tls.is_some() { "https" } else { "http" };
         let address = self.listener.address();
-        // What listens everywhere is also here.
+        // A wildcard address includes localhost.
         match address.ip().is_unspecified() {
             true => format!("{scheme}://localhost:{}", address.port()),
             false => format!("{scheme}://{address}"),
         }
     }
 
-    /// Opens the door of a store.
+    /// Starts to serve a store.
     pub fn open(self, store: &Arc<Store>, figures: Figures) -> anyhow::Result<HttpServer> {
         let url = self.url();
         let alone = !self.options.open && Tokens::of(store.dir()).list()?.is_empty();
@@ -133,7 +133,6 @@ impl HttpListener {
     }
 }
 
-/// An open door.
 pub struct HttpServer {
     pub inner: Server,
     /// Where programs on this machine reach it, such as `http://127.0.0.1:8080`.
@@ -149,7 +148,7 @@ impl HttpServer {
     }
 }
 
-/// Takes the address of a door, `was_at` if any port will do. If that fails, there is no folder of a recording yet.
+/// Binds the address, reusing `was_at` if any port will do. Call it before the recording's folder is created.
 pub fn bind(
     Http(http): Http,
     access: Access,
@@ -163,7 +162,7 @@ pub fn bind(
     Ok(HttpListener { listener, options })
 }
 
-/// Ends a store that the others have let go of: all it has is on disk then.
+/// Closes a store, or syncs it if it is still shared. Either way all its data is on disk.
 pub fn close(store: Arc<Store>) -> Result<(), StoreError> {
     match Arc::try_unwrap(store) {
         Ok(store) => store.close(),
@@ -171,15 +170,14 @@ pub fn close(store: Arc<Store>) -> Result<(), StoreError> {
     }
 }
 
-/// What a store holds.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct StoreStats {
     pub tables: usize,
     pub rows: u64,
-    /// How many came in a second.
+    /// Rows per second.
     pub rate: f64,
     pub bytes_on_disk: u64,
-    /// Why it takes nothing now, if so.
+    /// Why it refuses writes, if it does.
     pub refusing: Option<String>,
 }
 
@@ -197,7 +195,7 @@ impl StoreStats {
     }
 }
 
-/// Measures a store, but not for each who asks.
+/// Caches the [`StoreStats`] of a store.
 pub struct Meter {
     store: Arc<Store>,
     last: Mutex<(Instant, StoreStats)>,

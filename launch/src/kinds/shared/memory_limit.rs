@@ -3,7 +3,7 @@
 use tidewire_store::StoreOptions;
 use tidewire_table::part::Cache;
 
-/// Has a store buffer, and this process cache, no more than fits into so many bytes of memory.
+/// Limits a store's buffers and this process's cache to fractions of `memory`.
 pub fn fit(options: StoreOptions, memory: Option<u64>) -> StoreOptions {
     Cache::limit_shared(part(memory, 8, Cache::SHARED_BYTES));
     StoreOptions {
@@ -14,7 +14,7 @@ pub fn fit(options: StoreOptions, memory: Option<u64>) -> StoreOptions {
     }
 }
 
-/// A part of a node's memory in bytes, if it has a limit, and at `most` so many.
+/// One `of`th of a node's memory limit, if it has one, and at most `max` bytes.
 pub fn part(memory: Option<u64>, of: u64, max: usize) -> usize {
     memory.map_or(max, |bytes| (bytes / of).min(max as u64) as usize)
 }

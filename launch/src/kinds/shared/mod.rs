@@ -1,12 +1,13 @@
 //! Parameters and parts that several node kinds share.
 
 pub mod cluster;
+pub mod database;
 pub mod http;
-pub mod memory_limit;
+mod memory_limit;
 pub mod rerun;
 pub mod retention;
 pub mod rollup;
 pub mod rules;
-pub mod settings;
+mod settings;
 pub mod simulator;
 pub mod tier;

@@ -1,4 +1,4 @@
-//! Recordings in Rerun, opened from the page of a recording's server.
+//! Opens recordings in Rerun from the dashboard.
 
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -7,10 +7,10 @@ use tidewire_server::WebViewer;
 use tidewire_store::StoreReader;
 use tidewire_viewer::{Recorded, ViewError, page};
 
-/// Points of a curve: of more nobody sees anything new, and browsers take long.
+/// More points per curve add no visible detail, and slow browsers down.
 const MAX_CURVE_POINTS: f64 = 50_000.0;
 
-/// Rerun's web viewer, out of the binary.
+/// Rerun's web viewer, embedded in the binary.
 #[derive(Debug)]
 pub struct Rerun;
 

@@ -9,7 +9,7 @@ use tidewire_store::tables::{Free, Keep, Rule};
 
 use super::rollup::Rollups;
 use super::tier::Tier;
-use crate::base::error::Usage;
+use crate::base::Usage;
 use crate::kinds::params;
 
 params::declare! {
@@ -38,7 +38,6 @@ params::declare! {
     }
 }
 
-/// A [`Retention`], parsed.
 #[derive(Clone)]
 pub struct Policy {
     pub keep: MaxAges,
@@ -49,7 +48,7 @@ pub struct Policy {
 }
 
 impl Retention {
-    /// An error is the name of the option, and what is wrong with it.
+    /// An error holds the name of the option and the message.
     pub fn parse(&self) -> Result<Policy, (&'static str, String)> {
         let Self { keep, max_size, min_free, rollup, tier } = self.clone();
         let of = |option| move |what| (option, what);
@@ -73,7 +72,7 @@ impl Retention {
 pub struct MaxAges(Vec<Rule>);
 
 impl MaxAges {
-    /// For other recorders; null if everything is kept.
+    /// As JSON for the other members of a cluster; null if everything is kept.
     pub fn export(&self) -> Value {
         let all: Vec<_> = self.0.iter().map(|rule| (&rule.tables, rule.age)).collect();
         if all.is_empty() { Value::Null } else { json!(all) }
@@ -90,17 +89,16 @@ impl MaxAges {
 pub struct Size(u64);
 
 impl Size {
-    /// How many they are.
     pub fn bytes(self) -> u64 {
         self.0
     }
 }
 
-/// Room on the disk: `10%` or `5GB`.
+/// Free disk space: `10%` or `5GB`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FreeSpace(Free);
 
-/// What the three say together.
+/// The store's retention policy.
 pub fn keep(ages: MaxAges, max_size: Option<Size>, min_free: Option<FreeSpace>) -> Keep {
     Keep {
         rules: ages.0,
@@ -144,7 +142,7 @@ impl TryFrom<String> for Size {
     fn try_from(text: String) -> Result<Self, String> {
         has_unit(&text)?;
         let bytes = parse_size(&text).filter(|bytes| *bytes > 0);
-        bytes.map(Self).ok_or_else(|| format!("`{text}` is no size: write 100GB or 512MiB"))
+        bytes.map(Self).ok_or_else(|| format!("`{text}` is not a size: write 100GB or 512MiB"))
     }
 }
 
@@ -162,12 +160,14 @@ impl TryFrom<String> for FreeSpace {
             None => parse_size(&text).map(Free::Bytes),
         };
         free.map(Self).ok_or_else(|| {
-            format!("`{text}` is no room on a disk: write 1% to 99%, or a size such as 5GB")
+            format!(
+                "`{text}` is not an amount of free space: write 1% to 99%, or a size such as 5GB"
+            )
         })
     }
 }
 
-/// A few bytes would delete nearly everything.
+/// Requires a unit, since a limit of a few bytes would delete nearly everything.
 fn has_unit(text: &str) -> Result<(), String> {
     let text = text.trim();
     match text.parse::<u64>() {
@@ -177,7 +177,7 @@ fn has_unit(text: &str) -> Result<(), String> {
     }
 }
 
-/// An age that means neither minutes nor months by mistake.
+/// Parses an age. It refuses `m`, which may be meant as minutes or as months.
 pub fn age(text: &str) -> Result<Duration, String> {
     let text = text.trim();
     if text.parse::<f64>().is_ok() {
@@ -192,7 +192,7 @@ pub fn age(text: &str) -> Result<Duration, String> {
     match parse_duration(text) {
         Some(age) if !age.is_zero() => Ok(age),
         Some(_) => Err(format!("`{text}` would keep nothing: write how old rows may get, as 30d")),
-        None => Err(format!("`{text}` is no age: write 30d, 12h, 2w or 1y")),
+        None => Err(format!("`{text}` is not an age: write 30d, 12h, 2w or 1y")),
     }
 }
 
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_and_room_are_read() {
+    fn sizes_and_free_space_are_parsed() {
         let size = |text: &str| Size::try_from(text.to_owned());
         let free_space = |text: &str| FreeSpace::try_from(text.to_owned());
         assert_eq!(size("100GB"), Ok(Size(100_000_000_000)));
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_delete_by_mistake_is_refused() {
+    fn ages_that_would_delete_by_accident_are_refused() {
         for (texts, words) in [
             (&["30"][..], "write 30d"),
             (&["6m"], "6min"),

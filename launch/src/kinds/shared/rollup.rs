@@ -1,4 +1,4 @@
-//! Which rollups a recorder makes, as command lines and launch files say it.
+//! The rollups (downsampling) of a recorder.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use super::retention;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rollups(Vec<Wanted>);
 
-/// As a launch file spells it out.
+/// The map form in a launch file.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct MapForm {
@@ -32,7 +32,7 @@ fn all() -> String {
 }
 
 impl Rollups {
-    /// For other recorders; null if there are none.
+    /// As JSON for the other members of a cluster; null if there are none.
     pub fn export(&self) -> Value {
         let all: Vec<_> = self.0.iter().map(|it| (&it.tables, it.every, it.keep)).collect();
         if all.is_empty() { Value::Null } else { serde_json::json!(all) }
@@ -45,14 +45,14 @@ impl Rollups {
         Ok(Self(all.map(|(tables, every, keep)| Wanted { tables, every, keep }).collect()))
     }
 
-    /// Makes them until what this returns is dropped, and says what the store keeps. No row goes for its age before they have it.
+    /// Builds the rollups until the result is dropped, and sets the store's retention. No row expires before the rollups have it.
     pub fn start(&self, store: &Arc<Store>, keep: Keep) -> anyhow::Result<Option<Making>> {
         if self.0.is_empty() {
-            store.configure_rollups(&[], Some(keep)).context("cannot end the rollups")?;
+            store.configure_rollups(&[], Some(keep)).context("cannot stop the rollups")?;
             return Ok(None);
         }
         let making = Making::start_keeping(store.clone(), self.0.clone(), keep);
-        making.map(Some).context("cannot make rollups")
+        making.map(Some).context("cannot build rollups")
     }
 }
 
@@ -106,7 +106,7 @@ fn wanted(tables: String, every: &str, keep: Option<&str>) -> Result<Wanted, Str
     if tables.is_empty() {
         return Err(format!("a rollup names no table: {example}"));
     }
-    let unknown = || format!("`{}` is no length of time: write 10s, 1m, 1h or 1d", every.trim());
+    let unknown = || format!("`{}` is not a duration: write 10s, 1m, 1h or 1d", every.trim());
     let every = parse_duration(every).ok_or_else(unknown)?;
     if every < Duration::from_secs(1) {
         return Err(format!("a rollup has windows of a second or more: {example}"));
@@ -132,8 +132,8 @@ mod tests {
         let Rollups(all) = read("10s".into()).unwrap();
         assert_eq!((&*all[0].tables, all[0].every.as_secs(), all[0].keep), ("*", 10, None));
         for (wrong, words) in [
-            (json!("cpu=5"), "`5` is no length of time"),
-            (json!("1x"), "`1x` is no length of time"),
+            (json!("cpu=5"), "`5` is not a duration"),
+            (json!("1x"), "`1x` is not a duration"),
             (json!("cpu=5ms"), "a second or more"),
             (json!("=1m"), "names no table"),
             (json!("cpu=1h:1min"), "less than one"),

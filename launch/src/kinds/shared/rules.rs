@@ -13,11 +13,11 @@ use tidewire_store::Store;
 
 use crate::kinds::kind::{Launch, ParamMap};
 
-/// Rules at work, if there are any.
+/// The active rules, if there are any.
 #[derive(Clone, Default)]
 pub struct RowRules(Option<Arc<Keeper>>);
 
-/// A file of rules with the files that it names, for other recorders; null without one.
+/// A file of rules with the files that it names, for the other members of a cluster; null without one.
 pub fn export(file: Option<&PathBuf>) -> anyhow::Result<Value> {
     let Some(file) = file else { return Ok(Value::Null) };
     Ok(Rules::bundle(file)?
@@ -38,13 +38,12 @@ impl RowRules {
         Ok(Self(Some(Arc::new(Keeper::new(&rules)))))
     }
 
-    /// Reads a file of rules.
     pub fn load(file: Option<&PathBuf>) -> anyhow::Result<Self> {
         let rules = file.map(Path::new).map(Rules::load).transpose()?;
         Ok(Self(rules.map(|rules| Arc::new(Keeper::new(&rules)))))
     }
 
-    /// Has them look at the rows of a store from now on.
+    /// Applies the rules to all later writes of a store.
     pub fn guard(&self, store: &Store) {
         if let Some(engine) = &self.0 {
             store.guard(engine.clone());
@@ -55,7 +54,7 @@ impl RowRules {
         self.0.as_ref().map(|engine| engine.counts()).unwrap_or_default()
     }
 
-    /// What they have done, for `/metrics`.
+    /// Their counts as metrics for `/metrics`.
     pub fn figures(&self) -> Vec<Figure> {
         let figure = |count: Count| {
             let of = |name, help, value: u64| {
@@ -64,19 +63,18 @@ impl RowRules {
             };
             [
                 of("rule_changed_total", "Rows that a rule has changed", count.changed),
-                of("rule_failed_total", "Rows that a rule did not let pass", count.failed),
+                of("rule_failed_total", "Rows that failed a rule", count.failed),
             ]
         };
         self.counts().into_iter().flat_map(figure).collect()
     }
 
-    /// The same for reports; null without rules.
+    /// Their counts for a node's report; null without rules.
     pub fn details(&self) -> Value {
         self.0.as_ref().map_or(Value::Null, |_| self.counts().iter().map(object).collect())
     }
 }
 
-/// What a rule has done.
 pub fn object(count: &Count) -> Value {
     json!({ "rule": count.rule, "changed": count.changed, "failed": count.failed })
 }

@@ -1,7 +1,7 @@
 //! Retention, rollups and rules, which are the same on all recorders of a cluster.
 //!
-//! Each has a version, and the highest one counts. A recorder makes a new version when it begins the cluster, or is started with
-//! other options than the last time. See `docs/cluster.md`.
+//! Each has a version, and the highest version wins. A recorder creates a new version when it founds the cluster, or is started with other
+//! options than the last time. See `docs/cluster.md`.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -58,7 +58,7 @@ struct Versioned {
     value: Value,
 }
 
-/// What a recorder is to its cluster when it starts.
+/// A recorder's relation to its cluster when it starts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
     Founder,
@@ -67,20 +67,20 @@ enum Role {
 }
 
 impl Stored {
-    /// Takes in the options of this start.
+    /// Merges the options of this start.
     fn start(&mut self, options: BTreeMap<String, Value>, role: Role, now: i64) {
         for (name, value) in &options {
             let current = self.cluster.get(name);
             let version = match self.options.get(name) {
                 Some(before) if before == value => continue,
-                // Leaving out an option that did not count changes nothing.
+                // Omitting an option that was overridden changes nothing.
                 Some(before)
                     if value.is_null() && current.is_some_and(|it| it.value != *before) =>
                 {
                     continue;
                 }
                 Some(_) => now.max(current.map_or(0, |it| it.version + 1)),
-                // A newcomer must not delete the rows of all.
+                // A joining recorder must not delete the rows of the whole cluster.
                 None if role == Role::Joiner && name == KEEP => continue,
                 None if role == Role::Founder && !value.is_null() => now,
                 None => 0,
@@ -94,7 +94,7 @@ impl Stored {
         for (name, theirs) in other {
             let wins =
                 self.cluster.get(&name).is_none_or(|own| match (own.version, theirs.version) {
-                    // Retentions that differ from before stay, since either may be the one that keeps rows.
+                    // Unversioned retentions that differ both stay, since either may be the one that keeps rows.
                     (0, 0) if name == KEEP => false,
                     _ => theirs.rank() > own.rank(),
                 });
@@ -180,7 +180,7 @@ impl Settings {
         self.shared.clone().map(|shared| shared as Arc<dyn Gossip>)
     }
 
-    /// Whether the cluster has other settings by now: the recorder has to open its recording again.
+    /// Whether the cluster's settings have changed, so that the recorder must reopen its recording.
     pub fn are_outdated(&self) -> bool {
         self.shared.as_ref().is_some_and(|shared| {
             let stored = shared.stored.lock();

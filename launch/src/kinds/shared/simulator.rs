@@ -6,10 +6,7 @@ use serde::{Serialize, Serializer};
 use tidewire_bus::Participant;
 use tidewire_sim::{Stats, Wiring};
 
-use crate::base::bus;
-use crate::base::control::{Report, TopicReport};
-use crate::base::counts::Counts;
-use crate::base::spec::NodeSpec;
+use crate::base::{Counts, NodeSpec, Report, TopicReport, bus};
 use crate::kinds::kind::Hooks;
 use crate::kinds::params;
 
@@ -25,7 +22,7 @@ params::declare! {
         pub seed: u64 => optional(Int),
         #[command(flatten)]
         pub faults: Faults => optional(Any)
-            .help("Faults to inject: {kinds, first_s, every_s, lasts_s}"),
+            .help("Faults to inject: {kinds, first_s, every_s, lasts_s}; `kinds` as in `--faults`"),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Where a recorder moves what is old, as command lines and launch files say it.
+//! Tiering: where a recorder moves old data.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,11 +11,11 @@ use tidewire_tiers::{Manifest, Moving, Wanted};
 
 use super::retention;
 
-/// A place and an age: `s3://plant/line1=30d`, or the same as a map.
+/// A location and an age: `s3://plant/line1=30d`, or the same as a map.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tier(Wanted);
 
-/// As a launch file spells it out.
+/// The map form in a launch file.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct MapForm {
@@ -25,7 +25,7 @@ struct MapForm {
 
 const EXAMPLE: &str = "write s3://plant/line1=30d or /mnt/archive=30d";
 
-/// Refuses what a cluster cannot have.
+/// Refuses tiering in a cluster.
 pub fn check(tier: Option<&Tier>, dir: &Path, is_alone: bool) -> anyhow::Result<()> {
     ensure!(
         is_alone || tier.is_none(),
@@ -39,9 +39,9 @@ pub fn check(tier: Option<&Tier>, dir: &Path, is_alone: bool) -> anyhow::Result<
     Ok(())
 }
 
-/// Moves what is old until what this returns is dropped.
+/// Moves old data until the result is dropped.
 pub fn start(tier: Option<Tier>, store: &Arc<Store>) -> anyhow::Result<Option<Moving>> {
-    // What was moved before still gets older than it is kept.
+    // Retention still applies to data that was moved earlier.
     if tier.is_none() && Manifest::all(store.dir())?.is_empty() {
         return Ok(None);
     }
@@ -76,7 +76,7 @@ impl TryFrom<Value> for Tier {
 fn wanted(to: &str, after: &str) -> Result<Tier, String> {
     let to = to.trim();
     if to.is_empty() {
-        return Err(format!("nobody knows where old rows are to go: {EXAMPLE}"));
+        return Err(format!("the tier does not name where old rows are to go: {EXAMPLE}"));
     }
     Ok(Tier(Wanted { to: to.to_owned(), after: retention::age(after)? }))
 }

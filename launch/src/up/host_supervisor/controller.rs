@@ -1,4 +1,4 @@
-//! The controller's process, from outside. It is one of its own, so that whatever happens to it or to its buses ends no node.
+//! Runs the resource controller in a separate process, so that no failure of it or of its buses ends a node.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
@@ -10,12 +10,11 @@ use rustix::process::Signal;
 use tidewire_resources::{Reading, Step};
 
 use super::{Event, process};
-use crate::base::control;
-use crate::base::spec::BusSpec;
+use crate::base::{BusSpec, control};
 use crate::up::controller_process::ToController;
 use crate::up::protocol::{HostConfig, Management};
 
-/// Readings that it may leave unanswered, and that pass before it is started again.
+/// The readings that it may leave unanswered, and those that pass before it is restarted.
 const MAX_MISSED_READINGS: u32 = 30;
 const RESTART_AFTER_READINGS: u32 = 3;
 
@@ -26,9 +25,9 @@ pub(super) struct Controller {
     /// It ends when this is dropped.
     input: Option<Sender<ToController>>,
     is_dismissed: bool,
-    /// Readings since the one that it owes an answer to, or since it has ended.
+    /// Readings since the unanswered one, or since it ended.
     missed_readings: Option<u32>,
-    /// What a new one has to know.
+    /// State that is replayed to a restarted controller.
     buses: Vec<BusSpec>,
     last: BTreeMap<(String, String), Step>,
 }
@@ -53,8 +52,8 @@ impl Controller {
         self.pid.is_some()
     }
 
-    /// One reading at a time: an answer to an old one would undo what has happened since.
-    pub fn query(&mut self, reading: &Reading) {
+    /// Submits one reading at a time: a decision on a stale reading would undo newer changes.
+    pub fn submit(&mut self, reading: &Reading) {
         match (self.pid, &mut self.missed_readings) {
             _ if self.is_dismissed => {}
             (Some(pid), Some(MAX_MISSED_READINGS)) => process::signal(pid, Signal::KILL),
@@ -102,7 +101,7 @@ impl Controller {
     }
 
     fn send(&self, message: ToController) {
-        // That it has ended is heard in another way.
+        // An event reports its end.
         let _ = self.input.as_ref().map(|input| input.send(message).is_ok());
     }
 
@@ -115,7 +114,7 @@ impl Controller {
             child.stdin.take().zip(child.stdout.take()).context("it has no pipes")?;
         let (pid, (input, messages), events) = (child.id(), unbounded(), self.events.clone());
         let thread = || std::thread::Builder::new().name("controller".into());
-        // Nobody else waits for one that does not listen.
+        // A separate thread writes, so that a controller that does not read blocks nothing else.
         thread().spawn(move || {
             messages.iter().try_for_each(|message| control::send(&mut stdin, &message))
         })?;
@@ -124,7 +123,7 @@ impl Controller {
                 .lines()
                 .map_while(Result::ok)
                 .filter_map(|line| serde_json::from_str(&line).ok());
-            // Nobody listens any more once the keeper is done.
+            // The receiver is gone once the host supervisor has ended.
             answers.for_each(|decision| drop(events.send(Event::Decided(decision))));
             let _ = (child.wait(), events.send(Event::ControllerEnded));
         })?;

@@ -1,4 +1,4 @@
-//! Runs the nodes of one host as it is told, and gives each its share of the host.
+//! The host supervisor: runs the nodes of one host on request, and assigns their CPU and memory.
 //!
 //! One thread owns all state. Nodes are children of this very thread: the kernel ends them with it (`PR_SET_PDEATHSIG`).
 
@@ -28,11 +28,11 @@ use crate::base::control::{FromNode, ToNode};
 
 pub use self::process::program_exists;
 
-/// Between two looks at memory, and between two readings.
+/// The intervals of memory checks and of readings.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const READING_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What the keeper's other threads tell it.
+/// Events from the host supervisor's other threads.
 enum Event {
     Connected {
         node: String,
@@ -44,7 +44,7 @@ enum Event {
         pid: u32,
         message: FromNode,
     },
-    /// A node has said its last word.
+    /// A node has closed its connection.
     Closed {
         node: String,
         pid: u32,
@@ -59,17 +59,15 @@ enum Event {
     ControllerEnded,
 }
 
-/// Log file of a node.
 pub fn log(logs: &Path, node: &str) -> PathBuf {
     logs.join(format!("{}.log", node.replace('/', "-")))
 }
 
-/// The keeper at work.
 pub struct HostSupervisor {
     config: HostConfig,
     emit: Box<dyn Fn(HostEvent) + Send>,
     processes: BTreeMap<String, Process>,
-    /// Each with the news of its node's end, which waits for them: the node's next process may need their ports.
+    /// Each with the event of its node's end, which is held back until they are gone: the node's next process may need their ports.
     orphans: Vec<(Orphans, HostEvent)>,
     manager: Manager,
     controller: Option<Controller>,
@@ -104,10 +102,10 @@ impl HostSupervisor {
         })
     }
 
-    /// Obeys until there are no more orders. No node outlives that.
+    /// Handles requests until the channel closes. No node outlives that.
     pub fn run(mut self, requests: &Receiver<Request>) {
         (self.emit)(HostEvent::Hello(self.manager.abilities().clone()));
-        // The first reading says soon how much room there is.
+        // An early first reading reports the free capacity.
         let (mut look, mut read) = (Instant::now(), Instant::now() + 2 * POLL_INTERVAL);
         loop {
             select! {
@@ -126,7 +124,7 @@ impl HostSupervisor {
             if now >= read {
                 read = now + READING_INTERVAL;
                 let reading = self.manager.read();
-                self.controller.iter_mut().for_each(|controller| controller.query(&reading));
+                self.controller.iter_mut().for_each(|controller| controller.submit(&reading));
                 (self.emit)(HostEvent::Read(reading));
             }
             self.act();
@@ -200,7 +198,7 @@ impl HostSupervisor {
                 return;
             }
         };
-        // Late words of a process already replaced, or of a stranger.
+        // A late message of a replaced process, or of an unknown one.
         let Some(process) = self.processes.get_mut(&node).filter(|it| it.pid == pid) else {
             return;
         };
@@ -218,7 +216,7 @@ impl HostSupervisor {
             Event::Ended { status, .. } => process.ended(status),
             Event::Decided(_) | Event::ControllerEnded => {}
         }
-        // Two threads tell of its words and of its end: its final counts come first.
+        // Messages and the exit arrive on different threads. The final counts must come first.
         let Some(end) = process.end() else { return };
         let orphans = process.orphans();
         self.pass_on_logs();
@@ -256,7 +254,7 @@ impl HostSupervisor {
         }
     }
 
-    /// Does what the manager wants, and tells its steps.
+    /// Carries out the manager's actions, and reports its steps.
     fn act(&mut self) {
         for (node, act) in self.manager.take_acts() {
             match act {
@@ -280,9 +278,9 @@ impl HostSupervisor {
         }
     }
 
-    /// A launcher that is lost has not stopped the nodes: they may finish, as long as it cannot have started them elsewhere.
+    /// A lost launcher has not stopped the nodes. They may drain only as long as it cannot have started them elsewhere.
     fn end(mut self) {
-        // IMPORTANT: a launcher that hears of these ends would take them for the nodes' own will, and not bring them back.
+        // IMPORTANT: a launcher that received these ends would take them for normal exits, and not restart the nodes.
         let emit = std::mem::replace(&mut self.emit, Box::new(drop));
         self.emit = Box::new(move |event| match event {
             HostEvent::Ended(..) => {}
@@ -300,7 +298,7 @@ impl HostSupervisor {
             std::thread::sleep(POLL_INTERVAL / 5);
             self.look_for_orphans();
         }
-        // It leaves its buses in order.
+        // Let the controller leave its buses cleanly.
         let deadline = Instant::now() + Duration::from_secs(5);
         while self.controller.as_ref().is_some_and(Controller::runs) {
             let Ok(event) = self.events.recv_deadline(deadline) else { break };
@@ -338,7 +336,7 @@ mod tests {
         };
         let mut local_supervisor =
             HostSupervisor::new(config, move |event| emit.send(event).unwrap()).unwrap();
-        // No process has this number: whatever happens here, nobody is signalled.
+        // No process has this id, so the test cannot signal one.
         let (node, pid) = ("pump1".to_owned(), u32::MAX);
         local_supervisor.processes.insert(node.clone(), Process::of(pid));
         let (stream, _other) = UnixStream::pair().unwrap();

@@ -19,23 +19,23 @@ use crate::base::control::{self, How, ToNode};
 use crate::up::plan::Program;
 use crate::up::protocol::{End, HostConfig, Start};
 
-/// Bytes of a log that go to another host at a time. Of a node that logs more the last ones do.
+/// The most bytes of a log that are sent to another host at a time. Of a larger backlog only the end is sent.
 const MAX_LOG_CHUNK_BYTES: u64 = 256 << 10;
 
 pub(super) struct Process {
     pub pid: u32,
     stream: Option<UnixStream>,
-    /// It has said hello, and its last word is yet to come.
+    /// It has sent `hello`, and its connection is still open.
     is_connected: bool,
     exit: Option<ExitStatus>,
     /// It may start other processes.
     is_program: bool,
     stop_requested: bool,
-    /// Its log, where the launcher cannot read it.
+    /// Its log, if the launcher cannot read that itself.
     log: Option<File>,
 }
 
-/// `tidewire node …`, with its output in a log, and deaf to the terminal: Ctrl-C is for the launcher, which stops it in turn.
+/// `tidewire node …`, with its output in a log and in its own process group: Ctrl-C reaches only the launcher, which stops nodes in order.
 pub(super) fn command(config: &HostConfig, log: &Path) -> anyhow::Result<Command> {
     let mut command =
         crate::base::process::self_command().context("cannot find the tidewire executable")?;
@@ -83,8 +83,8 @@ impl Process {
         }
     }
 
-    /// Ourselves for a built-in node, a wrapper of ours for any other, so that both end with the keeper. It does nothing until what is
-    /// returned beside it is dropped.
+    /// Starts `tidewire node run` for a built-in node and the wrapper `tidewire node exec` for a program, so that both end with the host
+    /// supervisor. The process waits until the returned standard input is dropped.
     pub fn start(
         start: &Start,
         config: &HostConfig,
@@ -121,7 +121,7 @@ impl Process {
             (start.node.clone(), child.id(), child.stdin.take(), events.clone());
         std::thread::Builder::new().name(format!("wait {node}")).spawn(move || {
             if let Ok(status) = child.wait() {
-                // Nobody listens any more once the keeper is done.
+                // The receiver is gone once the host supervisor has ended.
                 let _ = events.send(Event::Ended { node, pid, status });
             }
         })?;
@@ -141,7 +141,7 @@ impl Process {
         self.exit = Some(status);
     }
 
-    /// How it has ended, once it has been heard out.
+    /// How it ended, once all its messages have been read.
     pub fn end(&self) -> Option<End> {
         let status = self.exit.filter(|_| !self.is_connected)?;
         let how =
@@ -149,7 +149,8 @@ impl Process {
         Some(End { code: status.code(), how, is_forced: false })
     }
 
-    /// Tells what a program has left in its process group to end. One that has ended well by itself may have meant to leave it.
+    /// Sends SIGTERM to what a program has left in its process group. A program that exited successfully by itself may have meant to leave
+    /// it.
     pub fn orphans(&self) -> Option<Orphans> {
         let is_meant = !self.stop_requested && self.exit?.success();
         let group =
@@ -159,9 +160,9 @@ impl Process {
             .map(|()| Orphans { group, terminated: Instant::now() })
     }
 
-    /// `None` if it does not listen.
+    /// `None` if it has no working connection.
     pub fn send(&mut self, message: &ToNode) -> Option<()> {
-        // Half a message may be on its way then: a signal has to stop it.
+        // After a partial write the stream is unusable, and only a signal can stop the node.
         control::send(self.stream.as_ref()?, message).inspect_err(|_| self.stream = None).ok()
     }
 
@@ -173,7 +174,7 @@ impl Process {
     }
 
     pub fn signal(&self, which: Signal) {
-        // Once it has ended its number may be another's.
+        // After its exit the id may belong to another process.
         if self.exit.is_none() {
             signal(self.pid, which);
         }
@@ -199,24 +200,22 @@ impl Process {
     }
 }
 
-/// The processes that a node has left.
 pub(super) struct Orphans {
     group: Pid,
     terminated: Instant,
 }
 
 impl Orphans {
-    /// Kills them now.
     pub fn kill(&self) {
         // They may have ended.
         let _ = kill_process_group(self.group, Signal::KILL);
     }
 
-    /// Whether they are worth waiting for. After a second they are killed.
+    /// Whether to keep waiting for them. They are killed after a second.
     pub fn linger(&self) -> bool {
         match self.terminated.elapsed() {
             time if time < Duration::from_secs(1) => test_kill_process_group(self.group).is_ok(),
-            // Those that nobody reaps stay for ever.
+            // Zombies that are never reaped stay for ever.
             time => {
                 kill_process_group(self.group, Signal::KILL).is_ok()
                     && time < Duration::from_millis(1300)

@@ -1,4 +1,4 @@
-//! A keeper for a launcher on another host, over standard input and output.
+//! A host supervisor for a launcher on another host, over standard input and output.
 
 use std::io::{self, BufRead};
 use std::time::{Duration, Instant};
@@ -7,14 +7,13 @@ use anyhow::Context;
 use crossbeam_channel::{RecvTimeoutError, unbounded};
 
 use super::HostSupervisor;
-use crate::base::control;
-use crate::base::stop::Stop;
+use crate::base::{Stop, control};
 use crate::up::link::{ActivityReader, pump};
 use crate::up::protocol::{Greeting, HostConfig, HostEvent, Request};
 
 /// Serves one launcher until it is gone.
 pub fn run() -> anyhow::Result<()> {
-    // Whatever the shell's start has printed ends here.
+    // This line ends whatever the shell's start-up has printed.
     control::send(io::stdout(), &())?;
     control::send(io::stdout(), &Greeting::ours())?;
     let mut line = String::new();

@@ -1,4 +1,4 @@
-//! The socket on which nodes speak with their keeper.
+//! The control socket that nodes connect to.
 
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use crossbeam_channel::Sender;
 use super::Event;
 use crate::base::control::{self, FromNode};
 
-/// Longest wait for a node to take a message: the others need the keeper, too.
+/// The longest that one node may block the host supervisor.
 const WRITE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// It is removed when dropped.
@@ -57,15 +57,15 @@ fn accept(listener: &UnixListener, events: &Sender<Event>) {
     }
 }
 
-/// Hears one node out.
+/// Reads a node's connection to its end.
 fn listen(stream: UnixStream, events: &Sender<Event>) {
-    // Nobody listens any more once the keeper is done.
+    // The receiver is gone once the host supervisor has ended.
     if let Some((node, pid)) = forward(stream, events) {
         let _ = events.send(Event::Closed { node, pid });
     }
 }
 
-/// Passes on what a node says until it is silent; a line that is no message ends the connection.
+/// Forwards a node's messages until it disconnects. An invalid line ends the connection.
 fn forward(stream: UnixStream, events: &Sender<Event>) -> Option<(String, u32)> {
     let answer = stream.try_clone().ok()?;
     answer.set_write_timeout(Some(WRITE_TIMEOUT)).ok()?;

@@ -1,4 +1,4 @@
-//! The hosts of a run: which are there, which one a node goes to, and what happens when one is lost.
+//! The hosts of a run: their state, the placement of nodes, and failover when a host is lost.
 
 use std::path::{Path, PathBuf};
 use std::thread::JoinHandle;
@@ -17,19 +17,17 @@ use crate::up::plan::Plan;
 use crate::up::protocol::{End, HostConfig, Management, Request};
 use crate::up::{host_supervisor, link};
 
-/// The place of the launcher's own host.
+/// The index of the launcher's own host.
 pub(super) const OWN: usize = 0;
 
-/// A host at run time.
 #[derive(Default)]
 pub struct Host {
     /// As the launch file calls it.
     pub name: String,
-    /// What it allows.
     pub abilities: Abilities,
-    /// How it did last; `None` while it is not there.
+    /// Its last reading; `None` while it is unreachable.
     pub reading: Option<Reading>,
-    /// Why it is not there.
+    /// Why it is unreachable.
     pub lost: Option<String>,
     requests: Option<Sender<Request>>,
     pub(super) audited: Option<Result<Audit, String>>,
@@ -44,17 +42,17 @@ impl Host {
     }
 
     pub(super) fn request(&self, request: Request) {
-        // That it is lost is heard in another way.
+        // An event reports a lost host.
         let _ = self.requests.as_ref().map(|requests| requests.send(request));
     }
 
-    /// How one of its nodes did last.
+    /// The last reading of one of its nodes.
     pub fn reading_of(&self, node: &str) -> Option<&NodeReading> {
         self.reading.as_ref()?.nodes.iter().find(|it| it.name == node)
     }
 }
 
-/// Starts our own keeper, and calls those of the other hosts.
+/// Starts the local host supervisor, and connects to those of the other hosts.
 pub(super) fn call(
     plan: &Plan,
     management: Management,
@@ -100,7 +98,7 @@ pub(super) fn call(
 impl Supervisor {
     /// Waits until each host has answered, or failed to. Returns `true` when the user asked to stop.
     pub fn await_hosts(&mut self) -> anyhow::Result<bool> {
-        // With one host nobody has to know how much room it has.
+        // With a single host, placement needs no reading of its capacity.
         let is_alone = self.hosts.len() == 1;
         let is_known = |host: &Host| {
             host.reading.is_some()
@@ -151,7 +149,7 @@ impl Supervisor {
         })
     }
 
-    /// Those of them that are there.
+    /// The candidates that are reachable.
     fn open_to(&self, node: &Node) -> Vec<usize> {
         self.candidates(node).filter(|at| *at == OWN || self.hosts[*at].reading.is_some()).collect()
     }
@@ -175,19 +173,19 @@ impl Supervisor {
             (_, None, Some(at)) if open.contains(&at) => return Some(at),
             _ => {}
         }
-        // What it has written is where it ran before.
+        // Its files are on the host where it ran before.
         if let Some(last) = node.host.filter(|at| open.contains(at)) {
             return Some(last);
         }
-        let room = |at: &usize| {
+        let capacity = |at: &usize| {
             let host = &self.hosts[*at];
-            let mut room = host.reading.as_ref().map(Room::of).unwrap_or_default();
+            let mut capacity = host.reading.as_ref().map(Room::of).unwrap_or_default();
             for other in self.nodes.iter().filter(|it| it.alive && it.host == Some(*at)) {
-                room.take(&other.plan.demand.resources, host.reading_of(&other.plan.name));
+                capacity.take(&other.plan.demand.resources, host.reading_of(&other.plan.name));
             }
-            room
+            capacity
         };
-        place::choose(&open.iter().map(room).collect::<Vec<_>>(), &node.plan.demand.resources)
+        place::choose(&open.iter().map(capacity).collect::<Vec<_>>(), &node.plan.demand.resources)
             .map(|at| open[at])
     }
 
@@ -216,7 +214,7 @@ impl Supervisor {
         }
     }
 
-    /// Its nodes have ended: an agent stops them when it hears nothing.
+    /// Marks a host as lost. Its nodes have ended, since an agent stops them when heartbeats are missing.
     pub(super) fn lose(&mut self, at: usize, why: String) {
         let host = &mut self.hosts[at];
         host.requests = None;
@@ -242,7 +240,7 @@ impl Supervisor {
         }
     }
 
-    /// Asks the host of a recorder what its recording holds.
+    /// Has the host of a recorder audit its recording.
     pub fn audit(
         &mut self,
         index: usize,

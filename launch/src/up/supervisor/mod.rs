@@ -1,6 +1,6 @@
-//! Starts the nodes of a plan in the order of their needs, each on a host, and brings back those that fail.
+//! The supervisor: starts the nodes of a plan in dependency order, each on a host, and restarts those that fail.
 //!
-//! One thread (the caller's) owns all state; it hears of signals and of what keepers say through one channel.
+//! One thread (the caller's) owns all state. Signals and the events of host supervisors arrive on one channel.
 
 mod hosts;
 mod node;
@@ -31,24 +31,21 @@ use crate::kinds::kind::{Phase, Role};
 pub use self::hosts::Host;
 pub use self::node::{Node, State};
 
-/// What the owning thread hears.
 enum Event {
-    /// Of the host at this place.
+    /// From the host with this index.
     Of(usize, LinkEvent),
     /// SIGINT, SIGTERM or SIGHUP.
     Interrupted(i32),
 }
 
-/// Between two words to recorders about the nodes of the graph.
+/// How often recorders get the overview of all nodes.
 const OVERVIEW_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Steps that pages show.
 const MAX_SHOWN_STEPS: usize = 40;
 
 /// File of all steps, in the folder of the run.
 pub const STEPS: &str = "steps.jsonl";
 
-/// The launcher at work.
 pub struct Supervisor {
     /// By full name, in the order of the plan.
     pub nodes: Vec<Node>,
@@ -58,7 +55,6 @@ pub struct Supervisor {
     pub steps: VecDeque<Step>,
     /// Those that were made after their node's first one.
     pub changes: u64,
-    /// All that nodes have timed.
     pub latencies: Latencies,
     folders: Folders,
     events: Receiver<Event>,
@@ -68,7 +64,7 @@ pub struct Supervisor {
 }
 
 impl Supervisor {
-    /// Listens for signals and calls on all hosts; starts nothing yet.
+    /// Listens for signals and connects to all hosts; starts no node yet.
     pub fn new(plan: Plan, management: Management) -> anyhow::Result<Self> {
         let (send, events) = unbounded();
         let interrupted = send.clone();
@@ -104,8 +100,7 @@ impl Supervisor {
         })
     }
 
-    /// Starts what may start and takes in events for at most `timeout`. Returns `true` when the
-    /// user asked to stop.
+    /// Starts the nodes that are due, and handles events for at most `timeout`. Returns `true` when the user asked to stop.
     pub fn turn(&mut self, timeout: Duration) -> bool {
         self.look_for_ready();
         self.start_due();
@@ -124,7 +119,7 @@ impl Supervisor {
         false
     }
 
-    /// Tells recorders that have a page of all nodes.
+    /// Sends the overview of all nodes to recorders that have a dashboard.
     fn send_overview(&mut self) {
         if self.overview_sent.elapsed() < OVERVIEW_INTERVAL {
             return;
@@ -144,14 +139,14 @@ impl Supervisor {
         }
     }
 
-    /// Tells the keeper of a node that runs.
+    /// Sends a request about a running node to its host supervisor.
     fn request(&self, node: &Node, request: impl FnOnce(String) -> Request) {
         if let Some(host) = node.host.filter(|_| node.alive) {
             self.hosts[host].request(request(node.plan.name.clone()));
         }
     }
 
-    /// Readiness that no message tells: time passed, lines logged; and patience that ended.
+    /// Checks readiness by time and by log lines, and readiness timeouts.
     fn look_for_ready(&mut self) {
         for index in 0..self.nodes.len() {
             let node = &self.nodes[index];
@@ -183,7 +178,7 @@ impl Supervisor {
         self.request(&self.nodes[index], Request::Ready);
     }
 
-    /// Whether every node works or has ended.
+    /// Whether every node is ready or has ended.
     pub fn all_up(&self) -> bool {
         self.nodes.iter().all(|n| matches!(n.state, State::Ready | State::Done | State::Failed))
     }
@@ -193,7 +188,6 @@ impl Supervisor {
         self.nodes.iter().filter(|n| n.broken || n.state == State::Failed)
     }
 
-    /// Nodes that failed for good.
     pub fn failed(&self) -> impl Iterator<Item = &Node> {
         self.nodes.iter().filter(|n| n.state == State::Failed)
     }
@@ -209,7 +203,6 @@ impl Supervisor {
         host_supervisor::log(&self.folders.output.join("logs"), node)
     }
 
-    /// The last lines a node logged.
     pub fn last_lines(&self, node: &str, lines: usize) -> Vec<String> {
         last_lines(&self.log(node), lines)
     }
@@ -273,7 +266,7 @@ impl Supervisor {
         }
     }
 
-    /// Takes in one event; `true` for an interrupt.
+    /// Handles one event; `true` for an interrupt.
     fn take(&mut self, event: Event) -> bool {
         match event {
             Event::Interrupted(signal) => {
@@ -324,7 +317,7 @@ impl Supervisor {
             FromNode::Stats(report) | FromNode::Final(report) => self.nodes[index].report = report,
             FromNode::Latency(all) => {
                 let node = &self.nodes[index].plan;
-                // Rows of windows are as old as their window: that is no time on the way.
+                // Rows of windows carry the time of their window, so their age is not a latency.
                 let streams = || {
                     self.nodes
                         .iter()
@@ -357,16 +350,16 @@ impl Supervisor {
 }
 
 impl Drop for Supervisor {
-    /// No node outlives its launcher, whatever ended the launcher's work: keepers without orders end them.
+    /// No node outlives its launcher: a host supervisor ends its nodes when its request channel closes.
     fn drop(&mut self) {
         self.hosts.clear();
-        // Some may not have been taken up yet.
+        // Unread events may still hold request channels.
         self.events = crossbeam_channel::never();
         let _ = self.local_supervisor.take().map(JoinHandle::join);
     }
 }
 
-/// A full disk ends no run.
+/// A full disk does not end the run.
 fn append(file: &Path, bytes: &[u8]) {
     let open = File::options().create(true).append(true).open(file);
     let written = open
@@ -375,7 +368,6 @@ fn append(file: &Path, bytes: &[u8]) {
     written.unwrap_or_else(|error| tracing::warn!("{error:#}"));
 }
 
-/// The last lines of a file.
 pub fn last_lines(log: &Path, lines: usize) -> Vec<String> {
     let text = std::fs::read(log).map(|b| String::from_utf8_lossy(&b).into_owned());
     let text = text.unwrap_or_default();

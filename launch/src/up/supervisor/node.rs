@@ -1,4 +1,4 @@
-//! A node in its life: it waits, works, fails, comes back.
+//! The life cycle of a node: it waits, runs, fails and restarts.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -6,52 +6,45 @@ use std::time::{Duration, Instant};
 use tidewire_graph::RespawnPolicy;
 
 use super::{Host, last_lines};
-use crate::base::control::{Report, TopicReport};
 use crate::base::neighbour::Neighbour;
+use crate::base::{Report, TopicReport};
 use crate::kinds::kind::Role;
 use crate::up::plan::{NodePlan, Program};
 use crate::up::protocol::End;
 
-/// Where a node is in its life.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
     /// Its needs are not ready yet.
     Waiting,
-    /// Its process runs.
+    /// Its process runs, and is not ready yet.
     Starting,
-    /// It works.
     Ready,
-    /// It failed and comes back at this time.
+    /// It failed, and restarts at this time.
     Backoff(Instant),
-    /// It was told to stop.
     Stopping,
-    /// It ended and stays so.
+    /// It has ended and is not restarted.
     Done,
-    /// It failed and stays so.
+    /// It has failed and is not restarted.
     Failed,
 }
 
-/// A node at run time.
 pub struct Node {
-    /// What it is.
     pub plan: NodePlan,
-    /// Where it is in its life.
     pub state: State,
-    /// Where it runs, or ran last: a place among the supervisor's hosts.
+    /// The index of the host where it runs, or ran last.
     pub host: Option<usize>,
-    /// How often it came back.
     pub restarts: u32,
-    /// Why it was ended against its will last, and how often that happened.
+    /// Why it was last killed, and how often that happened.
     pub forced: Option<(String, u32)>,
     /// It has been ready at some time.
     pub has_worked: bool,
-    /// It did not work when the graph was stopped.
+    /// It was failing when the run was stopped.
     pub broken: bool,
     /// What it counts now.
     pub report: Report,
     /// What its earlier processes counted.
     pub earlier: Report,
-    /// When it was not working though it should have been: total of past stretches.
+    /// Its total downtime, without the current outage.
     pub down: Duration,
     /// It has a process.
     pub(super) alive: bool,
@@ -59,11 +52,10 @@ pub struct Node {
     pub(super) errors: u32,
     /// Hosts that could not start it since it worked last.
     pub(super) refused_by: Vec<usize>,
-    /// When its host said that it has.
+    /// When its host reported the start of its process.
     pub(super) started: Option<Instant>,
-    /// When it was told to stop.
     pub(super) stop_requested: Instant,
-    /// How often in a row it came back.
+    /// Restarts in a row.
     streak: u32,
     down_since: Option<Instant>,
 }
@@ -105,7 +97,7 @@ impl Node {
         self.report.topics.keys().chain(self.earlier.topics.keys())
     }
 
-    /// Where its page is, if it has one.
+    /// The URL of its dashboard, if it has one.
     pub fn page(&self) -> Option<&str> {
         self.report.details["url"].as_str()
     }
@@ -114,7 +106,7 @@ impl Node {
         self.plan.kind.is_some_and(|kind| kind.hooks.role == role)
     }
 
-    /// How a page shows it.
+    /// Its entry in the overview for dashboards.
     pub(super) fn neighbour(&self, host: Option<&Host>) -> Neighbour {
         let NodePlan { name, site, program, demand, .. } = &self.plan;
         let kind = match program {
@@ -187,7 +179,7 @@ impl Node {
         };
         if wanted && respawn.max.is_none_or(|max| self.streak < max) {
             let pause = respawn.delay(self.streak);
-            // It says the same each time.
+            // Each restart logs the same lines, so only the first failure prints them.
             let words = if self.errors == 1 { last_lines(log, 3) } else { Vec::new() };
             let words = words.iter().map(|line| format!("\n    | {line}")).collect::<String>();
             tracing::warn!(node = self.plan.name, how, ?pause, "ended; comes back{words}");
@@ -201,7 +193,7 @@ impl Node {
     }
 
     fn rest(&mut self, pause: Duration) {
-        // Its next process is told where the server was.
+        // Its next process reuses the address of the HTTP server.
         if let Program::Builtin(spec) = &mut self.plan.program {
             let http = self.report.details["http"].as_str().and_then(|http| http.parse().ok());
             spec.was_at = http.or(spec.was_at);

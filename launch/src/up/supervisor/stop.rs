@@ -1,4 +1,4 @@
-//! Stops the nodes so that the books balance.
+//! Stops the nodes in an order that loses no samples.
 
 use std::time::{Duration, Instant};
 
@@ -39,7 +39,7 @@ impl Supervisor {
         self.request_stop(Phase::Viewer);
         for phase in Phase::STEPS {
             if phase == Phase::Bridge && self.living(phase).next().is_some() {
-                // What detectors said last is still on its way to the other site.
+                // The last anomalies are still in flight to the other site.
                 self.settle(Duration::from_millis(200));
             }
             if phase == Phase::Recorder {
@@ -62,7 +62,7 @@ impl Supervisor {
         }
     }
 
-    /// Takes in events until `done` holds, the timeout has passed or the user interrupts.
+    /// Handles events until `done` holds, the timeout has passed or the user interrupts.
     fn wait_until(&mut self, timeout: Duration, done: impl Fn(&Self) -> bool) {
         let deadline = Instant::now() + timeout;
         while !done(self) && Instant::now() < deadline {
@@ -86,7 +86,7 @@ impl Supervisor {
         })
     }
 
-    /// Tells the nodes of a phase to stop.
+    /// Asks the nodes of a phase to stop.
     fn request_stop(&mut self, phase: Phase) {
         for node in self.nodes.iter_mut().filter(|n| n.plan.phase == phase) {
             match node.state {
@@ -106,14 +106,15 @@ impl Supervisor {
         if let Some(timeout) = programs(self)
             && self.all_got_sigterm()
         {
-            // Many programs take a second SIGTERM as the order to quit at once. It follows later: `pkill tidewire` spares them the first.
+            // Many programs quit at once on a second SIGTERM, so ours is delayed. It is still sent, since `pkill tidewire` does not give
+            // them a first one.
             self.wait_until(timeout / 2, |this| programs(this).is_none());
         }
         let programs = self.living(phase).filter(|node| node.is_local_program());
         programs.for_each(|node| self.request(node, Request::Stop));
     }
 
-    /// Whether the SIGTERM seems to have gone to every process, as systemd sends it by default. Only built-in nodes can tell.
+    /// Whether the SIGTERM seems to have gone to every process, as systemd sends it by default. Only built-in nodes can report that.
     fn all_got_sigterm(&mut self) -> bool {
         let reported = |this: &Self| {
             this.nodes.iter().any(|node| node.is_local() && node.report.details[SIGNALLED] == true)
@@ -138,7 +139,7 @@ impl Supervisor {
                 kill(self);
                 return self.settle(Duration::from_millis(300));
             };
-            // Asked again: no more patience.
+            // A second interrupt kills at once.
             if self.take(event) {
                 kill(self);
             }

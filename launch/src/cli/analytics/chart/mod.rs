@@ -1,4 +1,4 @@
-//! Pictures of numbers over time: in the terminal, and as a page for a browser.
+//! Time-series charts, for a terminal or an HTML page.
 
 mod page;
 mod terminal;
@@ -9,46 +9,37 @@ pub use terminal::terminal;
 /// One field over time. Times are ns since the Unix epoch, ascending.
 #[derive(Clone, Debug, Default)]
 pub struct Chart {
-    /// What it shows.
     pub title: String,
     /// The values. NaN is a gap.
     pub points: Vec<(i64, f64)>,
     /// Values that are drawn faintly, for comparison.
     pub reference: Vec<(i64, f64)>,
-    /// What stands out.
     pub marks: Vec<Mark>,
-    /// What is expected to come.
     pub predictions: Vec<Prediction>,
-    /// The first and the last time that it shows, if not those of its values: charts below each other can be compared.
+    /// The time axis, if not that of the values. Charts that share it can be compared.
     pub times: Option<(i64, i64)>,
 }
 
-/// A stretch that stands out.
+/// A highlighted time range.
 #[derive(Clone, Debug)]
 pub struct Mark {
-    /// Its first time.
     pub start: i64,
-    /// Its last one.
     pub end: i64,
-    /// What is said of it.
     pub text: String,
 }
 
-/// An expected value.
+/// A forecast value.
 #[derive(Clone, Copy, Debug)]
 pub struct Prediction {
-    /// When.
     pub time: i64,
-    /// The value.
     pub value: f64,
-    /// It should lie between these.
+    /// The bounds of its prediction interval.
     pub low: f64,
-    /// The upper one.
     pub high: f64,
 }
 
 impl Chart {
-    /// The first and the last time, and the least and the greatest value. `None` if there is nothing to draw.
+    /// The ranges of the time and value axes; `None` if there is nothing to draw.
     fn bounds(&self) -> Option<((i64, i64), (f64, f64))> {
         let predictions = self
             .predictions
@@ -87,7 +78,7 @@ pub fn short(value: f64) -> String {
     }
 }
 
-/// A time with as much of it as tells it apart from others of a span in ns.
+/// Formats a time with the precision that suits an axis of `span` ns.
 fn format_time(time: i64, span: i64) -> String {
     const MINUTE: i64 = 60_000_000_000;
     let format = match span / MINUTE {
@@ -100,7 +91,7 @@ fn format_time(time: i64, span: i64) -> String {
     at.map_or_else(|_| time.to_string(), |at| at.strftime(format).to_string())
 }
 
-/// Two stretches of values as lines of blocks, to be compared by eye.
+/// Two sparklines on a common scale.
 pub fn sparks(one: &[f64], other: &[f64]) -> (String, String) {
     let all = || one.iter().chain(other).copied();
     let (low, high) =

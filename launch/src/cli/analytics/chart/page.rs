@@ -1,25 +1,22 @@
-//! A page that needs nothing else: no script, no other file.
+//! A self-contained HTML page, without scripts.
 
 use std::fmt::Write;
 
 use super::{Chart, format_time, short};
 
-/// Size of a picture, and room for its labels.
+/// The size of a chart, and the margins for its labels.
 const WIDTH: f64 = 1000.0;
 const HEIGHT: f64 = 200.0;
 const LEFT: f64 = 64.0;
 const BOTTOM: f64 = 22.0;
 
-/// What a page shows.
 #[derive(Debug, Default)]
 pub struct Page {
-    /// What it is about.
     pub title: String,
-    /// Lines below that.
+    /// Lines below the title.
     pub notes: Vec<String>,
-    /// Pictures, each with a line of text, which may be empty.
+    /// Charts, each with a caption that may be empty.
     pub charts: Vec<(Chart, String)>,
-    /// A table: its headers, and its rows.
     pub table: (Vec<String>, Vec<Vec<String>>),
 }
 
@@ -34,7 +31,6 @@ svg{width:100%;height:auto;display:block}text{font-size:11px;fill:currentColor;o
 table{border-collapse:collapse;margin:1rem 0}td,th{padding:.2rem .8rem .2rem 0;text-align:left;border-bottom:1px solid var(--soft)}
 ";
 
-/// The page as HTML.
 pub fn page(page: &Page) -> String {
     let mut out = String::from("<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">");
     out += "<meta name=\"viewport\" content=\"width=device-width\">";
@@ -68,7 +64,7 @@ pub fn page(page: &Page) -> String {
     out + "</body></html>\n"
 }
 
-/// Text stays text.
+/// Escapes text for HTML.
 fn text(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
@@ -137,7 +133,7 @@ fn draw(out: &mut String, chart: &Chart) {
             continue;
         }
         let (from, to) = (x(mark.start.max(first)), x(mark.end.min(last)));
-        // Also a single value can be seen.
+        // A mark on a single value stays visible.
         let (from, width) =
             if to - from < 3.0 { ((from + to) / 2.0 - 1.5, 3.0) } else { (from, to - from) };
         let _ = write!(
@@ -155,7 +151,7 @@ fn draw(out: &mut String, chart: &Chart) {
     *out += "</svg>\n";
 }
 
-/// Draws a line. Of many points in one place the first, the least, the greatest and the last are enough.
+/// Draws a line. Of the points in one pixel column, only the first, minimum, maximum and last are drawn.
 fn line(
     out: &mut String,
     class: &str,

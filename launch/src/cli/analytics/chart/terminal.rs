@@ -1,9 +1,9 @@
-//! Lines of small dots.
+//! Charts of Braille dots.
 
 use super::{Chart, format_time, short};
 use crate::base::output::{paint, plain};
 
-/// Characters for the numbers beside it.
+/// The width of the value labels, in characters.
 const MARGIN: usize = 9;
 
 /// What a column of characters stands for.
@@ -14,7 +14,7 @@ enum Kind {
     Prediction,
 }
 
-/// Draws a picture that is so many characters wide, and so many lines high without its labels.
+/// Draws a chart that is `width` characters wide and, without its labels, `height` lines high.
 pub fn terminal(chart: &Chart, width: usize, height: usize) -> String {
     let Some(((first, last), (low, high))) = chart.bounds() else { return String::new() };
     let columns = width.saturating_sub(MARGIN + 1).max(20);
@@ -55,7 +55,7 @@ pub fn terminal(chart: &Chart, width: usize, height: usize) -> String {
     }
     for (at, it) in chart.predictions.iter().enumerate() {
         let (x, ends) = (across(it.time), [it.low, it.high]);
-        // Dotted, so that it is no value.
+        // Dotted, to distinguish the interval from values.
         if at % 2 == 0 && ends.iter().all(|end| end.is_finite()) {
             ends.iter().for_each(|end| dot(x, down(*end)));
         }
@@ -90,7 +90,7 @@ pub fn terminal(chart: &Chart, width: usize, height: usize) -> String {
         out.push('\n');
     }
     if kinds.contains(&Kind::Marked) {
-        // Also for those who see no colours.
+        // Marks must be visible without colours, too.
         let signs = kinds.iter().map(|kind| if *kind == Kind::Marked { '▲' } else { ' ' });
         let signs: String = signs.collect();
         out += &format!("{:MARGIN$} {}\n", "", paint("31", signs.trim_end()));

@@ -1,6 +1,5 @@
-//! `tidewire detect data.csv`: what is unlike everything before in a table, without a model.
+//! `tidewire detect data.csv`: novelty detection in a table, without a model.
 
-use crate::cli::analytics::chart::{page, terminal};
 use std::path::Path;
 
 use anyhow::Context;
@@ -8,34 +7,31 @@ use serde_json::{Value as Json, json};
 use tidewire_novelty::{FieldOptions, Finding, Kind, Likeness, Watch};
 
 use super::{Args, beside};
+use crate::base::Progress;
 use crate::base::output::{self, count, paint};
-use crate::base::progress::Progress;
-use crate::cli::analytics::chart::{Chart, Mark, Page};
+use crate::cli::analytics::chart::{Chart, Mark, Page, page, terminal};
 use crate::cli::analytics::series::{self, Table};
 
-/// Findings that are shown unless all are wanted.
 pub const MAX_SHOWN: usize = 20;
 
-/// Fields that are drawn in the terminal.
 const MAX_CHARTS: usize = 4;
 
 /// Rows around a finding that are drawn with it.
 const CONTEXT_ROWS: usize = 60;
 
-/// Rows that are looked at together.
+/// Rows that are scored in one call.
 const BATCH_ROWS: usize = 64;
 
-/// Looks through one file and prints what it finds: the most unusual, or all.
+/// Scans one file and prints the findings: the most unusual, or all.
 pub fn run(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
     series::keep_apart(file, args.html.as_deref())?;
     let table = series::read(file, &args.reading, &args.params.fields, &args.params.points)?;
     let mut found = scan(&table, args.params.false_alarms, json);
     let all = found.len();
-    if json && args.html.is_none() {
-        found.sort_by_key(|it| (it.start, it.kind));
-        return output::json(&found.iter().map(|it| object(it, &table)).collect::<Vec<_>>());
+
+    if !json || args.html.is_some() {
+        found.sort_by(|one, other| other.score.total_cmp(&one.score));
     }
-    found.sort_by(|one, other| other.score.total_cmp(&one.score));
     if !args.all && !json {
         found.truncate(MAX_SHOWN);
     }
@@ -91,7 +87,7 @@ fn scan(table: &Table, sensitivity: f64, quiet: bool) -> Vec<Finding> {
         Watch::new(columns, FieldOptions::default()).with_alarms(sensitivity / points as f64);
     let mut watches = vec![watch; points];
     let (mut found, mut progress) = (Vec::new(), Progress::new(quiet));
-    // The fields of a point come after those of the ones before.
+    // Fields are numbered collection point by collection point.
     let place = |point: usize, mut finding: Finding| {
         finding.fields.iter_mut().for_each(|field| *field += point * columns);
         finding
@@ -141,7 +137,7 @@ fn object(it: &Finding, table: &Table) -> Json {
     })
 }
 
-/// What a field did, and what was most like it before.
+/// The values of a field, and the most similar earlier ones, as JSON.
 pub fn like(field: &str, like: &Likeness) -> Json {
     json!({"field": field, "now": like.now, "then": like.then, "end_ns": like.time})
 }
@@ -168,7 +164,7 @@ fn overview(table: &Table, field: usize, found: &[Finding]) -> Chart {
     Chart { title, points: table.column(field), marks: marks.collect(), ..Chart::default() }
 }
 
-/// The surroundings of a finding, and the stretch before that was most like it.
+/// The surroundings of a finding, and the most similar earlier range.
 fn closeup(table: &Table, it: &Finding) -> (Chart, String) {
     let rows = table.column(it.fields.first().copied().unwrap_or_default());
     let at = |time: i64| rows.partition_point(|(row, _)| *row < time);
@@ -199,7 +195,7 @@ fn closeup(table: &Table, it: &Finding) -> (Chart, String) {
     (Chart { title, points, reference: beside, marks, ..Chart::default() }, about)
 }
 
-/// All of it as a page. `found` begins with the most unusual.
+/// The HTML report. `found` is sorted by descending score.
 fn report_page(file: &Path, table: &Table, found: &[Finding]) -> Page {
     let mut fields = anomalous_fields(found);
     fields.extend((0..table.fields()).filter(|field| !fields.contains(field)).collect::<Vec<_>>());
@@ -218,7 +214,6 @@ fn report_page(file: &Path, table: &Table, found: &[Finding]) -> Page {
     }
 }
 
-/// How long something lasts, in the unit that suits it.
 pub fn format_duration(ns: i64) -> String {
     let seconds = ns as f64 / 1e9;
     let units = [(86_400.0, "days"), (3600.0, "h"), (60.0, "min")];

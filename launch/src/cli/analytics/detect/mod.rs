@@ -1,4 +1,4 @@
-//! `tidewire detect`: anomaly models on live topics, or over a recording by the same code; tables without any.
+//! `tidewire detect`: anomaly detection on live topics, in a recording or in a CSV file.
 
 mod file;
 
@@ -13,13 +13,8 @@ use tidewire_types::event::Anomaly;
 
 use super::chart::{short, sparks};
 use super::series::is_table;
-use crate::base::bus::Bus;
-use crate::base::counts::Counts;
-use crate::base::error;
 use crate::base::output::{self, count, paint};
-use crate::base::progress::Progress;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
+use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, error};
 use crate::cli::foreground::{self, TimeLimit};
 use crate::cli::recording::import_cache;
 use crate::kinds::csv::CsvFormat;
@@ -27,32 +22,31 @@ use crate::kinds::detect;
 use crate::kinds::params::Declared;
 use file::format_duration;
 
-/// `tidewire detect`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  tidewire detect data.csv --plot\n  \
                   tidewire detect --live vibration --domain 42\n  tidewire detect -d recordings/run1\n  \
                   tidewire detect launch/models/vibration.twm --domain 42\n  \
                   tidewire detect skab.twm -d recordings/skab --json\n\n\
-                  Without a model it shows what is unlike everything before.\n\
-                  Live, anomalies are published on --output; from a recording they are printed.")]
+                        Without a model it detects novelty: values unlike all earlier ones.\n\
+                        Live, anomalies are published on --output; from a recording they are printed.")]
 pub struct Args {
     #[command(flatten)]
     pub params: detect::Params,
-    /// Of a CSV file, draw where something was found
+    /// CSV file: plot the anomalies
     #[arg(long)]
     pub plot: bool,
-    /// Of a CSV file, write a page with pictures
+    /// CSV file: write an HTML report with charts
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
-    /// Look at this recording instead of live topics; without a model at all of it
+    /// Scan this recording instead of live topics; without a model, all of it
     #[arg(short, long, value_name = "DIR", conflicts_with = "topics")]
     pub dir: Option<PathBuf>,
-    /// Of a recording, look at this topic or table without a model (may be given again)
+    /// Recording: scan this topic or table without a model (repeatable)
     #[arg(long, value_name = "TOPIC", requires = "dir")]
     pub topic: Vec<String>,
     #[command(flatten)]
     pub limit: TimeLimit,
-    /// Without a model: show everything that was found, not only the most unusual
+    /// Without a model: show all anomalies, not only the most unusual
     #[arg(long)]
     pub all: bool,
     #[command(flatten)]
@@ -61,7 +55,6 @@ pub struct Args {
     pub bus: Bus,
 }
 
-/// Detects.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let tables = args.params.models.iter().filter(|path| is_table(path)).count();
     if let ([table], 1, None, []) =
@@ -74,7 +67,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             );
             anyhow::ensure!(
                 args.reading.options() == Default::default(),
-                "options that say how to read a table are for CSV files here; for others: tidewire import {} -d DIR, then detect -d DIR",
+                "the CSV format options are for CSV files here; for other files: tidewire import {} -d DIR, then detect -d DIR",
                 table.display()
             );
             return scan_recording(args, table, json);
@@ -89,7 +82,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     match &args.dir {
         Some(dir) => scan_recording(args, dir, json),
         None if args.params.models.is_empty() && args.params.topics.is_empty() => {
-            let what = "say what to look at: a CSV file, --live TOPIC, -d RECORDING, or a model";
+            let what = "name an input: a CSV file, --live TOPIC, -d RECORDING, or a model";
             Err(error::Usage(what.into()).into())
         }
         None => live(args, json),
@@ -137,7 +130,7 @@ fn live(args: &Args, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Shows an anomaly of a live topic: when it begins, and when it is over.
+/// Prints an anomaly of a live topic, when it opens and when it closes.
 fn say(Detection { phase, anomaly, .. }: &Detection, near: Option<&Near>, json: bool) {
     if json {
         let phase = if *phase == Phase::Opened { "begins" } else { "ends" };
@@ -221,7 +214,7 @@ fn scan_recording(args: &Args, dir: &std::path::Path, json: bool) -> anyhow::Res
             }
         },
     )
-    .with_context(|| format!("cannot look through {}", dir.display()))?;
+    .with_context(|| format!("cannot scan {}", dir.display()))?;
     found.sort_by_key(|(it, _)| it.start_ns);
     if json {
         let found = found.iter().map(|(it, near)| object(it, near.as_ref()));
@@ -243,13 +236,12 @@ fn scan_recording(args: &Args, dir: &std::path::Path, json: bool) -> anyhow::Res
         &format!("{} samples, {} windows, {} found", count(s.samples), count(s.windows), all),
     ));
     if found.len() < all {
-        let most = file::MAX_SHOWN;
-        output::note(&format!("these are the {most} most unusual: --all shows the others, too"));
+        let max = file::MAX_SHOWN;
+        output::note(&format!("these are the {max} most unusual: --all shows the others, too"));
     }
     error::left_out(s.damaged, dir)
 }
 
-/// Found by models.
 fn model_table(found: &[(Anomaly, Option<Near>)]) -> String {
     let rows = found.iter().map(|(a, _)| {
         vec![
@@ -267,7 +259,6 @@ fn model_table(found: &[(Anomaly, Option<Near>)]) -> String {
     format!("{}{}", output::table(&headers, rows), beside(likes(found)))
 }
 
-/// Found without any.
 fn novelty_table(found: &[(Anomaly, Option<Near>)]) -> String {
     let rows = found.iter().map(|(a, _)| {
         vec![
@@ -291,9 +282,9 @@ fn likes(found: &[(Anomaly, Option<Near>)]) -> impl Iterator<Item = (i64, String
     })
 }
 
-/// What fields did, beside what was most like it before: when it began, the field, and both.
+/// A table that compares each anomaly's values with the most similar earlier ones.
 fn beside<'a>(likes: impl Iterator<Item = (i64, String, &'a Likeness)>) -> String {
-    /// The end of a stretch tells most.
+    /// The last values are the most informative.
     const SPARKLINE_VALUES: usize = 12;
     let end = |values: &[f64]| values[values.len().saturating_sub(SPARKLINE_VALUES)..].to_vec();
     let rows = likes.map(|(start, field, like)| {

@@ -1,20 +1,14 @@
-//! `tidewire bridge`: chosen topics to other sites and back, over zenoh.
+//! `tidewire bridge`: forwards topics between sites over zenoh.
 
 mod status;
 
 use serde_json::json;
 
-use crate::base::bus::Bus;
-use crate::base::counts::Counts;
-use crate::base::output;
-use crate::base::progress::Progress;
-use crate::base::spec::NodeSpec;
-use crate::base::stop::Stop;
+use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, output};
 use crate::cli::foreground;
 use crate::kinds::bridge;
 use crate::kinds::params::Declared;
 
-/// `tidewire bridge`.
 #[derive(Debug, clap::Args)]
 #[command(
     args_conflicts_with_subcommands = true,
@@ -35,7 +29,6 @@ pub struct Args {
     pub bus: Bus,
 }
 
-/// Bridges until Ctrl-C.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     if let Some(command) = &args.command {
         return status::run(command, json);

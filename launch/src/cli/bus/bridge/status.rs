@@ -1,4 +1,4 @@
-//! `tidewire bridge status` and `forget`: what a durable bridge's folder tells.
+//! `tidewire bridge status` and `forget`: inspect and change the log of a durable bridge.
 
 use std::path::{Path, PathBuf};
 
@@ -8,10 +8,9 @@ use tidewire_bridge::durable::{self, Behind, Status};
 use crate::base::output::{self, bytes, count};
 use crate::kinds::bridge::durable::default_log_dir;
 
-/// Commands beside a bridge.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Show which sites are behind, by how much, since when and why
+    /// Show the backlog of each site: its size, age and cause
     #[command(
         after_help = "Examples:\n  tidewire bridge status\n  tidewire bridge status /var/lib/tidewire/bridge --json"
     )]
@@ -20,7 +19,7 @@ pub enum Command {
         #[arg(value_name = "DIR")]
         dir: Option<PathBuf>,
     },
-    /// Keep nothing more for a site that will not come back
+    /// Stop retaining samples for a site that will not come back
     #[command(
         after_help = "Examples:\n  tidewire bridge forget ship3\n  tidewire bridge forget ship3 /var/lib/tidewire/bridge"
     )]
@@ -55,7 +54,7 @@ pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The one that is named, or the only usual one.
+/// The given folder, else the only one in the default location.
 fn folder(named: Option<&Path>) -> anyhow::Result<PathBuf> {
     if let Some(dir) = named {
         return Ok(dir.to_owned());
@@ -134,8 +133,8 @@ fn show(status: &Status) {
         ));
     }
     let topics = status.topics.iter().map(|flow| {
-        let thinned =
-            (flow.thinned > 0).then(|| format!("{} left out for its rate", count(flow.thinned)));
+        let thinned = (flow.thinned > 0)
+            .then(|| format!("{} skipped by its rate limit", count(flow.thinned)));
         let dropped =
             flow.dropped.iter().map(|it| format!("{} dropped: {}", count(it.samples), it.why));
         let notes: Vec<String> = flow.why.iter().cloned().chain(thinned).chain(dropped).collect();

@@ -25,7 +25,7 @@ fn added(mut args: Vec<OsString>, variable: &dyn Fn(&str) -> Option<OsString>) -
     args
 }
 
-/// The folders of the packages with messages. Of two with one name the first counts, as an overlay does.
+/// The folders of the packages with messages. Of two with the same name the first wins, as an overlay does.
 fn packages(prefixes: &OsStr) -> Vec<PathBuf> {
     let mut all: Vec<PathBuf> = Vec::new();
     for prefix in std::env::split_paths(prefixes) {

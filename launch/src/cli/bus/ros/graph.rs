@@ -5,9 +5,9 @@ use std::time::Instant;
 use tidewire_bus::{Participant, TopicInfo};
 use tidewire_ros::Graph;
 
-use crate::base::stop::Stop;
+use crate::base::Stop;
 
-/// The nodes of a domain, once every participant of ROS 2 has listed its own. None there is no error.
+/// The ROS 2 nodes of a domain, once every ROS 2 participant has listed its own. There may be none.
 pub fn read_graph(
     participant: &Participant,
     topics: &[TopicInfo],
@@ -17,7 +17,7 @@ pub fn read_graph(
     await_graph(&mut graph, participant, topics, stop).map(|()| graph)
 }
 
-/// The same for a graph that is being followed.
+/// As [`read_graph`], for a graph that is already being updated.
 pub fn await_graph(
     graph: &mut Graph,
     participant: &Participant,

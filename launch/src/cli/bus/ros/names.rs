@@ -11,13 +11,13 @@ const PREFIX: &str = "rt/";
 /// Whether names are ROS 2's.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub struct Names {
-    /// Names are ROS 2's: /chatter for rt/chatter; ROS_DOMAIN_ID and AMENT_PREFIX_PATH count
+    /// Use ROS 2 names (/chatter for rt/chatter), ROS_DOMAIN_ID and AMENT_PREFIX_PATH
     #[arg(long)]
     pub ros: bool,
 }
 
 impl Names {
-    /// The bus's name of the topic a person calls `name`.
+    /// The name on the bus of the topic that the user calls `name`.
     pub fn on_bus(self, name: &str) -> String {
         if !self.ros || name.starts_with(PREFIX) || is_ros_service(name) {
             return name.to_owned();
@@ -25,12 +25,10 @@ impl Names {
         format!("{PREFIX}{}", name.trim_start_matches('/'))
     }
 
-    /// A topic's name as a person sees it.
     pub fn topic(self, name: &str) -> String {
         ros_topic(name).filter(|_| self.ros).unwrap_or(name).to_owned()
     }
 
-    /// A type's name as a person sees it.
     pub fn ty(self, name: &str) -> String {
         ros_type(name).filter(|_| self.ros).unwrap_or_else(|| name.to_owned())
     }

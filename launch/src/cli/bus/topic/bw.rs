@@ -1,16 +1,11 @@
-//! `tidewire topic bw`: how much.
+//! `tidewire topic bw`: bandwidth and sample sizes.
 
 use serde_json::json;
 
-use super::measure::{self, Args, View};
+use super::measure::View;
 use crate::base::output::{bytes, count};
 
-/// Measures until Ctrl-C, `--for` or `--timeout`.
-pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    measure::run(args, json, &VIEW)
-}
-
-const VIEW: View = View {
+pub const VIEW: View = View {
     name: "topic-bw",
     headers: &[">BYTES", ">RATE", ">SIZE MIN", ">MEAN", ">P99", ">MAX", ">SAMPLES", ">LOST"],
     cells: |topic, stats, now| {

@@ -1,17 +1,12 @@
-//! `tidewire topic delay`: how old samples are when they come.
+//! `tidewire topic delay`: the age of samples at reception.
 
 use serde_json::json;
 
-use super::measure::{self, Args, Measured, View, time_of, us};
+use super::measure::{Measured, View, time_of, us};
 use super::stats::Summary;
 use crate::base::output::count;
 
-/// Measures until Ctrl-C, `--for` or `--timeout`.
-pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    measure::run(args, json, &VIEW)
-}
-
-const VIEW: View = View {
+pub const VIEW: View = View {
     name: "topic-delay",
     headers: &[">MEAN", ">P50", ">P99", ">MIN", ">MAX", ">NEGATIVE", ">SAMPLES", "CLOCKS"],
     cells: |topic, stats, _| {
@@ -46,7 +41,7 @@ fn same_clock(topic: &Measured) -> bool {
     topic.info.writers.iter().all(|writer| writer.local)
 }
 
-/// What the clocks make of the figures.
+/// Explains how the clocks affect the measurements.
 fn note(counts: &[(&Measured, Summary)]) -> Option<String> {
     let negative = counts.iter().any(|(_, stats)| stats.delay.negative() > 0);
     let remote = counts.iter().any(|(topic, _)| !same_clock(topic));
@@ -63,8 +58,7 @@ fn note(counts: &[(&Measured, Summary)]) -> Option<String> {
     .to_owned();
     if remote {
         text.push_str(
-            "two clocks: a delay holds their difference; synchronise them with PTP or chrony (`chronyc \
-             tracking` tells how far off they are)",
+            "two clocks: a delay includes their offset; synchronise them with PTP or chrony (`chronyc tracking` shows the offset)",
         );
     }
     Some(text.trim_end_matches("; ").to_owned())

@@ -1,4 +1,4 @@
-//! Finding topics: discovery takes a moment, and names get mistyped.
+//! Waits for the discovery of topics, suggests names, and opens matching readers.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -10,25 +10,22 @@ use tidewire_idl::TypeHandle;
 use tidewire_qos::{Profile, Qos, Reliability};
 use tidewire_text::suggest::{distance, nearest};
 
-use crate::base::output;
-use crate::base::screen::Screen;
-use crate::base::stop::Stop;
+use crate::base::{Screen, Stop, output};
 
-/// Without news for so long, discovery is quiet.
+/// Discovery has settled after this long without a change.
 const QUIET_PERIOD: Duration = Duration::from_millis(500);
-/// The same while a participant has announced no endpoint: Fast DDS may take a second to.
+/// The same while a participant has announced no endpoint. Fast DDS may take a second to do so.
 const QUIET_WITHOUT_ENDPOINTS: Duration = Duration::from_secs(2);
 
-/// Waits until topics are there and discovery is quiet, at most `longest`.
-pub fn settled(participant: &Participant, longest: Duration, stop: &Stop) -> Vec<TopicInfo> {
-    found(participant, longest, stop, |topics| !topics.is_empty())
+/// Waits until topics are there and discovery is quiet, at most `timeout`.
+pub fn settled(participant: &Participant, timeout: Duration, stop: &Stop) -> Vec<TopicInfo> {
+    found(participant, timeout, stop, |topics| !topics.is_empty())
 }
 
-/// As [`settled`], for something wanted: until it `is_there`. What a quiet bus does not show yet may
-/// come, so that `longest` must be over before anybody says that it is not there.
+/// As [`settled`], but waits until `is_there`. An endpoint may still appear on a quiet bus, so only `timeout` ends the wait for it.
 pub fn found(
     participant: &Participant,
-    longest: Duration,
+    timeout: Duration,
     stop: &Stop,
     mut is_there: impl FnMut(&[TopicInfo]) -> bool,
 ) -> Vec<TopicInfo> {
@@ -43,7 +40,7 @@ pub fn found(
         let is_pending = has_participant_without_endpoints(participant, &topics);
         let quiet =
             changed.elapsed() >= if is_pending { QUIET_WITHOUT_ENDPOINTS } else { QUIET_PERIOD };
-        begun.elapsed() >= longest || (is_there(&topics) && quiet)
+        begun.elapsed() >= timeout || (is_there(&topics) && quiet)
     });
     sorted(participant)
 }
@@ -56,7 +53,7 @@ fn has_participant_without_endpoints(participant: &Participant, topics: &[TopicI
     others.iter().any(|it| !it.own && !it.local && !announced.contains(&it.prefix))
 }
 
-/// As [`settled`], but looks for `time` even when it is quiet: to say that something is not there.
+/// As [`settled`], but always waits for `time`, to show that something is absent.
 pub fn looked(participant: &Participant, time: Duration, stop: &Stop) -> Vec<TopicInfo> {
     let begun = Instant::now();
     stop.wait_or(|| begun.elapsed() >= time);
@@ -70,8 +67,7 @@ pub fn sorted(participant: &Participant) -> Vec<TopicInfo> {
     topics
 }
 
-/// Shows what `text` says whenever it says something new: in place on a terminal, one after the other
-/// elsewhere.
+/// Shows `text` whenever it changes: in place on a terminal, appended elsewhere.
 pub fn redrawn(
     stop: &Stop,
     mut text: impl FnMut() -> anyhow::Result<String>,
@@ -101,7 +97,7 @@ pub fn redrawn(
     outcome
 }
 
-/// Who is there, and how many writers and readers each topic has.
+/// The participants, and the numbers of writers and readers of each topic.
 #[derive(PartialEq)]
 struct Shape {
     participants: Vec<Arc<str>>,
@@ -116,7 +112,7 @@ impl Shape {
     }
 }
 
-/// Waits for a topic to be written; after two seconds says what there is instead.
+/// Waits for a topic to have a writer. After two seconds it lists the topics that exist instead.
 pub fn topic(
     participant: &Participant,
     name: &str,
@@ -144,22 +140,22 @@ pub fn topic(
     }
 }
 
-/// Nobody writes a topic: what there is instead.
+/// The message for a topic without a writer, with suggestions.
 pub fn no_writer(participant: &Participant, name: &str) -> String {
     format!(
-        "nobody writes topic `{name}` in domain {}; {}",
+        "no writer for topic `{name}` in domain {}; {}",
         participant.domain(),
         others(&participant.topics(), name)
     )
 }
 
-/// What there is to be read, the nearest name first.
+/// The topics that have writers, and the closest name.
 pub fn others(topics: &[TopicInfo], name: &str) -> String {
     let written = topics.iter().filter(|t| !t.writers.is_empty());
     suggest(written.map(|t| t.name.as_str()).collect(), name, "written")
 }
 
-/// What somebody else reads, the nearest name first.
+/// The topics that other participants read, and the closest name.
 pub fn readable(participant: &Participant, name: &str) -> String {
     let topics = participant.topics();
     let read = topics.iter().filter(|t| t.readers.iter().any(|reader| !reader.own));
@@ -178,19 +174,17 @@ fn suggest(mut names: Vec<&str>, name: &str, how: &str) -> String {
     format!("{nearest}{how} are: {}", names.join(", "))
 }
 
-/// A reader that matches the topic's first writer, unless a profile says otherwise.
-/// It tells instances apart where the type is known.
+/// A reader that matches the topic's writers, unless a profile is given. It distinguishes instances if the type is known.
 pub fn reader_of(
     participant: &Participant,
     info: &TopicInfo,
     ty: Option<&TypeHandle>,
     profile: Option<&Profile>,
 ) -> anyhow::Result<RawReader> {
-    let (raw, qos) = wanted(info, profile);
-    Ok(open(participant, &raw, ty, &qos)?)
+    reader_as(participant, info, ty, |qos| *qos = wanted(info, profile).1)
 }
 
-/// As [`reader_of`], one that matches the topic's writers but for what `change` changes.
+/// As [`reader_of`], with a QoS that `change` has modified.
 pub fn reader_as(
     participant: &Participant,
     info: &TopicInfo,
@@ -199,38 +193,22 @@ pub fn reader_as(
 ) -> anyhow::Result<RawReader> {
     let (raw, mut qos) = wanted(info, None);
     change(&mut qos);
-    Ok(open(participant, &raw, ty, &qos)?)
+    Ok(match ty {
+        Some(ty) => participant.raw_reader_of(&raw, ty, &qos)?,
+        None => participant.raw_reader(&raw, &qos)?,
+    })
 }
 
-fn open(
-    participant: &Participant,
-    raw: &RawTopic,
-    ty: Option<&TypeHandle>,
-    qos: &Qos,
-) -> Result<RawReader, BusError> {
-    match ty {
-        Some(ty) => participant.raw_reader_of(raw, ty, qos),
-        None => participant.raw_reader(raw, qos),
-    }
-}
-
-/// What a reader is to let pass.
-pub struct ContentFilter<'a> {
-    /// The topic's type.
-    pub ty: &'a TypeHandle,
-    /// The filter expression.
-    pub expression: &'a str,
-}
-
-/// As [`reader`], of some samples.
+/// As [`reader_of`], with a content filter.
 pub fn filtered(
     participant: &Participant,
     info: &TopicInfo,
     profile: Option<&Profile>,
-    only: ContentFilter<'_>,
+    ty: &TypeHandle,
+    expression: &str,
 ) -> Result<RawReader, BusError> {
     let (raw, qos) = wanted(info, profile);
-    participant.raw_reader_filtered(&raw, only.ty, &qos, only.expression, &[])
+    participant.raw_reader_filtered(&raw, ty, &qos, expression, &[])
 }
 
 fn wanted(info: &TopicInfo, profile: Option<&Profile>) -> (RawTopic, Qos) {
@@ -245,7 +223,7 @@ fn matching(info: &TopicInfo) -> Qos {
     if info.writers.iter().any(|w| w.qos.reliability == Reliability::BestEffort) {
         qos.reliability = Reliability::BestEffort;
     }
-    // Under TRANSIENT and more a durability service sends what writers have left, too.
+    // With TRANSIENT or PERSISTENT, a durability service also sends the samples of former writers.
     qos.durability = info.writers.iter().map(|w| w.qos.durability).min().unwrap_or_default();
     if let Some(writer) = info.writers.first() {
         qos.partition = writer.qos.partition.clone();

@@ -6,18 +6,14 @@ use tidewire_bus::{BusError, Filter, FilterError};
 use tidewire_idl::{InstanceState, KeyReader, Sample, SampleInfo, TypeDescriptor};
 
 use super::{TYPE_LOOKUP_TIMEOUT, discovery};
-use crate::base::bus::Bus;
-use crate::base::error::{Remedy, Usage};
-use crate::base::stop::Stop;
-use crate::base::{output, time};
+use crate::base::{Bus, Remedy, Stop, Usage, output, time};
 use crate::cli::bus::ros::Names;
 
-/// `tidewire topic echo`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Topic name
     pub topic: String,
-    /// Print only samples for which this is true, in the filter language of DDS
+    /// Print only samples that match this DDS filter expression
     #[arg(long, value_name = "EXPR")]
     pub filter: Option<String>,
     /// Stop after this many samples
@@ -32,7 +28,6 @@ pub struct Args {
     pub bus: Bus,
 }
 
-/// Prints samples until Ctrl-C, `-n` or `--timeout`.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     if let Some(expression) = &args.filter {
         Filter::check_grammar(expression).map_err(wrong_filter)?;
@@ -42,7 +37,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let profile = args.bus.profile()?;
     let participant = args.bus.participant("topic-echo")?;
     let topic = args.names.on_bus(&args.topic);
-    // Whoever writes it anew waits for the reader below.
+    // A new writer of the topic waits for the reader below.
     let _follower = participant.follow_topics(&[&topic], &[""; 0])?;
     let Some(info) = discovery::topic(&participant, &topic, args.timeout, &stop)? else {
         return Ok(());
@@ -63,13 +58,12 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let reader = match (&args.filter, &desc) {
         (None, ty) => discovery::reader_of(&participant, &info, ty.as_ref(), profile.as_ref())?,
         (Some(expression), Some(ty)) => {
-            let filter = discovery::ContentFilter { ty, expression };
-            discovery::filtered(&participant, &info, profile.as_ref(), filter).map_err(|error| {
-                match error {
+            discovery::filtered(&participant, &info, profile.as_ref(), ty, expression).map_err(
+                |error| match error {
                     BusError::Filter(error) => wrong_filter(error).into(),
                     other => anyhow::Error::from(other),
-                }
-            })?
+                },
+            )?
         }
         (Some(_), None) => {
             let text =
@@ -78,7 +72,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
                 .remedy("give the folder of its IDL with --types DIR");
         }
     };
-    // As a recorder does: the point a sample names is more than the name of who sent it.
+    // As in a recorder, the sample's own `point` takes precedence over the name of its writer's participant.
     let key = desc.as_deref().and_then(KeyReader::new);
     let mut left = args.n.unwrap_or(u64::MAX);
     let mut last_sample = Instant::now();
@@ -114,7 +108,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A filter expression that is wrong, as wrong usage.
+/// Reports an invalid filter expression as wrong usage.
 fn wrong_filter(error: FilterError) -> Usage {
     let text = error.to_string();
     Usage(format!("--filter: {}", text.strip_prefix("error: ").unwrap_or(&text)))
@@ -127,7 +121,7 @@ fn show(sample: &Sample, desc: Option<&TypeDescriptor>, json: bool) -> anyhow::R
         InstanceState::Disposed => "disposed",
         InstanceState::Unregistered => "unregistered",
     };
-    // A dispose carries the key alone, which is no value of the type.
+    // A dispose carries the key alone, which is not a value of the type.
     let value = desc
         .filter(|_| info.state == InstanceState::Alive)
         .map(|d| tidewire_idl::decode(d, &sample.payload));
@@ -171,7 +165,7 @@ fn show(sample: &Sample, desc: Option<&TypeDescriptor>, json: bool) -> anyhow::R
 
 /// The line above a sample.
 fn head(info: &SampleInfo, state: &str) -> String {
-    // Source times are what writers say: any.
+    // A writer may set any source time.
     let latency = info.reception_time.saturating_sub(info.source_time) as f64 / 1e3;
     format!(
         "--- {}  {}  #{}  {state}  {}",
@@ -182,7 +176,7 @@ fn head(info: &SampleInfo, state: &str) -> String {
     )
 }
 
-/// Bytes in hexadecimal, at most `most` of them.
+/// At most `max` bytes, in hexadecimal.
 fn hex(bytes: &[u8], max: usize) -> String {
     let mut text: String = bytes.iter().take(max).map(|b| format!("{b:02x}")).collect();
     if bytes.len() > max {

@@ -1,5 +1,4 @@
-//! The topics that `topic hz`, `bw` and `delay` were asked for: finding them, and reading those that can
-//! be read.
+//! Finds and subscribes to the topics that `topic hz`, `bw` and `delay` measure.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -16,11 +15,11 @@ use super::measure::{Args, Measured};
 use super::stats::TopicStats;
 use crate::base::output;
 
-/// How long, and how often, a type is asked for that nobody here knows.
+/// How long and how often an unknown type is requested.
 const TYPE_REQUEST_TIMEOUT: Duration = Duration::from_millis(250);
 const MAX_TYPE_REQUESTS: u32 = 12;
 
-/// What was asked for, and what of it has come.
+/// The requested topics, and those that have been discovered.
 pub struct Topics<'a> {
     args: &'a Args,
     participant: Participant,
@@ -30,7 +29,7 @@ pub struct Topics<'a> {
     pub measured: Vec<Measured>,
     /// Names on the bus of those that cannot be read.
     refused: Vec<String>,
-    /// How often the type of a topic was asked for in vain.
+    /// Failed type requests, by topic.
     asked: HashMap<String, u32>,
 }
 
@@ -48,8 +47,8 @@ impl<'a> Topics<'a> {
         })
     }
 
-    /// Reads topics that have come, and notes who writes those that are known. Says which cannot be read:
-    /// that ends nothing, unless there is no other that could come.
+    /// Subscribes to new topics, and updates the writers of known ones. Returns a warning for each unreadable topic, and fails only if no
+    /// other topic can appear.
     pub fn look(&mut self) -> anyhow::Result<Vec<String>> {
         let mut warnings = Vec::new();
         for info in self.participant.topics() {
@@ -88,7 +87,7 @@ impl<'a> Topics<'a> {
         Ok(warnings)
     }
 
-    /// The last look, if types are still being asked for: their topics are not passed over in silence.
+    /// Gives up on pending type requests, so that their topics get a warning.
     pub fn stop_asking(&mut self) -> anyhow::Result<Vec<String>> {
         let mut is_asking = false;
         for asked in
@@ -103,7 +102,7 @@ impl<'a> Topics<'a> {
         self.args.topics.iter().any(|topic| selects(&self.args.names.on_bus(topic), name))
     }
 
-    /// Whether nothing else was asked for. A pattern asks for what may still come.
+    /// Whether every requested topic is unreadable. A pattern may still match a new topic.
     fn all_are_refused(&self) -> bool {
         self.args.topics.iter().all(|topic| {
             let topic = self.args.names.on_bus(topic);
@@ -111,8 +110,8 @@ impl<'a> Topics<'a> {
         })
     }
 
-    /// A reader of a topic, which tells instances apart if the type is known. `None` while its type is
-    /// asked for: briefly, as the readers that are there hold their writers up meanwhile.
+    /// Opens a reader, which distinguishes instances if the type is known. `None` while the type is being requested. Each request is short,
+    /// since the existing readers block their writers meanwhile.
     fn open(&mut self, info: &TopicInfo) -> anyhow::Result<Option<RawReader>> {
         let known = self.registry.get(&info.type_name);
         let opened = self.open_as(info, known.as_ref());
@@ -133,14 +132,14 @@ impl<'a> Topics<'a> {
     fn open_as(&self, info: &TopicInfo, ty: Option<&TypeHandle>) -> anyhow::Result<RawReader> {
         match &self.profile {
             Some(profile) => discovery::reader_of(&self.participant, info, ty, Some(profile)),
-            // History is of the past: neither its rate nor its delay is one of now.
+            // Historical samples would distort the current rate and delay.
             None => discovery::reader_as(&self.participant, info, ty, |qos| {
                 qos.durability = Durability::Volatile;
             }),
         }
     }
 
-    /// Whether any topic has come, be it one that cannot be read.
+    /// Whether any topic has been discovered, even an unreadable one.
     pub fn have_come(&self) -> bool {
         !self.measured.is_empty() || !self.refused.is_empty()
     }
@@ -151,7 +150,7 @@ impl<'a> Topics<'a> {
         self.participant.wait(Duration::from_millis(moment));
     }
 
-    /// The first name or pattern that nobody writes.
+    /// The first name or pattern without a writer.
     fn missing(&self) -> Option<&str> {
         let found = |topic: &&String| {
             let topic = &self.args.names.on_bus(topic);
@@ -161,7 +160,7 @@ impl<'a> Topics<'a> {
         self.args.topics.iter().find(|topic| !found(topic)).map(String::as_str)
     }
 
-    /// After two seconds of looking, says once what there is instead.
+    /// After two seconds, lists the topics that exist instead. Returns whether it did.
     pub fn report_missing(&self, looked: Duration) -> bool {
         let over = self.args.timeout.is_some_and(|timeout| timeout <= looked);
         let due = looked >= Duration::from_secs(2) && !over;
@@ -170,7 +169,7 @@ impl<'a> Topics<'a> {
         true
     }
 
-    /// Nothing has come for as long as somebody would wait.
+    /// Reports that the timeout has passed.
     ///
     /// # Errors
     /// Always: what has not come.

@@ -1,16 +1,11 @@
-//! `tidewire topic hz`: how often, and how regularly.
+//! `tidewire topic hz`: rate and jitter.
 
 use serde_json::json;
 
-use super::measure::{self, Args, View, time_of, us};
+use super::measure::{View, time_of, us};
 use crate::base::output::count;
 
-/// Counts until Ctrl-C, `--for` or `--timeout`.
-pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    measure::run(args, json, &VIEW)
-}
-
-const VIEW: View = View {
+pub const VIEW: View = View {
     name: "topic-hz",
     headers: &[
         ">RATE",

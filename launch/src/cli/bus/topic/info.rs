@@ -7,19 +7,16 @@ use tidewire_idl::TypeHandle;
 use tidewire_idl::xtypes::{Relation, TypeObjects};
 
 use super::{TYPE_LOOKUP_TIMEOUT, discovery, shared_memory};
-use crate::base::bus::Bus;
 use crate::base::output::{self, paint, plain, plain_lines};
-use crate::base::stop::Stop;
-use crate::base::time;
+use crate::base::{Bus, Stop, time};
 use crate::cli::bus::idl::describe;
 use crate::cli::bus::ros::{Names, read_graph};
 
-/// `tidewire topic info`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Topic name
     pub topic: String,
-    /// How long to look for it at most
+    /// Maximum time for discovery
     #[arg(long, value_name = "TIME", value_parser = time::duration, default_value = "3s")]
     pub timeout: Duration,
     #[command(flatten)]
@@ -28,7 +25,7 @@ pub struct Args {
     pub bus: Bus,
 }
 
-/// Prints the topic's type and endpoints, and who does not match whom, and why.
+/// Prints the topic's type and endpoints, and the pairs that do not match, with reasons.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let participant = args.bus.participant("topic-info")?;
     let registry = args.bus.registry()?;
@@ -126,7 +123,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     if json { output::json_lines(&values) } else { Ok(()) }
 }
 
-/// The type somebody on the topic announces, where that can be read.
+/// The type that an endpoint of the topic announces, if the backend can read it.
 fn announced(participant: &Participant, topic: &TopicInfo) -> Option<TypeHandle> {
     if !participant.reads_types() {
         return None;

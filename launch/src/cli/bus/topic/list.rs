@@ -5,18 +5,15 @@ use tidewire_bus::TopicInfo;
 use tidewire_idl::TypeRegistry;
 
 use super::discovery;
-use crate::base::bus::Bus;
-use crate::base::stop::Stop;
-use crate::base::{output, time};
+use crate::base::{Bus, Stop, output, time};
 use crate::cli::bus::ros::Names;
 
-/// `tidewire topic list`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// How long to look for topics at most
+    /// Maximum time for discovery
     #[arg(long, value_name = "TIME", value_parser = time::duration, default_value = "3s")]
     pub timeout: Duration,
-    /// Show it as it changes, until Ctrl-C
+    /// Update the list until Ctrl-C
     #[arg(short, long, conflicts_with = "timeout")]
     pub watch: bool,
     #[command(flatten)]
@@ -25,7 +22,6 @@ pub struct Args {
     pub bus: Bus,
 }
 
-/// Prints one line per topic.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let participant = args.bus.participant("topic-list")?;
     let registry = args.bus.registry()?;

@@ -1,5 +1,4 @@
-//! What `topic hz`, `bw` and `delay` share: figures of what comes on the topics, a table that is redrawn
-//! while it comes.
+//! What `topic hz`, `bw` and `delay` share: statistics of the received samples, in a table that is redrawn.
 
 use std::time::{Duration, Instant};
 
@@ -9,20 +8,15 @@ use tidewire_bus::{RawReader, TopicInfo, now_ns};
 
 use super::follow::Topics;
 use super::stats::{Summary, TopicStats};
-use crate::base::bus::Bus;
-use crate::base::progress::Progress;
-use crate::base::screen::Screen;
-use crate::base::stop::Stop;
-use crate::base::{output, time};
+use crate::base::{Bus, Progress, Screen, Stop, output, time};
 use crate::cli::bus::ros::Names;
 
-/// The arguments of all three.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Topic names, or patterns such as `plant/*`
     #[arg(required = true, value_name = "TOPIC")]
     pub topics: Vec<String>,
-    /// Figures of the last N samples instead of all
+    /// Statistics of the last N samples instead of all
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u32).range(2..=10_000_000))]
     pub window: Option<u32>,
     /// How long to measure; 0: until Ctrl-C
@@ -37,23 +31,21 @@ pub struct Args {
     pub bus: Bus,
 }
 
-/// How one of them shows its figures.
+/// How one of the three commands displays the statistics.
 pub struct View {
     /// Name of the participant.
     pub name: &'static str,
     /// Columns after the topic.
     pub headers: &'static [&'static str],
-    /// Their cells.
     pub cells: fn(&Measured, &Summary, i64) -> Vec<String>,
     /// Members of the JSON object beside `topic`.
     pub json: fn(&Measured, &Summary, i64) -> Value,
-    /// What must be said about the figures.
+    /// A note below the table.
     pub note: fn(&[(&Measured, Summary)]) -> Option<String>,
 }
 
-/// A topic that is measured.
 pub struct Measured {
-    /// Its name as the person who asks says it.
+    /// Its name for display.
     pub name: String,
     pub info: TopicInfo,
     pub reader: RawReader,
@@ -128,7 +120,7 @@ pub fn run(args: &Args, json: bool, view: &View) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What there is to show before a topic has come that can be read.
+/// Shown until a readable topic has been discovered.
 const NOTHING: &str = "nothing to measure yet";
 
 fn text(view: &View, measured: &[Measured]) -> String {
@@ -151,7 +143,7 @@ fn text(view: &View, measured: &[Measured]) -> String {
     text
 }
 
-/// One line for a log: the topics with their first two figures.
+/// One line for a log, with the statistics of all topics.
 fn brief(view: &View, measured: &[Measured]) -> String {
     let now = now_ns();
     let parts: Vec<String> = measured

@@ -1,4 +1,4 @@
-//! `tidewire topic`: what is on a domain, ours or not.
+//! `tidewire topic`: inspects and writes the topics of a domain, of any DDS vendor.
 
 mod bw;
 mod delay;
@@ -20,7 +20,6 @@ use std::time::Duration;
 /// How long a peer may take to send the description of its type.
 const TYPE_LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The subcommands.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
     /// List topics with their types, writers and readers
@@ -28,16 +27,16 @@ pub enum Command {
         after_help = "Examples:\n  tidewire topic list --domain 42\n  tidewire topic list --watch\n  tidewire topic list --ros\n  tidewire topic list --json"
     )]
     List(list::Args),
-    /// Tell a topic's type, endpoints, their QoS, and who does not match whom
+    /// Show a topic's type, endpoints, their QoS, and the pairs that do not match
     #[command(after_help = "Example:\n  tidewire topic info vibration --domain 42")]
     Info(info::Args),
-    /// Print samples as they come
+    /// Print samples as they arrive
     #[command(after_help = "Examples:\n  tidewire topic echo vibration -n 3 --domain 42\n  \
                       tidewire topic echo my/topic --types my_idl/ --json\n  \
                       tidewire topic echo --ros /chatter\n  \
                       tidewire topic echo vibration --filter \"x > 3 AND point LIKE 'plant/%'\"\n\nWith --json one object per line.")]
     Echo(echo::Args),
-    /// Measure how often samples come, and how regularly
+    /// Measure the rate and jitter of samples
     #[command(after_help = "Examples:\n  tidewire topic hz vibration --for 10s --domain 42\n  \
                       tidewire topic hz 'plant/*' --window 1000\n\nWith --json one object per topic.")]
     Hz(measure::Args),
@@ -48,10 +47,10 @@ pub enum Command {
     Bw(measure::Args),
     /// Measure the time from a sample's source time to its reception
     #[command(after_help = "Examples:\n  tidewire topic delay vibration --for 10s --domain 42\n  \
-                      tidewire topic delay rt/imu --window 100 --json\n\nThe source time is the writer's clock, the \
-                      reception this host's. Between hosts a delay holds the difference of their clocks: it is \
-                      negative where the writer's is ahead by more than the sample took. On shared memory a \
-                      sample is received when it is taken. With --json one object per topic.")]
+                      tidewire topic delay rt/imu --window 100 --json\n\n\
+                            The source time is from the writer's clock, the reception time from this host's. Between hosts a delay \
+                            includes the offset of their clocks: it is negative if the writer's is ahead by more than the sample \
+                            took. On shared memory a sample is received when it is taken. With --json one object per topic.")]
     Delay(measure::Args),
     /// Write samples given as JSON or YAML
     #[command(after_help = "Examples:\n  \
@@ -63,15 +62,14 @@ pub enum Command {
     Pub(publish::Args),
 }
 
-/// Runs the subcommand.
 pub fn run(command: &Command, json: bool) -> anyhow::Result<()> {
     match command {
         Command::List(args) => list::run(args, json),
         Command::Info(args) => info::run(args, json),
         Command::Echo(args) => echo::run(args, json),
-        Command::Hz(args) => hz::run(args, json),
-        Command::Bw(args) => bw::run(args, json),
-        Command::Delay(args) => delay::run(args, json),
+        Command::Hz(args) => measure::run(args, json, &hz::VIEW),
+        Command::Bw(args) => measure::run(args, json, &bw::VIEW),
+        Command::Delay(args) => measure::run(args, json, &delay::VIEW),
         Command::Pub(args) => publish::run(args, json),
     }
 }

@@ -1,4 +1,4 @@
-//! Who reads a topic that is to be written, and what they ask for.
+//! Finds the readers of a topic that `topic pub` writes, and offers the QoS they request.
 
 use std::time::{Duration, Instant};
 
@@ -8,11 +8,10 @@ use tidewire_qos::{DataRepresentation, Qos};
 
 use super::discovery;
 use super::publish::Args;
-use crate::base::output;
-use crate::base::stop::Stop;
+use crate::base::{Stop, output};
 
-/// What is known of the topic, if somebody reads it already. Who waits for a writer before it reads, as
-/// `topic echo` does, comes later and asks for what is offered.
+/// The topic, if it is discovered within half a second. A reader that waits for a writer, as `topic echo` does, appears later and requests
+/// what is offered.
 pub fn look(args: &Args, participant: &Participant, stop: &Stop) -> Option<TopicInfo> {
     let (begun, name, mut found) = (Instant::now(), args.on_bus(), None);
     stop.wait_or(|| {
@@ -23,8 +22,8 @@ pub fn look(args: &Args, participant: &Participant, stop: &Stop) -> Option<Topic
     found
 }
 
-/// Waits until so many readers match, and until everybody reads the topic who follows topics like it: the
-/// first sample is for them, too.
+/// Waits until `wanted` readers match, and until every participant that follows such topics has subscribed, so that all get the first
+/// sample.
 pub fn wait(
     args: &Args,
     participant: &Participant,
@@ -45,12 +44,12 @@ pub fn wait(
             let domain = args.bus.domain;
             match readers {
                 0 => format!(
-                    "nobody reads topic `{name}` in domain {domain}; {}",
+                    "no reader for topic `{name}` in domain {domain}; {}",
                     discovery::readable(participant, &name)
                 ),
                 _ => format!(
-                    "{there} of {wanted} readers of topic `{name}` match in domain {domain}, {readers} are \
-                     there; `tidewire why {name}` tells why"
+                    "{there} of {wanted} readers of topic `{name}` match in domain {domain}, {readers} are there; `tidewire why \
+                     {name}` shows why"
                 ),
             }
         };
@@ -65,7 +64,7 @@ pub fn wait(
     }
 }
 
-/// Tells what keeps readers that are there from matching.
+/// Warns of endpoints that cannot match, because they have another type.
 pub fn warn_of_other_types(args: &Args, type_name: &str, found: &TopicInfo) {
     let other = found.readers.iter().chain(&found.writers).find(|end| end.type_name != type_name);
     if let Some(other) = other {
@@ -76,7 +75,7 @@ pub fn warn_of_other_types(args: &Args, type_name: &str, found: &TopicInfo) {
     }
 }
 
-/// Offers what the readers that are there ask for.
+/// Offers the durability and data representation that the existing readers request.
 pub fn adapt_qos(qos: &mut Qos, found: &TopicInfo) {
     let asked = found.readers.iter().map(|reader| reader.qos.durability).max();
     qos.durability = qos.durability.max(asked.unwrap_or_default());

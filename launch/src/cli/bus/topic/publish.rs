@@ -12,15 +12,11 @@ use tidewire_qos::Qos;
 
 use super::offer;
 use super::value::{Encoded, PayloadEncoder};
-use crate::base::bus::{self, Bus};
-use crate::base::error::{Remedy, Usage};
-use crate::base::progress::Progress;
-use crate::base::stop::Stop;
-use crate::base::{output, time};
+use crate::base::output::{self, number};
+use crate::base::{Bus, Progress, Remedy, Stop, Usage, bus, time};
 use crate::cli::bus::ros::Names;
 use crate::cli::bus::written;
 
-/// `tidewire topic pub`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Topic name
@@ -28,8 +24,8 @@ pub struct Args {
     /// Type of its samples: a shipped one (`tidewire idl print`) or one from --types
     #[arg(value_name = "TYPE")]
     pub type_name: String,
-    /// The sample as JSON or YAML; members left out have their defaults. `-`, or nothing at a pipe:
-    /// JSON lines from standard input, each a sample
+    /// The sample as JSON or YAML; omitted members have their defaults. `-`, or no value with a pipe: one sample per JSON line of standard
+    /// input
     pub value: Option<String>,
     /// Samples per second; `inf`: as fast as readers take them [default: 1, from a pipe as they come]
     #[arg(short, long, value_name = "HZ")]
@@ -49,7 +45,7 @@ pub struct Args {
     /// Give up when there are not enough readers within this time [default: wait]
     #[arg(long, value_name = "TIME", value_parser = time::duration)]
     pub timeout: Option<Duration>,
-    /// Stay so long after the last sample, for late joiners of durable topics
+    /// Stay this long after the last sample, for late joiners of durable topics
     #[arg(long, value_name = "TIME", value_parser = time::duration, default_value = "0")]
     pub keep_alive: Duration,
     #[command(flatten)]
@@ -71,7 +67,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let values = Values::new(args)?;
     let endless = matches!(values, Values::One(_)) && args.times().is_none();
     let wanted = args.wait.unwrap_or(usize::from(!endless));
-    // A wrong value is told before anybody is waited for.
+    // Report an invalid value before waiting for readers.
     if let Values::One(text) = &values {
         args.make(&PayloadEncoder::new(&ty, bus::encoding(&qos))?, "VALUE", 1, text)?;
     }
@@ -109,25 +105,20 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         }));
     }
     let (written, unread) = (writer.written(), writer.unread());
-    let last_sample = match written::unread_suffix(&args.topic, written, unread, args.bus.domain) {
-        no_writer if unread > 0 && unread == written => no_writer,
-        some => format!(", {}{some}", many(readers as u64, "reader")),
+    let readers_note = match written::unread_suffix(&args.topic, written, unread, args.bus.domain) {
+        all_unread if unread > 0 && unread == written => all_unread,
+        some => format!(", {}{some}", number(readers as u64, "reader")),
     };
     output::say(&format!(
-        "{}: {} written{last_sample}{}",
+        "{}: {} written{readers_note}{}",
         args.topic,
-        many(written, if args.dispose { "dispose" } else { "sample" }),
+        number(written, if args.dispose { "dispose" } else { "sample" }),
         if acknowledged { "" } else { ", not all acknowledged within 5 s" }
     ));
     Ok(())
 }
 
-fn many(count: u64, what: &str) -> String {
-    format!("{} {what}{}", output::count(count), if count == 1 { "" } else { "s" })
-}
-
 impl Args {
-    /// The bus's name of the topic.
     pub fn on_bus(&self) -> String {
         self.names.on_bus(&self.topic)
     }
@@ -151,7 +142,6 @@ impl Args {
     }
 }
 
-/// Where samples come from.
 enum Values {
     One(String),
     Lines,
@@ -204,7 +194,7 @@ impl Values {
                 _ => writer.dispose(&encoded.payload, encoded.key, now_ns())?,
             }
             progress.show(|| {
-                let readers = many(writer.matched_readers() as u64, "reader");
+                let readers = number(writer.matched_readers() as u64, "reader");
                 format!("{} written, {readers}", output::count(writer.written()))
             });
             Ok(())
@@ -282,7 +272,7 @@ fn find_type(
         return Ok(ty);
     }
     let names = registry.names();
-    // People leave the modules out.
+    // Users often omit the modules.
     let last = |full: &str| full.rsplit(['/', ':']).next().unwrap_or(full).to_owned();
     let lasts: Vec<String> = names.iter().map(|full| last(full)).collect();
     let near = nearest(&last(name), lasts.iter().map(String::as_str));

@@ -25,7 +25,6 @@ pub fn json(segments: &[Segment]) -> Value {
     })
 }
 
-/// For people.
 pub fn say(segments: &[Segment]) {
     let (reserved, used) = sums(segments);
     if segments.is_empty() {

@@ -1,4 +1,4 @@
-//! What is counted of a topic's samples: how many, how large, how late, how regular.
+//! Statistics of a topic's samples: count, size, delay and jitter.
 
 use std::collections::VecDeque;
 
@@ -13,7 +13,7 @@ struct Observation {
     bytes: u64,
 }
 
-/// Figures of all samples since the first, or of the last so many.
+/// Statistics of all samples, or of a sliding window.
 #[derive(Debug, Default)]
 pub struct TopicStats {
     window: Option<usize>,
@@ -27,7 +27,6 @@ impl TopicStats {
         Self { window, ..Self::default() }
     }
 
-    /// Counts a sample.
     pub fn add(&mut self, sample: &Sample) {
         let seen = Observation {
             received: sample.info.reception_time,
@@ -48,7 +47,6 @@ impl TopicStats {
         self.all.samples
     }
 
-    /// The figures now.
     pub fn count(&self) -> Summary {
         match self.window {
             None => self.all.clone(),
@@ -61,7 +59,7 @@ impl TopicStats {
     }
 }
 
-/// Samples counted together.
+/// Statistics of a set of samples.
 #[derive(Clone, Debug, Default)]
 pub struct Summary {
     pub samples: u64,
@@ -103,7 +101,6 @@ impl Summary {
         ((self.samples - 1) as f64 / seconds, bytes / seconds)
     }
 
-    /// Mean payload size in bytes.
     pub fn mean_size(&self) -> f64 {
         self.bytes as f64 / self.samples.max(1) as f64
     }
@@ -132,7 +129,6 @@ impl SignedHistogram {
         }
     }
 
-    /// All that were counted.
     pub fn count(&self) -> u64 {
         self.above.count() + self.below.count()
     }
@@ -142,7 +138,7 @@ impl SignedHistogram {
         self.below.count()
     }
 
-    /// The least, in ns.
+    /// The minimum, in ns.
     pub fn min(&self) -> Option<i64> {
         (self.count() > 0).then_some(self.min)
     }
@@ -153,7 +149,7 @@ impl SignedHistogram {
         i64::try_from(mean).ok()
     }
 
-    /// The most, in ns.
+    /// The maximum, in ns.
     pub fn max(&self) -> Option<i64> {
         (self.count() > 0).then_some(self.max)
     }
@@ -201,7 +197,7 @@ mod tests {
         (0..=10).for_each(|i| stats.add(&sample(i * 100_000_000, 5_000, 100)));
         let count = stats.count();
         assert_eq!(count.rates(1_000_000_000), (10.0, 1000.0));
-        assert_eq!(count.rates(2_000_000_000), (5.0, 500.0), "nobody writes any more");
+        assert_eq!(count.rates(2_000_000_000), (5.0, 500.0), "the writer has stopped");
         assert_eq!((count.samples, count.smallest, count.mean_size()), (11, 100, 100.0));
         assert_eq!(TopicStats::new(None).count().rates(5), (0.0, 0.0));
     }

@@ -1,13 +1,10 @@
-//! Values as people type them: JSON or YAML text to payload bytes, errors pointing into the text.
-
-use std::fmt;
+//! Encodes JSON or YAML text as payloads. Errors point into the text.
 
 use tidewire_graph::{Document, GraphError, Problem};
 use tidewire_idl::{
     CdrError, CdrErrorKind, Codec, Encoding, InstanceState, KeyHash, KeyReader, TypeDescriptor,
 };
 
-/// Makes payloads of one type.
 pub struct PayloadEncoder {
     type_name: String,
     codec: Codec,
@@ -15,35 +12,25 @@ pub struct PayloadEncoder {
     encoding: Encoding,
 }
 
-/// A payload ready to be written.
 pub struct Encoded {
     pub payload: Vec<u8>,
     pub key: Option<KeyHash>,
     pub state: InstanceState,
 }
 
-/// Why a text is no value of the type.
-#[derive(Debug)]
+/// Why a text is not a value of the type.
+#[derive(Debug, thiserror::Error)]
 pub enum ValueError {
     /// It is neither JSON nor YAML, with places.
+    #[error("{0}")]
     Text(GraphError),
     /// It does not fit the type.
+    #[error("{0}")]
     Fit(Box<Problem>),
     /// The type has no key, or the key cannot be made.
+    #[error("{0}")]
     Key(String),
 }
-
-impl fmt::Display for ValueError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Text(error) => error.fmt(f),
-            Self::Fit(problem) => problem.fmt(f),
-            Self::Key(reason) => f.write_str(reason),
-        }
-    }
-}
-
-impl std::error::Error for ValueError {}
 
 impl PayloadEncoder {
     /// Payloads of `ty` in this encoding.
@@ -59,7 +46,6 @@ impl PayloadEncoder {
         })
     }
 
-    /// Whether the type has a key.
     pub fn keyed(&self) -> bool {
         self.keys.is_some()
     }
@@ -74,7 +60,7 @@ impl PayloadEncoder {
         Ok(Encoded { payload, key, state: InstanceState::Alive })
     }
 
-    /// The end of the instance whose key members `text` gives.
+    /// A dispose message for the instance whose key members `text` gives.
     pub fn dispose(&self, name: &str, line: usize, text: &str) -> Result<Encoded, ValueError> {
         let Some(keys) = &self.keys else {
             return Err(ValueError::Key(format!(
@@ -96,10 +82,10 @@ impl PayloadEncoder {
     }
 
     fn encode(&self, name: &str, line: usize, text: &str) -> Result<Vec<u8>, ValueError> {
-        // JSON is nearly YAML, but not quite: its escapes for characters beyond 16 bits are none of YAML's.
+        // JSON is not quite a subset of YAML, which has no surrogate-pair escapes.
         let json = serde_json::from_str(text);
         let document = || {
-            // Blank lines put the text where it came from.
+            // Blank lines keep the original line number.
             Document::parse(name, &("\n".repeat(line - 1) + text))
         };
         let json = match json {

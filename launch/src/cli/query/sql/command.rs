@@ -2,27 +2,24 @@
 
 use std::time::Duration;
 
-use crate::base::error::Usage;
-use crate::base::{output, time};
+use crate::base::{Usage, output, time};
 
-/// Each command and what it does.
 pub const NAMES: [(&str, &str); 13] = [
     ("d", "list topics and tables"),
-    ("d TABLE", "say what is in one"),
-    ("x", "show each value in a line of its own, or no longer"),
+    ("d TABLE", "describe a table"),
+    ("x", "toggle expanded output: one value per line"),
     ("chart [COLUMN]", "draw a column of numbers over time"),
-    ("watch [SECONDS]", "answer again and again until Ctrl-C; every 2 seconds if you do not say"),
-    ("g", "answer, as ; does"),
-    ("timing", "say how long answers take, or no longer"),
-    ("influxql", "go on in InfluxQL"),
-    ("sql", "go on in SQL"),
+    ("watch [SECONDS]", "repeat the query until Ctrl-C, by default every 2 seconds"),
+    ("g", "run the query, as ; does"),
+    ("timing", "toggle the timing of queries"),
+    ("influxql", "switch to InfluxQL"),
+    ("sql", "switch to SQL"),
     ("help", "show this"),
     ("?", "show this"),
     ("quit", "leave; so does Ctrl-D"),
     ("q", "leave"),
 ];
 
-/// What to do.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Command {
     List,
@@ -37,10 +34,10 @@ pub enum Command {
     Quit,
 }
 
-/// Reads what stands behind the backslash.
+/// Parses the text after the backslash.
 pub fn read(words: &str) -> Result<Command, Usage> {
     let (name, rest) = words.split_once(char::is_whitespace).unwrap_or((words, ""));
-    // As people end statements.
+    // Users add a semicolon out of habit.
     let rest = rest.trim().trim_end_matches(';').to_owned();
     Ok(match name.trim_end_matches(';') {
         "d" | "dt" | "d+" if rest.is_empty() => Command::List,
@@ -67,7 +64,6 @@ pub fn read(words: &str) -> Result<Command, Usage> {
     })
 }
 
-/// All commands, and how statements are written.
 pub fn help() -> String {
     let rows = NAMES.iter().map(|(name, does)| vec![format!("\\{name}"), (*does).to_owned()]);
     let table = output::table(&["COMMAND", "WHAT IT DOES"], rows);

@@ -1,4 +1,4 @@
-//! What Tab offers: key words, and what the recording and the engine know.
+//! Tab completion of keywords, tables, columns and functions.
 
 use std::cell::RefCell;
 use std::time::{Duration, Instant};
@@ -15,23 +15,21 @@ use super::source::Source;
 use super::split::open;
 use crate::base::output::{self, plain};
 
-/// Key words of SQL that people type.
 const KEYWORDS: &str = "SELECT FROM WHERE GROUP BY ORDER HAVING LIMIT OFFSET AS ON USING JOIN LEFT INNER FULL CROSS ASOF \
                      MATCH_CONDITION WITH UNION ALL DISTINCT AND OR NOT NULL IS IN LIKE BETWEEN CASE WHEN THEN ELSE END OVER \
                      PARTITION WINDOW ROWS RANGE PRECEDING CURRENT ROW INTERVAL ASC DESC SHOW TABLES DESCRIBE EXPLAIN ANALYZE \
                      CAST FILTER TRUE FALSE";
 
-/// How long names are kept: a recording may grow meanwhile.
+/// How long names are cached. The recording may grow meanwhile.
 const CACHE_TTL: Duration = Duration::from_secs(10);
 
-/// Behind these stands a table.
+/// A table name follows these keywords.
 const BEFORE_TABLES: [&str; 3] = ["from", "join", "describe"];
 
-/// Each begins a part of a statement.
+/// Each of these keywords starts a clause.
 const CLAUSES: [&str; 9] =
     ["select", "from", "join", "on", "where", "by", "having", "limit", "describe"];
 
-/// Completes words.
 pub struct NameCompleter {
     source: Source,
     known: RefCell<Option<(Instant, Names)>>,
@@ -42,9 +40,9 @@ pub struct NameCompleter {
 #[derive(Clone, Default)]
 struct Names {
     tables: Vec<String>,
-    /// Tables that stand for others.
+    /// The tables that are rollups.
     rollups: Vec<String>,
-    /// With their tables.
+    /// Pairs of table and column.
     columns: Vec<(String, String)>,
     functions: Vec<String>,
 }
@@ -54,12 +52,12 @@ impl NameCompleter {
         Self { source, known: RefCell::default(), typed: String::new() }
     }
 
-    /// Takes the lines that stand before the one that comes next.
+    /// Sets the previous lines of the statement.
     pub fn follow(&mut self, typed: &str) {
         typed.clone_into(&mut self.typed);
     }
 
-    /// What there is now. What cannot be asked is not offered.
+    /// The current names. Those of a failed query are missing.
     fn known(&self) -> Names {
         let mut kept = self.known.borrow_mut();
         if let Some((since, known)) = &*kept
@@ -92,13 +90,13 @@ impl NameCompleter {
     }
 }
 
-/// What a word may have. A dot leads from a table to its column.
+/// Whether a character may be part of a name. A dot separates table and column.
 fn is_word(c: char) -> bool {
     c.is_alphanumeric() || "_.".contains(c)
 }
 
 impl Names {
-    /// Where the word at the end of a text begins, and what it may become. `rest` is what stands behind the cursor.
+    /// The start of the word at the end of `text`, and its completions. `rest` is the text after the cursor.
     fn offer(&self, text: &str, rest: &str) -> (usize, Vec<String>) {
         let quote = match open(text, false) {
             Some(at) if text[at..].starts_with('"') => Some(at),
@@ -113,7 +111,7 @@ impl Names {
             }
             _ => names,
         };
-        // Names of topics have slashes, which divide elsewhere.
+        // A slash is part of a topic name, and a division elsewhere.
         let path = text.trim_end_matches(|c| is_word(c) || "/-".contains(c)).len();
         let start = quote.unwrap_or(path);
         if wants_table(&text[..start]) {
@@ -143,7 +141,7 @@ impl Names {
         if quote.is_some() || is_of_quoted {
             return (start, closed(begin(columns, named)));
         }
-        // All that there is would be too much to read.
+        // A list of all names would be too long.
         if named.is_empty() {
             return match part(&text[..start].to_lowercase()) {
                 Some("select" | "on" | "where" | "by" | "having") => (start, begin(columns, "")),
@@ -155,17 +153,16 @@ impl Names {
     }
 }
 
-/// The words of a statement.
 fn words(text: &str) -> impl DoubleEndedIterator<Item = &str> {
     text.split(|c: char| !is_word(c)).filter(|word| !word.is_empty())
 }
 
-/// The part of a statement that a text in small letters ends in.
+/// The clause in which a lower-case text ends.
 fn part(text: &str) -> Option<&str> {
     words(text).rfind(|word| CLAUSES.contains(word))
 }
 
-/// Whether a table comes next: behind FROM and the like, and behind each comma there.
+/// Whether a table comes next: after FROM and the like, and after each comma in that clause.
 fn wants_table(before: &str) -> bool {
     let before = before.trim_end().to_lowercase();
     if before.ends_with(',') {
@@ -175,7 +172,7 @@ fn wants_table(before: &str) -> bool {
     before.ends_with("\\d") || last.is_some_and(|word| BEFORE_TABLES.contains(&word))
 }
 
-/// Whether a statement names a table. Both are in small letters.
+/// Whether a statement names a table. Both are in lower case.
 fn mentions(statement: &str, table: &str) -> bool {
     statement.match_indices(table).any(|(at, _)| {
         let rest = &statement[at + table.len()..];
@@ -184,7 +181,7 @@ fn mentions(statement: &str, table: &str) -> bool {
     })
 }
 
-/// Those that begin with what was typed, in order.
+/// The names that start with `typed`, sorted.
 fn begin(names: impl Iterator<Item = String>, typed: &str) -> Vec<String> {
     let typed = typed.trim_start_matches('"').to_lowercase();
     let fits = |name: &String| name.trim_start_matches('"').to_lowercase().starts_with(&typed);
@@ -194,7 +191,7 @@ fn begin(names: impl Iterator<Item = String>, typed: &str) -> Vec<String> {
     names
 }
 
-/// A name as SQL wants it. Those of columns may have large letters.
+/// A name, quoted if SQL requires that. Column names may have upper-case letters.
 fn written(name: &str, is_quoted: bool, is_column: bool) -> String {
     let is_plain = |c: char| {
         c.is_ascii_lowercase()
@@ -227,7 +224,7 @@ impl Completer for NameCompleter {
             return Ok((word - 1 - self.typed.len(), names));
         }
         let (start, names) = self.known().offer(&text, &line[cursor..]);
-        // What began in a line before cannot be changed any more.
+        // A word that started on an earlier line cannot be changed.
         Ok(start.checked_sub(self.typed.len()).map_or((cursor, Vec::new()), |at| (at, names)))
     }
 }
@@ -310,7 +307,7 @@ mod tests {
         ] {
             assert_eq!(completed(before), r#""on" level"#, "{before}");
         }
-        // Nobody knows yet of which table.
+        // The table is not known yet.
         let offered = completed("select |");
         assert!(offered.contains("motorCurrent") && !offered.contains("count_level"), "{offered}");
         assert_eq!(completed("select * from tank, pu|"), "select * from tank, pump");

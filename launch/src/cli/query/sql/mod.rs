@@ -1,4 +1,4 @@
-//! `tidewire sql`: a recording or a server asked by hand, statement after statement.
+//! `tidewire sql`: an interactive shell for a recording or a server.
 
 mod command;
 mod complete;
@@ -22,18 +22,15 @@ use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::{Format, clean_up_on_signals};
-use crate::base::error::{self, AlreadyReported, Usage};
-use crate::base::output;
-use crate::base::screen::Screen;
+use crate::base::{AlreadyReported, Screen, Usage, error, output, process};
 use command::Command;
 use complete::NameCompleter;
 use source::{Source, SourceArgs};
 use split::{Typed, open, split};
 
-/// Rows of an answer that a terminal gets.
+/// A terminal shows at most this many rows of a result.
 const MAX_TERMINAL_ROWS: usize = 1000;
 
-/// `tidewire sql`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  tidewire sql -d run1\n  \
                   tidewire sql --server http://plant.example:8080 --token-file token\n  \
@@ -44,12 +41,11 @@ const MAX_TERMINAL_ROWS: usize = 1000;
 pub struct Args {
     #[command(flatten)]
     pub source_args: SourceArgs,
-    /// How to print answers
+    /// Format of results
     #[arg(short, long, value_enum, default_value_t = Format::Table)]
     pub format: Format,
 }
 
-/// Reads statements until there are no more.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let source = args.source_args.open(json)?;
     let is_typed = io::stdin().is_terminal() && io::stdout().is_terminal();
@@ -92,20 +88,17 @@ struct Shell {
     runtime: Runtime,
     source: Source,
     format: tidewire_query::Format,
-    /// What is not whole yet.
     typed: String,
     influxql: bool,
     expanded: bool,
     timing: bool,
-    /// Rows to show.
     max_rows: Option<usize>,
-    /// The last statement, and its answer.
+    /// The last statement, and its result.
     latest: Option<(String, Option<Table>)>,
     failed: bool,
 }
 
 impl Shell {
-    /// Reads from a terminal.
     fn interact(&mut self, name: &str) -> anyhow::Result<()> {
         let config =
             Config::builder().completion_type(CompletionType::List).max_history_size(10_000);
@@ -120,7 +113,7 @@ impl Shell {
         let mut whole = String::new();
         loop {
             let language = if self.influxql { " influxql" } else { "" };
-            // As in psql, a quote or a comment that is open stands in the place of the line.
+            // As in psql, the prompt shows an open quote or comment.
             let sign = match open(&self.typed, self.influxql).map(|at| self.typed.as_bytes()[at]) {
                 None if self.typed.is_empty() => "=>",
                 None => "->",
@@ -161,7 +154,7 @@ impl Shell {
         if self.failed { Err(AlreadyReported.into()) } else { Ok(()) }
     }
 
-    /// Takes a line, and does what is whole by now.
+    /// Appends a line, and runs the statements and commands that are now complete.
     fn take(&mut self, line: &str) -> ControlFlow<()> {
         let word = line.trim().trim_end_matches(';');
         if self.typed.is_empty() && ["quit", "exit", "help"].contains(&word) {
@@ -257,7 +250,7 @@ impl Shell {
         let _ = error::report(error);
     }
 
-    /// Shows topics and tables, but for rollups of these.
+    /// Lists topics and tables, without their rollups.
     fn list(&mut self) -> anyhow::Result<()> {
         let Some(all) = self.wait("SHOW TABLES", false)? else { return Ok(()) };
         let count = all.len();
@@ -270,7 +263,7 @@ impl Shell {
         Ok(())
     }
 
-    /// Answers a statement and shows it. `None` if Ctrl-C came first.
+    /// Runs a statement and prints the result. `None` if Ctrl-C cancelled it.
     fn print(&mut self, text: &str, influxql: bool) -> anyhow::Result<Option<Table>> {
         let began = Instant::now();
         let Some(table) = self.wait(text, influxql)? else { return Ok(None) };
@@ -279,7 +272,7 @@ impl Shell {
         if self.timing {
             output::note(&format!("it took {}", output::micros(took.as_secs_f64() * 1e6)));
         }
-        // What there is comes before what is missing.
+        // Print the partial result before the error.
         if !table.damaged().is_empty() {
             table.clone().whole()?;
         }
@@ -300,7 +293,7 @@ impl Shell {
         }
     }
 
-    /// Waits for an answer, or until Ctrl-C.
+    /// Waits for a result, or until Ctrl-C.
     fn wait(&self, text: &str, influxql: bool) -> anyhow::Result<Option<Table>> {
         self.runtime.block_on(async {
             let mut stop = signal(SignalKind::interrupt())?;
@@ -314,7 +307,7 @@ impl Shell {
         })
     }
 
-    /// Answers the last statement until Ctrl-C.
+    /// Repeats the last statement until Ctrl-C.
     fn watch(&mut self, pause: Duration) -> anyhow::Result<()> {
         let (text, mut screen) = (self.latest()?.0.clone(), Screen::new());
         loop {
@@ -333,11 +326,8 @@ impl Shell {
     }
 }
 
-/// Where statements of earlier sessions are.
 fn history() -> Option<PathBuf> {
-    let state = std::env::var_os("XDG_STATE_HOME").map(PathBuf::from);
-    let usual = || Some(PathBuf::from(std::env::var_os("HOME")?).join(".local/state"));
-    let dir = state.filter(|dir| dir.is_absolute()).or_else(usual)?.join("tidewire");
+    let dir = process::xdg_dir("XDG_STATE_HOME", ".local/state")?;
     fs::create_dir_all(&dir).ok()?;
     Some(dir.join("sql_history"))
 }

@@ -1,6 +1,5 @@
-//! Answers on a terminal: one value in a line, and pictures.
+//! Results on a terminal: expanded output and charts.
 
-use crate::cli::analytics::chart::terminal;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -8,11 +7,11 @@ use serde_json::Value;
 use tidewire_query::Table;
 use tidewire_query::arrow::datatypes::DataType;
 
-use crate::base::error::Usage;
+use crate::base::Usage;
 use crate::base::output::{plain, plain_lines};
-use crate::cli::analytics::chart::Chart;
+use crate::cli::analytics::chart::{Chart, terminal};
 
-/// Pictures that are drawn at once.
+/// The most charts that are drawn for one result.
 const MAX_CHARTS: usize = 6;
 
 /// Each row as lines of a name and a value.
@@ -37,7 +36,7 @@ fn text(value: &Value) -> String {
     }
 }
 
-/// A column of numbers over time: the one that is named, or the first. Rows whose texts differ get pictures of their own.
+/// Charts the named numeric column, or the first, over time. Each combination of string values gets its own chart.
 pub fn chart(table: &Table, column: &str) -> Result<String, Usage> {
     let kinds = table.schema().fields().iter().map(|field| field.data_type());
     let kinds: Vec<&DataType> = kinds.collect();
@@ -84,7 +83,7 @@ pub fn chart(table: &Table, column: &str) -> Result<String, Usage> {
     Ok(out)
 }
 
-/// A time as answers write it, in ns.
+/// Parses a time of a result into ns.
 fn moment(text: &str) -> Option<i64> {
     let whole: jiff::Timestamp = match text.parse() {
         Ok(time) => time,

@@ -1,4 +1,4 @@
-//! Who answers: a recording on this machine, or a server.
+//! Where queries run: on a local recording, or on a server.
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -11,19 +11,19 @@ use tidewire_graph::parse_size;
 use tidewire_query::{Engine, Format, QueryError, Table};
 use tokio::sync::oneshot;
 
-use crate::base::error::Usage;
+use crate::base::Usage;
 use crate::cli::recording::import_cache;
 
-/// The longest that a server takes for an answer, and a little more.
+/// Slightly more than the server's own query timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(330);
 
-/// Whom to ask.
+/// The options that select the recording or server.
 #[derive(Clone, Debug, clap::Args)]
 pub struct SourceArgs {
     /// Folder of the recording, or a file that can be imported
     #[arg(short, long, value_name = "DIR", required_unless_present = "server")]
     pub dir: Option<PathBuf>,
-    /// Ask a server (`tidewire serve`) instead, such as http://plant.example:8080
+    /// Query a server (`tidewire serve`) instead, such as http://plant.example:8080
     #[arg(long, value_name = "URL", conflicts_with = "dir")]
     pub server: Option<String>,
     /// Token for the server; other users of this machine can see it in a command line
@@ -32,15 +32,14 @@ pub struct SourceArgs {
     /// File that holds the token for the server
     #[arg(long, value_name = "FILE", requires = "server")]
     pub token_file: Option<PathBuf>,
-    /// Certificates (PEM) that may sign the server's [default: the public authorities]
+    /// CA certificates (PEM) for the server [default: the public authorities]
     #[arg(long, value_name = "FILE", requires = "server")]
     pub ca_file: Option<PathBuf>,
-    /// Memory a statement may take, e.g. 2GiB [default: half of what is free]
+    /// Memory limit of a query, such as 2GiB [default: half of the free memory]
     #[arg(long, value_name = "SIZE", value_parser = memory, conflicts_with = "server")]
     pub memory: Option<usize>,
 }
 
-/// Who answers.
 #[derive(Clone)]
 pub enum Source {
     Folder(Arc<Engine>),
@@ -48,7 +47,7 @@ pub enum Source {
 }
 
 impl SourceArgs {
-    /// Opens the recording, or gets ready to ask the server.
+    /// Opens the recording, or creates a client for the server.
     pub fn open(&self, json: bool) -> anyhow::Result<Source> {
         if let Some(server) = &self.server {
             let options = ClientOptions {
@@ -74,7 +73,7 @@ impl SourceArgs {
         Ok(Source::Folder(Arc::new(engine)))
     }
 
-    /// What it is called before the cursor.
+    /// The name in the prompt.
     pub fn name(&self) -> String {
         match (&self.server, &self.dir) {
             (Some(server), _) => server.split("://").last().unwrap_or_default().to_owned(),
@@ -89,7 +88,7 @@ impl SourceArgs {
 }
 
 impl Source {
-    /// Answers a statement. SQL over a recording stops when nobody waits for it any more.
+    /// Runs a statement. Dropping the future cancels SQL over a recording.
     pub async fn ask(&self, text: &str, influxql: bool) -> anyhow::Result<Table> {
         if let (Self::Folder(engine), false) = (self, influxql) {
             return Ok(engine.ask(text).await?);
@@ -100,7 +99,7 @@ impl Source {
         received.await?
     }
 
-    /// Answers on this thread.
+    /// Runs a statement on this thread.
     pub fn answer(&self, text: &str, influxql: bool) -> anyhow::Result<Table> {
         match self {
             Self::Folder(engine) if influxql => Ok(engine.influxql_past_damage(text)?),
@@ -115,7 +114,7 @@ impl Source {
     }
 }
 
-/// Writes what a server answers: CSV and JSON as they come.
+/// Writes the result of a query to a server. CSV and JSON are streamed.
 pub fn write(
     client: &Client,
     text: &str,
@@ -137,17 +136,16 @@ pub fn write(
     Ok(())
 }
 
-/// What cannot be asked of a server.
 pub fn no_influxql() -> anyhow::Error {
-    Usage("--server takes SQL; questions in InfluxQL go to its address /query".into()).into()
+    Usage("--server takes SQL; InfluxQL queries go to its path /query".into()).into()
 }
 
 /// Memory of `512MiB`, `2G` or plain bytes.
 fn memory(text: &str) -> Result<usize, String> {
     let bytes = parse_size(text).and_then(|bytes| usize::try_from(bytes).ok());
-    // A sort that goes on in files needs some of it for reading them back.
+    // A sort that spills to disk needs memory to merge its files.
     bytes.filter(|bytes| *bytes >= 32 << 20).ok_or_else(|| {
-        format!("`{text}` is no size of 32 MiB or more; write for example 512MiB or 2GiB")
+        format!("`{text}` is not a size of 32 MiB or more; write for example 512MiB or 2GiB")
     })
 }
 

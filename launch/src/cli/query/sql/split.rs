@@ -1,6 +1,6 @@
 //! Where a statement ends, and where a command begins.
 
-/// What was typed whole.
+/// A complete statement or command.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Typed {
     /// Without its semicolon.
@@ -9,13 +9,13 @@ pub enum Typed {
     Command { about: String, words: String },
 }
 
-/// Takes what is whole off the front of a text. A statement ends at `;`, a command with its line. In InfluxQL a backslash is a
-/// command only where a statement would begin.
+/// Removes the complete statements and commands from the front of a text. A statement ends at `;`, a command with its line. In InfluxQL a
+/// backslash starts a command only where a statement would begin.
 pub fn split(text: &mut String, influxql: bool) -> Vec<Typed> {
     let (mut found, mut from, mut rest) = (Vec::new(), 0, 0);
     let bytes = text.as_bytes();
     while rest < bytes.len() {
-        // Only asked where a character begins.
+        // Only called at character boundaries.
         let own = |from: usize| &text[from..rest];
         let next = match bytes[rest] {
             _ if has_end(text, rest) => behind(text, rest, influxql),
@@ -35,7 +35,7 @@ pub fn split(text: &mut String, influxql: bool) -> Vec<Typed> {
             }
             _ => Some(rest + 1),
         };
-        // A quote or comment that goes on in the next line.
+        // A quote or comment that continues on the next line.
         let Some(next) = next else { break };
         rest = next;
     }
@@ -46,7 +46,7 @@ pub fn split(text: &mut String, influxql: bool) -> Vec<Typed> {
     found
 }
 
-/// Where a text breaks off within quotes or a comment, if it does: the place of their beginning.
+/// The start of the quote or comment that is still open at the end of a text, if any.
 pub fn open(text: &str, influxql: bool) -> Option<usize> {
     let (mut at, mut begun, mut ended) = (0, 0, 0);
     while at < text.len() {
@@ -66,13 +66,13 @@ pub fn open(text: &str, influxql: bool) -> Option<usize> {
     None
 }
 
-/// Whether something begins at a place that has an end of its own: a text in quotes, or a comment.
+/// Whether a quote or a comment starts at `at`.
 fn has_end(text: &str, at: usize) -> bool {
     let rest = &text.as_bytes()[at..];
     [&b"'"[..], b"\"", b"--", b"/*"].iter().any(|begin| rest.starts_with(begin))
 }
 
-/// Behind that end. `None` if it is not there yet.
+/// The position after its end; `None` if it is still open.
 fn behind(text: &str, at: usize, influxql: bool) -> Option<usize> {
     let skip = |end: &str| text[at + 1..].find(end).map(|found| at + 1 + found + end.len());
     match text.as_bytes()[at] {
@@ -82,7 +82,7 @@ fn behind(text: &str, at: usize, influxql: bool) -> Option<usize> {
     }
 }
 
-/// Behind the quote that ends a text.
+/// The position after the closing quote.
 fn closing(bytes: &[u8], at: usize, quote: u8, escapes: bool) -> Option<usize> {
     let mut at = at + 1;
     while at < bytes.len() {
@@ -96,7 +96,7 @@ fn closing(bytes: &[u8], at: usize, quote: u8, escapes: bool) -> Option<usize> {
     None
 }
 
-/// Whether a text asks nothing: it is empty, or has only comments.
+/// Whether a text is empty or has only comments.
 fn is_blank(text: &str) -> bool {
     let mut text = text.trim_start();
     while let Some((end, from)) = match text {

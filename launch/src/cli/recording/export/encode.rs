@@ -1,4 +1,4 @@
-//! The kinds of files that rows leave in.
+//! The file formats for rows.
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -13,7 +13,6 @@ use tidewire_query::{Encoder, Encoding};
 
 use super::lines::Lines;
 
-/// A kind of file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Format {
     /// For pandas, Polars, DuckDB
@@ -31,7 +30,7 @@ pub enum Format {
 }
 
 impl Format {
-    /// What a file's name says.
+    /// The format that a file's extension names.
     pub fn of(path: &Path) -> Option<Self> {
         let ending = path.extension()?.to_str()?.to_lowercase();
         Some(match &*ending {
@@ -45,7 +44,6 @@ impl Format {
         })
     }
 
-    /// How a name ends that says so.
     pub fn ending(self) -> &'static str {
         match self {
             Self::Parquet => "parquet",
@@ -57,7 +55,6 @@ impl Format {
         }
     }
 
-    /// Whether the file says which columns are tags.
     pub fn has_tags(self) -> bool {
         matches!(self, Self::Parquet | Self::Arrow | Self::Lp)
     }
@@ -71,7 +68,7 @@ pub enum Writer {
 }
 
 impl Writer {
-    /// For rows of these columns. `measurement` is what lines call the table.
+    /// A writer for rows of this schema. `measurement` names the table in line protocol.
     pub fn new(
         format: Format,
         file: File,
@@ -99,7 +96,7 @@ impl Writer {
         Ok(Self::Plain(Encoder::new(encoding, schema)?, file))
     }
 
-    /// Adds rows, and says how many of them the file cannot have.
+    /// Writes rows, and returns how many of them the format cannot represent.
     pub fn put(&mut self, batch: &RecordBatch) -> anyhow::Result<u64> {
         match self {
             Self::Plain(encoder, file) => file.write_all(&encoder.put(batch)?)?,
@@ -109,7 +106,6 @@ impl Writer {
         Ok(0)
     }
 
-    /// Writes what is left.
     pub fn end(self) -> anyhow::Result<()> {
         match self {
             Self::Plain(encoder, mut file) => {

@@ -12,7 +12,7 @@ use tidewire_query::arrow::util::display::array_value_to_string;
 
 use super::rows::is_tag;
 
-/// Writes lines of one measurement, below one that says what their times count.
+/// Writes the lines of one measurement, after a header that gives the unit of their timestamps.
 pub struct Lines {
     measurement: String,
     columns: Vec<(String, Role)>,
@@ -26,7 +26,7 @@ enum Role {
 }
 
 impl Lines {
-    /// For rows of these columns. The one called `time` is the time.
+    /// A writer for rows of this schema. The column `time` is the timestamp.
     pub fn new(measurement: &str, schema: &Schema, out: &mut dyn Write) -> io::Result<Self> {
         writeln!(out, "{NANOSECONDS}")?;
         let columns = schema.fields().iter().map(|field| {
@@ -42,7 +42,7 @@ impl Lines {
         Ok(Self { measurement: measurement.to_owned(), columns: columns.collect() })
     }
 
-    /// Writes rows, and says how many have no value or no time: there are no such lines.
+    /// Writes rows, and returns how many were skipped because they have no value or no time.
     pub fn write(&self, batch: &RecordBatch, out: &mut dyn Write) -> io::Result<u64> {
         let mut left_out = 0;
         for row in 0..batch.num_rows() {

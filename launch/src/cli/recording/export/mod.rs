@@ -1,4 +1,4 @@
-//! `tidewire export`: topics and tables of a recording into files that others read.
+//! `tidewire export`: writes topics and tables of a recording in other formats.
 
 mod encode;
 mod lines;
@@ -17,11 +17,10 @@ use tidewire_viewer::Recorded;
 use super::import::{left, print_left_out};
 use super::import_cache;
 use super::period::Period;
+use crate::base::Progress;
 use crate::base::output::{self, count};
-use crate::base::progress::Progress;
 use encode::Format;
 
-/// `tidewire export`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  tidewire export -d run1 -o run1.mcap\n  \
                   tidewire export -d run1 -o arm.mcap --topic imu --topic joint_states\n  \
@@ -34,26 +33,25 @@ pub struct Args {
     /// Folder of the recording, or a file that can be imported
     #[arg(short, long, value_name = "DIR")]
     pub dir: PathBuf,
-    /// The file to write. Its name says what it is: .mcap, .rrd, .parquet, .arrow, .csv, .json, .jsonl or .lp
+    /// The file to write. Its extension selects the format: .mcap, .rrd, .parquet, .arrow, .csv, .json, .jsonl or .lp
     #[arg(short, long, value_name = "FILE")]
     pub output: PathBuf,
-    /// Only this topic or table; may be given again
+    /// Only this topic or table (repeatable)
     #[arg(long, visible_alias = "table", value_name = "TOPIC")]
     pub topic: Vec<String>,
-    /// Write the answer to this SQL statement
+    /// Write the result of this SQL query
     #[arg(long, value_name = "STATEMENT", conflicts_with_all = ["topic", "from", "to", "order"])]
     pub sql: Option<String>,
     /// Write each topic and table to a file of its own, in the folder that --output names
     #[arg(long, value_enum, conflicts_with = "sql")]
     pub format: Option<Format>,
-    /// Write a bag of ROS 2: --output names a new folder for an MCAP file and metadata.yaml
+    /// Write a ROS 2 bag: --output names a new folder for an MCAP file and metadata.yaml
     #[arg(long, conflicts_with_all = ["sql", "format"])]
     pub bag: bool,
     #[command(flatten)]
     pub period: Period,
 }
 
-/// Writes it.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let args = &Args { dir: import_cache::folder(&args.dir, json)?, ..args.clone() };
     match (args.format, Format::of(&args.output)) {
@@ -61,7 +59,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         (Some(format), _) => rows::all(args, format, json),
         (None, Some(format)) => rows::one(args, format, json),
         (None, None) if args.sql.is_some() => anyhow::bail!(
-            "{}: a name that ends in .parquet, .arrow, .csv, .json or .jsonl says how to write the answer",
+            "{}: for a query result, use a name that ends in .parquet, .arrow, .csv, .json or .jsonl",
             args.output.display()
         ),
         (None, None)
@@ -81,7 +79,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     }
 }
 
-/// Every number as a point of a curve in Rerun, and the messages of ROS 2 as what they are.
+/// Writes a Rerun file: numbers as curves, and ROS 2 messages as images and shapes.
 fn curves(args: &Args, json: bool) -> anyhow::Result<()> {
     let (reader, file, (from, to)) = (open(args)?, &args.output, args.period.times()?);
     let chosen = rows::chosen(&reader, &args.topic)?;
@@ -105,7 +103,7 @@ fn curves(args: &Args, json: bool) -> anyhow::Result<()> {
     }
     let what = chosen.iter().map(|source| &*source.title).collect::<Vec<_>>().join(", ");
     let how = if reader.topics().iter().any(|it| it.meta.is_ros()) {
-        ", or as pictures and shapes"
+        ", or as images and shapes"
     } else {
         ""
     };
@@ -115,7 +113,7 @@ fn curves(args: &Args, json: bool) -> anyhow::Result<()> {
         output::plain(&what)
     ));
     output::note(
-        "texts and long sequences that Rerun cannot show are left out: MCAP and Parquet files have all",
+        "strings and long sequences that Rerun cannot show are left out: MCAP and Parquet files have all",
     );
     if unknown > 0 {
         output::note(&format!(
@@ -126,7 +124,7 @@ fn curves(args: &Args, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The recording, in the order of the options.
+/// Opens the recording with the time order that the options select.
 fn open(args: &Args) -> anyhow::Result<StoreReader> {
     let mut reader = StoreReader::open(&args.dir)?;
     let is_meant =

@@ -1,4 +1,4 @@
-//! Tables, topics and answers as tables of other programs.
+//! Exports tables, topics and query results as rows.
 
 use std::collections::{BTreeSet, HashSet};
 use std::fs;
@@ -15,22 +15,19 @@ use tidewire_store::{Order, StoreReader, TableName};
 
 use super::Args;
 use super::encode::{Format, Writer};
-use crate::base::error;
 use crate::base::output::{self, count};
-use crate::base::progress::Progress;
+use crate::base::{Progress, error};
 
-/// How InfluxDB 3 says that a column is a tag.
+/// The field metadata with which InfluxDB 3 marks a tag column.
 const TAG: (&str, &str) = ("iox::column::type", "iox::column_type::tag");
 
-/// What can be written.
 pub struct Source {
     /// As SQL calls it.
     pub title: String,
-    /// The table, if it is no topic.
+    /// The table, if it is not a topic.
     table: Option<TableName>,
 }
 
-/// What was written.
 struct Written {
     file: PathBuf,
     table: Option<String>,
@@ -38,11 +35,11 @@ struct Written {
     left_out: u64,
     /// Parts of the recording that could not be read.
     damaged: u64,
-    /// Tags that the file does not tell from other texts.
+    /// Tags that the format cannot distinguish from other strings.
     tags: Vec<String>,
 }
 
-/// One table, topic or answer.
+/// Exports one table, topic or query result.
 pub fn one(args: &Args, format: Format, json: bool) -> anyhow::Result<()> {
     let reader = StoreReader::open(&args.dir)?;
     let source = match &args.sql {
@@ -183,7 +180,6 @@ fn write(
     })
 }
 
-/// The columns that tell series apart.
 fn tags(
     engine: &Engine,
     reader: &StoreReader,
@@ -214,7 +210,6 @@ fn marked(schema: &SchemaRef, tags: &BTreeSet<String>) -> SchemaRef {
     Arc::new(Schema::new(fields.collect::<Vec<_>>()))
 }
 
-/// Whether a column has that mark.
 pub fn is_tag(field: &Field) -> bool {
     field.metadata().get(TAG.0).is_some_and(|role| role == TAG.1)
 }

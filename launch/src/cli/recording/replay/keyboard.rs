@@ -1,4 +1,4 @@
-//! Keys that steer a running replay, those of `ros2 bag play` among them.
+//! Keyboard controls of a replay, including those of `ros2 bag play`.
 
 use std::io::{IsTerminal, stdin};
 use std::sync::Arc;
@@ -14,19 +14,16 @@ use signal_hook::iterator::{Handle, Signals};
 use signal_hook::low_level::{emulate_default_handler, exit};
 use tidewire_replay::{Command, Controls};
 
-use crate::base::stop::Stop;
+use crate::base::Stop;
 
-/// What the keys do, in a line.
 pub const HELP: &str = "space: pause; up, down: rate; left, right: 5 s, PgUp, PgDn: 1 min; in a pause s or right: next sample";
 
 /// A tenth faster or slower.
 const RATE_FACTOR: f64 = 1.1;
-/// Seconds that an arrow goes.
 const ARROW_SEEK_S: f64 = 5.0;
-/// Seconds that a page goes.
 const PAGE_SEEK_S: f64 = 60.0;
 
-/// Between two looks at whether it is over, or whether the terminal is ours.
+/// How often the reader checks for the end, and whether it owns the terminal.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Reads keys as they are pressed. Dropping it leaves the terminal as it was.
@@ -39,7 +36,7 @@ pub struct Keyboard {
 }
 
 impl Keyboard {
-    /// `None` where standard input is no terminal. `paused` says how the replay is.
+    /// `None` if standard input is not a terminal. `paused` mirrors the state of the replay.
     pub fn new(controls: &Controls, paused: &Arc<AtomicBool>) -> anyhow::Result<Option<Self>> {
         let Some(terminal) = Terminal::of_input() else { return Ok(None) };
         let terminal = Arc::new(terminal);
@@ -58,7 +55,7 @@ impl Keyboard {
             let terminal = terminal.clone();
             move || {
                 while !ended.load(Ordering::Relaxed) {
-                    // After Ctrl-Z it may go on in the background, or come back.
+                    // After Ctrl-Z the process may continue in the background, or return to the foreground.
                     if !terminal.is_ours() {
                         std::thread::sleep(POLL_INTERVAL);
                         continue;
@@ -98,7 +95,7 @@ impl Drop for Keyboard {
     fn drop(&mut self) {
         self.ended.store(true, Ordering::Relaxed);
         self.signals.close();
-        // Half a key has its reader wait for the rest, however long that takes.
+        // An incomplete escape sequence blocks the reader indefinitely.
         let until = Instant::now() + 4 * POLL_INTERVAL;
         while Instant::now() < until && !self.threads.iter().all(JoinHandle::is_finished) {
             std::thread::sleep(Duration::from_millis(1));
@@ -107,7 +104,7 @@ impl Drop for Keyboard {
     }
 }
 
-/// The terminal of standard input, and how it was.
+/// The terminal of standard input, and its original settings.
 struct Terminal(Termios);
 
 impl Terminal {
@@ -118,12 +115,12 @@ impl Terminal {
         tcgetattr(stdin()).ok().map(Self)
     }
 
-    /// Whether this process may read from it: others are stopped when they try.
+    /// Whether this process is in the foreground. A background process is stopped when it reads.
     fn is_ours(&self) -> bool {
         tcgetpgrp(stdin()).is_ok_and(|group| group == getpgrp())
     }
 
-    /// Keys come at once and are not shown. Ctrl-C and the end of lines stay what they are.
+    /// Turns off line buffering and echo. Ctrl-C and newline handling are unchanged.
     fn take(&self) {
         let Ok(mut now) = tcgetattr(stdin()) else { return };
         let line_by_line = LocalModes::ICANON | LocalModes::ECHO;
@@ -145,7 +142,7 @@ fn pressed() -> Option<KeyCode> {
     match event::poll(POLL_INTERVAL) {
         Ok(true) => {}
         Ok(false) => return None,
-        // The terminal has gone, perhaps: it must not keep a processor busy.
+        // The terminal may be gone: avoid a busy loop.
         Err(_) => {
             std::thread::sleep(POLL_INTERVAL);
             return None;

@@ -11,16 +11,11 @@ use tidewire_replay::{Controls, Progress as Now, Remap, ReplayError, ReplayOptio
 
 use super::import_cache;
 use super::period::Period;
-use crate::base::bus::Bus;
-use crate::base::error::{self, Usage};
-use crate::base::output;
-use crate::base::progress::Progress;
-use crate::base::stop::Stop;
+use crate::base::{Bus, Progress, Stop, Usage, error, output};
 use crate::cli::bus::ros::Names;
 use crate::kinds::replay;
 use keyboard::Keyboard;
 
-/// `tidewire replay`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire replay run1\n  tidewire replay run1 --rate 10 --topics vibration --remap \
@@ -31,12 +26,12 @@ use keyboard::Keyboard;
                   In a pause, s or right writes the next sample."
 )]
 pub struct Args {
-    /// Folder of the recording, or a file that can be imported; of several, samples come in the order of their times
+    /// Folder of the recording, or a file that can be imported; several are merged by time
     #[arg(required = true, value_name = "DIR")]
     pub dirs: Vec<PathBuf>,
     #[command(flatten)]
     pub params: replay::Params,
-    /// Read no keys
+    /// Do not read keys
     #[arg(long)]
     pub disable_keyboard_controls: bool,
     #[command(flatten)]
@@ -47,11 +42,10 @@ pub struct Args {
     pub bus: Bus,
 }
 
-/// Plays until the end or Ctrl-C.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     if args.params.rate.is_nan() || args.params.rate <= 0.0 {
         return Err(Usage(format!(
-            "--rate {} makes no sense: give how many times faster than recorded",
+            "--rate {} is not valid: give how many times faster than recorded",
             args.params.rate
         ))
         .into());
@@ -74,7 +68,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     };
     if args.params.start_paused && keyboard.is_none() && args.params.control.is_none() {
         let text =
-            "--start-paused: nobody could end the pause, as no keys are read; add --control TOPIC";
+            "--start-paused: nothing could end the pause, as no keys are read; add --control TOPIC";
         return Err(Usage(text.to_owned()).into());
     }
     if args.params.clock.is_none() && args.params.clock_topic != ROS_CLOCK {
@@ -159,7 +153,6 @@ fn options(args: &Args, controls: &Controls, json: bool) -> anyhow::Result<Repla
     })
 }
 
-/// The line of a running replay.
 fn status_line(now: &Now) -> String {
     format!(
         "{:.1} of {:.1} s  x{:.2}  {}  {} samples, {:.0}/s",
@@ -172,7 +165,7 @@ fn status_line(now: &Now) -> String {
     )
 }
 
-/// How well the samples kept their times.
+/// The timing error of the samples.
 fn timing(summary: &Summary) -> String {
     let all = (summary.timing_us_p50, summary.timing_us_p99, summary.timing_us_max);
     let (Some(p50), Some(p99), Some(max)) = all else { return String::new() };

@@ -1,4 +1,4 @@
-//! Whole lines of files and pipes, as many at a time as are there.
+//! Reads files and pipes in chunks of whole lines.
 
 use std::fs::File;
 use std::io::Read;
@@ -9,17 +9,16 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use anyhow::Context;
 use tidewire_line::{Found, Search};
 
-/// Bytes that are read at once.
 const READ_BYTES: usize = 256 << 10;
-/// Bytes that are handed on at once, if so many are there.
+/// Available lines are merged into chunks up to this size.
 const MAX_CHUNK_BYTES: usize = 1 << 20;
-/// No line is longer: a quote is missing.
+/// A longer line has an unclosed quote.
 const MAX_LINE_BYTES: usize = 16 << 20;
 
-/// What a thread reads while others send.
+/// Chunks that a thread reads ahead.
 pub struct Chunks {
     read: Receiver<anyhow::Result<Chunk>>,
-    /// What came after the last text and is not part of it.
+    /// The chunk after the last one, if it could not be merged with it.
     next: Option<anyhow::Result<Chunk>>,
 }
 
@@ -29,7 +28,6 @@ pub struct Chunk {
     pub source: Arc<str>,
     /// The number of the first line, from 1.
     pub line: u64,
-    /// The lines.
     pub bytes: Vec<u8>,
 }
 
@@ -84,7 +82,7 @@ impl Chunks {
     }
 }
 
-/// Hands on whole lines until the source ends; `None` when nobody wants more, or it failed.
+/// Sends whole lines until the source ends; `None` if reading failed or the receiver is gone.
 fn lines((name, mut source): Source, send: &SyncSender<anyhow::Result<Chunk>>) -> Option<()> {
     let (mut bytes, mut buffer, mut search) = (Vec::new(), vec![0; READ_BYTES], Search::default());
     let mut line = 1;
@@ -118,7 +116,7 @@ fn lines((name, mut source): Source, send: &SyncSender<anyhow::Result<Chunk>>) -
             end += length + 1;
             search = Search::default();
         }
-        // The server refuses what is longer than any line.
+        // The server rejects the overlong line.
         if bytes.len() - end > MAX_LINE_BYTES {
             end = bytes.len();
             search = Search::default();
@@ -131,7 +129,7 @@ fn lines((name, mut source): Source, send: &SyncSender<anyhow::Result<Chunk>>) -
     }
 }
 
-/// Cuts whole lines into pieces of whole lines with at most so many bytes, if no line is longer.
+/// Splits whole lines into pieces of at most `max_bytes`, unless a single line is longer.
 pub fn pieces(text: &[u8], max_bytes: usize) -> Vec<&[u8]> {
     let (mut pieces, mut start, mut end) = (Vec::new(), 0, 0);
     while end < text.len() {

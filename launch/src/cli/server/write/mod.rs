@@ -9,26 +9,21 @@ use anyhow::anyhow;
 use serde_json::json;
 use tidewire_client::{Buffer, Status};
 
-use crate::base::error::{AlreadyReported, Remedy};
-use crate::base::progress::Progress;
-use crate::base::{output, time};
+use crate::base::{AlreadyReported, Progress, Remedy, output, time};
 use crate::kinds::ingress::Precision;
 use crate::kinds::ingress::upstream::{Sending, Upstream};
 use chunks::Chunks;
 
-/// Refusals that are told one by one.
 const MAX_REPORTED_ERRORS: usize = 100;
-/// How often a folder is asked how it does.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// `tidewire write`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire write points.txt --server http://plant.example:8080 --db plant\n  \
                   echo 'pump,site=oslo flow=1.5' | tidewire write\n  \
                   tail -f points.txt | tidewire write --server http://plant.example:8080 --buffer waiting\n\n\
-                  Lines that the server refuses are told on standard error, and the exit code is 1. The others are stored.\n\
-                  With --buffer lines wait in a folder while the server is away. The next `write` with it sends them."
+                  Lines that the server rejects are reported on standard error, and the exit code is 1. The others are stored.\n\
+                  With --buffer, lines wait in a folder while the server is unreachable. The next `write` with it sends them."
 )]
 pub struct Args {
     /// Files with line protocol; `-` or none: standard input
@@ -37,7 +32,7 @@ pub struct Args {
     /// Unit of timestamps
     #[arg(long, value_enum, default_value_t = Precision::Ns)]
     pub precision: Precision,
-    /// How long to try again while the server does not take lines
+    /// How long to retry while the server does not accept lines
     #[arg(long, value_name = "TIME", value_parser = time::duration, default_value = "30s")]
     pub timeout: Duration,
     /// The server's address
@@ -47,17 +42,16 @@ pub struct Args {
     pub sending: Sending,
 }
 
-/// What became of the lines.
 #[derive(Debug, Default)]
 struct Outcome {
     stored: u64,
     refused: u64,
     waiting: u64,
-    /// Because the folder was full.
+    /// Because the buffer was full.
     dropped: u64,
 }
 
-/// Sends everything, or says what is missing.
+/// Sends all lines, and reports those that were not stored.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let upstream = Upstream { server: args.server.clone(), sending: args.sending.clone() };
     let input = Chunks::open(&args.files)?;
@@ -95,7 +89,7 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     if refused + dropped > 0 { Err(AlreadyReported.into()) } else { Ok(()) }
 }
 
-/// Each text is stored before the next is sent.
+/// Each chunk is stored before the next is sent.
 fn at_once(
     args: &Args,
     upstream: &Upstream,
@@ -123,7 +117,7 @@ fn at_once(
     Ok(outcome)
 }
 
-/// The folder takes what comes, and sends it meanwhile.
+/// Appends to the disk buffer, which sends in the background.
 fn through_buffer(
     args: &Args,
     upstream: &Upstream,

@@ -1,4 +1,4 @@
-//! What else a graph needs of the machine.
+//! Checks of the host: open files, disk, resource control, clock and viewer.
 
 use std::path::Path;
 
@@ -56,7 +56,7 @@ pub fn disk(dir: &Path) -> Check {
     Check::new(name, verdict, format!("{} free in {}", bytes(free), dir.display()), remedy)
 }
 
-/// How far `tidewire up` can give nodes processor and memory by their classes.
+/// How far `tidewire up` can assign CPU and memory to nodes by their classes.
 pub fn resources() -> [Check; Means::ALL.len()] {
     let abilities = Abilities::probe();
     Means::ALL.map(|means| {

@@ -49,7 +49,7 @@ pub fn works() -> Check {
 fn round_trip() -> anyhow::Result<bool> {
     use tidewire_qos::Qos;
     use tidewire_types::sensor::Temperature;
-    // A domain of the highest ids: nobody's plant is there.
+    // A high domain id, which deployments hardly use.
     let domain = 230;
     let topic = format!("_tidewire/doctor/{}", std::process::id());
     let (a, b) = (
@@ -62,7 +62,7 @@ fn round_trip() -> anyhow::Result<bool> {
     Ok(reader.recv_timeout(Duration::from_secs(5))?.is_some())
 }
 
-/// Processes of different users meet over DDS: slower than need be, if nobody meant it.
+/// Processes of different users communicate over DDS, which is slower and often unintended.
 pub fn one_user() -> Check {
     let name = "users";
     let others = tidewire_bus::other_users();

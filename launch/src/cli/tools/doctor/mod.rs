@@ -1,4 +1,4 @@
-//! `tidewire doctor`: what works on this machine, and how to mend the rest.
+//! `tidewire doctor`: diagnoses this machine, and suggests fixes.
 
 mod host;
 mod memory;
@@ -7,11 +7,9 @@ mod topics;
 
 use serde::Serialize;
 
-use crate::base::bus::Bus;
-use crate::base::error::AlreadyReported;
 use crate::base::output::{self, paint};
+use crate::base::{AlreadyReported, Bus};
 
-/// `tidewire doctor`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  tidewire doctor\n  tidewire doctor --domain 42 --dir /data\n\nExit code 1 if anything failed; warnings do not fail."
@@ -24,7 +22,6 @@ pub struct Args {
     pub bus: Bus,
 }
 
-/// How a check came out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 enum Verdict {
@@ -33,7 +30,6 @@ enum Verdict {
     Fail,
 }
 
-/// One thing looked at.
 #[derive(Debug, Serialize)]
 struct Check {
     name: &'static str,
@@ -50,9 +46,8 @@ impl Check {
     }
 }
 
-/// Runs all checks.
 pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
-    // A folder that cannot be used is a mistake here as everywhere.
+    // An unusable `--types` folder is an error here, as in every command.
     args.bus.registry()?;
     let checks = [
         network::multicast(),

@@ -1,4 +1,4 @@
-//! Whether hosts can find each other, and have room for bursts.
+//! Checks of the network: multicast discovery and socket buffers.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4, UdpSocket};
@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::{Check, Verdict};
 use crate::base::output::bytes;
 
-/// The group DDS discovery uses (RTPS 2.5, 9.6.1.4); a port nobody does.
+/// The multicast group of DDS discovery (RTPS 2.5, 9.6.1.4). The check uses an ephemeral port.
 const GROUP: Ipv4Addr = Ipv4Addr::new(239, 255, 0, 1);
 
 pub fn multicast() -> Check {
@@ -55,7 +55,7 @@ fn receive_buffer(wanted: usize) -> io::Result<usize> {
 
 pub fn buffers() -> Check {
     const WANTED: usize = 4 << 20;
-    let remedy = "bursts between hosts need room: `sysctl -w net.core.rmem_max=8388608` (and into /etc/sysctl.d)";
+    let remedy = "bursts between hosts need larger buffers: `sysctl -w net.core.rmem_max=8388608` (and into /etc/sysctl.d)";
     match receive_buffer(WANTED) {
         Ok(got) if got >= WANTED => {
             Check::new("socket buffers", Verdict::Ok, format!("{} granted", bytes(got as u64)), "")

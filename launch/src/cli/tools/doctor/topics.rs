@@ -1,4 +1,4 @@
-//! Whether the topics of a domain get what they ask for.
+//! Checks that durable topics have a durability service.
 
 use std::time::Duration;
 
@@ -6,16 +6,13 @@ use tidewire_bus::{TopicInfo, why};
 use tidewire_qos::Durability;
 
 use super::{Check, Verdict};
-use crate::base::bus::Bus;
-use crate::base::stop::Stop;
+use crate::base::{Bus, Stop};
 use crate::cli::bus::topic::discovery;
 
-/// How long to look for topics.
 const DISCOVERY_TIME: Duration = Duration::from_secs(3);
-/// Topics named.
 const MAX_NAMED_TOPICS: usize = 5;
 
-/// The most durable that is offered or requested.
+/// The highest durability that is offered or requested.
 fn asked(topic: &TopicInfo) -> Durability {
     let endpoints = topic.writers.iter().chain(&topic.readers);
     endpoints.map(|endpoint| endpoint.qos.durability).max().unwrap_or_default()
@@ -28,7 +25,7 @@ pub fn durability(bus: &Bus) -> anyhow::Result<Check> {
     let participant = match bus.participant("doctor") {
         Ok(participant) => participant,
         Err(error) => {
-            let found = format!("not looked at: {error:#}");
+            let found = format!("not checked: {error:#}");
             let remedy =
                 "see the reason above; `--domain`, `--interface` and `--qos` say what to join";
             return Ok(Check::new(name, Verdict::Warn, found, remedy));

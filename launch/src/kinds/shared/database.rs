@@ -1,0 +1,74 @@
+//! Opens a recording for writing, with everything that runs beside it. `record` and `serve` both start this way.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use tidewire_cluster::Cluster;
+use tidewire_query::rollup::Making;
+use tidewire_store::{Scrub, Store};
+use tidewire_tiers::Moving;
+
+use super::cluster::ClusterParams;
+use super::http::{self, Access, Http, HttpListener};
+use super::retention::{self, MaxAges, Policy};
+use super::rules::RowRules;
+use super::settings::Settings;
+use super::{memory_limit, tier};
+use crate::base::NodeSpec;
+
+/// How long a starting member catches up with the leader before it serves clients.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub struct Config<'a> {
+    pub dir: &'a Path,
+    pub http: Option<(Http, Access)>,
+    pub rules: Option<&'a PathBuf>,
+    pub policy: Policy,
+    pub replication: ClusterParams,
+    pub commit_ms: Option<u64>,
+    /// Whether it records topics. Then it catches up with its cluster only if it has a retention, which may have changed meanwhile.
+    pub records_topics: bool,
+}
+
+/// Drop `background` first, then `cluster`, then `store`.
+pub struct Database {
+    /// Rollups, tiering and scrubbing, which run until they are dropped.
+    pub background: (Option<Making>, Option<Moving>, Scrub),
+    pub cluster: Option<Cluster>,
+    pub store: Arc<Store>,
+    pub settings: Settings,
+    pub listener: Option<HttpListener>,
+}
+
+pub fn open(spec: &NodeSpec, config: Config) -> anyhow::Result<Database> {
+    let Config { dir, http, policy, replication, records_topics, .. } = config;
+    // Whatever may be invalid is checked before the folder is created.
+    tier::check(policy.tier.as_ref(), dir, replication.is_alone())?;
+    let rules = (config.rules, RowRules::load(config.rules)?);
+    let listener = http.map(|(http, access)| http::bind(http, access, spec.was_at)).transpose()?;
+    Cluster::prepare(dir)?;
+    let mut options = memory_limit::fit(replication.store(), spec.resources.memory);
+    options.commit_interval =
+        config.commit_ms.map_or(options.commit_interval, Duration::from_millis);
+    let verb = if records_topics { "record into" } else { "serve" };
+    let store =
+        Store::open(dir, options).with_context(|| format!("cannot {verb} {}", dir.display()))?;
+    let settings = Settings::resolve(dir, &replication, policy.keep, policy.rollups, rules)?;
+    settings.rules.guard(&store);
+    let scrub = Scrub::start(&store).context("cannot start the scrub")?;
+    let store = Arc::new(store);
+    let url = listener.as_ref().map(HttpListener::url).unwrap_or_default();
+    let cluster = replication.start(&store, url, &settings)?;
+    if let Some(cluster) = &cluster
+        && (!records_topics || settings.keep() != MaxAges::default())
+    {
+        cluster.catch_up(CATCH_UP_TIMEOUT);
+    }
+    let keep = retention::keep(settings.keep(), policy.max_size, policy.min_free);
+    let background =
+        (settings.rollups.start(&store, keep)?, tier::start(policy.tier, &store)?, scrub);
+    let listener = listener.map(|listener| listener.within(spec.resources.memory));
+    Ok(Database { background, cluster, store, settings, listener })
+}

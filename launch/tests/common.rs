@@ -1,0 +1,58 @@
+//! Runs the binary, and waits with a timeout.
+
+use std::process::{Child, Command, Output, Stdio};
+use std::time::{Duration, Instant};
+
+/// Whatever takes longer counts as hanging.
+pub const TIMEOUT: Duration = Duration::from_secs(60);
+
+pub fn command(args: &[&str]) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_tidewire"));
+    command.args(args);
+    command
+}
+
+pub fn tidewire(args: &[&str]) -> Output {
+    command(args).output().unwrap()
+}
+
+pub fn start(args: &[&str], domain: u16) -> Child {
+    command(args)
+        .args(["--domain", &domain.to_string()])
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap()
+}
+
+pub fn until(what: &str, mut done: impl FnMut() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !done() {
+        assert!(Instant::now() < deadline, "{what} did not happen");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+pub fn finish(mut child: Child) -> Output {
+    let mut status = None;
+    let deadline = Instant::now() + TIMEOUT;
+    while status.is_none() && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(10));
+        status = child.try_wait().unwrap();
+    }
+    if status.is_none() {
+        child.kill().unwrap();
+    }
+    let output = child.wait_with_output().unwrap();
+    assert!(status.is_some(), "it does not end: {}", text(&output.stderr));
+    output
+}
+
+pub fn text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
+}
+
+pub fn interrupt(child: Child) -> Output {
+    Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
+    finish(child)
+}
