@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use tidewire_alert::{Alert, AlertStats, Options, Rules, RulesError, Status};
 use tidewire_graph::{Problem, TopicHint};
 
+use super::kind::{Hooks, Kind, Launch, ParamMap, Phase, Placement, Profile};
+use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, output};
-use crate::kinds::kind::{Hooks, Kind, Launch, ParamMap, Phase, Placement, Profile};
-use crate::kinds::params::{self, Declared};
 
 pub static KIND: Kind = Kind {
     name: "alert",

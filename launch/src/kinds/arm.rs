@@ -3,10 +3,10 @@
 use tidewire_graph::{Class, TopicHint};
 use tidewire_sim::arm;
 
+use super::kind::{Kind, Phase, Placement, Profile, UrgentThread};
+use super::params::{self, Declared};
 use super::shared::simulator::{self, Simulator};
 use crate::base::{Counts, NodeSpec, Stop};
-use crate::kinds::kind::{Kind, Phase, Placement, Profile, UrgentThread};
-use crate::kinds::params::{self, Declared};
 
 pub static KIND: Kind = Kind {
     name: "arm",

@@ -7,10 +7,10 @@ use serde_json::Value;
 use tidewire_graph::{Class, TopicHint};
 use tidewire_sim::csv;
 
+use super::kind::{Hooks, Kind, ParamMap, Phase, Placement, Profile, UrgentThread};
+use super::params::{self, Declared};
 use super::shared::simulator;
 use crate::base::{Counts, NodeSpec, Stop, bus};
-use crate::kinds::kind::{Hooks, Kind, ParamMap, Phase, Placement, Profile, UrgentThread};
-use crate::kinds::params::{self, Declared};
 
 pub static KIND: Kind = Kind {
     name: "csv",

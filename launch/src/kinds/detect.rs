@@ -1,6 +1,6 @@
 //! The `detect` kind: anomaly detection on live topics.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, ensure};
@@ -11,9 +11,9 @@ use tidewire_detect::{DetectOptions, DetectStats, Detection, Near};
 use tidewire_graph::TopicHint;
 use tidewire_idl::nearest;
 
+use super::kind::{Hooks, Kind, Phase, Placement, Profile, Role};
+use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Remedy, Report, Stop, TopicReport, bus, output};
-use crate::kinds::kind::{Hooks, Kind, Phase, Placement, Profile, Role};
-use crate::kinds::params::{self, Declared};
 
 pub static KIND: Kind = Kind {
     name: "detect",
@@ -21,7 +21,7 @@ pub static KIND: Kind = Kind {
     command: Some("detect"),
     params: Params::keys,
     takes_types: true,
-    check: check,
+    check,
     run: |spec, stop, counts| run(spec, stop, counts, |_, _| {}),
     stop_phase: Phase::Detector,
     resources: Profile::ANALYSIS,
@@ -106,7 +106,7 @@ pub fn run(
 }
 
 /// A missing model is the likeliest error, so it is reported before anything starts.
-fn check_model(file: &PathBuf) -> anyhow::Result<()> {
+fn check_model(file: &Path) -> anyhow::Result<()> {
     let found =
         std::fs::metadata(file).with_context(|| format!("no model at {}", file.display()))?;
     ensure!(found.is_file(), "{} is not a file", file.display());

@@ -6,9 +6,9 @@ use tidewire_detect::{AheadOptions, DetectStats};
 use tidewire_graph::TopicHint;
 use tidewire_types::event::Forecast;
 
+use super::kind::{Hooks, Kind, Phase, Placement, Profile};
+use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, bus, time};
-use crate::kinds::kind::{Hooks, Kind, Phase, Placement, Profile};
-use crate::kinds::params::{self, Declared};
 
 pub static KIND: Kind = Kind {
     name: "forecast",

@@ -90,19 +90,15 @@ impl<T> Field<T> {
     }
 
     pub fn optional(self, ty: ParamType) -> Key {
-        Key {
-            spec: ParamSpec::optional(self.name, ty, self.description()),
-            group: None,
-            option: None,
-        }
+        // An option is repeated where a key takes a list.
+        let help = self.doc.trim_end_matches(" (repeatable)");
+        Key { spec: ParamSpec::optional(self.name, ty, help), group: None, option: None }
     }
 
     pub fn required(self, ty: ParamType) -> Key {
-        Key {
-            spec: ParamSpec::required(self.name, ty, self.description()),
-            group: None,
-            option: None,
-        }
+        let mut key = self.optional(ty);
+        key.spec.required = true;
+        key
     }
 
     pub fn group(self) -> Vec<Key>
@@ -110,11 +106,6 @@ impl<T> Field<T> {
         T: Declared,
     {
         T::keys().into_iter().map(|key| Key { group: Some(self.name), ..key }).collect()
-    }
-
-    /// An option is repeated where a key takes a list.
-    fn description(&self) -> &'static str {
-        self.doc.trim_end_matches(" (repeatable)")
     }
 }
 
@@ -154,7 +145,7 @@ macro_rules! declare {
                         stringify!($field),
                         concat!($($crate::kinds::params::declare!(@doc $($attribute)*)),*),
                     );
-                    $(keys.append(&mut Vec::from(_field$(.$method($($argument)?))+));)?
+                    $(keys.append(&mut _field$(.$method($($argument)?))+.into());)?
                 )*
                 $crate::kinds::params::with_options::<Self>(keys)
             }

@@ -11,9 +11,9 @@ use serde::Deserialize;
 use serde_json::Value;
 use tidewire_graph::TopicHint;
 
+use super::kind::{Hooks, Kind, ParamMap, Phase, Placement, Profile, Role};
+use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Remedy, Stop};
-use crate::kinds::kind::{Hooks, Kind, ParamMap, Phase, Placement, Profile, Role};
-use crate::kinds::params::{self, Declared};
 
 pub static KIND: Kind = Kind {
     name: "python",
@@ -21,7 +21,7 @@ pub static KIND: Kind = Kind {
     command: None,
     params: Params::keys,
     takes_types: true,
-    check: check,
+    check,
     run,
     stop_phase: Phase::Detector,
     resources: Profile::ANALYSIS,

@@ -165,7 +165,7 @@ fn value(ty: ParamType) -> Value {
         ParamType::Float => named("number"),
         ParamType::String | ParamType::Path | ParamType::InputFile => named("text"),
         ParamType::Duration => named("duration"),
-        ParamType::Choice(words) => choice(words),
+        ParamType::Choice(words) => json!({ "anyOf": [choice(words), { "type": "null" }] }),
         ParamType::List(ParamType::String | ParamType::InputFile) => named("texts"),
         ParamType::List(item) => list(value(*item)),
         ParamType::Map(item) => map(value(*item)),

@@ -9,9 +9,9 @@ use tidewire_graph::{Class, TopicHint};
 use tidewire_qos::names::ROS_CLOCK;
 use tidewire_replay::{Progress, ReplayOptions, Summary};
 
+use super::kind::{Hooks, Kind, Phase, Placement, Profile, UrgentThread};
+use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, bus, time};
-use crate::kinds::kind::{Hooks, Kind, Phase, Placement, Profile, UrgentThread};
-use crate::kinds::params::{self, Declared};
 
 pub static KIND: Kind = Kind {
     name: "replay",

@@ -10,9 +10,9 @@ use serde_json::Value;
 use tidewire_graph::{Class, TopicHint};
 use tidewire_standing::{Options, Row, Stats};
 
+use super::kind::{Hooks, Kind, Phase, Placement, Profile, Role, UrgentThread};
+use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, output, time};
-use crate::kinds::kind::{Hooks, Kind, Phase, Placement, Profile, Role, UrgentThread};
-use crate::kinds::params::{self, Declared};
 
 pub static KIND: Kind = Kind {
     name: "stream",
@@ -20,7 +20,7 @@ pub static KIND: Kind = Kind {
     command: Some("stream"),
     params: Params::keys,
     takes_types: false,
-    check: check,
+    check,
     run: |spec, stop, counts| run(spec, stop, counts, |_| {}),
     stop_phase: Phase::Detector,
     resources: Profile::new(Class::Compute, UrgentThread::Main),

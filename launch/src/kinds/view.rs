@@ -7,12 +7,12 @@ use std::sync::atomic::Ordering;
 use parking_lot::Mutex;
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
-use tidewire_graph::{Class, TopicHint};
+use tidewire_graph::{Class, Site, TopicHint};
 use tidewire_viewer::{SiteSource, Target, ViewOptions, ViewStats};
 
+use super::kind::{Hooks, Kind, Launch, ParamMap, Phase, Placement, Profile, UrgentThread};
+use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Report, Stop, bus, output};
-use crate::kinds::kind::{Hooks, Kind, Launch, ParamMap, Phase, Placement, Profile, UrgentThread};
-use crate::kinds::params::{self, Declared};
 
 pub static KIND: Kind = Kind {
     name: "view",
@@ -101,9 +101,9 @@ fn site(text: &str) -> Result<Value, String> {
 }
 
 fn defaults(launch: &Launch, params: &mut ParamMap) {
-    let sites = launch.graph.sites.iter().map(|s| {
-json!({ "name": s.name, "domain": s.domain, "interfaces": s.interfaces, "peers": s.peers })
-});
+    let sites = launch.graph.sites.iter().map(|Site { name, domain, interfaces, peers, .. }| {
+        json!({ "name": name, "domain": domain, "interfaces": interfaces, "peers": peers })
+    });
     params.entry("sites").or_insert_with(|| sites.collect());
 }
 

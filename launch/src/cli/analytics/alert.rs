@@ -15,9 +15,9 @@ use crate::kinds::params::Declared;
 #[command(after_help = "Examples:\n  tidewire alert rules.yaml -d plant --once\n  \
                   tidewire alert rules.yaml -d plant\n  \
                   tidewire alert rules.yaml -d plant --output alert --domain 42 --state alerts.json\n\n\
-                        A line is printed when an alert fires and when it is resolved. The rules name further receivers. `tidewire \
-                        check rules.yaml` finds errors in them.\n\
-                        Exit code 1 if --once finds an alert that would fire.")]
+                  A line is printed when an alert fires and when it is resolved. The rules name further receivers. `tidewire \
+                  check rules.yaml` finds errors in them.\n\
+                  Exit code 1 if --once finds an alert that would fire.")]
 pub struct Args {
     #[command(flatten)]
     pub params: alert::Params,

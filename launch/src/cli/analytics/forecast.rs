@@ -10,11 +10,10 @@ use tidewire_forecast::{Earned, ForecastOptions, Forecaster};
 use tidewire_models::network::Mixer;
 use tidewire_types::event::Forecast;
 
-use super::chart::{Chart, Page, Prediction};
+use super::chart::{Chart, Page, Prediction, page, terminal};
 use super::series::{self, Table};
 use crate::base::output::{self, count};
 use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, Usage, error};
-use crate::cli::analytics::chart::{page, terminal};
 use crate::cli::foreground::{self, TimeLimit};
 use crate::cli::recording::import_cache;
 use crate::kinds::csv::CsvFormat;

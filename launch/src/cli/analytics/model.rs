@@ -12,7 +12,7 @@ use crate::base::output;
 #[derive(Debug, Subcommand)]
 #[command(after_help = "Examples:\n  tidewire model show vibration.twm\n  \
                   tidewire model swap vibration.twm new.twm\n  tidewire model back vibration.twm\n\n\
-                        A running detector switches to the new file between two samples.")]
+                  A running detector switches to the new file between two samples.")]
 pub enum Command {
     /// Show the inputs of models, and what they were trained on
     Show {

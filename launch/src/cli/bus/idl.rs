@@ -23,7 +23,7 @@ pub enum Command {
     /// Print a type, shipped or from --types
     #[command(
         after_help = "Examples:\n  tidewire idl print\n  tidewire idl print tidewire::sensor::Vibration\n  \
-                            tidewire idl print skab::Row --types examples/skab --json"
+                  tidewire idl print skab::Row --types examples/skab --json"
     )]
     Print {
         /// Scoped name; without one, all names

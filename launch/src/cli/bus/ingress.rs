@@ -50,15 +50,11 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             }
         }
         progress.show(|| {
-            let topics: Vec<_> = report
-                .topics
-                .iter()
-                .map(|(name, t)| format!("{name} {}", output::count(t.written)))
-                .collect();
+            let topics = written::by_topic(report);
             let seconds = elapsed.as_secs_f64();
             match topics.is_empty() {
                 true => format!("{seconds:.0} s  {}", report.note),
-                false => format!("{seconds:.0} s  written: {}  {}", topics.join(", "), report.note),
+                false => format!("{seconds:.0} s  written: {}  {}", topics, report.note),
             }
         });
     });

@@ -12,7 +12,7 @@ pub enum Command {
     /// Check a writer's profile against a reader's
     #[command(
         after_help = "Examples:\n  tidewire qos check Telemetry Event\n  tidewire qos check fleet.xml::Sensor \
-                      fleet.xml::Logger --topic plant/vibration\n\nExit code 1 if they do not match."
+                  fleet.xml::Logger --topic plant/vibration\n\nExit code 1 if they do not match."
     )]
     Check(Check),
     /// List the shipped profiles
@@ -20,8 +20,8 @@ pub enum Command {
     /// Show which policies the bus supports on each transport
     #[command(
         after_help = "Examples:\n  tidewire qos support\n  tidewire qos support --policy OWNERSHIP --json\n\nThe \
-                      table is what the conformance suite of the bus finds: every policy on every transport, \
-                      typed and raw, with and without a key."
+                  table is what the conformance suite of the bus finds: every policy on every transport, \
+                  typed and raw, with and without a key."
     )]
     Support(SupportOf),
 }

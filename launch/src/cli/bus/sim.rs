@@ -25,8 +25,8 @@ pub enum Command {
     Gateway(SimulatorArgs<gateway::Params>),
     /// Play a CSV file: one sample per row
     #[command(after_help = "Examples:\n  tidewire sim csv run.csv --topic pump --speed 60\n  \
-                      tidewire sim csv run.csv --head\n  \
-                      tidewire sim csv 1.csv --type skab::Row --types examples/skab --topic skab")]
+                  tidewire sim csv run.csv --head\n  \
+                  tidewire sim csv 1.csv --type skab::Row --types examples/skab --topic skab")]
     Csv(Box<Csv>),
 }
 
@@ -106,16 +106,12 @@ fn source(spec: &NodeSpec, lasts: std::time::Duration, json: bool) -> anyhow::Re
     let outcome = foreground::run(spec, &stop, &counts, lasts, |elapsed, report| {
         progress.show(|| {
             let total: u64 = report.topics.values().map(|t| t.written).sum();
-            let topics: Vec<_> = report
-                .topics
-                .iter()
-                .map(|(name, t)| format!("{name} {}", output::count(t.written)))
-                .collect();
+            let topics = written::by_topic(report);
             format!(
                 "{:.0} s  {} samples written: {}",
                 elapsed.as_secs_f64(),
                 output::count(total),
-                topics.join(", ")
+                topics
             )
         });
     });

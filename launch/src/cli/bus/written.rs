@@ -1,6 +1,6 @@
 //! The final report of a command that writes samples.
 
-use crate::base::output;
+use crate::base::{Report, output};
 
 /// How many samples were written to a topic, and how many of them had no reader.
 pub fn line(topic: &str, written: u64, unread: u64, domain: u16) -> String {
@@ -16,6 +16,13 @@ pub fn unread_suffix(topic: &str, written: u64, unread: u64, domain: u16) -> Str
     let count = output::count(unread);
     let then = if unread == written { "" } else { " at that time" };
     format!(", {count} unread: no reader for `{topic}` on domain {domain}{then}")
+}
+
+/// The samples written to each topic, for a progress line.
+pub fn by_topic(report: &Report) -> String {
+    let topics =
+        report.topics.iter().map(|(name, t)| format!("{name} {}", output::count(t.written)));
+    topics.collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]

@@ -21,12 +21,12 @@ use crate::base::Usage;
                   tidewire query -d run1 --format csv 'SELECT * FROM \"plant/imu\"' > imu.csv\n  \
                   tidewire query -d run1 'SHOW TABLES'\n  \
                   tidewire query -d run1 --influxql 'SELECT mean(celsius) FROM temperature GROUP BY time(1m), point'\n\n\
-                        In SQL each topic is a table with the columns time, point and the fields of its type. Data written as line \
-                        protocol or over HTTP is in tables with time, tags and fields. Put names with anything but lower-case \
-                        letters, digits and _ in double quotes.\n\
-                        In InfluxQL both are measurements. The tags of a topic are point and its key members.\n\
-                        Times are UTC. For local time, select time AT TIME ZONE 'Europe/Berlin' in SQL, or end an InfluxQL \
-                        statement with tz('Europe/Berlin').")]
+                  In SQL each topic is a table with the columns time, point and the fields of its type. Data written as line \
+                  protocol or over HTTP is in tables with time, tags and fields. Put names with anything but lower-case \
+                  letters, digits and _ in double quotes.\n\
+                  In InfluxQL both are measurements. The tags of a topic are point and its key members.\n\
+                  Times are UTC. For local time, select time AT TIME ZONE 'Europe/Berlin' in SQL, or end an InfluxQL \
+                  statement with tz('Europe/Berlin').")]
 pub struct Args {
     #[command(flatten)]
     pub source_args: SourceArgs,

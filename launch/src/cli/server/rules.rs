@@ -30,8 +30,8 @@ pub enum Command {
                   echo 'pump,site=oslo level=212' | tidewire rules test rules.yaml\n  \
                   tidewire rules test rules.yaml tanks.csv --tags site,tank\n  \
                   tidewire rules test rules.yaml run1\n\n\
-                        Rows that no rule changes or rejects are only counted. `tidewire serve --rules rules.yaml` applies\n\
-                        the rules.")]
+                  Rows that no rule changes or rejects are only counted. `tidewire serve --rules rules.yaml` applies\n\
+                  the rules.")]
 pub struct Test {
     /// File of rules
     #[arg(value_name = "RULES")]

@@ -9,11 +9,11 @@ use crate::cli::Cli;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
-        tidewire completion bash > ~/.local/share/bash-completion/completions/tidewire\n  \
-        tidewire completion zsh > \"${fpath[1]}/_tidewire\"\n  \
-        tidewire completion fish > ~/.config/fish/completions/tidewire.fish\n  \
-        tidewire completion elvish >> ~/.config/elvish/rc.elv\n  \
-        tidewire completion powershell >> $PROFILE")]
+                  tidewire completion bash > ~/.local/share/bash-completion/completions/tidewire\n  \
+                  tidewire completion zsh > \"${fpath[1]}/_tidewire\"\n  \
+                  tidewire completion fish > ~/.config/fish/completions/tidewire.fish\n  \
+                  tidewire completion elvish >> ~/.config/elvish/rc.elv\n  \
+                  tidewire completion powershell >> $PROFILE")]
 pub struct Args {
     /// Which shell
     #[arg(value_enum)]

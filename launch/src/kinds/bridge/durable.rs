@@ -1,6 +1,5 @@
 //! The durable (store-and-forward) bridge, and its parameters.
 
-use crate::base::process;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -13,10 +12,7 @@ use tidewire_bridge::{BridgeOptions, Mode, Tls};
 use tidewire_idl::TypeRegistry;
 
 use super::recording::{Recorded, Recorder};
-use crate::base::Counts;
-use crate::base::Report;
-use crate::base::Stop;
-use crate::base::output;
+use crate::base::{Counts, Report, Stop, output, process};
 use crate::kinds::params::{self, Declared};
 use crate::kinds::shared::retention::{self, MaxAges, Size};
 

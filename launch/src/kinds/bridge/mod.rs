@@ -12,9 +12,9 @@ use tidewire_bridge::{BridgeOptions, BridgeStats, Tls};
 use tidewire_graph::{Class, TopicHint};
 
 use self::durable::Durable;
+use super::kind::{Hooks, Kind, Phase, Placement, Profile, UrgentThread};
+use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, Usage, bus};
-use crate::kinds::kind::{Hooks, Kind, Phase, Placement, Profile, UrgentThread};
-use crate::kinds::params::{self, Declared};
 
 pub static KIND: Kind = Kind {
     name: "bridge",
@@ -22,7 +22,7 @@ pub static KIND: Kind = Kind {
     command: Some("bridge"),
     params: Params::keys,
     takes_types: true,
-    check: check,
+    check,
     run,
     stop_phase: Phase::Bridge,
     resources: Profile::new(Class::Record, UrgentThread::Unknown),

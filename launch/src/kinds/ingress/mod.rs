@@ -12,9 +12,9 @@ use tidewire_graph::{Class, TopicHint};
 use tidewire_ingress::{EndpointReport, Format, IngressOptions, IngressStats, LineSink, Outputs};
 
 use self::upstream::{Sending, Upstream};
+use super::kind::{Hooks, Kind, Launch, ParamMap, Phase, Placement, Profile, UrgentThread};
+use super::params::{self, Declared};
 use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, Usage, bus};
-use crate::kinds::kind::{Hooks, Kind, Launch, ParamMap, Phase, Placement, Profile, UrgentThread};
-use crate::kinds::params::{self, Declared};
 
 pub static KIND: Kind = Kind {
     name: "ingress",
@@ -22,7 +22,7 @@ pub static KIND: Kind = Kind {
     command: Some("ingress"),
     params: Params::keys,
     takes_types: true,
-    check: check,
+    check,
     run,
     stop_phase: Phase::Source,
     resources: Profile::new(Class::Control, UrgentThread::Unknown),

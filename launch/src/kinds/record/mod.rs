@@ -34,7 +34,7 @@ pub static KIND: Kind = Kind {
     command: Some("record"),
     params: Params::keys,
     takes_types: true,
-    check: check,
+    check,
     run,
     stop_phase: Phase::Recorder,
     resources: Profile {
@@ -119,11 +119,8 @@ impl Params {
     }
 
     fn check_combination(&self) -> Result<(), String> {
-        let wrong = match (
-            self.replication.is_alone(),
-            self.durable,
-            self.snapshots.options()?.is_some(),
-        ) {
+        let takes_snapshots = self.snapshots.options()?.is_some();
+        let wrong = match (self.replication.is_alone(), self.durable, takes_snapshots) {
             (false, true, _) => {
                 "the recorders of a cluster cannot serve late readers: run `tidewire record --durable` beside them, with another folder"
             }

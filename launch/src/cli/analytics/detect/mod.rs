@@ -27,8 +27,8 @@ use file::format_duration;
                   tidewire detect --live vibration --domain 42\n  tidewire detect -d recordings/run1\n  \
                   tidewire detect launch/models/vibration.twm --domain 42\n  \
                   tidewire detect skab.twm -d recordings/skab --json\n\n\
-                        Without a model it detects novelty: values unlike all earlier ones.\n\
-                        Live, anomalies are published on --output; from a recording they are printed.")]
+                  Without a model it detects novelty: values unlike all earlier ones.\n\
+                  Live, anomalies are published on --output; from a recording they are printed.")]
 pub struct Args {
     #[command(flatten)]
     pub params: detect::Params,

@@ -4,6 +4,7 @@ mod status;
 
 use serde_json::json;
 
+use super::written;
 use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, output};
 use crate::cli::foreground;
 use crate::kinds::bridge;
@@ -43,15 +44,9 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     let outcome =
         foreground::run(&spec, &stop, &counts, std::time::Duration::ZERO, |elapsed, report| {
             progress.show(|| {
-                let topics: Vec<_> = report
-                    .topics
-                    .iter()
-                    .map(|(n, t)| format!("{n} {}", output::count(t.written)))
-                    .collect();
-                let topics = match topics.len() {
-                    0 => String::new(),
-                    _ => format!("; from there: {}", topics.join(", ")),
-                };
+                let topics = written::by_topic(report);
+                let topics =
+                    if topics.is_empty() { topics } else { format!("; from there: {topics}") };
                 let note = match report.note.as_str() {
                     "" => "no other site can be reached yet",
                     note => note,
