@@ -24,7 +24,7 @@ complete() { install -d "$(dirname "$usr/share/$2")" && "$binary" completion "$1
 complete bash bash-completion/completions/tidewire
 complete zsh zsh/vendor-completions/_tidewire
 complete fish fish/vendor_completions.d/tidewire.fish
-install -Dm644 -t "$usr/share/tidewire/launch" launch/*.yaml
+install -Dm644 -t "$usr/share/tidewire/launch" launch/*.yaml launch/launch.schema.json
 install -Dm644 -t "$usr/share/tidewire/launch/models" launch/models/*.twm
 install -Dm644 -t "$usr/share/tidewire/launch/boards/plant" launch/boards/plant/*.yaml
 install -Dm644 -t "$usr/share/tidewire/launch/boards/exchange" launch/boards/exchange/*.yaml

@@ -155,7 +155,7 @@ alerts:
     let launch = file(dir.path(), "plant.yaml", &yaml);
     let out = dir.path().join("out");
     let said = say(&["up", text(&launch), "--for", "4s", "-o", text(&out)]).fine();
-    assert!(said.out.contains("books balance"), "{said}");
+    assert!(said.out.contains("sample counts match"), "{said}");
     let sql = "SELECT point, rule, state, text FROM alert";
     let rows =
         say(&["query", "-d", text(&out.join("plant")), "--format", "json", sql]).fine().json();

@@ -223,7 +223,7 @@ fn the_commands_to_try_next_work_as_printed() {
     // A folder as people have them.
     let out = dir.path().join("my recordings");
     let said = say(&["up", text(&file), "--for", "2s", "-o", text(&out)]).fine();
-    assert!(said.out.contains("books balance"), "{said}");
+    assert!(said.out.contains("sample counts match"), "{said}");
     let next = said.out.split("Try next:\n").nth(1).unwrap_or_else(|| panic!("{said}"));
     let commands: Vec<&str> =
         next.lines().map(str::trim).filter(|line| line.starts_with("tidewire ")).collect();
@@ -422,7 +422,7 @@ fn what_is_published_arrives_as_it_was_given() {
     let nobody = ["topic", "pub", "tt", "tidewire::sensor::Temperature", "{}", "--once"];
     say(&[&nobody[..], &["--timeout", "5s", "--domain", &number]].concat())
         .fails(1)
-        .tells(&["nobody reads topic `tt`", "did you mean `t`?"]);
+        .tells(&["no reader for topic `tt`", "did you mean `t`?"]);
     // Each waits for the other: the reader for a writer, the writer for a reader.
     let echo = ["topic", "echo", "later", "-n", "1", "--json", "--domain", &number];
     let mut echo = Child::spawn(&mut tidewire(&echo));
@@ -467,7 +467,7 @@ fn why_and_node_tell_who_is_there_and_what_keeps_them_apart() {
     }
     drop(strict);
     let said = say(&["why", "rt/state", "--domain", &number]).fails(1).out;
-    assert!(said.contains("nobody writes it"), "{said}");
+    assert!(said.contains("it has no writer"), "{said}");
     say(&["why", "state", "--domain", &number]).fails(1).tells(&["there is `rt/state`"]);
     say(&["why", "vibratoin", "--domain", &number]).fails(1).tells(&["`vibration`?"]);
 

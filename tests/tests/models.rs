@@ -62,6 +62,6 @@ fn a_model_is_swapped_and_taken_back() {
     let quotes = root().join("launch/models/quotes.twm");
     say(&["model", "swap", text(&old), text(&quotes)])
         .fails(1)
-        .tells(&["cannot take the place of"]);
+        .tells(&["cannot replace"]);
     assert_eq!(id(), "second");
 }

@@ -126,7 +126,7 @@ fn imports_have_the_same_rules() {
     let (run, rules) = (at("run"), at("rules.yaml"));
     let lines = at("c.lp");
     let lines = ["import", "-d", text(&run), "--rules", text(&rules), text(&lines)];
-    say(&lines).fine().tells(&["the rules found 1 mistake"]);
+    say(&lines).fine().tells(&["the rules found 1 error"]);
     let files = ["a.csv", "b.jsonl", "d.mcap", "e.parquet"].map(at);
     let mut import = vec![
         "import",
@@ -140,7 +140,7 @@ fn imports_have_the_same_rules() {
         "way",
     ];
     import.extend(files.iter().map(|file| text(file)));
-    say(&import).fine().tells(&["the rules found 5 mistakes", "FROM quarantine"]);
+    say(&import).fine().tells(&["the rules found 5 errors", "FROM quarantine"]);
 
     let ask = |sql: &str| say(&["query", "-d", text(&run), sql, "--json"]).fine().json();
     let answer = ask("SELECT DISTINCT CAST(level AS DOUBLE) AS level FROM tank");

@@ -163,7 +163,7 @@ const LAUNCH: [(&str, &str, &[&str]); 11] = [
     (
         "nodes:\n  a: {run: x, needs: b}\n  b: {run: x, needs: a}\n",
         "3:22",
-        &["circle", "a -> b -> a"],
+        &["cycle", "a -> b -> a"],
     ),
     ("nodes:\n  a: {kind: pump, needs: recorder}\n", "2:26", &["`recorder`"]),
     ("sites: {plant: {domain: 300}}\nnodes: {a: {kind: pump, site: plant}}\n", "1:25", &["300"]),

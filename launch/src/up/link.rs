@@ -1,4 +1,4 @@
-//! The way to the keeper of a host: a thread for our own, `ssh` or an agent for another. A way that breaks is tried again.
+//! The link to a host supervisor: a thread on this host, `ssh` or an agent on another. A broken link reconnects.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
@@ -20,56 +20,56 @@ use serde::Serialize;
 use tidewire_agent::Key;
 use tidewire_graph::{Host, Reach};
 
-use super::control;
-use super::keeper::Keeper;
-use super::orders::{Charter, Greeting, News, Order};
-use crate::cli::up::shell_word;
+use super::host_supervisor::HostSupervisor;
+use super::protocol::{Greeting, HostConfig, HostEvent, Request};
+use crate::base::control;
+use crate::base::output::shell_word;
 
-/// Between two tries to reach a host.
-const RETRY: Duration = Duration::from_secs(2);
+const RECONNECT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The least time that a host has to answer at first.
-const GREETING: Duration = Duration::from_secs(10);
+const MIN_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What a link tells the supervisor.
-pub enum Word {
-    /// The keeper takes orders, until this is dropped.
-    Open(Sender<Order>),
-    News(News),
-    /// The keeper cannot be reached, and why.
+/// From a link to the supervisor.
+pub enum LinkEvent {
+    /// The host supervisor accepts requests until this is dropped.
+    Open(Sender<Request>),
+    HostEvent(HostEvent),
+    /// The host supervisor is unreachable, for this reason.
     Lost(String),
 }
 
-/// Starts the keeper of this host.
+/// Starts the supervisor of this host.
 pub fn local(
-    charter: Charter,
-    tell: impl Fn(Word) -> bool + Clone + Send + 'static,
+    config: HostConfig,
+    emit: impl Fn(LinkEvent) -> bool + Clone + Send + 'static,
 ) -> anyhow::Result<JoinHandle<()>> {
-    let (send, orders) = unbounded();
-    tell(Word::Open(send));
-    let pass = tell.clone();
-    let keeper = Keeper::new(charter, move |news| _ = pass(Word::News(news)))?;
+    let (send, requests) = unbounded();
+    emit(LinkEvent::Open(send));
+    let pass = emit.clone();
+    let local_supervisor =
+        HostSupervisor::new(config, move |event| _ = pass(LinkEvent::HostEvent(event)))?;
     let work = move || {
-        // Nobody may wait for the answer of one that has panicked.
-        if catch_unwind(AssertUnwindSafe(|| keeper.run(&orders))).is_err() {
-            tell(Word::Lost("its keeper has failed".to_owned()));
+        // Report a panic, or the launcher would wait for a response for ever.
+        if catch_unwind(AssertUnwindSafe(|| local_supervisor.run(&requests))).is_err() {
+            emit(LinkEvent::Lost("its host supervisor has failed".to_owned()));
         }
     };
     Ok(thread::Builder::new().name("keeper".into()).spawn(work)?)
 }
 
-/// Keeps in touch with another host as long as `tell` finds a listener. What `ssh` says goes to `log`.
+/// Keeps a connection to another host until `emit` returns false. The standard error of `ssh` goes to `log`.
 pub fn remote(
     host: Host,
-    charter: Charter,
+    config: HostConfig,
     log: PathBuf,
-    tell: impl Fn(Word) -> bool + Send + 'static,
+    emit: impl Fn(LinkEvent) -> bool + Send + 'static,
 ) -> io::Result<()> {
     let work = move || {
         loop {
             let mut ssh = None;
             let mut why = match open(&host, &log, &mut ssh)
-                .and_then(|stream| talk(&host, &charter, &stream, &tell))
+                .and_then(|stream| talk(&host, &config, &stream, &emit))
             {
                 Ok(()) => "it has ended the connection".to_owned(),
                 Err(error) => format!("{error:#}"),
@@ -79,24 +79,24 @@ pub fn remote(
                 let said = super::supervisor::last_lines(&log, 3).join("; ");
                 why = if said.is_empty() { why } else { format!("{why}; ssh says: {said}") };
             }
-            if !tell(Word::Lost(why)) {
+            if !emit(LinkEvent::Lost(why)) {
                 return;
             }
-            thread::sleep(RETRY);
+            thread::sleep(RECONNECT_INTERVAL);
         }
     };
     thread::Builder::new().name("link".into()).spawn(work).map(drop)
 }
 
 fn open(host: &Host, log: &Path, ssh: &mut Option<Child>) -> anyhow::Result<UnixStream> {
-    let patience = host.timeout.max(GREETING);
+    let connect_timeout = host.timeout.max(MIN_CONNECT_TIMEOUT);
     let (destination, options, program, dir) = match &host.reach {
         Reach::Agent { address, key } => {
-            return Ok(tidewire_agent::connect(address, &Key::read(key)?, patience)?);
+            return Ok(tidewire_agent::connect(address, &Key::read(key)?, connect_timeout)?);
         }
         Reach::Ssh { destination, options, program, dir } => (destination, options, program, dir),
     };
-    // The shell there knows the home folder.
+    // The remote shell expands `~`.
     let word = |path: &str| {
         path.strip_prefix("~/")
             .map_or_else(|| shell_word(path), |rest| format!("~/{}", shell_word(rest)))
@@ -110,7 +110,7 @@ fn open(host: &Host, log: &Path, ssh: &mut Option<Child>) -> anyhow::Result<Unix
         "-o",
         "BatchMode=yes",
         "-o",
-        &format!("ConnectTimeout={}", patience.as_secs() - 1),
+        &format!("ConnectTimeout={}", connect_timeout.as_secs() - 1),
     ]);
     command.args(["--", destination, &format!("exec {} agent --stdio{dir}", word(program))]);
     command
@@ -128,22 +128,22 @@ fn open(host: &Host, log: &Path, ssh: &mut Option<Child>) -> anyhow::Result<Unix
 
 fn talk(
     host: &Host,
-    charter: &Charter,
+    config: &HostConfig,
     stream: &UnixStream,
-    tell: &impl Fn(Word) -> bool,
+    emit: &impl Fn(LinkEvent) -> bool,
 ) -> anyhow::Result<()> {
     let silence = |error: io::Error, time: Duration| match error.kind() {
         ErrorKind::WouldBlock | ErrorKind::TimedOut => anyhow!("it has not answered for {time:?}"),
         _ => anyhow!("the connection is broken: {error}"),
     };
-    let patience = host.timeout.max(GREETING);
-    stream.set_read_timeout(Some(patience))?;
+    let connect_timeout = host.timeout.max(MIN_CONNECT_TIMEOUT);
+    stream.set_read_timeout(Some(connect_timeout))?;
     let mut lines = BufReader::new(stream).split(b'\n');
     let greeting: Greeting = loop {
         let line = lines
             .next()
             .context("no agent has started there")?
-            .map_err(|error| silence(error, patience))?;
+            .map_err(|error| silence(error, connect_timeout))?;
         if let Ok(greeting) = serde_json::from_slice(&line) {
             break greeting;
         }
@@ -153,23 +153,26 @@ fn talk(
         theirs == ours,
         "it has Tidewire {theirs}, and this is {ours}: install the same release on both"
     );
-    control::send(stream, charter)?;
+    control::send(stream, config)?;
     stream.set_read_timeout(Some(host.timeout))?;
-    let ((send, orders), out, timeout) = (unbounded(), stream.try_clone()?, host.timeout);
+    let ((send, requests), out, timeout) = (unbounded(), stream.try_clone()?, host.timeout);
     thread::Builder::new().name("orders".into()).spawn(move || {
-        let _ = (pump(&orders, &out, timeout, || Order::Beat), out.shutdown(Shutdown::Write));
+        let _ =
+            (pump(&requests, &out, timeout, || Request::Heartbeat), out.shutdown(Shutdown::Write));
     })?;
-    tell(Word::Open(send));
+    emit(LinkEvent::Open(send));
     let heard = lines.try_for_each(|line| {
         let line = line.map_err(|error| silence(error, timeout))?;
-        tell(Word::News(serde_json::from_slice(&line).context("its agent is not understood")?));
+        emit(LinkEvent::HostEvent(
+            serde_json::from_slice(&line).context("its agent is not understood")?,
+        ));
         Ok(())
     });
     let _ = stream.shutdown(Shutdown::Both);
     heard
 }
 
-/// Writes messages until there are no more, and a `beat` often enough that the other side's `timeout` never passes.
+/// Writes messages until the channel closes, and a heartbeat often enough that the other side's `timeout` never passes.
 pub fn pump<M: Serialize>(
     messages: &Receiver<M>,
     mut out: impl Write,
@@ -185,10 +188,10 @@ pub fn pump<M: Serialize>(
     }
 }
 
-/// A reader that notes when bytes came last: a long message on a slow link is no silence.
-pub struct Heard<R>(R, Arc<Mutex<Instant>>);
+/// A reader that records when bytes last arrived, so that a long message on a slow link is not taken for silence.
+pub struct ActivityReader<R>(R, Arc<Mutex<Instant>>);
 
-impl<R> Heard<R> {
+impl<R> ActivityReader<R> {
     pub fn new(reader: R) -> Self {
         Self(reader, Arc::new(Mutex::new(Instant::now())))
     }
@@ -198,7 +201,7 @@ impl<R> Heard<R> {
     }
 }
 
-impl<R: Read> Read for Heard<R> {
+impl<R: Read> Read for ActivityReader<R> {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         self.0.read(bytes).inspect(|_| *self.1.lock() = Instant::now())
     }

@@ -1,4 +1,4 @@
-//! The end of a run: do the books balance, and were the faults found?
+//! The summary of a run: whether the sample counts match, and which injected faults were detected.
 //!
 //! For each topic at each site four counts must agree: samples handed to the bus by the writers of
 //! that site (a bridge's re-publishing included), samples its recorder received, samples it
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Summary {
     /// One entry per site and topic.
-    pub topics: Vec<Book>,
+    pub topics: Vec<TopicCounts>,
     /// How the detectors did.
     pub anomalies: Score,
     /// Size of the recordings over the samples in them.
@@ -23,10 +23,9 @@ pub struct Summary {
 
 /// One topic at one site.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Book {
+pub struct TopicCounts {
     /// Namespace of the site in the launch file.
     pub site: String,
-    /// Topic name.
     pub topic: String,
     /// By all writers of the site.
     pub written: u64,
@@ -39,17 +38,17 @@ pub struct Book {
     /// It is a table of rows: lines that share time and tags are one row.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub table: bool,
-    /// Rules may have stopped some of it.
+    /// Rules may have rejected some of it.
     #[serde(skip)]
     pub ruled: bool,
-    /// It was recorded by snapshots: what was in none of them is not on disk.
+    /// It was recorded in snapshot mode, so only the samples of snapshots are on disk.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub snapshots: bool,
 }
 
-impl Book {
-    /// Whether all four counts agree. What only programs outside the launch file write has no count of written samples.
-    pub fn balances(&self) -> bool {
+impl TopicCounts {
+    /// Whether all four counts match. A topic that only programs outside the launch file write has no count of written samples.
+    pub fn counts_match(&self) -> bool {
         let found = match self.table {
             _ if self.ruled => self.queried <= self.recorded,
             true => self.queried <= self.recorded && (self.queried > 0) == (self.recorded > 0),
@@ -64,7 +63,6 @@ impl Book {
 /// How the announced anomalies compare with the injected faults.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Score {
-    /// Faults injected.
     pub injected: usize,
     /// Of these, on how many an anomaly of the same point and topic was announced.
     pub found: usize,
@@ -77,16 +75,13 @@ pub struct Score {
     pub delay_ms_p50: Option<f64>,
 }
 
-/// A fault as the recording tells it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Fault {
-    /// Collection point.
     pub point: String,
     /// Topic it shows on.
     pub topic: String,
     /// What broke.
     pub kind: String,
-    /// Its number.
     pub id: u64,
     /// ns since the Unix epoch.
     pub start_ns: i64,
@@ -94,16 +89,13 @@ pub struct Fault {
     pub end_ns: i64,
 }
 
-/// An anomaly as the recording tells it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Anomaly {
-    /// Collection point.
     pub point: String,
     /// Topic it was seen on.
     pub topic: String,
-    /// Start of the strange stretch, ns since the Unix epoch.
+    /// Start of the anomaly, ns since the Unix epoch.
     pub start_ns: i64,
-    /// Its end.
     pub end_ns: i64,
     /// When it was announced.
     pub said_ns: i64,
@@ -200,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_told_twice_counts_once() {
+    fn a_fault_announced_twice_counts_once() {
         let score = score(&[fault(1, 10, 0), fault(1, 10, 20)], &[anomaly("vibration", 10, 11)]);
         assert_eq!((score.injected, score.found, score.missed, score.false_alarms), (1, 1, 0, 0));
         assert_eq!(score.delay_ms_p50, Some(1005.0));
@@ -238,29 +230,37 @@ mod tests {
     }
 
     #[test]
-    fn books_balance_to_the_sample() {
-        let book = Book { written: 5, received: 5, recorded: 5, queried: 5, ..Book::default() };
-        assert!(book.balances() && Book { written: 0, ..book.clone() }.balances());
-        assert!(!Book { written: book.written + 1, ..book.clone() }.balances());
-        assert!(!Book { queried: 4, ..book.clone() }.balances());
-        assert!(Book { queried: 0, ruled: true, ..book.clone() }.balances());
-        let part = Book { recorded: 3, queried: 3, ..book.clone() };
-        assert!(!part.balances());
-        assert!(Book { snapshots: true, ..part.clone() }.balances());
-        assert!(!Book { snapshots: true, queried: 2, ..part }.balances());
-        let lines = Book { table: true, ..book };
-        assert!(Book { queried: 4, ..lines.clone() }.balances());
-        assert!(!Book { queried: 0, ..lines.clone() }.balances());
-        assert!(!Book { queried: 6, ..lines }.balances());
+    fn counts_must_match_exactly() {
+        let counts = TopicCounts {
+            written: 5,
+            received: 5,
+            recorded: 5,
+            queried: 5,
+            ..TopicCounts::default()
+        };
+        assert!(
+            counts.counts_match() && TopicCounts { written: 0, ..counts.clone() }.counts_match()
+        );
+        assert!(!TopicCounts { written: counts.written + 1, ..counts.clone() }.counts_match());
+        assert!(!TopicCounts { queried: 4, ..counts.clone() }.counts_match());
+        assert!(TopicCounts { queried: 0, ruled: true, ..counts.clone() }.counts_match());
+        let part = TopicCounts { recorded: 3, queried: 3, ..counts.clone() };
+        assert!(!part.counts_match());
+        assert!(TopicCounts { snapshots: true, ..part.clone() }.counts_match());
+        assert!(!TopicCounts { snapshots: true, queried: 2, ..part }.counts_match());
+        let lines = TopicCounts { table: true, ..counts };
+        assert!(TopicCounts { queried: 4, ..lines.clone() }.counts_match());
+        assert!(!TopicCounts { queried: 0, ..lines.clone() }.counts_match());
+        assert!(!TopicCounts { queried: 6, ..lines }.counts_match());
     }
 
     #[test]
     fn the_json_is_what_scripts_rely_on() {
         let summary = Summary {
-            topics: vec![Book {
+            topics: vec![TopicCounts {
                 site: "plant".into(),
                 topic: "vibration".into(),
-                ..Book::default()
+                ..TopicCounts::default()
             }],
             anomalies: Score::default(),
             bytes_per_sample: 12.5,

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use tidewire_yaml::{Problems, Span};
 
 use super::Options;
-use crate::deployment::{Host, Wishes};
+use crate::deployment::{Host, Placement};
 use crate::graph::{Arg, Node, Site};
 
 pub(super) struct Context<'a> {
@@ -14,14 +14,14 @@ pub(super) struct Context<'a> {
     pub problems: Problems,
     pub sites: Vec<(Site, Span)>,
     pub hosts: Vec<Host>,
-    /// Names of hosts whose mistakes are told already.
+    /// Names of hosts whose errors have been reported.
     pub wrong_hosts: Vec<String>,
     pub nodes: Vec<PendingNode>,
     /// Names of nodes that a condition leaves out.
     pub disabled: Vec<String>,
     pub args: Vec<Arg>,
     pub files: Vec<PathBuf>,
-    /// The files being read, outermost first, to see an include's circle.
+    /// The files being read, outermost first, to detect include cycles.
     pub stack: Vec<PathBuf>,
 }
 
@@ -30,13 +30,13 @@ pub(super) struct PendingNode {
     pub node: Node,
     pub site: Option<(String, Span)>,
     pub domain: Option<(u16, Span)>,
-    /// The site's namespace goes between nothing and this.
+    /// Its namespace, without that of its site.
     pub namespace: String,
     pub needs: Vec<Need>,
     /// The name prefix of its include, where `needs` look first.
     pub prefix: String,
     pub topics: Option<TopicHints>,
-    pub wishes: Wishes,
+    pub wishes: Placement,
     pub hosts: Vec<(String, Span)>,
 }
 

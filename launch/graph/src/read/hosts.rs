@@ -7,11 +7,10 @@ use tidewire_yaml::{Fields, Key, Node, Span, suggest};
 use super::context::{Context, Scope};
 use crate::deployment::{Host, LOCAL, Reach};
 
-const OF_SSH: [&str; 3] = ["options", "program", "dir"];
+const SSH_KEYS: [&str; 3] = ["options", "program", "dir"];
 const KEYS: [&str; 7] = ["ssh", "options", "program", "dir", "agent", "key", "timeout"];
-const TIMEOUT: Duration = Duration::from_secs(10);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// `host: any`.
 const ANY: &str = "any";
 
 impl Context<'_> {
@@ -71,7 +70,7 @@ impl Context<'_> {
         Some(Host {
             name,
             reach: reach?,
-            timeout: timeout.unwrap_or(TIMEOUT),
+            timeout: timeout.unwrap_or(DEFAULT_TIMEOUT),
             origin: key.span.clone(),
         })
     }
@@ -84,7 +83,7 @@ impl Context<'_> {
         let destination = self.string(node, "`ssh`", scope)?;
         if destination.is_empty() || destination.starts_with('-') || destination.contains(' ') {
             let remedy = "write `user@host` or `ssh://user@host:2222`; more goes into `options`";
-            self.problem(&node.span, format!("`{destination}` is no destination of ssh"), remedy);
+            self.problem(&node.span, format!("`{destination}` is not an ssh destination"), remedy);
         }
         let options = self.strings(fields, "options", "an option of ssh", scope);
         let program = fields.get("program").and_then(|it| self.string(it, "`program`", scope));
@@ -98,7 +97,7 @@ impl Context<'_> {
     }
 
     fn agent(&mut self, node: &Node, fields: &Fields, scope: &Scope) -> Option<Reach> {
-        for (key, _) in OF_SSH.iter().filter_map(|name| fields.entry(name)) {
+        for (key, _) in SSH_KEYS.iter().filter_map(|name| fields.entry(name)) {
             let what = format!("`{}` is for a host that `ssh` reaches", key.text);
             self.problem(&key.span, what, "remove it: `tidewire agent` has options of its own");
         }
@@ -108,13 +107,13 @@ impl Context<'_> {
         if address.is_empty() || port.is_some_and(|(_, port)| port.parse::<u16>().is_err()) {
             self.problem(
                 &node.span,
-                format!("`{address}` is no address"),
+                format!("`{address}` is not an address"),
                 "write HOST, or HOST:PORT with a port up to 65535",
             );
         }
         let Some(key) = fields.get("key") else {
             let remedy = "add `key: FILE`, a copy of the file that `tidewire agent --key` names";
-            self.problem(&node.span, "an agent obeys only who holds its key", remedy);
+            self.problem(&node.span, "an agent accepts only launchers that hold its key", remedy);
             return None;
         };
         Some(Reach::Agent { address, key: scope.folder.join(self.string(key, "`key`", scope)?) })

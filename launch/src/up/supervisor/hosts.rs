@@ -1,4 +1,4 @@
-//! The hosts of a run: which are there, which one a node goes to, and what happens when one is lost.
+//! The hosts of a run: their state, the placement of nodes, and failover when a host is lost.
 
 use std::path::{Path, PathBuf};
 use std::thread::JoinHandle;
@@ -12,56 +12,54 @@ use tidewire_resources::place::{self, Room};
 use tidewire_resources::{NodeReading, Reading};
 
 use super::{Event, Node, State, Supervisor};
-use crate::up::books::Books;
-use crate::up::orders::{Charter, End, Management, Order};
+use crate::up::audit::Audit;
 use crate::up::plan::Plan;
-use crate::up::{keeper, link};
+use crate::up::protocol::{End, HostConfig, Management, Request};
+use crate::up::{host_supervisor, link};
 
-/// The place of the launcher's own host.
+/// The index of the launcher's own host.
 pub(super) const OWN: usize = 0;
 
-/// A host at run time.
 #[derive(Default)]
 pub struct Host {
     /// As the launch file calls it.
     pub name: String,
-    /// What it allows.
     pub abilities: Abilities,
-    /// How it did last; `None` while it is not there.
+    /// Its last reading; `None` while it is unreachable.
     pub reading: Option<Reading>,
-    /// Why it is not there.
+    /// Why it is unreachable.
     pub lost: Option<String>,
-    orders: Option<Sender<Order>>,
-    pub(super) audited: Option<Result<Books, String>>,
+    requests: Option<Sender<Request>>,
+    pub(super) audited: Option<Result<Audit, String>>,
 }
 
 impl Host {
-    pub(super) fn open(&mut self, orders: Sender<Order>) {
+    pub(super) fn open(&mut self, requests: Sender<Request>) {
         if self.lost.take().is_some() {
             tracing::warn!(host = self.name, "is there again");
         }
-        self.orders = Some(orders);
+        self.requests = Some(requests);
     }
 
-    pub(super) fn order(&self, order: Order) {
-        // That it is lost is heard in another way.
-        let _ = self.orders.as_ref().map(|orders| orders.send(order));
+    pub(super) fn request(&self, request: Request) {
+        // An event reports a lost host.
+        let _ = self.requests.as_ref().map(|requests| requests.send(request));
     }
 
-    /// How one of its nodes did last.
+    /// The last reading of one of its nodes.
     pub fn reading_of(&self, node: &str) -> Option<&NodeReading> {
         self.reading.as_ref()?.nodes.iter().find(|it| it.name == node)
     }
 }
 
-/// Starts our own keeper, and calls those of the other hosts.
+/// Starts the local host supervisor, and connects to those of the other hosts.
 pub(super) fn call(
     plan: &Plan,
     management: Management,
     events: &Sender<Event>,
 ) -> anyhow::Result<(Vec<Host>, JoinHandle<()>)> {
-    let (logs, named) = (plan.folders.output.join("logs"), crate::process::named_backend());
-    let own = Charter {
+    let (logs, named) = (plan.folders.output.join("logs"), crate::base::process::named_backend());
+    let own = HostConfig {
         host: LOCAL.to_owned(),
         management,
         logs: logs.clone(),
@@ -69,35 +67,38 @@ pub(super) fn call(
         is_backend_default: named.is_none(),
         timeout: None,
     };
-    let tell = |at| {
+    let emit = |at| {
         let events = events.clone();
         move |word| events.send(Event::Of(at, word)).is_ok()
     };
-    let keeper = link::local(own.clone(), tell(OWN))?;
+    let local_supervisor = link::local(own.clone(), emit(OWN))?;
     for (at, host) in plan.hosts.iter().enumerate() {
         // Logs have a folder of their own: hosts may share a disk.
         let (name, timeout) = (host.name.clone(), Some(host.timeout));
-        let charter = Charter {
+        let config = HostConfig {
             host: name,
-            logs: plan.folders.abroad(&logs).join(&host.name),
+            logs: plan.folders.remote(&logs).join(&host.name),
             timeout,
             ..own.clone()
         };
         link::remote(
             host.clone(),
-            charter,
-            keeper::log(&logs, &format!("@ssh-{}", host.name)),
-            tell(at + 1),
+            config,
+            host_supervisor::log(&logs, &format!("@ssh-{}", host.name)),
+            emit(at + 1),
         )?;
     }
     let names = [LOCAL].into_iter().chain(plan.hosts.iter().map(|host| host.name.as_str()));
-    Ok((names.map(|name| Host { name: name.to_owned(), ..Host::default() }).collect(), keeper))
+    Ok((
+        names.map(|name| Host { name: name.to_owned(), ..Host::default() }).collect(),
+        local_supervisor,
+    ))
 }
 
 impl Supervisor {
     /// Waits until each host has answered, or failed to. Returns `true` when the user asked to stop.
-    pub fn meet_hosts(&mut self) -> anyhow::Result<bool> {
-        // With one host nobody has to know how much room it has.
+    pub fn await_hosts(&mut self) -> anyhow::Result<bool> {
+        // With a single host, placement needs no reading of its capacity.
         let is_alone = self.hosts.len() == 1;
         let is_known = |host: &Host| {
             host.reading.is_some()
@@ -126,7 +127,7 @@ impl Supervisor {
         let waiting = self
             .nodes
             .iter()
-            .filter(|node| matches!(node.state, State::Waiting | State::Resting(_)));
+            .filter(|node| matches!(node.state, State::Waiting | State::Backoff(_)));
         for node in waiting {
             let lost = |at: usize| {
                 Some(format!(
@@ -148,7 +149,7 @@ impl Supervisor {
         })
     }
 
-    /// Those of them that are there.
+    /// The candidates that are reachable.
     fn open_to(&self, node: &Node) -> Vec<usize> {
         self.candidates(node).filter(|at| *at == OWN || self.hosts[*at].reading.is_some()).collect()
     }
@@ -172,19 +173,19 @@ impl Supervisor {
             (_, None, Some(at)) if open.contains(&at) => return Some(at),
             _ => {}
         }
-        // What it has written is where it ran before.
+        // Its files are on the host where it ran before.
         if let Some(last) = node.host.filter(|at| open.contains(at)) {
             return Some(last);
         }
-        let room = |at: &usize| {
+        let capacity = |at: &usize| {
             let host = &self.hosts[*at];
-            let mut room = host.reading.as_ref().map(Room::of).unwrap_or_default();
+            let mut capacity = host.reading.as_ref().map(Room::of).unwrap_or_default();
             for other in self.nodes.iter().filter(|it| it.alive && it.host == Some(*at)) {
-                room.take(&other.plan.demand.resources, host.reading_of(&other.plan.name));
+                capacity.take(&other.plan.demand.resources, host.reading_of(&other.plan.name));
             }
-            room
+            capacity
         };
-        place::choose(&open.iter().map(room).collect::<Vec<_>>(), &node.plan.demand.resources)
+        place::choose(&open.iter().map(capacity).collect::<Vec<_>>(), &node.plan.demand.resources)
             .map(|at| open[at])
     }
 
@@ -203,7 +204,7 @@ impl Supervisor {
         if node.state == State::Stopping {
             self.nodes[index].state = State::Done;
         } else if node.plan.beside.is_none() && !self.open_to(node).is_empty() {
-            self.nodes[index].state = State::Resting(Instant::now());
+            self.nodes[index].state = State::Backoff(Instant::now());
         } else if node.restarts == 0 {
             tracing::error!(node = node.plan.name, why, "cannot start");
             self.nodes[index].state = State::Failed;
@@ -213,10 +214,10 @@ impl Supervisor {
         }
     }
 
-    /// Its nodes have ended: an agent stops them when it hears nothing.
+    /// Marks a host as lost. Its nodes have ended, since an agent stops them when heartbeats are missing.
     pub(super) fn lose(&mut self, at: usize, why: String) {
         let host = &mut self.hosts[at];
-        host.orders = None;
+        host.requests = None;
         if host.reading.take().is_some() {
             tracing::warn!(host = host.name, "is lost: {why}");
         }
@@ -232,30 +233,30 @@ impl Supervisor {
     }
 
     /// Where a folder of a node is: the name of its host unless that is ours, and the path there.
-    pub fn whereabouts(&self, node: &Node, dir: &Path) -> (Option<&str>, PathBuf) {
+    pub fn location(&self, node: &Node, dir: &Path) -> (Option<&str>, PathBuf) {
         match node.host.filter(|at| *at != OWN) {
-            Some(at) => (Some(&self.hosts[at].name), self.folders.abroad(dir)),
+            Some(at) => (Some(&self.hosts[at].name), self.folders.remote(dir)),
             None => (None, dir.to_owned()),
         }
     }
 
-    /// Asks the host of a recorder what its recording holds.
+    /// Has the host of a recorder audit its recording.
     pub fn audit(
         &mut self,
         index: usize,
         dir: &Path,
         tables: Vec<String>,
-    ) -> Result<Books, String> {
+    ) -> Result<Audit, String> {
         let (at, dir) =
-            (self.nodes[index].host.unwrap_or(OWN), self.whereabouts(&self.nodes[index], dir).1);
-        self.hosts[at].order(Order::Audit(dir.clone(), tables));
+            (self.nodes[index].host.unwrap_or(OWN), self.location(&self.nodes[index], dir).1);
+        self.hosts[at].request(Request::Audit(dir.clone(), tables));
         loop {
             let host = &mut self.hosts[at];
             if let Some(why) = &host.lost {
                 return Err(format!("{} on the host `{}`: {why}", dir.display(), host.name));
             }
-            if let Some(books) = host.audited.take() {
-                return books;
+            if let Some(audits) = host.audited.take() {
+                return audits;
             }
             if self.events.recv().map_or(true, |event| self.take(event)) {
                 return Err(format!("{}: interrupted", dir.display()));

@@ -1,6 +1,6 @@
-//! Starts the nodes of a plan in the order of their needs, each on a host, and brings back those that fail.
+//! The supervisor: starts the nodes of a plan in dependency order, each on a host, and restarts those that fail.
 //!
-//! One thread (the caller's) owns all state; it hears of signals and of what keepers say through one channel.
+//! One thread (the caller's) owns all state. Signals and the events of host supervisors arrive on one channel.
 
 mod hosts;
 mod node;
@@ -19,34 +19,33 @@ use tidewire_graph::ReadyWhen;
 use tidewire_resources::Step;
 use tidewire_resources::report::Report as Latencies;
 
+use super::file_staging::Folders;
+use super::host_supervisor;
+use super::link::LinkEvent;
+use super::plan::{Plan, Program};
+use super::protocol::{HostEvent, Management, Request, Start};
+use crate::base::control::{self, FromNode, ToNode};
+use crate::base::neighbour::Neighbourhood;
+use crate::kinds::kind::{Phase, Role};
+
 pub use self::hosts::Host;
 pub use self::node::{Node, State};
-use super::control::{self, FromNode, ToNode};
-use super::keeper;
-use super::link::Word;
-use super::luggage::Folders;
-use super::orders::{Management, News, Order, Start};
-use super::plan::{Phase, Plan, Program};
-use crate::node::neighbour::Neighbourhood;
 
-/// What the owning thread hears.
 enum Event {
-    /// Of the host at this place.
-    Of(usize, Word),
+    /// From the host with this index.
+    Of(usize, LinkEvent),
     /// SIGINT, SIGTERM or SIGHUP.
     Interrupted(i32),
 }
 
-/// Between two words to recorders about the nodes of the graph.
-const TELL: Duration = Duration::from_secs(1);
+/// How often recorders get the overview of all nodes.
+const OVERVIEW_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Steps that pages show.
-const SHOWN: usize = 40;
+const MAX_SHOWN_STEPS: usize = 40;
 
 /// File of all steps, in the folder of the run.
 pub const STEPS: &str = "steps.jsonl";
 
-/// The launcher at work.
 pub struct Supervisor {
     /// By full name, in the order of the plan.
     pub nodes: Vec<Node>,
@@ -56,17 +55,16 @@ pub struct Supervisor {
     pub steps: VecDeque<Step>,
     /// Those that were made after their node's first one.
     pub changes: u64,
-    /// All that nodes have timed.
     pub latencies: Latencies,
     folders: Folders,
     events: Receiver<Event>,
-    told: Instant,
+    overview_sent: Instant,
     got_sigterm: bool,
-    keeper: Option<JoinHandle<()>>,
+    local_supervisor: Option<JoinHandle<()>>,
 }
 
 impl Supervisor {
-    /// Listens for signals and calls on all hosts; starts nothing yet.
+    /// Listens for signals and connects to all hosts; starts no node yet.
     pub fn new(plan: Plan, management: Management) -> anyhow::Result<Self> {
         let (send, events) = unbounded();
         let interrupted = send.clone();
@@ -80,7 +78,7 @@ impl Supervisor {
                 .forever()
                 .try_for_each(|signal| interrupted.send(Event::Interrupted(signal)).ok())
         })?;
-        let (hosts, keeper) = hosts::call(&plan, management, &send)?;
+        let (hosts, local_supervisor) = hosts::call(&plan, management, &send)?;
         let mut latencies = Latencies::default();
         for node in &plan.nodes {
             node.demand
@@ -96,18 +94,17 @@ impl Supervisor {
             latencies,
             folders: plan.folders,
             events,
-            told: Instant::now(),
+            overview_sent: Instant::now(),
             got_sigterm: false,
-            keeper: Some(keeper),
+            local_supervisor: Some(local_supervisor),
         })
     }
 
-    /// Starts what may start and takes in events for at most `timeout`. Returns `true` when the
-    /// user asked to stop.
+    /// Starts the nodes that are due, and handles events for at most `timeout`. Returns `true` when the user asked to stop.
     pub fn turn(&mut self, timeout: Duration) -> bool {
         self.look_for_ready();
         self.start_due();
-        self.introduce();
+        self.send_overview();
         let deadline = Instant::now() + timeout;
         while let Ok(event) = self.events.recv_deadline(deadline) {
             if self.take(event) {
@@ -122,12 +119,12 @@ impl Supervisor {
         false
     }
 
-    /// Tells recorders that have a page of all nodes.
-    fn introduce(&mut self) {
-        if self.told.elapsed() < TELL {
+    /// Sends the overview of all nodes to recorders that have a dashboard.
+    fn send_overview(&mut self) {
+        if self.overview_sent.elapsed() < OVERVIEW_INTERVAL {
             return;
         }
-        self.told = Instant::now();
+        self.overview_sent = Instant::now();
         let nodes = self
             .nodes
             .iter()
@@ -138,18 +135,18 @@ impl Supervisor {
             matches!(node.plan.program, Program::Builtin(_)) && node.page().is_some()
         };
         for node in self.nodes.iter().filter(hears) {
-            self.order(node, |name| Order::Tell(name, ToNode::Nodes(all.clone())));
+            self.request(node, |name| Request::Forward(name, ToNode::Nodes(all.clone())));
         }
     }
 
-    /// Tells the keeper of a node that runs.
-    fn order(&self, node: &Node, order: impl FnOnce(String) -> Order) {
+    /// Sends a request about a running node to its host supervisor.
+    fn request(&self, node: &Node, request: impl FnOnce(String) -> Request) {
         if let Some(host) = node.host.filter(|_| node.alive) {
-            self.hosts[host].order(order(node.plan.name.clone()));
+            self.hosts[host].request(request(node.plan.name.clone()));
         }
     }
 
-    /// Readiness that no message tells: time passed, lines logged; and patience that ended.
+    /// Checks readiness by time and by log lines, and readiness timeouts.
     fn look_for_ready(&mut self) {
         for index in 0..self.nodes.len() {
             let node = &self.nodes[index];
@@ -170,7 +167,7 @@ impl Supervisor {
                 self.works(index);
             } else if started.elapsed() >= node.plan.readiness.timeout {
                 tracing::error!(node = node.plan.name, "is not ready in time; killed");
-                self.order(node, Order::Kill);
+                self.request(node, Request::Kill);
                 self.nodes[index].state = State::Failed;
             }
         }
@@ -178,10 +175,10 @@ impl Supervisor {
 
     fn works(&mut self, index: usize) {
         self.nodes[index].works();
-        self.order(&self.nodes[index], Order::Ready);
+        self.request(&self.nodes[index], Request::Ready);
     }
 
-    /// Whether every node works or has ended.
+    /// Whether every node is ready or has ended.
     pub fn all_up(&self) -> bool {
         self.nodes.iter().all(|n| matches!(n.state, State::Ready | State::Done | State::Failed))
     }
@@ -191,7 +188,6 @@ impl Supervisor {
         self.nodes.iter().filter(|n| n.broken || n.state == State::Failed)
     }
 
-    /// Nodes that failed for good.
     pub fn failed(&self) -> impl Iterator<Item = &Node> {
         self.nodes.iter().filter(|n| n.state == State::Failed)
     }
@@ -204,10 +200,9 @@ impl Supervisor {
 
     /// Log file of a node, also of one on another host.
     pub fn log(&self, node: &str) -> PathBuf {
-        keeper::log(&self.folders.output.join("logs"), node)
+        host_supervisor::log(&self.folders.output.join("logs"), node)
     }
 
-    /// The last lines a node logged.
     pub fn last_lines(&self, node: &str, lines: usize) -> Vec<String> {
         last_lines(&self.log(node), lines)
     }
@@ -227,7 +222,7 @@ impl Supervisor {
                         n.plan.name == *need && matches!(n.state, State::Ready | State::Done)
                     })
                 }),
-                State::Resting(until) => now >= until,
+                State::Backoff(until) => now >= until,
                 _ => false,
             };
             if let Some(host) = due.then(|| self.place(index)).flatten() {
@@ -263,58 +258,58 @@ impl Supervisor {
             env: plan.env,
             demand: plan.demand,
             bus: plan.bus,
-            luggage: Vec::new(),
+            files: Vec::new(),
         };
         match if host == hosts::OWN { Ok(()) } else { self.folders.pack(&mut start) } {
-            Ok(()) => self.hosts[host].order(Order::Start(Box::new(start))),
+            Ok(()) => self.hosts[host].request(Request::Start(Box::new(start))),
             Err(error) => self.refused(index, host, &format!("{error:#}")),
         }
     }
 
-    /// Takes in one event; `true` for an interrupt.
+    /// Handles one event; `true` for an interrupt.
     fn take(&mut self, event: Event) -> bool {
         match event {
             Event::Interrupted(signal) => {
                 self.got_sigterm = signal == signal_hook::consts::SIGTERM;
                 return true;
             }
-            Event::Of(host, Word::Open(orders)) => self.hosts[host].open(orders),
-            Event::Of(host, Word::Lost(why)) => self.lose(host, why),
-            Event::Of(host, Word::News(news)) => self.hear(host, news),
+            Event::Of(host, LinkEvent::Open(requests)) => self.hosts[host].open(requests),
+            Event::Of(host, LinkEvent::Lost(why)) => self.lose(host, why),
+            Event::Of(host, LinkEvent::HostEvent(event)) => self.handle_host_event(host, event),
         }
         false
     }
 
-    fn hear(&mut self, host: usize, news: News) {
+    fn handle_host_event(&mut self, host: usize, event: HostEvent) {
         let at = |name: &str| {
             self.nodes
                 .iter()
                 .position(|it| it.plan.name == name && it.alive && it.host == Some(host))
         };
-        match news {
-            News::Hello(abilities) => self.hosts[host].abilities = abilities,
-            News::Read(reading) => self.hosts[host].reading = Some(reading),
-            News::Audited(books) => self.hosts[host].audited = Some(books),
-            News::Steps(steps) => self.note(host, steps),
-            News::Logged(name, text) => append(&self.log(&name), text.as_bytes()),
-            News::Started(name) => at(&name)
+        match event {
+            HostEvent::Hello(abilities) => self.hosts[host].abilities = abilities,
+            HostEvent::Read(reading) => self.hosts[host].reading = Some(reading),
+            HostEvent::Audited(audits) => self.hosts[host].audited = Some(audits),
+            HostEvent::Steps(steps) => self.note(host, steps),
+            HostEvent::Logged(name, text) => append(&self.log(&name), text.as_bytes()),
+            HostEvent::Started(name) => at(&name)
                 .into_iter()
                 .for_each(|index| self.nodes[index].started = Some(Instant::now())),
-            News::Refused(name, why) => {
+            HostEvent::Refused(name, why) => {
                 at(&name).into_iter().for_each(|index| self.refused(index, host, &why))
             }
-            News::Said(name, message) => {
-                at(&name).into_iter().for_each(|index| self.said(index, message.clone()))
-            }
-            News::Ended(name, end) => {
+            HostEvent::Message(name, message) => at(&name)
+                .into_iter()
+                .for_each(|index| self.handle_node_message(index, message.clone())),
+            HostEvent::Ended(name, end) => {
                 let log = self.log(&name);
                 at(&name).into_iter().for_each(|index| self.nodes[index].ended(&end, &log));
             }
-            News::Beat => {}
+            HostEvent::Heartbeat => {}
         }
     }
 
-    fn said(&mut self, index: usize, message: FromNode) {
+    fn handle_node_message(&mut self, index: usize, message: FromNode) {
         match message {
             FromNode::Ready(true) if self.nodes[index].state == State::Starting => {
                 self.works(index)
@@ -322,9 +317,11 @@ impl Supervisor {
             FromNode::Stats(report) | FromNode::Final(report) => self.nodes[index].report = report,
             FromNode::Latency(all) => {
                 let node = &self.nodes[index].plan;
-                // Rows of windows are as old as their window: that is no time on the way.
+                // Rows of windows carry the time of their window, so their age is not a latency.
                 let streams = || {
-                    self.nodes.iter().filter(|it| it.is_of("stream") && it.plan.site == node.site)
+                    self.nodes
+                        .iter()
+                        .filter(|it| it.has_role(Role::WritesWindows) && it.plan.site == node.site)
                 };
                 let is_old =
                     |topic: &String| streams().any(|it| it.topics().any(|own| own == topic));
@@ -347,22 +344,22 @@ impl Supervisor {
                 self.steps.push_front(step);
             }
         }
-        self.steps.truncate(SHOWN);
+        self.steps.truncate(MAX_SHOWN_STEPS);
         append(&self.folders.output.join(STEPS), &lines);
     }
 }
 
 impl Drop for Supervisor {
-    /// No node outlives its launcher, whatever ended the launcher's work: keepers without orders end them.
+    /// No node outlives its launcher: a host supervisor ends its nodes when its request channel closes.
     fn drop(&mut self) {
         self.hosts.clear();
-        // Some may not have been taken up yet.
+        // Unread events may still hold request channels.
         self.events = crossbeam_channel::never();
-        let _ = self.keeper.take().map(JoinHandle::join);
+        let _ = self.local_supervisor.take().map(JoinHandle::join);
     }
 }
 
-/// A full disk ends no run.
+/// A full disk does not end the run.
 fn append(file: &Path, bytes: &[u8]) {
     let open = File::options().create(true).append(true).open(file);
     let written = open
@@ -371,7 +368,6 @@ fn append(file: &Path, bytes: &[u8]) {
     written.unwrap_or_else(|error| tracing::warn!("{error:#}"));
 }
 
-/// The last lines of a file.
 pub fn last_lines(log: &Path, lines: usize) -> Vec<String> {
     let text = std::fs::read(log).map(|b| String::from_utf8_lossy(&b).into_owned());
     let text = text.unwrap_or_default();

@@ -1,0 +1,66 @@
+//! The state that a running node shares with the process that runs it.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tidewire_resources::Tuning;
+use tidewire_store::Store;
+
+use super::control::Report;
+use super::neighbour::Neighbourhood;
+
+type Source = Box<dyn Fn() -> Report + Send + Sync>;
+
+/// Connects a node with its runner: the node's counts, an overview of the other nodes, and the resource manager's settings.
+#[derive(Clone, Default)]
+pub struct Counts {
+    source: Arc<Mutex<Option<Source>>>,
+    neighbours: Arc<Mutex<Neighbourhood>>,
+    /// As in [`Tuning`]; 0 for `None`.
+    shows: Arc<AtomicU32>,
+    commit_ms: Arc<AtomicU32>,
+}
+
+impl Counts {
+    /// Sets the function that reads the node's counts from now on.
+    pub fn provide(&self, source: impl Fn() -> Report + Send + Sync + 'static) {
+        *self.source.lock() = Some(Box::new(source));
+    }
+
+    /// The counts now; empty before the node has any.
+    pub fn get(&self) -> Report {
+        self.source.lock().as_ref().map(|source| source()).unwrap_or_default()
+    }
+
+    /// Stores the launcher's overview of all nodes.
+    pub fn meet(&self, neighbours: Neighbourhood) {
+        *self.neighbours.lock() = neighbours;
+    }
+
+    /// The nodes of the graph; none without a launcher.
+    pub fn neighbours(&self) -> Neighbourhood {
+        self.neighbours.lock().clone()
+    }
+
+    /// Applies settings of the resource manager.
+    pub fn tune(&self, tuning: Tuning) {
+        tuning.waiting.choose();
+        self.shows.store(tuning.shows.unwrap_or(0), Ordering::Relaxed);
+        self.commit_ms.store(tuning.commit_ms.unwrap_or(0), Ordering::Relaxed);
+    }
+
+    /// A viewer displays one in this many samples.
+    pub fn shows(&self) -> &AtomicU32 {
+        &self.shows
+    }
+
+    /// Applies the resource manager's commit interval to a store, if it has set one.
+    pub fn pace(&self, store: &Store) {
+        match self.commit_ms.load(Ordering::Relaxed) {
+            0 => {}
+            ms => store.commit_every(Duration::from_millis(ms.into())),
+        }
+    }
+}

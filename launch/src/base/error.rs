@@ -1,0 +1,110 @@
+//! Errors of commands: message, causes, remedies and exit code.
+
+use std::fmt;
+use std::path::Path;
+
+use anyhow::anyhow;
+
+use super::output;
+
+/// Wrong usage: exit code 2.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Usage(pub String);
+
+/// An error with a remedy, see [`Remedy::remedy`].
+#[derive(Debug)]
+struct Hint {
+    text: String,
+    source: anyhow::Error,
+}
+
+impl fmt::Display for Hint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.source)
+    }
+}
+
+impl std::error::Error for Hint {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        self.source.source()
+    }
+}
+
+pub trait Remedy<T> {
+    /// `hint` is a sentence in the imperative.
+    fn remedy(self, hint: impl Into<String>) -> anyhow::Result<T>;
+}
+
+impl<T, E: Into<anyhow::Error>> Remedy<T> for Result<T, E> {
+    fn remedy(self, hint: impl Into<String>) -> anyhow::Result<T> {
+        self.map_err(|e| Hint { text: hint.into(), source: e.into() }.into())
+    }
+}
+
+/// The command has already printed its negative result, such as the problems that a check found: exit code 1.
+#[derive(Debug, thiserror::Error)]
+#[error("the problems above")]
+pub struct AlreadyReported;
+
+/// Fails with exit code 1 if a command skipped damaged parts of a recording. Warnings have already named them.
+pub fn left_out(damaged: u64, dir: &Path) -> anyhow::Result<()> {
+    let parts = match damaged {
+        0 => return Ok(()),
+        1 => "1 damaged part was".to_owned(),
+        n => format!("{n} damaged parts were"),
+    };
+    let dir = dir.display();
+    Err(anyhow!("{dir}: {parts} left out")).remedy(format!("see what `tidewire verify {dir}` says"))
+}
+
+/// Prints an error the one way all commands do and returns the exit code.
+pub fn report(error: &anyhow::Error) -> u8 {
+    if error.is::<AlreadyReported>() {
+        return 1;
+    }
+    output::note(render(error).trim_end());
+    if error.chain().any(|cause| cause.is::<Usage>()) { 2 } else { 1 }
+}
+
+/// An error with its causes and its remedies, a line each.
+pub fn render(error: &anyhow::Error) -> String {
+    let mut text = format!("error: {error}\n");
+    let mut last = error.to_string();
+    for cause in error.chain().skip(1) {
+        let cause = cause.to_string();
+        // Many errors already quote their source.
+        if !last.contains(&cause) {
+            text.push_str(&format!("  because: {cause}\n"));
+        }
+        last = cause;
+    }
+    let mut hints = Vec::new();
+    for cause in error.chain() {
+        if let Some(hint) = cause.downcast_ref::<Hint>() {
+            hints.push(hint.text.clone());
+        }
+    }
+    for hint in hints {
+        text.push_str(&format!("  try: {hint}\n"));
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use anyhow::Context;
+
+    use super::*;
+
+    #[test]
+    fn an_error_says_what_why_and_what_to_do() {
+        let io = std::io::Error::other("disk on fire");
+        let error =
+            Err::<(), _>(io).remedy("call the fire brigade").context("cannot write").unwrap_err();
+        assert_eq!(
+            render(&error),
+            "error: cannot write\n  because: disk on fire\n  try: call the fire brigade\n"
+        );
+    }
+}

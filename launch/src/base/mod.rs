@@ -1,0 +1,24 @@
+//! What all other layers use: output, errors, bus options, and the types that connect a node with its launcher.
+
+pub mod bus;
+pub mod control;
+pub mod counts;
+pub mod error;
+pub mod memory;
+pub mod neighbour;
+pub mod output;
+pub mod process;
+pub mod progress;
+pub mod screen;
+pub mod spec;
+pub mod stop;
+pub mod time;
+
+pub use bus::Bus;
+pub use control::{Report, TopicReport};
+pub use counts::Counts;
+pub use error::{AlreadyReported, Remedy, Usage};
+pub use progress::Progress;
+pub use screen::Screen;
+pub use spec::{BusSpec, NodeSpec};
+pub use stop::Stop;

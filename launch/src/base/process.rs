@@ -1,0 +1,94 @@
+//! Set-up of this process, and how it starts another `tidewire` process.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::{Once, OnceLock};
+
+use tidewire_bus::{BACKEND_VARIABLE, Backend};
+use tracing_subscriber::EnvFilter;
+
+/// The program and arguments that run `tidewire`, if it is embedded in another program.
+static SELF_COMMAND: OnceLock<Vec<OsString>> = OnceLock::new();
+
+/// The value of `--dds` or its environment variable.
+static NAMED_BACKEND: OnceLock<Backend> = OnceLock::new();
+
+/// The DDS implementation that the user has named, if any.
+pub fn named_backend() -> Option<Backend> {
+    NAMED_BACKEND.get().copied()
+}
+
+pub fn set_self_command(words: Vec<OsString>) {
+    SELF_COMMAND.get_or_init(|| words);
+}
+
+/// The interpreter that embeds this process, if any.
+pub fn interpreter() -> Option<&'static OsString> {
+    SELF_COMMAND.get()?.first()
+}
+
+/// `tidewire`, without arguments.
+pub fn self_command() -> std::io::Result<Command> {
+    let Some((program, args)) = SELF_COMMAND.get().and_then(|words| words.split_first()) else {
+        return Ok(Command::new(std::env::current_exe()?));
+    };
+    let mut command = Command::new(program);
+    command.args(args);
+    Ok(command)
+}
+
+/// Sets up logging, the DDS backend, the file limit and tiers, on the first call only. Participants use `dds`, else the backend that the
+/// environment names, else Cyclone DDS if it is built in.
+pub fn prepare(verbose: u8, dds: Option<Backend>) {
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| {
+        log(verbose);
+        dds.inspect(|dds| _ = NAMED_BACKEND.set(*dds));
+        let is_named = std::env::var_os(BACKEND_VARIABLE).is_some_and(|name| !name.is_empty());
+        let default = (!is_named && Backend::Cyclone.is_built_in()).then_some(Backend::Cyclone);
+        if let Some(backend) = dds.or(default) {
+            backend.choose();
+        }
+        open_more_files();
+        tidewire_tiers::install();
+    });
+}
+
+/// A query over years of data opens more files than the default soft limit allows.
+fn open_more_files() {
+    use rustix::process::{Resource, getrlimit, setrlimit};
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.maximum;
+    if let Err(error) = setrlimit(Resource::Nofile, limit) {
+        tracing::debug!(%error, "cannot raise the limit of open files");
+    }
+}
+
+/// Logs to standard error, so that standard output has only results.
+fn log(verbose: u8) {
+    let level = ["warn", "info", "debug"][usize::from(verbose.min(2))];
+    // Silences false alarms of dependencies. RustDDS's writer logs an error when the sample that announces us to Cyclone DDS has no reader,
+    // and its sockets leave groups that they never joined. openraft logs every attempt to reach a stopped recorder.
+    let others = "error,openraft=off,rustdds::rtps::writer=off,rustdds::network::udp_listener=off";
+    let own = "qos graph sim viewer bus dds cyclone shm bridge ingress table store capture replay query client server detect \
+               alert models stream cluster tiers resources agent";
+    let own: String = own.split(' ').map(|name| format!(",tidewire_{name}={level}")).collect();
+    let default = format!("{others},tidewire={level}{own}");
+    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(default));
+    let colours = std::io::IsTerminal::is_terminal(&std::io::stderr())
+        && std::env::var_os("NO_COLOR").is_none();
+    tracing_subscriber::fmt()
+        .with_env_filter(filter)
+        .with_writer(super::screen::log)
+        .with_ansi(colours)
+        .try_init()
+        .ok();
+}
+
+/// Tidewire's folder under an XDG base directory: the one that `variable` names, else `default` in the home folder.
+pub fn xdg_dir(variable: &str, default: &str) -> Option<PathBuf> {
+    let named = std::env::var_os(variable).map(PathBuf::from).filter(|path| path.is_absolute());
+    let home = || Some(PathBuf::from(std::env::var_os("HOME")?).join(default));
+    Some(named.or_else(home)?.join("tidewire"))
+}

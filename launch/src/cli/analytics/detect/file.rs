@@ -1,0 +1,234 @@
+//! `tidewire detect data.csv`: novelty detection in a table, without a model.
+
+use std::path::Path;
+
+use anyhow::Context;
+use serde_json::{Value as Json, json};
+use tidewire_novelty::{FieldOptions, Finding, Kind, Likeness, Watch};
+
+use super::{Args, beside};
+use crate::base::Progress;
+use crate::base::output::{self, count, paint};
+use crate::cli::analytics::chart::{Chart, Mark, Page, page, terminal};
+use crate::cli::analytics::series::{self, Table};
+
+pub const MAX_SHOWN: usize = 20;
+
+const MAX_CHARTS: usize = 4;
+
+/// Rows around a finding that are drawn with it.
+const CONTEXT_ROWS: usize = 60;
+
+/// Rows that are scored in one call.
+const BATCH_ROWS: usize = 64;
+
+/// Scans one file and prints the findings: the most unusual, or all.
+pub fn run(file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
+    series::keep_apart(file, args.html.as_deref())?;
+    let table = series::read(file, &args.reading, &args.params.fields, &args.params.points)?;
+    let mut found = scan(&table, args.params.false_alarms, json);
+    let all = found.len();
+
+    if !json || args.html.is_some() {
+        found.sort_by(|one, other| other.score.total_cmp(&one.score));
+    }
+    if !args.all && !json {
+        found.truncate(MAX_SHOWN);
+    }
+    if let Some(path) = &args.html {
+        let written = std::fs::write(path, page(&report_page(file, &table, &found)));
+        written.with_context(|| format!("cannot write {}", path.display()))?;
+    }
+    if json {
+        found.sort_by_key(|it| (it.start, it.kind));
+        return output::json(&found.iter().map(|it| object(it, &table)).collect::<Vec<_>>());
+    }
+    table.notes.iter().for_each(|note| output::note(note));
+    if args.plot {
+        let width = crossterm::terminal::size().map_or(100, |(width, _)| usize::from(width));
+        for field in anomalous_fields(&found).into_iter().take(MAX_CHARTS) {
+            output::say(&terminal(&overview(&table, field, &found), width.min(160), 8));
+        }
+    }
+    found.sort_by_key(|it| (it.start, it.kind));
+    if !found.is_empty() {
+        let likes = found.iter().filter_map(|it| {
+            let field = names(it, &table).into_iter().next()?;
+            Some((it.start, field, it.like.as_ref()?))
+        });
+        let all = output::table(&HEADERS, found.iter().map(|it| row(it, &table)));
+        output::print(&format!("{all}{}", beside(likes)));
+    }
+    let looked = format!(
+        "{} of {}: {} found",
+        output::number(table.rows.len() as u64, "row"),
+        output::number(table.fields() as u64, "field"),
+        count(all as u64)
+    );
+    output::say(&paint("2", &looked));
+    if found.len() < all {
+        output::note(&format!(
+            "these are the {MAX_SHOWN} most unusual: --all shows the others, too"
+        ));
+    }
+    if let Some(path) = &args.html {
+        output::note(&format!("open {} in a browser", path.display()));
+    }
+    let start = FieldOptions::default().start;
+    if (table.rows.len() as u64) <= start {
+        output::note(&format!("the first {start} rows are only learned: this file has no more"));
+    }
+    Ok(())
+}
+
+fn scan(table: &Table, sensitivity: f64, quiet: bool) -> Vec<Finding> {
+    let (columns, points) = table.size();
+    let watch =
+        Watch::new(columns, FieldOptions::default()).with_alarms(sensitivity / points as f64);
+    let mut watches = vec![watch; points];
+    let (mut found, mut progress) = (Vec::new(), Progress::new(quiet));
+    // Fields are numbered collection point by collection point.
+    let place = |point: usize, mut finding: Finding| {
+        finding.fields.iter_mut().for_each(|field| *field += point * columns);
+        finding
+    };
+    let (mut at, all) = (0, table.rows.len() as u64);
+    let runs = table.rows.chunk_by(|one, other| one.point == other.point);
+    for rows in runs.flat_map(|run| run.chunks(BATCH_ROWS)) {
+        let point = rows[0].point;
+        let values: Vec<(i64, &[f64])> = rows.iter().map(|row| (row.time, &*row.values)).collect();
+        watches[point].push_all(&values, |_, ended, _| {
+            found.extend(ended.into_iter().map(|finding| place(point, finding)));
+        });
+        at += rows.len() as u64;
+        progress.show(|| format!("row {} of {}", count(at), count(all)));
+    }
+    progress.clear();
+    for (point, watch) in watches.iter_mut().enumerate() {
+        found.extend(watch.end().into_iter().map(|finding| place(point, finding)));
+    }
+    found
+}
+
+const HEADERS: [&str; 6] = ["START", ">LASTS", "WHAT", ">SCORE", "WORST AT", "FIELDS"];
+
+fn row(it: &Finding, table: &Table) -> Vec<String> {
+    vec![
+        output::time(it.start),
+        format_duration(it.end.saturating_sub(it.start)),
+        word(it.kind).to_owned(),
+        format!("{:.1}", it.score),
+        output::time(it.peak),
+        names(it, table).join(", "),
+    ]
+}
+
+fn names(it: &Finding, table: &Table) -> Vec<String> {
+    it.fields.iter().map(|at| table.name(*at)).collect()
+}
+
+fn object(it: &Finding, table: &Table) -> Json {
+    let fields = names(it, table);
+    let like = it.like.as_ref().zip(fields.first()).map(|(it, field)| like(field, it));
+    json!({
+        "kind": word(it.kind), "start_ns": it.start, "end_ns": it.end, "peak_ns": it.peak,
+        "score": it.score, "fields": fields, "like_ns": it.like.as_ref().map(|like| like.time),
+        "like": like,
+    })
+}
+
+/// The values of a field, and the most similar earlier ones, as JSON.
+pub fn like(field: &str, like: &Likeness) -> Json {
+    json!({"field": field, "now": like.now, "then": like.then, "end_ns": like.time})
+}
+
+/// Fields that something was found in, the most unusual first.
+fn anomalous_fields(found: &[Finding]) -> Vec<usize> {
+    let mut fields = Vec::new();
+    for field in found.iter().flat_map(|it| &it.fields) {
+        if !fields.contains(field) {
+            fields.push(*field);
+        }
+    }
+    fields
+}
+
+/// A field from the first row to the last, with what was found in it.
+fn overview(table: &Table, field: usize, found: &[Finding]) -> Chart {
+    let own = found.iter().filter(|it| it.fields.contains(&field));
+    let marks = own.map(|it| {
+        let text = format!("{}, {}, score {:.1}", output::time(it.start), word(it.kind), it.score);
+        Mark { start: it.start, end: it.end, text }
+    });
+    let title = table.name(field);
+    Chart { title, points: table.column(field), marks: marks.collect(), ..Chart::default() }
+}
+
+/// The surroundings of a finding, and the most similar earlier range.
+fn closeup(table: &Table, it: &Finding) -> (Chart, String) {
+    let rows = table.column(it.fields.first().copied().unwrap_or_default());
+    let at = |time: i64| rows.partition_point(|(row, _)| *row < time);
+    let (start, end) =
+        (at(it.start).saturating_sub(CONTEXT_ROWS), (at(it.end) + CONTEXT_ROWS).min(rows.len()));
+    let points = rows[start..end].to_vec();
+    let peak = at(it.peak);
+    let beside = it.like.iter().flat_map(|like| {
+        let times = rows[..(peak + 1).min(rows.len())].iter().rev().map(|(time, _)| *time);
+        times.zip(like.then.iter().rev().copied())
+    });
+    let mut beside: Vec<(i64, f64)> = beside.collect();
+    beside.reverse();
+    let about = match &it.like {
+        Some(like) => {
+            let then = output::time(like.time);
+            format!("{}; dashed: what was most like it, at {then}", word(it.kind))
+        }
+        None => word(it.kind).to_owned(),
+    };
+    let title = format!(
+        "{} at {}, score {:.1}",
+        names(it, table).join(", "),
+        output::time(it.peak),
+        it.score
+    );
+    let marks = vec![Mark { start: it.start, end: it.end, text: title.clone() }];
+    (Chart { title, points, reference: beside, marks, ..Chart::default() }, about)
+}
+
+/// The HTML report. `found` is sorted by descending score.
+fn report_page(file: &Path, table: &Table, found: &[Finding]) -> Page {
+    let mut fields = anomalous_fields(found);
+    fields.extend((0..table.fields()).filter(|field| !fields.contains(field)).collect::<Vec<_>>());
+    let whole = fields.into_iter().map(|field| (overview(table, field, found), String::new()));
+    let near = found.iter().take(MAX_SHOWN).map(|it| closeup(table, it));
+    let mut notes = table.notes.clone();
+    notes.push(format!("{} found, the most unusual first", count(found.len() as u64)));
+    Page {
+        title: format!("What is unusual in {}", file.display()),
+        notes,
+        charts: whole.chain(near).collect(),
+        table: (
+            HEADERS.map(|header| header.trim_start_matches('>').to_owned()).to_vec(),
+            found.iter().map(|it| row(it, table)).collect(),
+        ),
+    }
+}
+
+pub fn format_duration(ns: i64) -> String {
+    let seconds = ns as f64 / 1e9;
+    let units = [(86_400.0, "days"), (3600.0, "h"), (60.0, "min")];
+    let unit = units.iter().find(|(unit, _)| seconds >= 2.0 * unit);
+    unit.map_or_else(
+        || format!("{seconds:.1} s"),
+        |(unit, name)| format!("{:.1} {name}", seconds / unit),
+    )
+}
+
+fn word(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Event => "unusual",
+        Kind::State => "another state",
+        Kind::Stuck => "stuck",
+        Kind::Silent => "silent",
+    }
+}

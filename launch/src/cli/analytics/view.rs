@@ -1,0 +1,138 @@
+//! `tidewire view`: samples and anomalies in Rerun, live or from a recording.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::json;
+use tidewire_replay::ReplayOptions;
+use tidewire_viewer::Recorded;
+
+use crate::base::bus::Network;
+use crate::base::{Bus, Counts, NodeSpec, Report, Stop, Usage, output};
+use crate::kinds::params::Declared;
+use crate::kinds::shared::rerun;
+use crate::kinds::{self, view};
+
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Examples:\n  tidewire view --domain 42\n  tidewire view --site plant=42 --site exchange=43\n  \
+                  tidewire view --ros\n  tidewire view bag.mcap\n  tidewire view -d run1 --save run1.rrd\n\n\
+                  Opens an installed Rerun viewer of the right version, else hosts Rerun's web viewer on 127.0.0.1 \
+                  and prints\nthe link."
+)]
+pub struct Args {
+    /// A recording, an MCAP file or a bag to play and show, instead of a live domain
+    #[arg(value_name = "RECORDING", group = "recorded", conflicts_with = "sites")]
+    pub recording: Option<PathBuf>,
+    /// The same as RECORDING
+    #[arg(short, long, value_name = "DIR", group = "recorded", conflicts_with = "sites")]
+    pub dir: Option<PathBuf>,
+    /// Playback speed factor; `inf`: as fast as possible
+    #[arg(long, default_value_t = 1.0, requires = "recorded")]
+    pub rate: f64,
+    #[command(flatten)]
+    pub params: view::Params,
+    #[command(flatten)]
+    pub names: crate::cli::bus::ros::Names,
+    #[command(flatten)]
+    pub bus: Bus,
+}
+
+/// Shows until Ctrl-C; with `--save` until the recording has been played.
+pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    if args.rate.is_nan() || args.rate <= 0.0 {
+        return Err(Usage(format!(
+            "--rate {} is not valid: give how many times faster than recorded",
+            args.rate
+        ))
+        .into());
+    }
+    let path = args.recording.as_ref().or(args.dir.as_ref());
+    let dir =
+        path.map(|path| crate::cli::recording::import_cache::folder(path, json)).transpose()?;
+    let name = path.map(|path| {
+        rerun::name(&if path.is_file() { path.with_extension("") } else { path.clone() })
+    });
+    let name = name.unwrap_or_default();
+    if let (Some(dir), Some(file)) = (&dir, &args.params.target.save) {
+        return save((dir, &name), file, args, json);
+    }
+    let stop = Stop::at_keyboard()?;
+    let counts = Counts::default();
+    let mut params = args.params.to_params()?;
+    params["name"] = json!(args.bus.name);
+    if dir.is_some() {
+        // Only this process is in that domain.
+        params["sites"] = json!([{ "name": name, "domain": private_domain(), "peers": [] }]);
+    }
+    let spec = NodeSpec::of(&args.bus, "view", view::KIND.name, params);
+    match &dir {
+        Some(dir) => play(&spec, dir, args, &stop, &counts)?,
+        None => kinds::run(&spec, &stop, &counts)?,
+    }
+    if json {
+        output::json(&counts.get())?;
+    }
+    Ok(())
+}
+
+/// Writes an .rrd file directly, without a replay.
+fn save((dir, name): (&Path, &str), file: &Path, args: &Args, json: bool) -> anyhow::Result<()> {
+    let recording = tidewire_store::StoreReader::open(dir)?;
+    let sees = |topic: &str| {
+        !args.params.exclude.iter().any(|other| tidewire_qos::names::is_called(topic, other))
+    };
+    let types = args.bus.registry()?;
+    let unknown = Recorded { sees: &sees, types, ..Recorded::all(name) }.save(&recording, file)?;
+    let mut note = format!("wrote {}", file.display());
+    if unknown > 0 {
+        note.push_str(&format!(
+            " ({unknown} samples not shown: they are malformed, or their types are unknown and need --types)"
+        ));
+    }
+    output::note(&note);
+    if json {
+        output::json(&Report { ready: true, note, ..Report::default() })?;
+    }
+    Ok(())
+}
+
+/// Shows a recording by replaying it in an unused domain.
+fn play(
+    spec: &NodeSpec,
+    dir: &Path,
+    args: &Args,
+    stop: &Stop,
+    counts: &Counts,
+) -> anyhow::Result<()> {
+    // Fail before a viewer opens: a folder that is not a recording is the likeliest error.
+    tidewire_store::StoreReader::open(dir)?;
+    std::thread::scope(|scope| {
+        let viewer = scope.spawn(|| kinds::run(spec, stop, counts));
+        stop.wait_or(|| viewer.is_finished() || counts.get().ready);
+        if !viewer.is_finished() && !stop.is_set() {
+            let options = ReplayOptions {
+                rate: args.rate,
+                keep_timestamps: true,
+                wait: 10.0,
+                ..ReplayOptions::new(dir)
+            };
+            let network = Network { peers: Vec::new(), ..args.bus.network.clone() };
+            let participant =
+                crate::base::bus::join(private_domain(), "view-replay", &network, None)?;
+            let played = tidewire_replay::run(&participant, &options, stop.flag(), &mut |_| {});
+            if let Err(error) = played {
+                stop.set();
+                return Err(error.into());
+            }
+            if !stop.is_set() {
+                output::note("played to the end; Ctrl-C closes the viewer");
+            }
+        }
+        viewer.join().map_err(|_| anyhow::anyhow!("the viewer panicked"))?
+    })
+}
+
+/// High domains are seldom used; the process id keeps two viewers apart.
+fn private_domain() -> u16 {
+    190 + (std::process::id() % 40) as u16
+}

@@ -1,0 +1,74 @@
+//! `tidewire ingress`: samples from programs that link no Tidewire library.
+
+use super::written;
+use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, Usage, output};
+use crate::cli::foreground::{self, TimeLimit};
+use crate::kinds::ingress;
+use crate::kinds::params::Declared;
+
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Examples:\n  tidewire ingress --listen unix:///run/tidewire.sock --listen line+udp://127.0.0.1:8089\n  \
+                  tidewire ingress --listen udp://239.255.7.1:7500 --udp-interface eth1 --source 10.1.0.0/16\n  \
+                  tidewire ingress --listen line+unix:///run/lines.sock --types idl/ --map pump=plant::Pump\n  \
+                  tidewire ingress --listen line+udp://127.0.0.1:8089 --server http://plant.example:8080 --buffer waiting\n\n\
+                  Endpoints: unix:///PATH, unixpacket:///PATH, udp://ADDRESS:PORT; `line+` in front for line protocol.\n\
+                  docs/ingress.md has the byte layout and clients in C and Python."
+)]
+pub struct Args {
+    #[command(flatten)]
+    pub params: ingress::Params,
+    #[command(flatten)]
+    pub limit: TimeLimit,
+    /// Wait until this participant reads a new topic before writing to it (repeatable)
+    #[arg(long, value_name = "NAME")]
+    pub wait_for: Vec<String>,
+    #[command(flatten)]
+    pub bus: Bus,
+}
+
+/// Listens until the time is up or Ctrl-C.
+pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    if let Some(text) = args.params.measurements.iter().find(|it| ingress::mapping(it).is_none()) {
+        let what = format!("--map {text}: give MEASUREMENT=TYPE or MEASUREMENT=TYPE@TOPIC");
+        return Err(Usage(what).into());
+    }
+    let spec = NodeSpec {
+        wait_for: args.wait_for.clone(),
+        ..NodeSpec::of(&args.bus, "ingress", ingress::KIND.name, args.params.to_params()?)
+    };
+    let stop = Stop::at_keyboard()?;
+    let counts = Counts::default();
+    let mut progress = Progress::new(json);
+    let mut announced = false;
+    let outcome = foreground::run(&spec, &stop, &counts, args.limit.for_, |elapsed, report| {
+        if !std::mem::replace(&mut announced, true) {
+            for endpoint in report.details["endpoints"].as_array().into_iter().flatten() {
+                let rung = endpoint["rung"].as_str().map(|rung| format!(": {rung}"));
+                let (at, rung) = (endpoint["endpoint"].as_str(), rung.unwrap_or_default());
+                output::note(&format!("listening on {}{rung}", at.unwrap_or_default()));
+            }
+        }
+        progress.show(|| {
+            let topics = written::by_topic(report);
+            let seconds = elapsed.as_secs_f64();
+            match topics.is_empty() {
+                true => format!("{seconds:.0} s  {}", report.note),
+                false => format!("{seconds:.0} s  written: {}  {}", topics, report.note),
+            }
+        });
+    });
+    progress.clear();
+    outcome?;
+    let report = counts.get();
+    if json {
+        return output::json(&report);
+    }
+    for (topic, t) in &report.topics {
+        output::say(&written::line(topic, t.written, t.unread, spec.domain));
+    }
+    if !report.note.is_empty() {
+        output::say(&output::plain(&report.note));
+    }
+    Ok(())
+}

@@ -1,0 +1,129 @@
+//! `tidewire sim`: a simulator or a CSV file as a collection point.
+
+use serde_json::json;
+use tidewire_sim::fault::Plan;
+
+use super::{csv_preview, written};
+use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, output};
+use crate::cli::foreground::{self, TimeLimit};
+use crate::kinds::kind::Kind;
+use crate::kinds::params::Declared;
+use crate::kinds::{arm, csv, gateway, pump};
+
+#[derive(Debug, clap::Subcommand)]
+pub enum Command {
+    /// A pump: vibration 1 kHz, current 100 Hz, temperature 10 Hz
+    #[command(
+        after_help = "Example:\n  tidewire sim pump --point plant/pump1 --seed 7 --faults bearing,drift"
+    )]
+    Pump(SimulatorArgs<pump::Params>),
+    /// A six-joint robot arm: IMU 200 Hz, joint states 100 Hz
+    #[command(after_help = "Example:\n  tidewire sim arm --point cell/arm1")]
+    Arm(SimulatorArgs<arm::Params>),
+    /// A trading gateway: quotes and trades of 20 symbols
+    #[command(after_help = "Example:\n  tidewire sim gateway --rate 5000 --faults flash_crash")]
+    Gateway(SimulatorArgs<gateway::Params>),
+    /// Play a CSV file: one sample per row
+    #[command(after_help = "Examples:\n  tidewire sim csv run.csv --topic pump --speed 60\n  \
+                  tidewire sim csv run.csv --head\n  \
+                  tidewire sim csv 1.csv --type skab::Row --types examples/skab --topic skab")]
+    Csv(Box<Csv>),
+}
+
+/// The options of a simulator with the parameters `P`.
+#[derive(Debug, clap::Args)]
+pub struct SimulatorArgs<P: clap::Args> {
+    #[command(flatten)]
+    pub params: P,
+    #[command(flatten)]
+    pub limit: TimeLimit,
+    #[command(flatten)]
+    pub bus: Bus,
+}
+
+#[derive(Debug, clap::Args)]
+pub struct Csv {
+    /// Preview this many samples [default: 5], and publish nothing
+    #[arg(
+        long,
+        value_name = "N",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "5"
+    )]
+    pub head: Option<usize>,
+    /// Wait until this participant reads the topic (repeatable)
+    #[arg(long, value_name = "NAME")]
+    pub wait_for: Vec<String>,
+    #[command(flatten)]
+    pub params: csv::Params,
+    #[command(flatten)]
+    pub bus: Bus,
+}
+
+/// Runs the source until it ends, its time is up, or Ctrl-C.
+pub fn run(command: Command, json: bool) -> anyhow::Result<()> {
+    match command {
+        Command::Pump(args) => {
+            simulate(&pump::KIND, &args, tidewire_sim::pump::Options::default().faults, json)
+        }
+        Command::Arm(args) => {
+            simulate(&arm::KIND, &args, tidewire_sim::arm::Options::default().faults, json)
+        }
+        Command::Gateway(args) => {
+            simulate(&gateway::KIND, &args, tidewire_sim::gateway::Options::default().faults, json)
+        }
+        Command::Csv(args) => play(*args, json),
+    }
+}
+
+fn simulate(
+    kind: &Kind,
+    args: &SimulatorArgs<impl Declared>,
+    default_faults: Plan,
+    json: bool,
+) -> anyhow::Result<()> {
+    let mut params = args.params.to_params()?;
+    if params["faults"]["kinds"].is_null() {
+        params["faults"]["kinds"] = json!(default_faults.kinds);
+    }
+    source(&NodeSpec::of(&args.bus, kind.name, kind.name, params), args.limit.for_, json)
+}
+
+fn play(args: Csv, json: bool) -> anyhow::Result<()> {
+    let (name, params) = (csv::KIND.name, args.params.to_params()?);
+    if let Some(rows) = args.head {
+        return csv_preview::run(serde_json::from_value(params)?, &args.bus, rows, json);
+    }
+    let spec = NodeSpec { wait_for: args.wait_for, ..NodeSpec::of(&args.bus, name, name, params) };
+    source(&spec, std::time::Duration::ZERO, json)
+}
+
+fn source(spec: &NodeSpec, lasts: std::time::Duration, json: bool) -> anyhow::Result<()> {
+    let stop = Stop::at_keyboard()?;
+    let counts = Counts::default();
+    let mut progress = Progress::new(json);
+    let outcome = foreground::run(spec, &stop, &counts, lasts, |elapsed, report| {
+        progress.show(|| {
+            let total: u64 = report.topics.values().map(|t| t.written).sum();
+            let topics = written::by_topic(report);
+            format!(
+                "{:.0} s  {} samples written: {}",
+                elapsed.as_secs_f64(),
+                output::count(total),
+                topics
+            )
+        });
+    });
+    progress.clear();
+    outcome?;
+    let report = counts.get();
+    if json {
+        output::json(&report)?;
+    } else {
+        for (topic, t) in &report.topics {
+            output::say(&written::line(topic, t.written, t.unread, spec.domain));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,135 @@
+//! `tidewire stream`: a continuous SQL query.
+
+use std::path::PathBuf;
+
+use serde_json::{Value, json};
+use tidewire_standing::Row;
+
+use crate::base::output::{self, paint};
+use crate::base::{Bus, Counts, NodeSpec, Progress, Stop};
+use crate::cli::analytics::series;
+use crate::cli::foreground::{self, TimeLimit};
+use crate::kinds::params::Declared;
+use crate::kinds::{self, stream};
+
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Examples:\n  tidewire stream \"SELECT date_bin(INTERVAL '1 minute', time) AS time, point, avg(celsius) AS mean \
+                  FROM temperature GROUP BY 1, 2\" -d plant\n  \
+                  tidewire stream \"SELECT time, point, celsius FROM temperature WHERE celsius > 90\" --domain 42\n  \
+                  tidewire stream \"…\" -d plant --output per_minute\n\n\
+                  A row is emitted once its window is complete, and again if a late sample changes it.\n\
+                  The final rows are those that the same SQL returns over the whole recording."
+)]
+pub struct Args {
+    #[command(flatten)]
+    pub params: stream::Params,
+    #[command(flatten)]
+    pub limit: TimeLimit,
+    #[command(flatten)]
+    pub bus: Bus,
+}
+
+pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    args.params.dir.as_deref().map(series::is_folder).transpose()?;
+    let stop = Stop::at_keyboard()?;
+    let scratch = match args.params.dir {
+        Some(_) => None,
+        None => {
+            remove_stale_recordings();
+            Some(tempfile::Builder::new().prefix(TEMP_PREFIX).tempdir()?)
+        }
+    };
+    let dir = match (&args.params.dir, &scratch) {
+        (Some(dir), _) => dir.clone(),
+        (None, Some(scratch)) => scratch.path().join("recording"),
+        (None, None) => PathBuf::new(),
+    };
+    let params =
+        stream::Params { dir: Some(dir.clone()), begins: scratch.is_some(), ..args.params.clone() };
+    let spec = NodeSpec::of(&args.bus, "stream", stream::KIND.name, params.to_params()?);
+    let counts = Counts::default();
+    let mut progress = Progress::new(json);
+    let (sender, received) = std::sync::mpsc::channel();
+    std::thread::scope(|scope| {
+        let recorder = scratch.as_ref().map(|_| {
+            // Old samples are of no use here.
+            let keep = (args.params.late_ms.unwrap_or_default() / 1000).max(3600);
+            let params = json!({ "dir": dir, "keep": [format!("{keep}s")], "drain_ms": 0 });
+            let spec = NodeSpec::of(&args.bus, "stream-recorder", kinds::record::KIND.name, params);
+            let stop = &stop;
+            scope.spawn(move || {
+                let outcome = kinds::run(&spec, stop, &Counts::default());
+                stop.set();
+                outcome
+            })
+        });
+        let work = || {
+            let sender = sender;
+            stream::run(&spec, &stop, &counts, |row| {
+                let _ = sender.send(row.clone());
+            })
+        };
+        let show = |progress: &mut Progress| {
+            for row in received.try_iter() {
+                progress.clear();
+                say(&row, json);
+            }
+        };
+        let outcome =
+            foreground::run_with(work, &stop, &counts, args.limit.for_, |elapsed, report| {
+                show(&mut progress);
+                progress.show(|| format!("{:.0} s  {}", elapsed.as_secs_f64(), report.note));
+            });
+        progress.clear();
+        show(&mut progress);
+        stop.set();
+        let recorded = recorder.map(|recorder| recorder.join());
+        outcome?;
+        match recorded {
+            Some(Ok(outcome)) => outcome,
+            Some(Err(_)) => anyhow::bail!("the recorder panicked"),
+            None => Ok(()),
+        }
+    })
+}
+
+/// The prefix of the folders of temporary recordings.
+const TEMP_PREFIX: &str = "tidewire-stream-";
+
+/// Removes the temporary recordings of killed processes, which no process has open.
+fn remove_stale_recordings() {
+    let Ok(entries) = std::fs::read_dir(std::env::temp_dir()) else { return };
+    for entry in entries.flatten() {
+        let is_ours = entry.file_name().to_str().is_some_and(|name| name.starts_with(TEMP_PREFIX));
+        let recording = entry.path().join("recording");
+        if is_ours && recording.join("lock").exists() {
+            // Another user's folder cannot be removed.
+            let _ = tidewire_store::agree::while_closed(&recording, || {
+                std::fs::remove_dir_all(entry.path())
+            });
+        }
+    }
+}
+
+fn say(row: &Row, json: bool) {
+    let Row { time, again, keys, values } = row;
+    if json {
+        let all = keys.iter().chain(values).map(|(name, value)| (name.clone(), value.clone()));
+        let all: serde_json::Map<String, Value> = all.collect();
+        return output::say(&json!({ "time_ns": time, "again": again, "row": all }).to_string());
+    }
+    let text = |value: &Value| match value {
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    };
+    let cells = keys.iter().chain(values).filter(|(_, value)| !value.is_null());
+    let cells: Vec<String> = cells.map(|(name, value)| format!("{name}={}", text(value))).collect();
+    let line = format!("{}  {}", output::time(*time), cells.join("  "));
+    let line = output::plain(&line);
+    output::say(&if *again {
+        format!("{line}  {}", paint("33", "changed"))
+    } else {
+        line.into_owned()
+    });
+}

@@ -1,0 +1,147 @@
+//! Lets commands take a file instead of a recording, by importing it once into a cache.
+
+use std::fs;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use anyhow::Context;
+use tidewire_files::Import;
+use tidewire_files::rows::{Kind, Options};
+use tidewire_store::store::disk_bytes;
+use tidewire_store::{Store, StoreOptions};
+
+use super::import;
+use crate::base::{Progress, Remedy, output, process};
+
+const MAX_CACHE_BYTES: u64 = 16 << 30;
+
+/// An entry used more recently is kept even if the cache is too large.
+const MIN_AGE: Duration = Duration::from_secs(24 * 3600);
+
+/// The entry of a file that has changed expires sooner, since the file may grow continuously.
+const MIN_AGE_OF_OUTDATED: Duration = Duration::from_secs(600);
+
+/// Part of the cache key. Increase it when imports change.
+const VERSION: u32 = 4;
+
+/// The folder of the recording at `path`. A file or a ROS 2 bag is imported on first use, and cached.
+pub fn folder(path: &Path, json: bool) -> anyhow::Result<PathBuf> {
+    let Cached { folder, notes, is_new } = kept(path, &mut Progress::new(json))?;
+    if let Some(own) = folder.parent().filter(|_| is_new) {
+        output::note(&format!("{} is kept in {} for the next time", path.display(), own.display()));
+    }
+    notes.iter().for_each(|note| output::note(note));
+    Ok(folder)
+}
+
+/// A recording, possibly imported from a file.
+pub struct Cached {
+    pub folder: PathBuf,
+    pub notes: Vec<String>,
+    is_new: bool,
+}
+
+/// As [`folder`], without printing.
+pub fn kept(path: &Path, progress: &mut Progress) -> anyhow::Result<Cached> {
+    let is_bag = || !path.join("tidewire.json").exists() && tidewire_files::is_bag(path);
+    if !path.is_file() && !is_bag() {
+        return Ok(Cached { folder: path.to_owned(), notes: Vec::new(), is_new: false });
+    }
+    let cache = cache()?;
+    let own = cache.join(name(path).with_context(|| format!("cannot read {}", path.display()))?);
+    let (recording, notes) = (own.join("recording"), own.join("notes"));
+    let is_new = !own.exists();
+    if is_new {
+        fs::create_dir_all(&cache).with_context(|| format!("cannot make {}", cache.display()))?;
+        clean(&cache, &own);
+        let part = tempfile::Builder::new().prefix(".part-").tempdir_in(&cache)?;
+        let notes_text = make(path, &part.path().join("recording"), progress)?;
+        fs::write(part.path().join("notes"), notes_text)?;
+        // Another command may have been quicker.
+        if let Err(error) = fs::rename(part.path(), &own)
+            && !own.exists()
+        {
+            return Err(error).with_context(|| format!("cannot write {}", own.display()));
+        }
+    }
+    let notes = fs::read_to_string(&notes).unwrap_or_default().lines().map(Into::into).collect();
+    // Eviction is least recently used first.
+    let _ = fs::File::open(&own).and_then(|own| own.set_modified(SystemTime::now()));
+    Ok(Cached { folder: recording, notes, is_new })
+}
+
+/// Imports a file into a new recording, and returns the notes.
+fn make(path: &Path, recording: &Path, progress: &mut Progress) -> anyhow::Result<String> {
+    let store = Store::open(recording, StoreOptions::default())?;
+    let taken = import::take(path, &store, &Options::default(), &Import::default(), None, progress);
+    progress.clear();
+    let file = path.display();
+    let taken = taken.with_context(|| format!("cannot read {file}")).remedy(format!(
+        "`tidewire import {file} -d DIR` has options for its format; then query DIR"
+    ))?;
+    store.close()?;
+    Ok(taken.notes().into_iter().map(|note| format!("{file}: {note}\n")).collect())
+}
+
+/// The cache key of a file or folder: its path, and the sizes and modification times of its files.
+fn name(path: &Path) -> std::io::Result<String> {
+    let path = path.canonicalize()?;
+    let mut hasher = DefaultHasher::new();
+    (VERSION, &path).hash(&mut hasher);
+    let place = hasher.finish();
+    let mut files: Vec<PathBuf> = match path.is_dir() {
+        true => fs::read_dir(&path)?.flatten().map(|entry| entry.path()).collect(),
+        false => {
+            // SQLite's write-ahead log.
+            let mut log = path.clone().into_os_string();
+            log.push("-wal");
+            [path.clone(), log.into()].into_iter().filter(|file| file.exists()).collect()
+        }
+    };
+    files.sort();
+    for file in files {
+        let about = file.metadata()?;
+        (&file, about.len(), about.modified()?).hash(&mut hasher);
+    }
+    let stem = path.file_stem().unwrap_or_default().to_string_lossy();
+    let plain = |c: char| if c.is_ascii_alphanumeric() { c } else { '_' };
+    let stem: String = stem.chars().map(plain).take(40).collect();
+    Ok(format!("{stem}-{place:016x}-{:016x}", hasher.finish()))
+}
+
+/// The folder of the cache (XDG Base Directory Specification).
+fn cache() -> anyhow::Result<PathBuf> {
+    let cache = process::xdg_dir("XDG_CACHE_HOME", ".cache");
+    Ok(cache.context("there is no folder for a cache: set XDG_CACHE_HOME")?.join("files"))
+}
+
+/// Evicts outdated versions of a file, and the least recently used entries while the cache is too large.
+fn clean(cache: &Path, own: &Path) {
+    let place = |path: &Path| Some(path.file_name()?.to_str()?.rsplit_once('-')?.0.to_owned());
+    let entries = fs::read_dir(cache).into_iter().flatten().flatten();
+    let used = |entry: &fs::DirEntry| entry.metadata().and_then(|about| about.modified()).ok();
+    let mut all: Vec<(SystemTime, PathBuf)> =
+        entries.filter_map(|entry| Some((used(&entry)?, entry.path()))).collect();
+    all.sort();
+    let sizes: Vec<u64> = all.iter().map(|(_, path)| disk_bytes(path)).collect();
+    let mut total: u64 = sizes.iter().sum();
+    for ((used, path), size) in all.iter().zip(sizes) {
+        let is_part =
+            path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(".part-"));
+        let is_former = !is_part && place(path) == place(own);
+        let kept = if is_former { MIN_AGE_OF_OUTDATED } else { MIN_AGE };
+        let is_old = used.elapsed().is_ok_and(|since| since > kept);
+        if is_old
+            && (is_part || is_former || total > MAX_CACHE_BYTES)
+            && fs::remove_dir_all(path).is_ok()
+        {
+            total -= size;
+        }
+    }
+}
+
+/// Whether a file must be imported to be read, unlike a CSV file.
+pub fn is_other(path: &Path) -> bool {
+    path.is_file() && !matches!(Kind::of(path), Ok(Some(Kind::Csv)) | Err(_))
+}

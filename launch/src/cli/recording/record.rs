@@ -1,0 +1,171 @@
+//! `tidewire record`: topics of a domain into a folder.
+
+use serde_json::Value;
+use tidewire_capture::{RateLimit, TopicFilter};
+
+use super::snapshot;
+use crate::base::{Bus, Counts, NodeSpec, Progress, Stop, Usage, output};
+use crate::cli::bus::ros::Names;
+use crate::cli::foreground::{self, TimeLimit};
+use crate::cli::server::rules;
+use crate::cli::server::serve::{print_address, report_cluster};
+use crate::kinds::params::Declared;
+use crate::kinds::record;
+
+/// The sources keep writing, so the recorder accepts samples in flight only for this long.
+const DRAIN_MS: u64 = 250;
+
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Examples:\n  tidewire record -o run1 --for 10s\n  tidewire record 'plant/*' truth -o run1 --domain 42\n  \
+                  tidewire record vibration -o run1 --filter \"vibration:=x > 3 OR x < -3\"\n  \
+                  tidewire record -o incidents --snapshot-duration 30s --snapshot-on alert\n  \
+                  tidewire record -o n1 --cluster 127.0.0.1:9000\n  \
+                  tidewire record -o n2 --join 127.0.0.1:9000\n\n\
+                  Every sample counted as recorded is on disk. Topics that appear later are recorded, too. An existing\n\
+                  recording is continued."
+)]
+pub struct Args {
+    #[command(flatten)]
+    pub params: record::Params,
+    #[command(flatten)]
+    pub limit: TimeLimit,
+    #[command(flatten)]
+    pub names: Names,
+    #[command(flatten)]
+    pub bus: Bus,
+}
+
+/// Records until the time is up or Ctrl-C.
+pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    for filter in &args.params.filters {
+        let wrong = filter.parse::<TopicFilter>().err();
+        if let Some(wrong) = wrong {
+            let wrong = wrong.strip_prefix("error: ").unwrap_or(&wrong);
+            return Err(Usage(format!("--filter: {wrong}")).into());
+        }
+    }
+    for limit in &args.params.max_hz {
+        limit.parse::<RateLimit>().map_err(|wrong| Usage(format!("--max-hz: {wrong}")))?;
+    }
+    args.params.retention.check_options()?;
+    args.params.snapshots.options().map_err(|what| Usage(format!("--max-cache-size: {what}")))?;
+    if args.params.access.boards.is_some() && args.params.http.is_none() {
+        let text = "--boards needs the dashboard: add --http 127.0.0.1:8080";
+        return Err(Usage(text.to_owned()).into());
+    }
+    let mut params = record::Params { drain_ms: Some(DRAIN_MS), ..args.params.clone() };
+    let topics = [&mut params.topics, &mut params.exclude, &mut params.snapshots.snapshot_on];
+    for topic in topics.into_iter().flatten() {
+        *topic = args.names.on_bus(topic);
+    }
+    for text in params.filters.iter_mut().chain(&mut params.max_hz) {
+        if let Some((topic, rest)) = text.split_once(":=") {
+            *text = format!("{}:={rest}", args.names.on_bus(topic.trim()));
+        }
+    }
+    let spec = NodeSpec::of(&args.bus, "record", record::KIND.name, params.to_params()?);
+    let stop = Stop::at_keyboard()?;
+    let counts = Counts::default();
+    let mut progress = Progress::new(json);
+    let mut last_note = String::new();
+    let mut listening = args.params.http.is_none();
+    let mut cluster = Value::Null;
+    let mut snapshots = snapshot::Notices::default();
+    let outcome = foreground::run(&spec, &stop, &counts, args.limit.for_, |elapsed, report| {
+        if !std::mem::replace(&mut listening, true) {
+            print_address(&report.details);
+        }
+        report_cluster(&report.details, &mut cluster, &mut progress);
+        if !report.note.is_empty() && report.note != last_note {
+            last_note.clone_from(&report.note);
+            if !json {
+                progress.clear();
+                output::note(&format!("note: {last_note}"));
+            }
+        }
+        if let Some(text) = snapshots.next(&report.details, &args.params.dir)
+            && !json
+        {
+            progress.clear();
+            output::note(&text);
+        }
+        progress.show(|| {
+            if let Some(held) = snapshot::buffered(&report.details) {
+                return format!("{:.0} s  {held}", elapsed.as_secs_f64());
+            }
+            if args.params.use_sim_time && report.topics.is_empty() {
+                return format!("{:.0} s  waiting for /clock", elapsed.as_secs_f64());
+            }
+            let recorded: u64 = report.topics.values().map(|t| t.recorded).sum();
+            format!(
+                "{:.0} s  {} samples on disk, {}, of {} topics",
+                elapsed.as_secs_f64(),
+                output::count(recorded),
+                output::bytes(report.bytes_on_disk),
+                report.topics.len(),
+            )
+        });
+    });
+    progress.clear();
+    let report = counts.get();
+    if outcome.is_err() && report.topics.is_empty() {
+        return outcome;
+    }
+    for (flag, texts) in [("--filter", &args.params.filters), ("--max-hz", &args.params.max_hz)] {
+        for (topic, _) in texts.iter().filter_map(|text| text.split_once(":=")) {
+            let pattern = args.names.on_bus(topic.trim());
+            if !report.topics.keys().any(|name| tidewire_qos::names::matches(&pattern, name)) {
+                output::note(&format!(
+                    "note: {flag} had no effect: no recorded topic is `{topic}`"
+                ));
+            }
+        }
+    }
+    if json {
+        output::json(&report)?;
+        return outcome;
+    }
+    if report.topics.is_empty() {
+        let what =
+            if args.params.use_sim_time { "message on /clock" } else { "topic with a writer" };
+        output::say(&format!("no {what} appeared in domain {}: nothing recorded", args.bus.domain));
+        return Ok(());
+    }
+    let filtered = !args.params.filters.is_empty() || !args.params.max_hz.is_empty();
+    let refused = report.topics.values().any(|t| t.refused > 0);
+    let rows = report.topics.iter().map(|(name, t)| {
+        let mut row = vec![
+            name.clone(),
+            output::count(t.received),
+            output::count(t.recorded),
+            output::count(t.lost),
+            output::bytes(t.bytes),
+        ];
+        if filtered {
+            row.push(output::count(t.filtered));
+        }
+        if refused {
+            row.push(output::count(t.refused));
+        }
+        row
+    });
+    let mut head = vec!["TOPIC", ">RECEIVED", ">RECORDED", ">LOST", ">PAYLOAD"];
+    if filtered {
+        head.push(">KEPT BACK");
+    }
+    if refused {
+        head.push(">REFUSED");
+    }
+    output::print(&output::table(&head, rows));
+    output::say(&format!(
+        "{} in {}",
+        output::bytes(report.bytes_on_disk),
+        args.params.dir.display()
+    ));
+    rules::report_failures(&report.details["rules"], &args.params.dir);
+    if let Some(held) = snapshot::buffered(&report.details) {
+        output::say(&format!("not written: {held}"));
+    }
+    outcome
+}

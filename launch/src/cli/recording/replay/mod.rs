@@ -1,0 +1,179 @@
+//! `tidewire replay`: a recording back onto the bus, with the option names of `ros2 bag play`.
+
+mod keyboard;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tidewire_qos::names::ROS_CLOCK;
+use tidewire_replay::{Controls, Progress as Now, Remap, ReplayError, ReplayOptions, Summary};
+
+use super::import_cache;
+use super::period::Period;
+use crate::base::{Bus, Progress, Stop, Usage, error, output};
+use crate::cli::bus::ros::Names;
+use crate::kinds::replay;
+use keyboard::Keyboard;
+
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Examples:\n  tidewire replay run1\n  tidewire replay run1 --rate 10 --topics vibration --remap \
+                  vibration:=test/vibration\n  tidewire replay run1 --loop --start-offset 30 --exclude '*/camera'\n  \
+                  tidewire replay drive1 drive2 --clock 100 --start-paused\n\n\
+                  Samples keep their bytes, keys and order; a recording is played as it was written.\n\n\
+                  Keys: space pauses, up and down change the rate, left and right go 5 s, PgUp and PgDn 1 min.\n\
+                  In a pause, s or right writes the next sample."
+)]
+pub struct Args {
+    /// Folder of the recording, or a file that can be imported; several are merged by time
+    #[arg(required = true, value_name = "DIR")]
+    pub dirs: Vec<PathBuf>,
+    #[command(flatten)]
+    pub params: replay::Params,
+    /// Do not read keys
+    #[arg(long)]
+    pub disable_keyboard_controls: bool,
+    #[command(flatten)]
+    pub period: Period,
+    #[command(flatten)]
+    pub names: Names,
+    #[command(flatten)]
+    pub bus: Bus,
+}
+
+pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
+    if args.params.rate.is_nan() || args.params.rate <= 0.0 {
+        return Err(Usage(format!(
+            "--rate {} is not valid: give how many times faster than recorded",
+            args.params.rate
+        ))
+        .into());
+    }
+    let (controls, paused) =
+        (Controls::default(), Arc::new(AtomicBool::new(args.params.start_paused)));
+    let options = options(args, &controls, json)?;
+    if let Ok(domain) = std::env::var("ROS_DOMAIN_ID")
+        && !args.names.ros
+        && args.bus.domain == 0
+        && domain.parse::<u16>().is_ok_and(|domain| domain != 0)
+    {
+        output::note(&format!(
+            "note: this plays into domain 0; with --ros it is ROS_DOMAIN_ID, {domain}"
+        ));
+    }
+    let keyboard = match args.disable_keyboard_controls {
+        true => None,
+        false => Keyboard::new(&controls, &paused)?,
+    };
+    if args.params.start_paused && keyboard.is_none() && args.params.control.is_none() {
+        let text =
+            "--start-paused: nothing could end the pause, as no keys are read; add --control TOPIC";
+        return Err(Usage(text.to_owned()).into());
+    }
+    if args.params.clock.is_none() && args.params.clock_topic != ROS_CLOCK {
+        output::note("--clock-topic does nothing without --clock");
+    }
+    let stop = keyboard.as_ref().map_or_else(Stop::at_keyboard, |keys| Ok(keys.stop()))?;
+    let participant = args.bus.participant("replay")?;
+    let mut line = Progress::new(json);
+    if keyboard.is_some() && !json {
+        output::note(keyboard::HELP);
+        line = line.quick();
+    }
+    let outcome = tidewire_replay::run(&participant, &options, stop.flag(), &mut |now| {
+        paused.store(now.paused, Ordering::Relaxed);
+        line.show(|| status_line(&now));
+    });
+    drop(keyboard);
+    line.clear();
+    let summary = outcome.map_err(|error| match error {
+        ReplayError::Option { .. } => anyhow::Error::from(Usage(error.to_string())),
+        other => other.into(),
+    })?;
+    if json {
+        output::json(&summary)?;
+        return left_out(&summary, args);
+    }
+    let rows = summary.topics.iter().map(|t| {
+        vec![
+            t.topic.clone(),
+            output::count(t.samples),
+            output::bytes(t.bytes),
+            t.readers.to_string(),
+        ]
+    });
+    output::print(&output::table(&["TOPIC", ">SAMPLES", ">PAYLOAD", ">READERS"], rows));
+    output::say(&format!(
+        "{} samples in {:.1} s{}{}",
+        output::count(summary.samples),
+        summary.elapsed_ns as f64 / 1e9,
+        timing(&summary),
+        if summary.acknowledged { "" } else { "; not all RELIABLE readers acknowledged in time" },
+    ));
+    left_out(&summary, args)
+}
+
+fn options(args: &Args, controls: &Controls, json: bool) -> anyhow::Result<ReplayOptions> {
+    let remap: Result<Vec<Remap>, String> =
+        args.params.remap.iter().map(|text| text.parse()).collect();
+    let dirs = args.dirs.iter().map(|dir| import_cache::folder(dir, json));
+    let mut dirs = dirs.collect::<anyhow::Result<Vec<_>>>()?.into_iter();
+    let (from, to) = args.period.times()?;
+    let on_bus = |names: &[String]| names.iter().map(|name| args.names.on_bus(name)).collect();
+    let mut remap = remap.map_err(Usage)?;
+    for Remap { from, to } in &mut remap {
+        (*from, *to) = (args.names.on_bus(from), args.names.on_bus(to));
+    }
+    Ok(ReplayOptions {
+        from,
+        to,
+        order: args.period.order(),
+        dir: dirs.next().unwrap_or_default(),
+        with: dirs.collect(),
+        rate: args.params.rate,
+        loop_: args.params.r#loop,
+        start_offset: args.params.start_offset,
+        end_offset: args.params.end_offset,
+        topics: on_bus(&args.params.topics),
+        regex: args.params.regex.clone(),
+        exclude: on_bus(&args.params.exclude),
+        remap,
+        qos: args.bus.qos.clone(),
+        qos_profile_overrides_path: args.params.qos_profile_overrides_path.clone(),
+        keep_timestamps: args.params.keep_timestamps,
+        wait: args.params.wait,
+        lockstep: args.params.lockstep,
+        clock: args.params.clock,
+        clock_topic: args.params.clock_topic.clone(),
+        control: args.params.control.clone(),
+        start_paused: args.params.start_paused,
+        paused: None,
+        controls: controls.clone(),
+    })
+}
+
+fn status_line(now: &Now) -> String {
+    format!(
+        "{:.1} of {:.1} s  x{:.2}  {}  {} samples, {:.0}/s",
+        now.position_ns as f64 / 1e9,
+        now.duration_ns as f64 / 1e9,
+        now.rate,
+        if now.paused { "paused" } else { "plays" },
+        output::count(now.samples),
+        now.samples_per_s,
+    )
+}
+
+/// The timing error of the samples.
+fn timing(summary: &Summary) -> String {
+    let all = (summary.timing_us_p50, summary.timing_us_p99, summary.timing_us_max);
+    let (Some(p50), Some(p99), Some(max)) = all else { return String::new() };
+    let [p50, p99, max] = [p50, p99, max].map(output::micros);
+    format!(", each within {p50} of its time in the median, {p99} at 99 %, {max} at most")
+}
+
+fn left_out(summary: &Summary, args: &Args) -> anyhow::Result<()> {
+    let first = args.dirs.first().map(PathBuf::as_path);
+    error::left_out(summary.damaged, first.unwrap_or_else(|| Path::new("")))
+}

@@ -1,0 +1,64 @@
+//! Checks that durable topics have a durability service.
+
+use std::time::Duration;
+
+use tidewire_bus::{TopicInfo, why};
+use tidewire_qos::Durability;
+
+use super::{Check, Verdict};
+use crate::base::{Bus, Stop};
+use crate::cli::bus::topic::discovery;
+
+const DISCOVERY_TIME: Duration = Duration::from_secs(3);
+const MAX_NAMED_TOPICS: usize = 5;
+
+/// The highest durability that is offered or requested.
+fn asked(topic: &TopicInfo) -> Durability {
+    let endpoints = topic.writers.iter().chain(&topic.readers);
+    endpoints.map(|endpoint| endpoint.qos.durability).max().unwrap_or_default()
+}
+
+/// TRANSIENT and PERSISTENT topics need a durability service (DDS 1.4, 2.2.3.4).
+pub fn durability(bus: &Bus) -> anyhow::Result<Check> {
+    let name = "durability";
+    let stop = Stop::at_keyboard()?;
+    let participant = match bus.participant("doctor") {
+        Ok(participant) => participant,
+        Err(error) => {
+            let found = format!("not checked: {error:#}");
+            let remedy =
+                "see the reason above; `--domain`, `--interface` and `--qos` say what to join";
+            return Ok(Check::new(name, Verdict::Warn, found, remedy));
+        }
+    };
+    let topics = discovery::looked(&participant, DISCOVERY_TIME, &stop);
+    let domain = bus.domain;
+    let durable: Vec<_> =
+        topics.iter().filter(|topic| asked(topic) > Durability::TransientLocal).collect();
+    if durable.is_empty() {
+        let found = format!("no topic of domain {domain} is TRANSIENT or PERSISTENT");
+        return Ok(Check::new(name, Verdict::Ok, found, ""));
+    }
+    let mut names: Vec<_> = durable
+        .iter()
+        .take(MAX_NAMED_TOPICS)
+        .map(|topic| format!("`{}` ({})", topic.name, asked(topic)))
+        .collect();
+    if durable.len() > MAX_NAMED_TOPICS {
+        names.push(format!("{} more", durable.len() - MAX_NAMED_TOPICS));
+    }
+    let names = names.join(", ");
+    let unserved = durable.iter().any(|topic| why::unserved(&participant, topic).is_some());
+    Ok(if unserved {
+        let found = format!("domain {domain} has no durability service, which {names} need");
+        Check::new(
+            name,
+            Verdict::Warn,
+            found,
+            "late readers get at most what writers that live still have: run `tidewire record --durable`",
+        )
+    } else {
+        let found = format!("domain {domain} has a durability service for {names}");
+        Check::new(name, Verdict::Ok, found, "")
+    })
+}

@@ -1,0 +1,149 @@
+//! The `alert` kind: evaluates alert rules.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tidewire_alert::{Alert, AlertStats, Options, Rules, RulesError, Status};
+use tidewire_graph::{Problem, TopicHint};
+
+use super::kind::{Hooks, Kind, Launch, ParamMap, Phase, Placement, Profile};
+use super::params::{self, Declared};
+use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, output};
+
+pub static KIND: Kind = Kind {
+    name: "alert",
+    summary: "Evaluates alert rules over a recording and anomalies",
+    command: Some("alert"),
+    params: Params::keys,
+    takes_types: false,
+    check: |params| params::check::<Params>(params).map(drop),
+    run: |spec, stop, counts| run(spec, stop, counts, |alert| output::say(&line(alert))),
+    stop_phase: Phase::Detector,
+    resources: Profile::ANALYSIS,
+    placement: Placement::WithRecorder,
+    reads: &[],
+    writes: &[TopicHint::ParamOr("output", DEFAULT_OUTPUT)],
+    hooks: Hooks { defaults, check_files, ..Hooks::NONE },
+};
+
+params::declare! {
+    /// Parameters of an `alert` node.
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub struct Params {
+        /// File of alert rules
+        #[arg(value_name = "RULES")]
+        pub rules: PathBuf => required(InputFile),
+        /// Recording to query; it may be written meanwhile
+        #[arg(short, long, value_name = "DIR")]
+        pub dir: Option<PathBuf> => optional(Path)
+            .help("Recording to query [default: the site's]"),
+        /// Topic for the alerts; without it they are not published
+        #[arg(long, value_name = "TOPIC")]
+        pub output: Option<String> => optional(Text).help("Topic for the alerts [default: alert]"),
+        /// File that keeps alerts across restarts, so that receivers are not notified again
+        #[arg(long, value_name = "FILE")]
+        pub state: Option<PathBuf> => optional(Path)
+            .help("File that keeps alerts across restarts [default: in the run's folder]"),
+    }
+}
+
+const DEFAULT_OUTPUT: &str = "alert";
+
+fn defaults(launch: &Launch, params: &mut ParamMap) {
+    let state = format!("{}.alerts.json", launch.node.participant_name().replace('/', "-"));
+    params.entry("output").or_insert(DEFAULT_OUTPUT.into());
+    params.entry("state").or_insert(launch.output.join(state).display().to_string().into());
+    launch.default_dir(params);
+}
+
+/// Errors in the rules have their place in the rules' own file.
+fn check_files(launch: &Launch, params: &ParamMap) -> Vec<Problem> {
+    let Some(file) = params.get("rules").and_then(Value::as_str) else { return Vec::new() };
+    let has_recording = params.contains_key("dir") || launch.recording.is_some();
+    match Rules::load(file) {
+        Ok(rules) if rules.ask_a_recording() && !has_recording => {
+            let what = format!(
+                "the rules of `{}` query a recording, and its site has none",
+                launch.node.name
+            );
+            let remedy = "add a node of kind record or serve, or name a folder: `params: {dir: …}`";
+            vec![launch.problem(what, remedy)]
+        }
+        Ok(_) => Vec::new(),
+        Err(RulesError::Invalid { problems }) => problems,
+        Err(error @ RulesError::Read { .. }) => {
+            vec![launch.problem(error.to_string(), "paths start at the folder of the launch file")]
+        }
+    }
+}
+
+/// Evaluates the rules until stopped, and passes each change of an alert to `emit`.
+pub fn run(
+    spec: &NodeSpec,
+    stop: &Stop,
+    counts: &Counts,
+    emit: impl FnMut(&Alert),
+) -> anyhow::Result<()> {
+    let params: Params = params::parse(spec)?;
+    let rules = Rules::load(&params.rules)?;
+    let output = params.output.map(|topic| spec.topic(&topic));
+    let on_bus = output.is_some() || rules.read_the_bus();
+    let participant = on_bus.then(|| spec.join()).transpose()?;
+    let stats = Arc::new(AlertStats::default());
+    counts.provide({
+        let (stats, output) = (stats.clone(), output.clone());
+        move || report(&stats.snapshot(), output.as_deref())
+    });
+    let options = Options {
+        dir: params.dir,
+        output,
+        state: params.state,
+        qos: spec.qos.clone(),
+        ..Options::new(rules)
+    };
+    tidewire_alert::run(&options, participant.as_ref(), stop.flag(), &stats, emit)?;
+    Ok(())
+}
+
+/// A change of an alert as one line of text.
+pub fn line(alert: &Alert) -> String {
+    let time = output::time(alert.ends.unwrap_or(alert.starts));
+    let colour = if alert.fires() { "31" } else { "32" };
+    let state = output::paint(colour, &format!("{:<8}", alert.state()));
+    format!("{time}  {state}  {}  {}", output::plain(alert.rule()), output::plain(alert.text()))
+}
+
+fn report(status: &Status, output: Option<&str>) -> Report {
+    let Status { written, refused, .. } = *status;
+    let count = TopicReport { written, refused, ..TopicReport::default() };
+    Report {
+        ready: status.ready,
+        topics: output.map(|topic| (topic.to_owned(), count)).into_iter().collect(),
+        note: note(status),
+        details: json!({
+            "rules": status.rules,
+            "pending": status.pending,
+            "firing": status.firing,
+            "failing": status.failing,
+            "receivers": status.receivers,
+        }),
+        ..Report::default()
+    }
+}
+
+fn note(status: &Status) -> String {
+    let mut notes = vec![format!("{} firing, {} pending", status.firing, status.pending)];
+    notes.extend(status.failing.iter().map(|(rule, why)| format!("{rule}: {why}")));
+    for receiver in &status.receivers {
+        if let Some(trouble) = &receiver.trouble {
+            notes.push(format!("{}: {trouble} ({} waiting)", receiver.to, receiver.waiting));
+        }
+        if receiver.dropped > 0 {
+            notes.push(format!("{}: {} dropped", receiver.to, output::count(receiver.dropped)));
+        }
+    }
+    notes.join("; ")
+}

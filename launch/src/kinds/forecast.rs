@@ -1,0 +1,94 @@
+//! The `forecast` kind: forecasts of live topics.
+
+use std::sync::Arc;
+
+use tidewire_detect::{AheadOptions, DetectStats};
+use tidewire_graph::TopicHint;
+use tidewire_types::event::Forecast;
+
+use super::kind::{Hooks, Kind, Phase, Placement, Profile};
+use super::params::{self, Declared};
+use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, bus, time};
+
+pub static KIND: Kind = Kind {
+    name: "forecast",
+    summary: "Forecasts live topics",
+    command: Some("forecast"),
+    params: Params::keys,
+    takes_types: false,
+    check: |params| params::check::<AheadOptions>(params).map(drop),
+    run: |spec, stop, counts| run(spec, stop, counts, |_| {}),
+    stop_phase: Phase::Detector,
+    resources: Profile::ANALYSIS,
+    placement: Placement::AnyHost,
+    reads: &[],
+    writes: &[TopicHint::ParamOr("output", "forecast")],
+    hooks: Hooks::NONE,
+};
+
+params::declare! {
+    /// Parameters of a `forecast` node.
+    pub struct Params {
+        /// Live topic or pattern (repeatable)
+        #[arg(long = "live", value_name = "TOPIC")]
+        pub topics: Vec<String> => required(List(&Text)),
+        /// Only this field (repeatable)
+        #[arg(long = "field", value_name = "FIELD")]
+        pub fields: Vec<String> => optional(List(&Text)),
+        /// Number of values to forecast
+        #[arg(long, value_name = "N", default_value_t = 24, value_parser = clap::value_parser!(u32).range(1..=1000))]
+        pub steps: u32 => optional(Int),
+        /// Average faster topics and recordings over intervals of this length
+        #[arg(long = "every", value_name = "TIME", value_parser = time::millis, default_value = "1s")]
+        pub every_ms: i64 => optional(Int).help("Average faster topics over this many ms [default: 1000]"),
+        /// Topic for the forecasts of live topics
+        #[arg(long, default_value = "forecast")]
+        pub output: String => optional(Text),
+        /// History depth of the readers [default: 4096]
+        #[arg(skip)]
+        pub depth: Option<u32> => optional(Int),
+    }
+}
+
+/// Forecasts until stopped, and passes each forecast to `emit`.
+pub fn run(
+    spec: &NodeSpec,
+    stop: &Stop,
+    counts: &Counts,
+    emit: impl FnMut(&Forecast),
+) -> anyhow::Result<()> {
+    let mut options: AheadOptions = params::parse(spec)?;
+    for topic in options.topics.iter_mut().chain([&mut options.output]) {
+        *topic = spec.topic(topic);
+    }
+    let types = bus::registry(&spec.types)?;
+    let participant = spec.join()?;
+    let stats = Arc::new(DetectStats::default());
+    counts.provide({
+        let (stats, output) = (stats.clone(), options.output.clone());
+        let (participant, topics) = (participant.clone(), options.topics.join(", "));
+        move || {
+            let s = stats.snapshot();
+            let written = s.opened.saturating_sub(s.unpublished);
+            let count = TopicReport { written, refused: s.unpublished, ..TopicReport::default() };
+            let own = participant.topics();
+            let ready = own.iter().flat_map(|topic| &topic.readers).any(|reader| reader.own);
+            let mut notes = Vec::new();
+            if !ready {
+                notes.push(format!("waiting for a writer of {topics}"));
+            }
+            if s.lost > 0 {
+                notes.push(format!("{} samples lost on the way", s.lost));
+            }
+            // Always ready, since its sources may wait for it before they write.
+            Report {
+                ready: true,
+                topics: [(output.clone(), count)].into(),
+                note: notes.join(", "),
+                ..Report::default()
+            }
+        }
+    });
+    tidewire_detect::foretell(&participant, &types, &options, stop.flag(), &stats, emit)?;
+    Ok(())
+}

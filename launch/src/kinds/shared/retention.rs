@@ -1,0 +1,249 @@
+//! Retention: how long a recording keeps its data, and how much of it.
+
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tidewire_graph::{parse_duration, parse_size};
+use tidewire_store::tables::{Free, Keep, Rule};
+
+use super::rollup::Rollups;
+use super::tier::Tier;
+use crate::base::Usage;
+use crate::kinds::params;
+
+params::declare! {
+    /// Retention, rollups and tiering, as the user wrote them.
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    #[command(next_help_heading = "Retention")]
+    pub struct Retention {
+        /// Delete data older than this: 30d, or cpu*=7d for some topics and tables; the first match applies [default: keep all] (repeatable)
+        #[arg(long, value_name = "[TABLES=]AGE")]
+        pub keep: Vec<String> => optional(List(&Text)),
+        /// Delete the oldest data above this size on disk: 100GB
+        #[arg(long, value_name = "SIZE")]
+        pub max_size: Option<String> => optional(Text),
+        /// Delete the oldest data below this free disk space: 10% or 5GB
+        #[arg(long, value_name = "SIZE")]
+        pub min_free: Option<String> => optional(Text),
+        /// Downsample: keep count, min, max, mean, sum, first and last value of each window: cpu*=1m:5y (repeatable)
+        #[arg(long, value_name = "[TABLES=]EVERY[:AGE]", value_parser = params::string_value)]
+        pub rollup: Vec<Value> => optional(List(&Any))
+            .help("Downsampling: `cpu*=1m:5y` or {table, every, keep}"),
+        /// Move older data to a folder or bucket, as Parquet that stays queryable: s3://plant/line1=30d
+        #[arg(long, value_name = "PLACE=AGE", value_parser = params::string_value)]
+        pub tier: Option<Value> => optional(Any)
+            .help("Move old data to Parquet: `s3://plant/line1=30d` or {to, after}"),
+    }
+}
+
+#[derive(Clone)]
+pub struct Policy {
+    pub keep: MaxAges,
+    pub max_size: Option<Size>,
+    pub min_free: Option<FreeSpace>,
+    pub rollups: Rollups,
+    pub tier: Option<Tier>,
+}
+
+impl Retention {
+    /// An error holds the name of the option and the message.
+    pub fn parse(&self) -> Result<Policy, (&'static str, String)> {
+        let Self { keep, max_size, min_free, rollup, tier } = self.clone();
+        let of = |option| move |what| (option, what);
+        Ok(Policy {
+            keep: keep.try_into().map_err(of("keep"))?,
+            max_size: max_size.map(Size::try_from).transpose().map_err(of("max-size"))?,
+            min_free: min_free.map(FreeSpace::try_from).transpose().map_err(of("min-free"))?,
+            rollups: rollup.try_into().map_err(of("rollup"))?,
+            tier: tier.map(Tier::try_from).transpose().map_err(of("tier"))?,
+        })
+    }
+
+    /// Names the option that is wrong.
+    pub fn check_options(&self) -> Result<(), Usage> {
+        self.parse().map(drop).map_err(|(option, what)| Usage(format!("--{option}: {what}")))
+    }
+}
+
+/// How long tables are kept: `cpu*=7d` for some, `30d` for all others.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MaxAges(Vec<Rule>);
+
+impl MaxAges {
+    /// As JSON for the other members of a cluster; null if everything is kept.
+    pub fn export(&self) -> Value {
+        let all: Vec<_> = self.0.iter().map(|rule| (&rule.tables, rule.age)).collect();
+        if all.is_empty() { Value::Null } else { json!(all) }
+    }
+
+    pub fn import(value: &Value) -> serde_json::Result<Self> {
+        let all = Option::<Vec<(String, Duration)>>::deserialize(value)?.into_iter().flatten();
+        Ok(Self(all.map(|(tables, age)| Rule { tables, age }).collect()))
+    }
+}
+
+/// Bytes on disk: `100GB`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Size(u64);
+
+impl Size {
+    pub fn bytes(self) -> u64 {
+        self.0
+    }
+}
+
+/// Free disk space: `10%` or `5GB`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FreeSpace(Free);
+
+/// The store's retention policy.
+pub fn keep(ages: MaxAges, max_size: Option<Size>, min_free: Option<FreeSpace>) -> Keep {
+    Keep {
+        rules: ages.0,
+        max_bytes: max_size.map(|Size(bytes)| bytes),
+        min_free: min_free.map(|FreeSpace(free)| free),
+    }
+}
+
+impl TryFrom<Vec<String>> for MaxAges {
+    type Error = String;
+
+    /// In the order given; an age for all tables comes last, wherever it stands.
+    fn try_from(texts: Vec<String>) -> Result<Self, String> {
+        let (mut rules, mut others) = (Vec::new(), None::<(&str, Rule)>);
+        for text in &texts {
+            // Names may have any character, ages have no `=`.
+            let Some((tables, age)) = text.rsplit_once('=') else {
+                let rule = Rule { tables: "*".into(), age: self::age(text)? };
+                if let Some((other, _)) = others.replace((text, rule)) {
+                    return Err(format!(
+                        "`{other}` and `{text}` are both for all tables: keep one, or write \
+                         which tables the other is for, as in cpu*={text}"
+                    ));
+                }
+                continue;
+            };
+            let tables = tables.trim();
+            if tables.is_empty() {
+                return Err(format!("`{text}` names no table: write cpu*={age}, or {age} for all"));
+            }
+            rules.push(Rule { tables: tables.to_owned(), age: self::age(age)? });
+        }
+        rules.extend(others.map(|(_, rule)| rule));
+        Ok(Self(rules))
+    }
+}
+
+impl TryFrom<String> for Size {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        has_unit(&text)?;
+        let bytes = parse_size(&text).filter(|bytes| *bytes > 0);
+        bytes.map(Self).ok_or_else(|| format!("`{text}` is not a size: write 100GB or 512MiB"))
+    }
+}
+
+impl TryFrom<String> for FreeSpace {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        has_unit(&text)?;
+        let free = match text.trim().strip_suffix('%') {
+            Some(percent) => {
+                let percent =
+                    percent.trim().parse().ok().filter(|percent| (1..100).contains(percent));
+                percent.map(Free::Percent)
+            }
+            None => parse_size(&text).map(Free::Bytes),
+        };
+        free.map(Self).ok_or_else(|| {
+            format!(
+                "`{text}` is not an amount of free space: write 1% to 99%, or a size such as 5GB"
+            )
+        })
+    }
+}
+
+/// Requires a unit, since a limit of a few bytes would delete nearly everything.
+fn has_unit(text: &str) -> Result<(), String> {
+    let text = text.trim();
+    match text.parse::<u64>() {
+        Ok(1..=9_999) => Err(format!("`{text}` has no unit: write {text}GB")),
+        Ok(10_000..) => Err(format!("`{text}` has no unit: write {text}B, or such as 100GB")),
+        _ => Ok(()),
+    }
+}
+
+/// Parses an age. It refuses `m`, which may be meant as minutes or as months.
+pub fn age(text: &str) -> Result<Duration, String> {
+    let text = text.trim();
+    if text.parse::<f64>().is_ok() {
+        return Err(format!("`{text}` has no unit: write {text}d for days, or h, w, y"));
+    }
+    let number = text.strip_suffix('m').filter(|number| number.parse::<f64>().is_ok());
+    if let Some(number) = number {
+        return Err(format!(
+            "`{text}` may be minutes or months: write {number}min, or days as 30d"
+        ));
+    }
+    match parse_duration(text) {
+        Some(age) if !age.is_zero() => Ok(age),
+        Some(_) => Err(format!("`{text}` would keep nothing: write how old rows may get, as 30d")),
+        None => Err(format!("`{text}` is not an age: write 30d, 12h, 2w or 1y")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ages(texts: &[&str]) -> Result<MaxAges, String> {
+        MaxAges::try_from(texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn the_first_rule_that_fits_counts_and_a_plain_age_comes_last() {
+        let keep = keep(ages(&["30d", "cpu*=7d", "cpu0=1h", "a=b=2w"]).unwrap(), None, None);
+        let days = |days: u64| Some(Duration::from_secs(days * 86_400));
+        for (table, age) in [("cpu0", days(7)), ("a=b", days(14)), ("weather", days(30))] {
+            assert_eq!(keep.age(table), age, "{table}");
+        }
+        assert_eq!(self::keep(MaxAges::default(), None, None), Keep::default());
+    }
+
+    #[test]
+    fn sizes_and_free_space_are_parsed() {
+        let size = |text: &str| Size::try_from(text.to_owned());
+        let free_space = |text: &str| FreeSpace::try_from(text.to_owned());
+        assert_eq!(size("100GB"), Ok(Size(100_000_000_000)));
+        assert_eq!(free_space("10%"), Ok(FreeSpace(Free::Percent(10))));
+        assert_eq!(free_space("5GB"), Ok(FreeSpace(Free::Bytes(5_000_000_000))));
+        for wrong in ["0", "0GB", "10%", "lots"] {
+            assert!(size(wrong).unwrap_err().contains("100GB"), "{wrong}");
+        }
+        assert!(size("5").unwrap_err().contains("write 5GB"));
+        assert!(free_space("5").unwrap_err().contains("write 5GB"));
+        for wrong in ["0%", "100%", "2.5%", "%", "some"] {
+            assert!(free_space(wrong).unwrap_err().contains("99%"), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn ages_that_would_delete_by_accident_are_refused() {
+        for (texts, words) in [
+            (&["30"][..], "write 30d"),
+            (&["6m"], "6min"),
+            (&["cpu=6m"], "6min"),
+            (&["0d"], "keep nothing"),
+            (&["soon"], "12h"),
+            (&["=7d"], "names no table"),
+            (&["7d", "30d"], "both for all tables"),
+        ] {
+            let error = ages(texts).unwrap_err();
+            assert!(error.contains(words), "{texts:?}: {error}");
+        }
+    }
+}

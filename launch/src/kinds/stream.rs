@@ -1,0 +1,138 @@
+//! The `stream` kind: a continuous SQL query.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde_json::Value;
+use tidewire_graph::{Class, TopicHint};
+use tidewire_standing::{Options, Row, Stats};
+
+use super::kind::{Hooks, Kind, Phase, Placement, Profile, Role, UrgentThread};
+use super::params::{self, Declared};
+use crate::base::{Counts, NodeSpec, Report, Stop, TopicReport, output, time};
+
+pub static KIND: Kind = Kind {
+    name: "stream",
+    summary: "Runs a continuous SQL query",
+    command: Some("stream"),
+    params: Params::keys,
+    takes_types: false,
+    check,
+    run: |spec, stop, counts| run(spec, stop, counts, |_| {}),
+    stop_phase: Phase::Detector,
+    resources: Profile::new(Class::Compute, UrgentThread::Main),
+    placement: Placement::WithRecorder,
+    reads: &[],
+    writes: &[TopicHint::Param("output")],
+    hooks: Hooks {
+        defaults: |launch, params| launch.default_dir(params),
+        role: Role::WritesWindows,
+        ..Hooks::NONE
+    },
+};
+
+params::declare! {
+    /// Parameters of a `stream` node.
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub struct Params {
+        /// The statement; its rows need a time
+        #[arg(value_name = "SQL")]
+        pub sql: String => required(Text),
+        /// A recording that is being written; without it the domain is recorded in a temporary folder
+        #[arg(short, long, value_name = "DIR")]
+        pub dir: Option<PathBuf> => optional(Path)
+            .help("Recording to query [default: the site's]"),
+        /// Publish the rows on this topic, which a recorder stores as a table
+        #[arg(long, value_name = "TOPIC")]
+        pub output: Option<String> => required(Text),
+        /// Allowed lateness: how late a sample may still change a row
+        #[arg(long = "late", value_name = "TIME", value_parser = lateness, default_value = "1m")]
+        pub late_ms: Option<u64> => optional(Int).help("Allowed lateness of samples, ms [default: 60000]"),
+        /// Start this long ago, not at the start of the recording
+        #[arg(long = "since", value_name = "TIME", value_parser = since)]
+        pub since_ns: Option<i64> => optional(Int).help("Only windows from this Unix time on, ns"),
+        /// The recording starts in the middle of the first window
+        #[arg(skip)]
+        #[serde(default)]
+        pub begins: bool,
+    }
+}
+
+fn lateness(text: &str) -> Result<u64, String> {
+    time::millis(text).map(i64::unsigned_abs)
+}
+
+fn since(text: &str) -> Result<i64, String> {
+    time::duration(text).map(tidewire_standing::ago)
+}
+
+const DEFAULT_LATENESS: Duration = Duration::from_secs(60);
+
+fn check(params: &Value) -> Result<(), String> {
+    tidewire_query::check_sql(&params::check::<Params>(params)?.sql)
+        .map(drop)
+        .map_err(|error| error.to_string())
+}
+
+/// Runs the query until stopped, and passes each row to `emit`.
+pub fn run(
+    spec: &NodeSpec,
+    stop: &Stop,
+    counts: &Counts,
+    emit: impl FnMut(&Row),
+) -> anyhow::Result<()> {
+    let params: Params = params::parse(spec)?;
+    let Some(dir) = params.dir.filter(|dir| !dir.as_os_str().is_empty()) else {
+        anyhow::bail!(
+            "it needs a recording: add a node of kind `record` to its site, or name one with `dir`"
+        );
+    };
+    let output = params.output.map(|topic| spec.topic(&topic));
+    let join = |_: &String| spec.join();
+    let participant = output.as_ref().map(join).transpose()?;
+    let stats = Arc::new(Stats::default());
+    counts.provide({
+        let (stats, output) = (stats.clone(), output.clone());
+        move || report(&stats, output.as_deref())
+    });
+    let options = Options {
+        sql: params.sql,
+        dir,
+        output,
+        late: params.late_ms.map_or(DEFAULT_LATENESS, Duration::from_millis),
+        begins: params.begins,
+        since: params.since_ns,
+    };
+    tidewire_standing::run(&options, participant.as_ref(), stop.flag(), &stats, emit)?;
+    Ok(())
+}
+
+fn report(stats: &Stats, topic: Option<&str>) -> Report {
+    let rows = stats.rows.load(Relaxed);
+    let refused = stats.refused.load(Relaxed);
+    let count =
+        TopicReport { written: rows - refused.min(rows), refused, ..TopicReport::default() };
+    let mut notes = Vec::new();
+    if !stats.ready.load(Relaxed) {
+        let waits = stats.waits.lock().map(|waits| waits.clone()).unwrap_or_default();
+        notes.push(format!("waiting: {waits}"));
+    }
+    match stats.until.load(Relaxed) {
+        i64::MIN => {}
+        until => notes.push(format!("complete until {}", output::time(until))),
+    }
+    let again = stats.again.load(Relaxed);
+    if again > 0 {
+        notes.push(format!("{} changed by late samples", output::number(again, "row")));
+    }
+    Report {
+        ready: true,
+        topics: topic.map(|topic| (topic.to_owned(), count)).into_iter().collect(),
+        note: notes.join(", "),
+        ..Report::default()
+    }
+}
