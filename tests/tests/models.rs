@@ -60,8 +60,6 @@ fn a_model_is_swapped_and_taken_back() {
     say(&["model", "back", text(&old)]).fine();
     assert_eq!(id(), "second");
     let quotes = root().join("launch/models/quotes.twm");
-    say(&["model", "swap", text(&old), text(&quotes)])
-        .fails(1)
-        .tells(&["cannot replace"]);
+    say(&["model", "swap", text(&old), text(&quotes)]).fails(1).tells(&["cannot replace"]);
     assert_eq!(id(), "second");
 }

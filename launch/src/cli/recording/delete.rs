@@ -3,13 +3,12 @@
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, anyhow};
+use anyhow::Context;
 use serde_json::json;
-use tidewire_influxql::statement::Which;
 use tidewire_influxql::{Statement, parse};
-use tidewire_query::influx::deletion_from;
+use tidewire_query::{Engine, TableHandle};
 use tidewire_store::deletion::Deletion;
-use tidewire_store::{Store, StoreError, StoreOptions, StoreReader, TableName};
+use tidewire_store::{Store, StoreError, StoreOptions, StoreReader};
 
 use crate::base::output::{self, number};
 use crate::base::time::instant;
@@ -63,9 +62,8 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
         return Err(Usage("no time is from --after on and before --before".into()).into());
     }
     let failed = || format!("cannot delete from {}", dir.display());
-    let reader = StoreReader::open(dir).with_context(failed)?;
-    let (table, is_topic) = find(&reader, name)?;
-    drop(reader);
+    let engine = Engine::open(dir).with_context(failed)?;
+    engine.table(name)?;
     let store = match args.dry_run {
         true => None,
         false => {
@@ -76,16 +74,17 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
             Some(open(dir).with_context(failed)?)
         }
     };
-    let deletion = deletion(args, (&table, is_topic), &times)?;
-    let (count, windows) = counts(dir, &deletion, (&table, is_topic)).with_context(failed)?;
+    // As of the moment when the lock is held.
+    let table = engine.table(name)?;
+    let deletion = deletion(args, &table, &times)?;
+    let counts = StoreReader::open(dir).and_then(|reader| table.count_deleted(&deletion, &reader));
+    let (count, windows) = counts.with_context(failed)?;
     if let Some(store) = store {
-        let deleted = match args.all && !is_topic {
-            true => store.drop_table(&table),
-            false => store.delete_where(&deletion),
-        };
+        let deleted =
+            if args.all { table.drop_from(&store) } else { store.delete_where(&deletion) };
         deleted.and_then(|()| store.close()).with_context(failed)?;
     }
-    let thing = if is_topic { "sample" } else { "row" };
+    let thing = table.row_noun();
     if json {
         let key = format!("{thing}s");
         return output::json(
@@ -101,36 +100,6 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The number of matching rows or samples, and of the windows of their rollups.
-fn counts(
-    dir: &Path,
-    deletion: &Deletion,
-    (table, is_topic): (&TableName, bool),
-) -> Result<(u64, u64), StoreError> {
-    let reader = StoreReader::open(dir)?;
-    let rollups =
-        if is_topic { reader.coverage(&table.name)? } else { reader.tables().coverage(table)? };
-    let windows = rollups.iter().map(|rollup| deletion.count(&reader, (&rollup.table, false)));
-    Ok((deletion.count(&reader, (table, is_topic))?, windows.sum::<Result<_, _>>()?))
-}
-
-/// The topic or table of this name, and whether it is a topic.
-fn find(reader: &StoreReader, name: &str) -> anyhow::Result<(TableName, bool)> {
-    let (topics, tables) = (reader.topics(), reader.tables());
-    let named = tables.catalog().named(topics.iter().map(|topic| &*topic.meta.name));
-    if let Some(table) = named.iter().find(|table| table.title == name) {
-        return Ok((table.name.clone(), false));
-    }
-    if let Some(topic) = tidewire_qos::names::find(topics.iter().map(|it| &*it.meta.name), name) {
-        return Ok((TableName::new(topic), true));
-    }
-    let mut known: Vec<&str> = named.iter().map(|table| &*table.title).collect();
-    known.extend(topics.iter().map(|topic| &*topic.meta.name));
-    known.sort_unstable();
-    known.dedup();
-    Err(anyhow!("there is no `{name}`; the recording has: {}", known.join(", ")))
-}
-
 fn open(dir: &Path) -> anyhow::Result<Store> {
     let store = Store::open(dir, StoreOptions::default());
     if matches!(store, Err(StoreError::Locked { .. })) {
@@ -144,7 +113,7 @@ fn open(dir: &Path) -> anyhow::Result<Store> {
 /// The options as an InfluxQL `DELETE`.
 fn deletion(
     args: &Args,
-    (table, is_topic): (&TableName, bool),
+    table: &TableHandle,
     times: &RangeInclusive<i64>,
 ) -> anyhow::Result<Deletion> {
     let mut conditions: Vec<String> = args.r#where.iter().map(|tags| format!("({tags})")).collect();
@@ -155,15 +124,9 @@ fn deletion(
         text += &format!(" WHERE {}", conditions.join(" AND "));
     }
     let wrong = |what: String| anyhow::Error::from(Usage(format!("--where: {what}")));
-    let mut statements = parse(&text).map_err(|error| wrong(error.to_string()))?;
-    let [Statement::Delete(delete)] = &mut statements[..] else {
+    let statements = parse(&text).map_err(|error| wrong(error.to_string()))?;
+    let [statement @ Statement::Delete(_)] = &statements[..] else {
         return Err(wrong("write conditions on tags, such as \"host = 'a'\"".into()));
     };
-    // Not every name can be written in a statement.
-    for from in &mut delete.from {
-        from.which = Which::Name(table.name.clone());
-        from.policy = (!is_topic).then(|| table.policy.clone());
-    }
-    deletion_from(&args.dir, (table, is_topic), &statements[0])
-        .map_err(|error| wrong(error.to_string()))
+    table.deletion(statement).map_err(|error| wrong(error.to_string()))
 }

@@ -32,9 +32,9 @@ impl TableHandle {
         self.table.row_noun()
     }
 
-    /// Whether it is known to have no rows.
-    pub fn is_empty(&self) -> bool {
-        self.table.extent().rows == Some(0)
+    /// `false` for a topic that a recorder has discovered, but of which it has no sample.
+    pub fn was_written(&self) -> bool {
+        self.table.was_written()
     }
 
     /// The columns that identify a series, ascending. For a topic these are `point` and its key members.

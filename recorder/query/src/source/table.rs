@@ -57,6 +57,11 @@ pub(crate) trait TableSource: Send + Sync {
     /// What the index knows of all rows.
     fn extent(&self) -> Extent;
 
+    /// Whether it owes its existence to a write.
+    fn was_written(&self) -> bool {
+        true
+    }
+
     /// Where `GROUP BY time(…)` ends if the query sets no end.
     fn end_time(&self, now: i64) -> Option<i64>;
 

@@ -82,11 +82,11 @@ pub fn run(args: &Args, json: bool) -> anyhow::Result<()> {
 /// Writes a Rerun file: numbers as curves, and ROS 2 messages as images and shapes.
 fn curves(args: &Args, json: bool) -> anyhow::Result<()> {
     let (reader, file, (from, to)) = (open(args)?, &args.output, args.period.times()?);
-    let chosen = rows::chosen(&reader, &args.topic)?;
+    let chosen = rows::chosen(&tidewire_query::Engine::open(&args.dir)?, &args.topic)?;
     let name = crate::kinds::shared::rerun::name(&args.dir);
     let progress = Mutex::new(Progress::new(json));
     let all = Recorded {
-        sees: &|title| chosen.iter().any(|source| source.title == title),
+        sees: &|title| chosen.iter().any(|source| source.name() == title),
         times: from.unwrap_or(i64::MIN)..=to.map_or(i64::MAX, |to| to - 1),
         max_hz: 0.0,
         goes_on: &|points| {
@@ -101,7 +101,7 @@ fn curves(args: &Args, json: bool) -> anyhow::Result<()> {
     if json {
         return output::json(&json!({"file": file, "left_out": unknown}));
     }
-    let what = chosen.iter().map(|source| &*source.title).collect::<Vec<_>>().join(", ");
+    let what = chosen.iter().map(|source| source.name()).collect::<Vec<_>>().join(", ");
     let how = if reader.topics().iter().any(|it| it.meta.is_ros()) {
         ", or as images and shapes"
     } else {

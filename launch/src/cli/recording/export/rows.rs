@@ -8,10 +8,9 @@ use std::sync::Arc;
 use anyhow::{Context, bail};
 use serde_json::json;
 use tidewire_files::Draft;
-use tidewire_qos::names::find;
 use tidewire_query::arrow::datatypes::{Field, Schema, SchemaRef};
-use tidewire_query::{Engine, Sight};
-use tidewire_store::{Order, StoreReader, TableName};
+use tidewire_query::{Engine, Sight, TableHandle};
+use tidewire_store::Order;
 
 use super::Args;
 use super::encode::{Format, Writer};
@@ -20,13 +19,6 @@ use crate::base::{Progress, error};
 
 /// The field metadata with which InfluxDB 3 marks a tag column.
 const TAG: (&str, &str) = ("iox::column::type", "iox::column_type::tag");
-
-pub struct Source {
-    /// As SQL calls it.
-    pub title: String,
-    /// The table, if it is not a topic.
-    table: Option<TableName>,
-}
 
 struct Written {
     file: PathBuf,
@@ -41,13 +33,13 @@ struct Written {
 
 /// Exports one table, topic or query result.
 pub fn one(args: &Args, format: Format, json: bool) -> anyhow::Result<()> {
-    let reader = StoreReader::open(&args.dir)?;
+    let engine = Engine::open(&args.dir)?;
     let source = match &args.sql {
         Some(_) => None,
         None => {
-            let mut some = chosen(&reader, &args.topic)?;
+            let mut some = chosen(&engine, &args.topic)?;
             if some.len() > 1 {
-                let names = some.iter().map(|source| &*source.title).collect::<Vec<_>>().join(", ");
+                let names = some.iter().map(TableHandle::name).collect::<Vec<_>>().join(", ");
                 bail!(
                     "{} takes one table: choose it with --table, or write a folder of files with `--format {} -o DIR`; there are: {names}",
                     args.output.display(),
@@ -60,10 +52,8 @@ pub fn one(args: &Args, format: Format, json: bool) -> anyhow::Result<()> {
     if source.is_none() && args.sql.is_none() {
         bail!("{} has no topics and no tables", args.dir.display());
     }
-    let engine = Engine::open(&args.dir)?;
     let mut progress = Progress::new(json);
-    let written =
-        write(&engine, &reader, source.as_ref(), args, format, &args.output, &mut progress)?;
+    let written = write(&engine, source.as_ref(), args, format, &args.output, &mut progress)?;
     print_summary(&[written], &args.dir, json)
 }
 
@@ -71,57 +61,35 @@ pub fn one(args: &Args, format: Format, json: bool) -> anyhow::Result<()> {
 pub fn all(args: &Args, format: Format, json: bool) -> anyhow::Result<()> {
     let dir = &args.output;
     fs::create_dir_all(dir).with_context(|| format!("cannot make the folder {}", dir.display()))?;
-    let reader = StoreReader::open(&args.dir)?;
     let engine = Engine::open(&args.dir)?;
     let (mut progress, mut all, mut names) = (Progress::new(json), Vec::new(), HashSet::new());
-    for source in chosen(&reader, &args.topic)? {
+    for source in chosen(&engine, &args.topic)? {
         let plain = |c: char| if c.is_alphanumeric() || matches!(c, '-' | '_') { c } else { '_' };
-        let mut name: String = source.title.chars().map(plain).collect();
+        let mut name: String = source.name().chars().map(plain).collect();
         while !names.insert(name.to_lowercase()) {
             name.push('_');
         }
         let file = dir.join(format!("{name}.{}", format.ending()));
-        all.push(write(&engine, &reader, Some(&source), args, format, &file, &mut progress)?);
+        all.push(write(&engine, Some(&source), args, format, &file, &mut progress)?);
     }
     print_summary(&all, &args.dir, json)
 }
 
 /// The tables and topics of these names; all if there are none.
-pub fn chosen(reader: &StoreReader, names: &[String]) -> anyhow::Result<Vec<Source>> {
-    let (topics, catalog) = (reader.topics(), reader.tables().catalog().clone());
-    let on_bus = |name: &String| {
-        let topic = find(topics.iter().map(|it| &*it.meta.name), name);
-        topic
-            .filter(|_| !catalog.tables.contains(&TableName::new(&**name)))
-            .unwrap_or(name)
-            .to_owned()
-    };
-    let names: Vec<String> = names.iter().map(on_bus).collect();
-    let topics =
-        topics.iter().filter(|topic| topic.samples > 0 || names.contains(&topic.meta.name));
-    let topics: Vec<String> = topics.map(|topic| topic.meta.name.clone()).collect();
-    let tables = catalog.named(topics.iter().map(String::as_str));
-    let tables =
-        tables.into_iter().map(|named| Source { title: named.title, table: Some(named.name) });
-    let topics = topics.into_iter().map(|title| Source { title, table: None });
-    let mut all: Vec<Source> = topics.chain(tables).collect();
-    if names.is_empty() {
-        return Ok(all);
-    }
-    if let Some(missing) =
-        names.iter().find(|name| !all.iter().any(|source| source.title == **name))
-    {
-        let there = all.iter().map(|source| &*source.title).collect::<Vec<_>>().join(", ");
-        bail!("there is no topic and no table `{missing}`; there are: {there}");
-    }
-    all.retain(|source| names.contains(&source.title));
+pub fn chosen(engine: &Engine, names: &[String]) -> anyhow::Result<Vec<TableHandle>> {
+    let names = names.iter().map(|name| Ok(engine.table(name)?.name().to_owned()));
+    let names = names.collect::<anyhow::Result<Vec<_>>>()?;
+    let mut all = engine.tables()?;
+    all.retain(|table| match names.is_empty() {
+        true => table.was_written(),
+        false => names.iter().any(|name| name == table.name()),
+    });
     Ok(all)
 }
 
 fn write(
     engine: &Engine,
-    reader: &StoreReader,
-    source: Option<&Source>,
+    source: Option<&TableHandle>,
     args: &Args,
     format: Format,
     file: &Path,
@@ -139,8 +107,8 @@ fn write(
         if limits.is_empty() { String::new() } else { format!(" WHERE {}", limits.join(" AND ")) };
     let (sql, tags) = match (source, args.sql.as_deref()) {
         (Some(source), _) => (
-            format!("SELECT * FROM {}{period} ORDER BY time", output::quoted(&source.title)),
-            tags(engine, reader, source)?,
+            format!("SELECT * FROM {}{period} ORDER BY time", output::quoted(source.name())),
+            source.tags()?.into_iter().collect(),
         ),
         (None, sql) => (sql.unwrap_or_default().to_owned(), BTreeSet::new()),
     };
@@ -150,11 +118,9 @@ fn write(
     let mut answer = runtime.block_on(engine.start(&sql, &Sight::all()))?;
     answer.notes().iter().for_each(|note| output::note(note));
     let schema = marked(answer.schema(), &tags);
-    let measurement = source.map_or("answer", |source| {
-        source.table.as_ref().map_or(&*source.title, |table| &*table.name)
-    });
+    let measurement = source.map_or_else(|| "answer".to_owned(), TableHandle::measurement);
     let mut writer =
-        Writer::new(format, draft.file().try_clone()?, &schema, measurement).with_context(what)?;
+        Writer::new(format, draft.file().try_clone()?, &schema, &measurement).with_context(what)?;
     let (mut rows, mut left_out) = (0, 0);
     while let Some(batch) = runtime.block_on(answer.next())? {
         rows += batch.num_rows() as u64;
@@ -172,30 +138,12 @@ fn write(
     };
     Ok(Written {
         file: file.to_owned(),
-        table: source.map(|source| source.title.clone()),
+        table: source.map(|source| source.name().to_owned()),
         rows: rows - left_out,
         left_out,
         damaged,
         tags,
     })
-}
-
-fn tags(
-    engine: &Engine,
-    reader: &StoreReader,
-    source: &Source,
-) -> anyhow::Result<BTreeSet<String>> {
-    if let Some(table) = &source.table {
-        let view = reader.tables().view(table, &(0..=0))?;
-        return Ok(view
-            .iter()
-            .flat_map(|view| view.all_series().tags().map(|tag| tag.to_string()))
-            .collect());
-    }
-    let name = source.title.replace('\\', "\\\\").replace('"', "\\\"");
-    let keys = engine.influxql(&format!("SHOW TAG KEYS FROM \"{name}\""))?;
-    let key = |row: usize| Some(keys.value(row, "tagKey")?.as_str()?.to_owned());
-    Ok((0..keys.len()).filter_map(key).collect())
 }
 
 /// The same columns, with a mark on those that are tags.

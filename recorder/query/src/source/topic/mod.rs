@@ -122,6 +122,10 @@ impl TableSource for TopicSource {
         self.topic().extent
     }
 
+    fn was_written(&self) -> bool {
+        self.summary.samples > 0
+    }
+
     /// Topics are recorded together, so all end with the recording.
     fn end_time(&self, _now: i64) -> Option<i64> {
         self.snapshot.last_sample_time()
