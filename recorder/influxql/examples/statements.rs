@@ -6,7 +6,7 @@
 
 use std::time::Instant;
 
-use tidewire_influxql::answer::{Epoch, json};
+use tidewire_influxql::result::{Epoch, json};
 use tidewire_influxql::{
     Cells, Chunk, Column, Field, FieldType, Options, Scan, Source, SourceError, Table, Take, parse,
     run,

@@ -1,10 +1,10 @@
-//! What can be wrong with a text, and with a statement once it is asked.
+//! Errors of parsing and of execution.
 
 use std::ops::Range;
 
 use crate::source::SourceError;
 
-/// A text is no InfluxQL. Nothing of it was carried out.
+/// A query is not valid InfluxQL. None of its statements was run.
 ///
 /// ```
 /// let error = tidewire_influxql::parse("SELECT mean(v) FORM pump").unwrap_err();
@@ -20,43 +20,43 @@ pub struct ParseError {
     pub line: usize,
     /// From 1, in characters.
     pub column: usize,
-    /// What is wrong.
+    /// The problem.
     pub message: String,
-    /// What to do.
+    /// The remedy.
     pub help: Option<String>,
 }
 
-/// A statement cannot be answered.
+/// A statement failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum QueryError {
-    /// It asks for something that does not exist or fit together.
+    /// It refers to something that does not exist, or is semantically invalid.
     #[error("{message}; {help}")]
     Invalid {
-        /// What is wrong.
+        /// The problem.
         message: String,
-        /// What to do.
+        /// The remedy.
         help: String,
     },
-    /// The answer would be too large.
+    /// The result would have too many rows.
     #[error(
-        "the answer would have more than {most} rows; ask for a shorter time, a longer interval in \
+        "the result would have more than {most} rows; select a shorter time, a longer interval in \
          GROUP BY time(…) or fewer series"
     )]
     TooLarge {
         /// See [`Options::most_rows`](crate::Options::most_rows).
         most: usize,
     },
-    /// The rows of the answer would be too long.
+    /// The result would have too many bytes.
     #[error(
-        "the answer would take more than {most} bytes; ask for fewer columns, a shorter time or a \
+        "the result would take more than {most} bytes; select fewer columns, a shorter time or a \
          LIMIT"
     )]
     TooLong {
         /// See [`Options::most_bytes`](crate::Options::most_bytes).
         most: usize,
     },
-    /// There is no such database. Clients look for these words, and then make it.
+    /// There is no such database. Clients match on these words, and then create it.
     #[error("database not found: {0:?}")]
     NoDatabase(String),
     /// The [`Source`](crate::Source) failed.
@@ -68,7 +68,7 @@ pub enum QueryError {
 }
 
 impl QueryError {
-    /// What is wrong, and what to do.
+    /// An error with its remedy.
     pub fn new(message: impl Into<String>, help: impl Into<String>) -> Self {
         Self::Invalid { message: message.into(), help: help.into() }
     }
@@ -78,16 +78,16 @@ fn remedy(help: &Option<String>) -> String {
     help.as_ref().map_or(String::new(), |help| format!("; {help}"))
 }
 
-/// Something wrong, before it is known in which line.
+/// A syntax error before its span is converted to a line and column.
 #[derive(Clone, Debug)]
-pub(crate) struct Problem {
+pub(crate) struct SyntaxError {
     /// Bytes of the text.
     pub span: Range<usize>,
     pub message: String,
     pub help: Option<String>,
 }
 
-impl Problem {
+impl SyntaxError {
     pub fn new(span: Range<usize>, message: impl Into<String>) -> Self {
         Self { span, message: message.into(), help: None }
     }
@@ -97,7 +97,7 @@ impl Problem {
         self
     }
 
-    /// With the place counted in lines and characters.
+    /// Converts the span to a line and column.
     pub fn locate(self, text: &str) -> ParseError {
         let at = (0..=self.span.start.min(text.len()))
             .rev()

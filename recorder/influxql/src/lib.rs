@@ -1,13 +1,12 @@
-//! InfluxQL, the query language of InfluxDB 1: from the text of a statement to its answer.
+//! InfluxQL, the query language of InfluxDB 1: parser, planner and executor.
 //!
-//! The tables belong to the caller, who describes them by the traits [`Source`] and [`Table`]. This
-//! crate stores nothing, knows no network and uses no other crate of Tidewire. [`parse()`] reads a
-//! text, [`run()`] answers one statement of it, and [`answer::json`] writes answers as InfluxDB
-//! does. Statements that change something are parsed for the caller to carry out; [`affected`]
-//! finds what a `DELETE` means. Start reading at `source`, then `plan` and `run/select`.
+//! The caller supplies the data through the traits [`Source`] and [`Table`]. [`parse()`] turns a query into
+//! [statements](statement), [`run()`] executes one of them, and [`result::json`] writes results as InfluxDB does.
+//! Statements that change something are parsed for the caller to carry out; [`affected`] finds what a `DELETE` selects.
+//! Start reading at `source`, then `plan` and `run/select`.
 //!
 //! ```
-//! use tidewire_influxql::answer::{Epoch, json};
+//! use tidewire_influxql::result::{Epoch, json};
 //! use tidewire_influxql::{
 //!     Cells, Chunk, Column, Field, FieldType, Options, Scan, Source, SourceError, Table, Take,
 //!     parse, run,
@@ -68,34 +67,32 @@
 //!
 //! # What differs from InfluxDB 1.6
 //!
-//! Answers are the same, with these exceptions. Here they are what one expects:
+//! Results are the same, with these exceptions, where they are what a user would expect:
 //!
-//! - Numbers: dividing by 0 gives nothing. Whole numbers that outgrow 64 bits become floating point
-//!   numbers, `abs()` makes them positive, and dividing them in a subquery does not cut the result
-//!   off.
-//! - The order of time: with `ORDER BY time DESC`, `fill(previous)` still takes the value of the
-//!   time before, `integral()` is no other than without, and the rows of `top()` and `bottom()`
-//!   descend as well.
-//! - `OFFSET` and `SOFFSET` work alone. `LIMIT` and `fill()` in a subquery look at each of its
-//!   series.
-//! - `SLIMIT` counts the groups that have rows in the range of time.
-//! - `integral()` has the time that other functions have, and a first window with too few rows for
-//!   `percentile()` does not end the answer.
-//! - Functions of one value can stand in `WHERE`, and `SHOW MEASUREMENTS` can ask for a time.
+//! - Numbers: dividing by 0 gives null. Integers that overflow 64 bits become floats, `abs()` makes them positive, and
+//!   dividing them in a subquery does not truncate.
+//! - Time order: with `ORDER BY time DESC`, `fill(previous)` still takes the earlier value, `integral()` is the same as
+//!   without, and the rows of `top()` and `bottom()` descend as well.
+//! - `OFFSET` and `SOFFSET` work alone. `LIMIT` and `fill()` in a subquery apply to each of its series.
+//! - `SLIMIT` counts the groups that have rows in the time range.
+//! - `integral()` has the same timestamp as other functions, and a first window with too few rows for `percentile()`
+//!   does not end the result.
+//! - Scalar functions are allowed in `WHERE`, and `SHOW MEASUREMENTS` accepts a time range.
 //!
 //! These are errors: a time beside an `OR`, and a retention policy that does not exist.
 //!
-//! With many rows of one value it is left to chance there which of them `percentile()` picks, and
-//! which of equally frequent values `mode()` gives. Here early rows are preferred.
+//! Among rows of equal value, InfluxDB leaves unspecified which one `percentile()` selects, and which of equally
+//! frequent values `mode()` returns. Here early rows are preferred.
 //!
 //! There are no `INTO`, `sample()`, `holt_winters()` and `CARDINALITY`, no statements about the
 //! server, and a statement reads one database.
 
-pub mod answer;
+mod deprecated;
 mod error;
 mod formula;
 mod parse;
 mod plan;
+pub mod result;
 mod run;
 mod sketch;
 mod source;
@@ -103,6 +100,8 @@ pub mod statement;
 mod totals;
 mod value;
 
+#[allow(deprecated)]
+pub use deprecated::*;
 pub use error::{ParseError, QueryError};
 pub use formula::Calculation;
 pub use parse::{Parameters, parse, parse_with};

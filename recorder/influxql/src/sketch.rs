@@ -1,26 +1,25 @@
-//! Where many numbers lie, in little room: percentiles to within one percent.
+//! A quantile sketch with logarithmic bins: percentiles to within one percent, in little memory.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The most that a percentile is off, as a part of its value.
+/// The maximum relative error of a percentile.
 pub const ERROR: f64 = 0.01;
 
-/// How much farther from 0 a bin ends than the one before it.
+/// The ratio of the bounds of consecutive bins.
 const GROWTH: f64 = (1.0 + ERROR) / (1.0 - ERROR);
 
-/// The bin of the least number above 0 has a number above 0, too.
-const FIRST: i32 = 37_300;
+/// Makes the bin of the smallest positive number positive.
+const BIN_OFFSET: i32 = 37_300;
 
-/// The bin of infinity.
-const LAST: i32 = 73_000;
+const INFINITY_BIN: i32 = 73_000;
 
-/// Digits of 5 bits each, the lowest first; those from the 33rd on say that another one follows.
+/// Varint digits of 5 bits each, the lowest first; those from the 33rd on mean that another one follows.
 const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
-/// How often there were numbers of about the same size. Two of them can be merged, and then say the same as one of all numbers.
+/// A histogram of numbers with logarithmic bins. Two sketches can be merged, and then equal one of all their numbers.
 ///
-/// A percentile is at most [`ERROR`] off, as a part of its value. The least and the greatest number are exact. NaN is no number.
+/// A percentile has a relative error of at most [`ERROR`]. The minimum and the maximum are exact. NaN is ignored.
 ///
 /// ```
 /// use tidewire_influxql::Sketch;
@@ -36,7 +35,7 @@ const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz
 /// ```
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sketch {
-    /// How many numbers each bin has. Bins are ascending as their numbers are; that of 0 is 0.
+    /// The count of each bin. Bins ascend with their numbers; that of 0 is 0.
     bins: BTreeMap<i32, u64>,
     count: u64,
     min: f64,
@@ -58,13 +57,13 @@ impl Sketch {
         }
     }
 
-    /// Adds all that another one has.
+    /// Adds all numbers of another sketch.
     pub fn merge(&mut self, other: &Self) {
         other.bins.iter().for_each(|(bin, count)| self.put(*bin, *count));
         self.reach(other.min, other.max);
     }
 
-    /// Adds what was written as text, with the least and the greatest number of it. Returns whether that could be read; else
+    /// Merges a sketch in its text form, given its minimum and maximum. Returns whether it could be parsed; otherwise
     /// nothing changes.
     pub fn merge_text(&mut self, text: &str, min: f64, max: f64) -> bool {
         let Some(bins) = read(text) else { return false };
@@ -80,12 +79,12 @@ impl Sketch {
         self.count
     }
 
-    /// The least number, and the greatest one.
+    /// The minimum and the maximum.
     pub fn ends(&self) -> Option<(f64, f64)> {
         (self.count > 0).then_some((self.min, self.max))
     }
 
-    /// The number at a place in their order, which begins with 0.
+    /// The number of a rank, counted from 0.
     pub fn at(&self, place: u64) -> Option<f64> {
         if place == 0 || place.saturating_add(1) >= self.count {
             let end = if place == 0 { self.min } else { self.max };
@@ -99,7 +98,7 @@ impl Sketch {
         bin.map(|bin| middle(bin).max(self.min).min(self.max))
     }
 
-    /// What a part of all numbers lies below, on the line between two of them: the median for 0.5.
+    /// The quantile for a fraction, interpolated linearly: the median for 0.5.
     pub fn percentile(&self, part: f64) -> Option<f64> {
         let place = part.clamp(0.0, 1.0) * self.count.checked_sub(1)? as f64;
         let (below, above) = (self.at(place.floor() as u64)?, self.at(place.ceil() as u64)?);
@@ -107,7 +106,7 @@ impl Sketch {
         Some(if below == above { below } else { below * (1.0 - between) + above * between })
     }
 
-    /// How many bytes it takes in memory, about.
+    /// Its approximate size in memory, in bytes.
     pub fn size(&self) -> usize {
         size_of::<Self>() + self.bins.len() * 2 * size_of::<(i32, u64)>()
     }
@@ -124,7 +123,7 @@ impl Sketch {
     }
 }
 
-/// Many at once take less time than one by one.
+/// Faster than adding them one by one.
 impl Extend<f64> for Sketch {
     fn extend<I: IntoIterator<Item = f64>>(&mut self, numbers: I) {
         let numbers = numbers.into_iter().filter(|number| !number.is_nan());
@@ -143,26 +142,26 @@ impl Extend<f64> for Sketch {
 fn bin(number: f64) -> i32 {
     let far = match number.abs() {
         0.0 => return 0,
-        f64::INFINITY => LAST,
-        size => (size.ln() / GROWTH.ln()).ceil() as i32 + FIRST,
+        f64::INFINITY => INFINITY_BIN,
+        size => (size.ln() / GROWTH.ln()).ceil() as i32 + BIN_OFFSET,
     };
     if number < 0.0 { -far } else { far }
 }
 
-/// The number that all in a bin are closest to.
+/// The representative value of a bin.
 fn middle(bin: i32) -> f64 {
     let size = match bin.abs() {
         0 => return 0.0,
-        LAST.. => f64::INFINITY,
-        far => (f64::from(far - FIRST) * GROWTH.ln() + (1.0 - ERROR).ln()).exp(),
+        INFINITY_BIN.. => f64::INFINITY,
+        far => (f64::from(far - BIN_OFFSET) * GROWTH.ln() + (1.0 - ERROR).ln()).exp(),
     };
     if bin < 0 { -size } else { size }
 }
 
-/// Bins from the lowest on: how far each is from the one before it, and how many numbers it has.
+/// Bins from the lowest on: the distance of each from the previous one, and its count.
 impl fmt::Display for Sketch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut before = -LAST;
+        let mut before = -INFINITY_BIN;
         for (bin, count) in &self.bins {
             for mut rest in [bin.abs_diff(before).into(), *count] {
                 while rest >= 32 {
@@ -188,7 +187,7 @@ fn read(text: &str) -> Option<Vec<(i32, u64)>> {
             b'/' => 63,
             _ => return None,
         };
-        // 13 digits have room for every number.
+        // 13 digits hold every `u64`.
         number |= u64::from(digit % 32).checked_shl(shift).filter(|_| shift <= 60)?;
         shift += 5;
         if digit < 32 {
@@ -196,11 +195,11 @@ fn read(text: &str) -> Option<Vec<(i32, u64)>> {
             shift = 0;
         }
     }
-    let mut bin = -LAST;
+    let mut bin = -INFINITY_BIN;
     let (pairs, rest) = numbers.as_chunks::<2>();
     let bins = pairs.iter().map(|[far, count]| {
         bin = bin.checked_add(i32::try_from(*far).ok()?)?;
-        (bin <= LAST && *count > 0).then_some((bin, *count))
+        (bin <= INFINITY_BIN && *count > 0).then_some((bin, *count))
     });
     (rest.is_empty() && shift == 0).then(|| bins.collect())?
 }
@@ -209,7 +208,7 @@ fn read(text: &str) -> Option<Vec<(i32, u64)>> {
 mod tests {
     use super::*;
 
-    /// A number from 0 to 1 that looks random.
+    /// A pseudo-random number from 0 to 1.
     fn chance(seed: &mut u64) -> f64 {
         *seed =
             seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);

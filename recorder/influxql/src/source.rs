@@ -1,14 +1,14 @@
 //! What the caller provides: databases as tables of columns.
 //!
-//! A [`Source`] is one consistent view of one database, a [`Table`] one measurement of it. Both are
-//! asked only for what a statement needs: some series, some fields, a range of time.
+//! A [`Source`] is one consistent view of one database, a [`Table`] one measurement of it. A statement requests only
+//! what it needs: some series, some fields, a time range.
 
 use std::ops::{ControlFlow, Range, RangeInclusive};
 
 use crate::sketch::Sketch;
 use crate::value::{FieldType, Value};
 
-/// Reading failed; the text goes into the answer.
+/// Reading failed; the message goes into the result.
 pub type SourceError = Box<dyn std::error::Error + Send + Sync>;
 
 /// One consistent view of one database.
@@ -16,7 +16,7 @@ pub trait Source: Sync {
     /// The retention policies. Measurements of one name in two policies are two measurements.
     ///
     /// # Errors
-    /// What reading says.
+    /// Reading fails.
     fn policies(&self) -> Result<Vec<Policy>, SourceError> {
         Ok(vec![Policy::default()])
     }
@@ -24,13 +24,13 @@ pub trait Source: Sync {
     /// The names of a policy's measurements, ascending; of the default policy if none is given.
     ///
     /// # Errors
-    /// What reading says.
+    /// Reading fails.
     fn measurements(&self, policy: Option<&str>) -> Result<Vec<String>, SourceError>;
 
-    /// One measurement, if it is there.
+    /// One measurement, if it exists.
     ///
     /// # Errors
-    /// What reading says.
+    /// Reading fails.
     fn table(
         &self,
         policy: Option<&str>,
@@ -46,11 +46,11 @@ pub trait Table: Sync {
     /// The fields, ascending by name.
     fn fields(&self) -> &[Field];
 
-    /// Comes before everything about series: the statement reads this range of time alone. A table
-    /// that has to read to know its series can do so now, and leave out those without rows in it.
+    /// Called before any method about series: the statement reads only this time range. A table that has to read to
+    /// know its series can do so now, and leave out those without rows in it.
     ///
     /// # Errors
-    /// What reading says.
+    /// Reading fails.
     fn prepare(&self, _times: &RangeInclusive<i64>) -> Result<(), SourceError> {
         Ok(())
     }
@@ -58,42 +58,41 @@ pub trait Table: Sync {
     /// How many series there are. They are numbered from 0.
     fn series(&self) -> usize;
 
-    /// Those that may have rows in the range that [`Table::prepare`] was told, ascending.
+    /// The series that may have rows in the range given to [`Table::prepare`], ascending.
     fn alive(&self) -> Vec<usize> {
         (0..self.series()).collect()
     }
 
-    /// A series' value of a tag, the latter by its place in [`Table::tags`]. Empty if it has none.
+    /// A series' value of a tag, the latter by its index in [`Table::tags`]. Empty if it has none.
     fn tag(&self, series: usize, tag: usize) -> &str;
 
-    /// The series that have this value of a tag, ascending, if there is an index that knows. Some
-    /// may have no rows. If there is none, every series of [`Table::alive`] is looked at.
+    /// The series that have this value of a tag, ascending, if the table has an index. Some may have no rows. Without
+    /// an index, every series of [`Table::alive`] is checked.
     fn series_with(&self, _tag: usize, _value: &str) -> Option<Vec<usize>> {
         None
     }
 
-    /// Reads rows of some series, one series after the other in any order, and hands them over in
-    /// chunks. After `Break` the rest of that series is not wanted; the next one
-    /// is.
+    /// Reads rows of some series, one series after the other in any order, and passes them on in chunks. `Break` skips
+    /// the rest of the current series only.
     ///
     /// # Errors
-    /// What reading says.
+    /// Reading fails.
     fn scan(&self, scan: &Scan<'_>, take: &mut Take<'_>) -> Result<(), SourceError>;
 
-    /// Comes before a [`Table::scan`] for functions that want each of these rows: a table that has lost some can tell
-    /// whoever asked.
+    /// Called before a [`Table::scan`] for functions that need every row, so that a table whose rows have expired can
+    /// warn the client.
     ///
     /// # Errors
-    /// What reading says.
+    /// Reading fails.
     fn miss(&self, _scan: &Scan<'_>) -> Result<(), SourceError> {
         Ok(())
     }
 
-    /// As [`Table::scan`], for functions that can do without single rows: what is known of rows that
-    /// lie `together` in one window can come in their place. Where rows have gone, it can come for any.
+    /// As [`Table::scan`], for functions that can use summaries: a summary may replace rows that lie `together` in one
+    /// window. Where rows have expired, it may replace any.
     ///
     /// # Errors
-    /// What reading says.
+    /// Reading fails.
     fn scan_summed(
         &self,
         scan: &Scan<'_>,
@@ -103,8 +102,8 @@ pub trait Table: Sync {
         self.scan(scan, &mut |series, chunk| take(series, Piece::Rows(chunk)))
     }
 
-    /// What is known of a field in a range without reading its rows. `None` if nothing is, or if
-    /// reading the rows takes no longer.
+    /// The summary of a field in a range, without reading its rows. `None` if there is none, or if reading the rows is
+    /// as fast.
     fn summary(
         &self,
         _series: usize,
@@ -118,16 +117,16 @@ pub trait Table: Sync {
 /// Receives the number of a series and some of its rows.
 pub type Take<'a> = dyn FnMut(usize, &Chunk<'_>) -> ControlFlow<()> + 'a;
 
-/// Receives the number of a series and a piece of it. `Break` means the same for rows; after a
-/// summary it asks for the rows that it stands for.
+/// Receives the number of a series and a piece of it. After rows, `Break` means the same as for [`Take`]; after a
+/// summary it requests the rows that the summary stands for.
 pub type TakePiece<'a> = dyn FnMut(usize, Piece<'_>) -> ControlFlow<()> + 'a;
 
-/// Some rows of one series, or what is known of them.
+/// Some rows of one series, or their summaries.
 #[derive(Clone, Copy, Debug)]
 pub enum Piece<'a> {
     /// The rows.
     Rows(&'a Chunk<'a>),
-    /// One for each of [`Scan::fields`]. [`Summary::first`] and [`Summary::last`] are looked at only where nothing lies
+    /// One for each of [`Scan::fields`]. [`Summary::first`] and [`Summary::last`] are used only where nothing lies
     /// together, and times may be any that is not after theirs.
     Summaries(&'a [Summary]),
 }
@@ -137,7 +136,7 @@ pub enum Piece<'a> {
 pub struct Field {
     /// Unique in its table. A tag may have the same name.
     pub name: String,
-    /// What it holds.
+    /// Its type.
     pub kind: FieldType,
 }
 
@@ -153,23 +152,23 @@ impl Field {
 pub struct Scan<'a> {
     /// Numbers of series, ascending.
     pub series: &'a [usize],
-    /// Places in [`Table::fields`]. [`Chunk::columns`] has the same order.
+    /// Indices into [`Table::fields`]. [`Chunk::columns`] has the same order.
     pub fields: &'a [usize],
-    /// The first and the last nanosecond since 1970.
+    /// In nanoseconds since the Unix epoch.
     pub times: RangeInclusive<i64>,
     /// The latest chunk of a series comes first. The rows of a chunk are ascending all the same.
     pub newest_first: bool,
-    /// A hint: so many rows of each series are enough, counting those that have a value in one of
-    /// the fields. More do no harm.
+    /// A hint: this many rows of each series are enough, counting those that have a value in one of the fields. More
+    /// are allowed.
     pub enough: Option<usize>,
     /// Whether summaries need a [`Summary::sketch`].
     pub sketches: bool,
 }
 
-/// Rows of one series: columns of the same length. Rows without any value do no harm.
+/// Rows of one series: columns of the same length. Rows without any value are allowed.
 #[derive(Clone, Copy, Debug)]
 pub struct Chunk<'a> {
-    /// Nanoseconds since 1970, ascending, one row a time.
+    /// Nanoseconds since the Unix epoch, strictly ascending.
     pub times: &'a [i64],
     /// One for each of [`Scan::fields`].
     pub columns: &'a [Column<'a>],
@@ -184,39 +183,39 @@ pub struct Column<'a> {
     pub valid: Option<&'a [bool]>,
 }
 
-/// Values as they lie in memory.
+/// A slice of values.
 #[derive(Clone, Copy, Debug)]
 pub enum Cells<'a> {
     /// No row has a value.
     Nothing,
-    /// Numbers. NaN is no value.
+    /// Floats. NaN counts as null.
     Float(&'a [f64]),
     /// Signed integers.
     Integer(&'a [i64]),
     /// Unsigned integers.
     Unsigned(&'a [u64]),
-    /// Texts.
+    /// Strings.
     String(&'a [&'a str]),
-    /// Truth values.
+    /// Booleans.
     Boolean(&'a [bool]),
 }
 
-/// A field of a series in a range of time, as [`Table::summary`] tells it.
+/// Statistics of a field of a series in a time range, as [`Table::summary`] returns them.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Summary {
-    /// How many values there are. If there are none, the rest means nothing.
+    /// The number of values. If it is 0, the rest is meaningless.
     pub count: u64,
-    /// Their sum, [`Value::Null`] if they are no numbers.
+    /// Their sum; [`Value::Null`] if they are not numbers.
     pub sum: Value,
-    /// The least, the earliest of equal ones, and its time.
+    /// The minimum and its time; the earliest of equal ones.
     pub min: (i64, Value),
-    /// The greatest, the earliest of equal ones, and its time.
+    /// The maximum and its time; the earliest of equal ones.
     pub max: (i64, Value),
     /// The first one and its time.
     pub first: (i64, Value),
     /// The last one and its time.
     pub last: (i64, Value),
-    /// Where the numbers lie, if [`Scan::sketches`] asks for it.
+    /// The quantile sketch, if [`Scan::sketches`] requests it.
     pub sketch: Option<Sketch>,
 }
 
@@ -225,13 +224,13 @@ pub struct Summary {
 pub struct Policy {
     /// Its name.
     pub name: String,
-    /// How long data is kept, in nanoseconds. 0: for ever.
+    /// The retention period in nanoseconds; 0 is unlimited.
     pub duration: i64,
     /// How much time one shard holds, in nanoseconds.
     pub shard_duration: i64,
     /// Whether measurements without a policy are in this one.
     pub default: bool,
-    /// Whether it has rollups of those of other policies. Their fields are listed only if it is named.
+    /// Whether it holds rollups of other policies. Their fields are listed only if it is named.
     pub rollup: bool,
 }
 
@@ -264,7 +263,7 @@ impl Column<'_> {
     pub(crate) fn count(&self, range: Range<usize>) -> usize {
         match (self.cells, self.valid) {
             (Cells::Nothing, _) => 0,
-            // Without a way out of the loop, the processor looks at several cells at once.
+            // Without an early exit, the loop is vectorised.
             (Cells::Float(cells), None)
                 if !cells[range.clone()].iter().fold(false, |any, cell| any | cell.is_nan()) =>
             {

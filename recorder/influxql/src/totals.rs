@@ -1,4 +1,4 @@
-//! All that a rollup keeps of one field in one window.
+//! The statistics that a rollup keeps of one field in one window.
 
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -9,21 +9,21 @@ use crate::{Cells, Column, Sketch, Value};
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Totals {
-    /// How many values there are. NaN is none.
+    /// The number of values, without NaN.
     pub count: u64,
-    /// The sum of the floating point numbers.
+    /// The sum of the floats.
     pub float: f64,
-    /// The sum of the whole numbers.
+    /// The sum of the integers.
     pub whole: i128,
-    /// The least; of texts there is none.
+    /// The minimum; strings have none.
     pub min: Value,
-    /// The greatest.
+    /// The maximum.
     pub max: Value,
     /// The first one and its time.
     pub first: (i64, Value),
     /// The last one and its time.
     pub last: (i64, Value),
-    /// Where the numbers lie.
+    /// The quantile sketch.
     pub sketch: Sketch,
     /// Whether NaN was left out.
     pub has_nan: bool,
@@ -85,7 +85,7 @@ impl Totals {
         self.whole += other.whole;
     }
 
-    /// Compares two numbers, also of different types, or two truth values.
+    /// Compares two numbers, also of different types, or two booleans.
     pub fn order(a: &Value, b: &Value) -> Option<Ordering> {
         match (a, b) {
             (Value::Integer(a), Value::Integer(b)) => Some(a.cmp(b)),
@@ -96,7 +96,7 @@ impl Totals {
     }
 }
 
-/// Of some rows, those with the least and the greatest cell.
+/// Of some rows, those with the minimum and the maximum.
 fn extremes<T: PartialOrd>(cells: &[T], rows: &[usize]) -> [usize; 2] {
     rows.iter().fold([rows[0]; 2], |[min, max], &row| {
         [

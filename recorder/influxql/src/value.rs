@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-/// What a field holds, in the order of precedence when measurements differ.
+/// The type of a field, in the order of precedence when measurements differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FieldType {
     /// 64-bit floating point numbers.
@@ -12,7 +12,7 @@ pub enum FieldType {
     Integer,
     /// Unsigned 64-bit integers.
     Unsigned,
-    /// UTF-8 texts.
+    /// UTF-8 strings.
     String,
     /// `true` and `false`.
     Boolean,
@@ -30,7 +30,7 @@ impl FieldType {
         }
     }
 
-    /// Whether it can be calculated with.
+    /// Whether it is numeric.
     pub fn is_number(self) -> bool {
         matches!(self, Self::Float | Self::Integer | Self::Unsigned)
     }
@@ -42,10 +42,10 @@ impl fmt::Display for FieldType {
     }
 }
 
-/// One cell of an answer.
+/// One cell of a result.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum Value {
-    /// There is none.
+    /// No value.
     #[default]
     Null,
     /// A floating point number.
@@ -56,9 +56,9 @@ pub enum Value {
     Unsigned(u64),
     /// `true` or `false`.
     Boolean(bool),
-    /// A text: a string or the value of a tag.
+    /// A string, or the value of a tag.
     Text(Arc<str>),
-    /// Nanoseconds since 1970.
+    /// Nanoseconds since the Unix epoch.
     Time(i64),
 }
 
@@ -73,12 +73,12 @@ impl Value {
         }
     }
 
-    /// Whether there is none.
+    /// Whether it is null.
     pub fn is_null(&self) -> bool {
         matches!(self, Self::Null)
     }
 
-    /// As another type, as `::integer` does it: numbers become other numbers, cut off towards zero.
+    /// Casts as `::integer` does: numbers become other numbers, truncated towards zero.
     pub(crate) fn cast(&self, to: FieldType) -> Option<Self> {
         Some(match (self, to) {
             (Self::Float(_), FieldType::Float)

@@ -13,7 +13,7 @@ fn mistakes_in_the_grammar_name_place_and_remedy() {
         ),
         (
             "SELECT v\nFROM 'm'",
-            "line 2, column 6: expected a measurement, found the text 'm'; names stand in double quotes",
+            "line 2, column 6: expected a measurement, found the string 'm'; names are written in double quotes",
         ),
         (
             "SELECT name FROM m",
@@ -26,7 +26,7 @@ fn mistakes_in_the_grammar_name_place_and_remedy() {
         ),
         (
             "SELECT v = 5 FROM m",
-            "line 1, column 8: `v = 5` is a condition, not a column; conditions stand behind WHERE",
+            "line 1, column 8: `v = 5` is a condition, not a column; conditions belong after WHERE",
         ),
         (
             "SELECT v FROM m WHERE host = 'a",
@@ -39,8 +39,8 @@ fn mistakes_in_the_grammar_name_place_and_remedy() {
         ),
         (
             "SELECT max(v) FROM m GROUP BY time(5x)",
-            "line 1, column 36: `5x` is neither a number nor a duration; durations are whole numbers with a unit: \
-             500ms, 10s, 1h30m; names that begin with a digit stand in double quotes",
+            "line 1, column 36: `5x` is neither a number nor a duration; durations are integers with a unit: \
+             500ms, 10s, 1h30m; names that begin with a digit need double quotes",
         ),
         (
             "SELECT v FROM m ORDER BY v",
@@ -54,7 +54,7 @@ fn mistakes_in_the_grammar_name_place_and_remedy() {
         ),
         (
             "SELECT v INTO w FROM m",
-            "line 1, column 10: SELECT … INTO is not supported; write the answer's points back yourself",
+            "line 1, column 10: SELECT … INTO is not supported; write the result's points back yourself",
         ),
         (
             "SELECT v FROM m WHERE a = $b",
@@ -82,18 +82,18 @@ fn what_does_not_fit_together_has_a_remedy() {
         ("SELECT maen(flow) FROM pump", "there is no function maen(); did you mean mean()?"),
         (
             "SELECT mean(flow), site FROM pump",
-            "fields and tags cannot stand beside functions that join rows; give each field a function, or group by \
+            "fields and tags cannot be combined with aggregate functions; give each field a function, or group by \
              the tag",
         ),
         (
             "SELECT mean(state) FROM pump",
-            "mean() wants numbers, and state::string is a string; count(), distinct(), first(), last() and \
+            "mean() expects numbers, and state::string is a string; count(), distinct(), first(), last() and \
              mode() take any field",
         ),
         (
             "SELECT flow FROM pump WHERE site = 'oslo' OR time > 5",
-            "`site = 'oslo' OR time > 5` has a time beside an OR; times can only be joined by AND; ask two \
-             questions for two ranges",
+            "`site = 'oslo' OR time > 5` has a time beside an OR; times can only be joined by AND; send two \
+             queries for two ranges",
         ),
         (
             "SELECT flow FROM pump WHERE time > 'yesterday'",
@@ -103,11 +103,11 @@ fn what_does_not_fit_together_has_a_remedy() {
         ("SELECT flow FROM own.pump", "there is no retention policy `own`; there are: autogen"),
         (
             "SELECT flow FROM a..pump, b..pump",
-            "the statement reads two databases, `a` and `b`; ask each of them a question of its own",
+            "the statement reads two databases, `a` and `b`; send a separate query to each of them",
         ),
         (
             "SELECT max(flow) FROM pump WHERE time > 0 AND time < 10000d GROUP BY time(1s)",
-            "the answer would have more than 1000 rows; ask for a shorter time, a longer interval in GROUP BY \
+            "the result would have more than 1000 rows; select a shorter time, a longer interval in GROUP BY \
              time(…) or fewer series",
         ),
         (

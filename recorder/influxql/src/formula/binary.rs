@@ -1,12 +1,12 @@
-//! What an operator makes of two values.
+//! Binary operators.
 
 use std::cmp::Ordering;
 
 use crate::statement::Op;
 use crate::value::Value;
 
-/// Calculates or compares. Comparing with nothing is false, calculating with nothing gives nothing,
-/// and so does dividing by 0. Whole numbers that outgrow 64 bits become floating point numbers.
+/// Applies an operator. A comparison with null is false; arithmetic with null gives null, and so does dividing by 0.
+/// Integers that overflow 64 bits become floats.
 pub(crate) fn binary(op: Op, left: &Value, right: &Value, whole: bool) -> Value {
     if op.is_condition() {
         return Value::Boolean(condition(op, left, right));
@@ -112,7 +112,7 @@ fn integers(op: Op, a: i128, b: i128) -> i128 {
     }
 }
 
-/// A whole number in the type that holds it.
+/// An integer in the type that holds it.
 pub(crate) fn fit(value: i128, unsigned: bool) -> Value {
     match (i64::try_from(value), u64::try_from(value)) {
         (_, Ok(value)) if unsigned => Value::Unsigned(value),

@@ -1,8 +1,7 @@
-//! Functions of one row.
+//! Scalar functions.
 
 use crate::value::Value;
 
-/// A function that looks at one row alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Math {
     Abs,
@@ -56,7 +55,7 @@ impl Math {
         if matches!(self, Self::Atan2 | Self::Log | Self::Pow) { 2 } else { 1 }
     }
 
-    /// Whether whole numbers stay whole.
+    /// Whether integers stay integers.
     pub fn keeps_type(self) -> bool {
         matches!(self, Self::Abs | Self::Ceil | Self::Floor | Self::Round)
     }

@@ -1,20 +1,20 @@
-//! Expressions ready to be calculated, row by row.
+//! Compiled expressions, evaluated row by row.
 
-mod alone;
 mod binary;
 mod math;
+mod standalone;
 
 use crate::statement::{Expr, Literal, Name, Op, Pattern};
 use crate::value::Value;
 
-pub use alone::Calculation;
 pub(crate) use binary::{binary, compare, fit};
 pub(crate) use math::Math;
+pub use standalone::Calculation;
 
-/// An expression whose names are places in a list of values.
+/// An expression whose names are resolved to indices into a list of values.
 #[derive(Clone, Debug)]
 pub(crate) enum Formula {
-    Place(usize),
+    Slot(usize),
     Value(Value),
     Pattern(Pattern),
     Binary(Op, Box<Formula>, Box<Formula>),
@@ -22,10 +22,10 @@ pub(crate) enum Formula {
 }
 
 impl Formula {
-    /// An expression without functions that look at several rows. `place` tells the place of a name.
+    /// Compiles an expression without aggregates. `place` resolves a name to its index.
     pub fn of(expr: &Expr, place: &mut dyn FnMut(&Name) -> usize) -> Self {
         match expr {
-            Expr::Name(name) => Self::Place(place(name)),
+            Expr::Name(name) => Self::Slot(place(name)),
             Expr::Binary(op, left, right) => {
                 let left = Box::new(Self::of(left, place));
                 Self::Binary(*op, left, Box::new(Self::of(right, place)))
@@ -42,10 +42,10 @@ impl Formula {
         }
     }
 
-    /// Calculates. With `whole`, dividing whole numbers gives a whole number, as it does in WHERE.
+    /// Evaluates it. With `whole`, dividing integers gives an integer, as in WHERE.
     pub fn value(&self, values: &[Value], whole: bool) -> Value {
         match self {
-            Self::Place(at) => values[*at].clone(),
+            Self::Slot(at) => values[*at].clone(),
             Self::Value(value) => value.clone(),
             Self::Pattern(_) => Value::Null,
             Self::Binary(op @ (Op::Matches | Op::NotMatches), text, pattern) => {
@@ -67,16 +67,16 @@ impl Formula {
         }
     }
 
-    /// The place it takes its value from, if it does nothing else.
+    /// The index that it reads, if it does nothing else.
     pub fn place(&self) -> Option<usize> {
         match self {
-            Self::Place(at) => Some(*at),
+            Self::Slot(at) => Some(*at),
             _ => None,
         }
     }
 }
 
-/// A literal as a value. Durations are none: nothing can be calculated with them.
+/// A literal as a value. Durations become null: they have no arithmetic here.
 pub(crate) fn literal(literal: &Literal) -> Value {
     match literal {
         Literal::Integer(value) => Value::Integer(*value),

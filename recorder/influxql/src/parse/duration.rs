@@ -1,6 +1,6 @@
 //! Durations such as `1h30m`.
 
-/// Nanoseconds, if it is one and fits.
+/// Nanoseconds, if it is valid and does not overflow.
 pub(crate) fn parse(text: &str) -> Option<i64> {
     let mut rest = text;
     let mut total = 0_i64;

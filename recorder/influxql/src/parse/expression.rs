@@ -1,8 +1,8 @@
 //! Expressions.
 
-use crate::error::Problem;
+use crate::error::SyntaxError;
 use crate::parse::Parser;
-use crate::parse::lex::Token;
+use crate::parse::lexer::Token;
 use crate::statement::{Expr, Literal, Name, Op, Type};
 use crate::value::FieldType;
 
@@ -23,10 +23,10 @@ const OPERATORS: [&[Op]; 5] = [
     &[Op::Add, Op::Subtract, Op::BitOr, Op::BitXor],
     &[Op::Multiply, Op::Divide, Op::Remainder, Op::BitAnd],
 ];
-/// Operators in a row on one level, apart from AND and OR.
+/// Consecutive operators of one level, apart from AND and OR.
 const MAX_CHAIN: usize = 200;
 
-/// Whether a tree has more levels. This recurses no deeper than `levels`.
+/// Whether a tree is higher than `levels`. This recurses no deeper than that.
 fn is_higher(expr: &Expr, levels: usize) -> bool {
     let Some(below) = levels.checked_sub(1) else { return true };
     match expr {
@@ -37,17 +37,17 @@ fn is_higher(expr: &Expr, levels: usize) -> bool {
 }
 
 impl Parser<'_> {
-    pub(super) fn expr(&mut self) -> Result<Expr, Problem> {
+    pub(super) fn expr(&mut self) -> Result<Expr, SyntaxError> {
         let expr = self.deeper(|parser| parser.level(0))?;
         if is_higher(&expr, super::MAX_HEIGHT) {
-            let message = format!("more than {} operators above each other", super::MAX_HEIGHT);
-            return Err(Problem::new(self.span.clone(), message));
+            let message = format!("more than {} nested operators", super::MAX_HEIGHT);
+            return Err(SyntaxError::new(self.span.clone(), message));
         }
         Ok(expr)
     }
 
-    /// Operands joined by the operators of a level, from the left.
-    fn level(&mut self, level: usize) -> Result<Expr, Problem> {
+    /// Operands joined by the left-associative operators of a level.
+    fn level(&mut self, level: usize) -> Result<Expr, SyntaxError> {
         let Some(operators) = OPERATORS.get(level) else { return self.operand() };
         let first = self.level(level + 1)?;
         if level < 2 {
@@ -64,14 +64,14 @@ impl Parser<'_> {
             self.next()?;
             let right = if matches!(op, Op::Matches | Op::NotMatches) {
                 self.pattern()?.map(Expr::Pattern).ok_or_else(|| {
-                    self.expected("a regular expression").help("it stands between slashes: /^a.*/")
+                    self.expected("a regular expression").help("write it between slashes: /^a.*/")
                 })?
             } else {
                 self.level(level + 1)?
             };
             left = Expr::Binary(op, Box::new(left), Box::new(right));
         }
-        Err(Problem::new(self.span.clone(), "too many operators in a row"))
+        Err(SyntaxError::new(self.span.clone(), "too many operators in a row"))
     }
 
     fn operator(&self, operators: &[Op]) -> Option<Op> {
@@ -81,7 +81,7 @@ impl Parser<'_> {
         operators.iter().copied().find(|op| self.is(op.symbol()))
     }
 
-    fn operand(&mut self) -> Result<Expr, Problem> {
+    fn operand(&mut self) -> Result<Expr, SyntaxError> {
         if self.accept("(")? {
             let expr = self.expr()?;
             self.expect(")")?;
@@ -118,8 +118,8 @@ impl Parser<'_> {
         Ok(Expr::Literal(literal))
     }
 
-    /// A sign and what it belongs to.
-    fn signed(&mut self) -> Result<Expr, Problem> {
+    /// A sign and its operand.
+    fn signed(&mut self) -> Result<Expr, SyntaxError> {
         let negative = self.is("-");
         let span = self.span.clone();
         self.next()?;
@@ -139,8 +139,8 @@ impl Parser<'_> {
                 Expr::Literal(Literal::Integer(i64::MIN))
             }
             Expr::Literal(_) => {
-                return Err(Problem::new(span, "a sign stands before a number")
-                    .help("whole numbers go down to -9223372036854775808"));
+                return Err(SyntaxError::new(span, "a sign must precede a number")
+                    .help("integers go down to -9223372036854775808"));
             }
             operand => {
                 let minus = Expr::Literal(Literal::Integer(-1));
@@ -150,7 +150,7 @@ impl Parser<'_> {
     }
 
     /// A function, a field or a tag.
-    fn named(&mut self) -> Result<Expr, Problem> {
+    fn named(&mut self) -> Result<Expr, SyntaxError> {
         let name = self.name("a field, a function or a value")?;
         if self.accept("(")? {
             return self.call(name.to_ascii_lowercase());
@@ -159,7 +159,7 @@ impl Parser<'_> {
     }
 
     /// The rest of a name: `"a"."b"::type`
-    fn reference(&mut self, mut name: String) -> Result<Expr, Problem> {
+    fn reference(&mut self, mut name: String) -> Result<Expr, SyntaxError> {
         while self.accept(".")? {
             name.push('.');
             name.push_str(&self.name("a name")?);
@@ -179,16 +179,16 @@ impl Parser<'_> {
             None if self.is("tag") => Type::Tag,
             None if self.is("field") => Type::Field,
             None => {
-                let problem = self.expected("a type");
+                let syntax_error = self.expected("a type");
                 let help = "there are tag, field, float, integer, unsigned, string and boolean";
-                return Err(problem.help(help));
+                return Err(syntax_error.help(help));
             }
         };
         self.next()?;
         Ok(Expr::Name(Name { name, kind: Some(kind) }))
     }
 
-    fn star_kind(&mut self) -> Result<Option<Type>, Problem> {
+    fn star_kind(&mut self) -> Result<Option<Type>, SyntaxError> {
         if !self.accept("::")? {
             return Ok(None);
         }
@@ -201,8 +201,8 @@ impl Parser<'_> {
         Err(self.expected("`field` or `tag`"))
     }
 
-    /// The arguments of a function, behind the opening bracket.
-    fn call(&mut self, name: String) -> Result<Expr, Problem> {
+    /// The arguments of a function, after the opening parenthesis.
+    fn call(&mut self, name: String) -> Result<Expr, SyntaxError> {
         let mut args = Vec::new();
         if self.accept(")")? {
             return Ok(Expr::Call(name, args));

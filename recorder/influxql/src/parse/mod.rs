@@ -1,9 +1,9 @@
-//! From text to [`Statement`]s, by recursive descent.
+//! A recursive-descent parser: from a query to [`Statement`]s.
 
-mod change;
+mod ddl;
 mod duration;
 mod expression;
-mod lex;
+mod lexer;
 mod parameters;
 mod pattern;
 mod select;
@@ -11,23 +11,22 @@ mod show;
 
 use std::ops::Range;
 
-use crate::error::{ParseError, Problem};
+use crate::error::{ParseError, SyntaxError};
 use crate::statement::{Expr, Literal, Pattern, Statement};
-use lex::Token;
+use lexer::Token;
 
 pub use parameters::Parameters;
 
-/// Longer texts are refused.
-const MAX_BYTES: usize = 1 << 20;
-/// Brackets, calls and subqueries inside each other.
+const MAX_QUERY_BYTES: usize = 1 << 20;
+/// Of nested parentheses, calls and subqueries.
 const MAX_DEPTH: usize = 50;
-/// Operators above each other in one expression. A row of ANDs or ORs is balanced, and counts little.
+/// Of an expression tree. A chain of ANDs or ORs is balanced, and counts little.
 const MAX_HEIGHT: usize = 250;
 
-/// Reads statements, separated by `;`. One mistake refuses all of them.
+/// Parses statements, separated by `;`. One error rejects all of them.
 ///
 /// # Errors
-/// Where the text is wrong, and what to do.
+/// The syntax error, with its position and a remedy.
 ///
 /// ```
 /// let statements = tidewire_influxql::parse("SHOW MEASUREMENTS; SELECT * FROM pump")?;
@@ -38,18 +37,18 @@ pub fn parse(text: &str) -> Result<Vec<Statement>, ParseError> {
     parse_with(text, &Parameters::default())
 }
 
-/// Reads statements that have parameters.
+/// Parses statements that have parameters.
 ///
 /// # Errors
-/// Where the text is wrong, and what to do.
+/// The syntax error, with its position and a remedy.
 pub fn parse_with(text: &str, parameters: &Parameters) -> Result<Vec<Statement>, ParseError> {
-    read(text, parameters).map_err(|problem| problem.locate(text))
+    read(text, parameters).map_err(|syntax_error| syntax_error.locate(text))
 }
 
-fn read(text: &str, parameters: &Parameters) -> Result<Vec<Statement>, Problem> {
-    if text.len() > MAX_BYTES {
-        let message = format!("{} bytes are too long, {MAX_BYTES} are allowed", text.len());
-        return Err(Problem::new(MAX_BYTES..MAX_BYTES, message));
+fn read(text: &str, parameters: &Parameters) -> Result<Vec<Statement>, SyntaxError> {
+    if text.len() > MAX_QUERY_BYTES {
+        let message = format!("{} bytes are too long, {MAX_QUERY_BYTES} are allowed", text.len());
+        return Err(SyntaxError::new(MAX_QUERY_BYTES..MAX_QUERY_BYTES, message));
     }
     let mut parser = Parser {
         text,
@@ -73,13 +72,13 @@ fn read(text: &str, parameters: &Parameters) -> Result<Vec<Statement>, Problem> 
         }
     }
     if statements.is_empty() {
-        return Err(Problem::new(0..0, "there is no statement")
+        return Err(SyntaxError::new(0..0, "there is no statement")
             .help("write one, such as SHOW MEASUREMENTS"));
     }
     Ok(statements)
 }
 
-/// Reads an expression that stands alone.
+/// Parses a standalone expression.
 pub(crate) fn expression(text: &str) -> Result<Expr, ParseError> {
     let parameters = Parameters::default();
     let mut parser = Parser {
@@ -99,23 +98,22 @@ pub(crate) fn expression(text: &str) -> Result<Expr, ParseError> {
             _ => Err(parser.expected("an operator or the end")),
         }
     };
-    read().map_err(|problem: Problem| problem.locate(text))
+    read().map_err(|syntax_error: SyntaxError| syntax_error.locate(text))
 }
 
-/// The current token and what comes behind it.
 struct Parser<'a> {
     text: &'a str,
     parameters: &'a Parameters,
     token: Token,
     span: Range<usize>,
     depth: usize,
-    /// Bytes that parameters have put into the text.
+    /// Bytes that parameters have added to the query.
     expanded: usize,
     patterns: pattern::Budget,
 }
 
 impl Parser<'_> {
-    fn statement(&mut self) -> Result<Statement, Problem> {
+    fn statement(&mut self) -> Result<Statement, SyntaxError> {
         if self.accept("SELECT")? {
             return Ok(Statement::Select(Box::new(self.select()?)));
         }
@@ -134,15 +132,15 @@ impl Parser<'_> {
         if self.accept("DELETE")? {
             return self.delete().map(Statement::Delete);
         }
-        let problem = self.expected("a statement");
-        Err(problem.help("there are SELECT, SHOW, CREATE, ALTER, DROP and DELETE"))
+        let syntax_error = self.expected("a statement");
+        Err(syntax_error.help("there are SELECT, SHOW, CREATE, ALTER, DROP and DELETE"))
     }
 
-    fn read_from(&mut self, at: usize) -> Result<(), Problem> {
-        (self.token, self.span) = lex::token(self.text, at)?;
+    fn read_from(&mut self, at: usize) -> Result<(), SyntaxError> {
+        (self.token, self.span) = lexer::token(self.text, at)?;
         if let Token::Parameter(name) = &self.token {
             let Some(value) = self.parameters.get(name) else {
-                return Err(Problem::new(self.span.clone(), format!("`${name}` has no value"))
+                return Err(SyntaxError::new(self.span.clone(), format!("`${name}` has no value"))
                     .help("give the query's parameters with it"));
             };
             if let Token::Value(Literal::Text(text)) = value {
@@ -150,31 +148,31 @@ impl Parser<'_> {
             } else if let Token::Quoted(name) = value {
                 self.expanded += name.len();
             }
-            if self.expanded > MAX_BYTES {
+            if self.expanded > MAX_QUERY_BYTES {
                 let message =
-                    format!("with its parameters the text has more than {MAX_BYTES} bytes");
-                return Err(Problem::new(self.span.clone(), message));
+                    format!("with its parameters the query has more than {MAX_QUERY_BYTES} bytes");
+                return Err(SyntaxError::new(self.span.clone(), message));
             }
             self.token = value.clone();
         }
         Ok(())
     }
 
-    fn next(&mut self) -> Result<(), Problem> {
+    fn next(&mut self) -> Result<(), SyntaxError> {
         self.read_from(self.span.end)
     }
 
-    /// Whether a mark or a keyword comes next.
+    /// Whether this punctuation or keyword comes next.
     fn is(&self, wanted: &str) -> bool {
         match &self.token {
-            Token::Mark(mark) => *mark == wanted,
+            Token::Punct(mark) => *mark == wanted,
             Token::Word(word) => word.eq_ignore_ascii_case(wanted),
             _ => false,
         }
     }
 
-    /// Takes a mark or a keyword if it comes next.
-    fn accept(&mut self, wanted: &str) -> Result<bool, Problem> {
+    /// Consumes this punctuation or keyword if it comes next.
+    fn accept(&mut self, wanted: &str) -> Result<bool, SyntaxError> {
         let found = self.is(wanted);
         if found {
             self.next()?;
@@ -182,38 +180,38 @@ impl Parser<'_> {
         Ok(found)
     }
 
-    fn expect(&mut self, wanted: &str) -> Result<(), Problem> {
+    fn expect(&mut self, wanted: &str) -> Result<(), SyntaxError> {
         match self.accept(wanted)? {
             true => Ok(()),
             false => Err(self.expected(&format!("`{wanted}`"))),
         }
     }
 
-    fn expected(&self, what: &str) -> Problem {
+    fn expected(&self, what: &str) -> SyntaxError {
         let found = self.token.describe();
-        Problem::new(self.span.clone(), format!("expected {what}, found {found}"))
+        SyntaxError::new(self.span.clone(), format!("expected {what}, found {found}"))
     }
 
-    /// The name of something.
-    fn name(&mut self, what: &str) -> Result<String, Problem> {
+    /// An identifier; `what` describes it in errors.
+    fn name(&mut self, what: &str) -> Result<String, SyntaxError> {
         match &self.token {
             Token::Word(word) if is_keyword(word) => {
-                let problem = self.expected(what);
+                let syntax_error = self.expected(what);
                 let help = format!("`{word}` is a keyword: for a name write \"{word}\"");
-                Err(problem.help(help))
+                Err(syntax_error.help(help))
             }
             Token::Word(name) | Token::Quoted(name) => {
                 let name = name.clone();
                 self.next()?;
                 Ok(name)
             }
-            Token::Text(_) => Err(self.expected(what).help("names stand in double quotes")),
+            Token::Text(_) => Err(self.expected(what).help("names are written in double quotes")),
             _ => Err(self.expected(what)),
         }
     }
 
     /// A regular expression, if one comes next.
-    fn pattern(&mut self) -> Result<Option<Pattern>, Problem> {
+    fn pattern(&mut self) -> Result<Option<Pattern>, SyntaxError> {
         if let Token::Pattern(pattern) = &self.token {
             let pattern = pattern.clone();
             self.next()?;
@@ -223,16 +221,16 @@ impl Parser<'_> {
             return Ok(None);
         }
         let start = self.span.start;
-        let (body, length) = lex::pattern(self.text, start)?;
+        let (body, length) = lexer::pattern(self.text, start)?;
         let pattern = self.patterns.compile(&body).map_err(|reason| {
-            Problem::new(start..start + length, format!("wrong regular expression: {reason}"))
+            SyntaxError::new(start..start + length, format!("wrong regular expression: {reason}"))
         })?;
         self.read_from(start + length)?;
         Ok(Some(pattern))
     }
 
-    /// `LIMIT 5` and the like; 0 if it is not there.
-    fn count(&mut self, keyword: &str) -> Result<usize, Problem> {
+    /// `LIMIT 5` and the like; 0 if it is absent.
+    fn count(&mut self, keyword: &str) -> Result<usize, SyntaxError> {
         if !self.accept(keyword)? {
             return Ok(0);
         }
@@ -241,19 +239,19 @@ impl Parser<'_> {
             Token::Value(Literal::Integer(value)) => usize::try_from(value).ok(),
             _ => None,
         };
-        let Some(value) = value else { return Err(self.expected("a whole number")) };
+        let Some(value) = value else { return Err(self.expected("an integer")) };
         self.next()?;
         Ok(value)
     }
 
-    /// Goes one bracket deeper.
+    /// Parses with the nesting depth increased by one.
     fn deeper<T>(
         &mut self,
-        read: impl FnOnce(&mut Self) -> Result<T, Problem>,
-    ) -> Result<T, Problem> {
+        read: impl FnOnce(&mut Self) -> Result<T, SyntaxError>,
+    ) -> Result<T, SyntaxError> {
         if self.depth == MAX_DEPTH {
-            let message = format!("more than {MAX_DEPTH} brackets inside each other");
-            return Err(Problem::new(self.span.clone(), message));
+            let message = format!("more than {MAX_DEPTH} nested brackets");
+            return Err(SyntaxError::new(self.span.clone(), message));
         }
         self.depth += 1;
         let result = read(self);
@@ -262,7 +260,7 @@ impl Parser<'_> {
     }
 }
 
-/// Words that are no names unless they are quoted.
+/// Keywords are identifiers only if they are quoted.
 fn is_keyword(word: &str) -> bool {
     const KEYWORDS: &str = " all alter analyze and any as asc begin by cardinality continuous create \
         database databases default delete desc destinations diagnostics distinct drop duration end \

@@ -4,12 +4,12 @@ use std::collections::HashMap;
 
 use serde_json::{Map, Number, Value};
 
-use crate::error::{ParseError, Problem};
-use crate::parse::lex::Token;
+use crate::error::{ParseError, SyntaxError};
+use crate::parse::lexer::Token;
 use crate::parse::{duration, pattern};
 use crate::statement::Literal;
 
-/// The values of a statement's parameters: what stands in a text as `$name`.
+/// The values of a statement's bind parameters, which are written `$name`.
 ///
 /// ```
 /// use tidewire_influxql::{Parameters, parse_with};
@@ -31,16 +31,16 @@ impl Parameters {
 impl std::str::FromStr for Parameters {
     type Err = ParseError;
 
-    /// Reads a JSON object, as clients send it in `params`. Besides texts, numbers and truth values
-    /// there are `{"regex": "…"}`, `{"duration": "5m"}` and `{"identifier": "…"}`.
+    /// Parses a JSON object, as clients send it in `params`. Besides strings, numbers and booleans there are `{"regex":
+    /// "…"}`, `{"duration": "5m"}` and `{"identifier": "…"}`.
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        let wrong = |message| Problem::new(0..0, message).help(HELP).locate(text);
-        if text.len() > super::MAX_BYTES {
-            let message = format!("the parameters have more than {} bytes", super::MAX_BYTES);
-            return Err(Problem::new(0..0, message).locate(""));
+        let wrong = |message| SyntaxError::new(0..0, message).help(HELP).locate(text);
+        if text.len() > super::MAX_QUERY_BYTES {
+            let message = format!("the parameters have more than {} bytes", super::MAX_QUERY_BYTES);
+            return Err(SyntaxError::new(0..0, message).locate(""));
         }
         let object: Map<String, Value> = serde_json::from_str(text)
-            .map_err(|error| wrong(format!("the parameters are no JSON object: {error}")))?;
+            .map_err(|error| wrong(format!("the parameters are not JSON object: {error}")))?;
         let mut parameters = HashMap::with_capacity(object.len());
         let mut patterns = pattern::Budget::default();
         for (name, value) in object {
@@ -61,7 +61,7 @@ fn bind(value: &Value, patterns: &mut pattern::Budget) -> Result<Token, String> 
         Value::Bool(value) => Literal::Boolean(*value),
         Value::Number(value) => number(value),
         Value::Object(object) => return typed(object, patterns),
-        _ => return Err(format!("{value} is neither a text nor a number")),
+        _ => return Err(format!("{value} is neither a string nor a number")),
     };
     Ok(Token::Value(literal))
 }
@@ -92,9 +92,9 @@ fn typed(object: &Map<String, Value>, patterns: &mut pattern::Budget) -> Result<
         }
         ("duration", Value::String(text)) => match duration::parse(text) {
             Some(ns) => Literal::Duration(ns),
-            None => return Err(format!("`{text}` is no duration")),
+            None => return Err(format!("`{text}` is not a duration")),
         },
-        _ => return Err(format!("{value} is no `{kind}`")),
+        _ => return Err(format!("{value} is not a `{kind}`")),
     };
     Ok(Token::Value(literal))
 }

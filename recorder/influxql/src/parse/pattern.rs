@@ -1,4 +1,4 @@
-//! Regular expressions as InfluxDB reads them: Go's syntax in Rust's.
+//! Regular expressions as InfluxDB reads them: translates Go's syntax to Rust's.
 //!
 //! Both come from RE2. They differ in what `\d`, `\w` and `\s` mean beyond ASCII, in brackets
 //! inside of classes, in braces that repeat nothing and in `\Q…\E`.
@@ -10,13 +10,12 @@ use regex::RegexBuilder;
 
 use crate::statement::Pattern;
 
-/// Compiled patterns may take this many bytes.
-const SIZE: usize = 4 << 20;
+const MAX_COMPILED_BYTES: usize = 4 << 20;
 
-/// All compiled patterns of a text together.
+/// All compiled patterns of a query together.
 const MAX_TOTAL_BYTES: usize = 64 << 20;
 
-/// Memory that the patterns of one text have taken.
+/// Memory that the patterns of one query have taken.
 #[derive(Default)]
 pub(super) struct Budget(usize);
 
@@ -27,7 +26,7 @@ impl Budget {
         let small = limits.find_map(|limit| Some((compile_within(text, limit).ok()?, limit)));
         let (pattern, bytes) = match small {
             Some(small) => small,
-            None => (compile(text)?, SIZE),
+            None => (compile(text)?, MAX_COMPILED_BYTES),
         };
         self.0 += bytes;
         match self.0 > MAX_TOTAL_BYTES {
@@ -42,15 +41,14 @@ impl Budget {
 impl FromStr for Pattern {
     type Err = String;
 
-    /// Reads what stands between the slashes. The error tells what is wrong with it.
+    /// Parses what stands between the slashes. The error is a message for the user.
     fn from_str(text: &str) -> Result<Self, String> {
         compile(text)
     }
 }
 
-/// A pattern, or what is wrong with it.
 pub(crate) fn compile(text: &str) -> Result<Pattern, String> {
-    compile_within(text, SIZE)
+    compile_within(text, MAX_COMPILED_BYTES)
 }
 
 fn compile_within(text: &str, bytes: usize) -> Result<Pattern, String> {
@@ -61,7 +59,7 @@ fn compile_within(text: &str, bytes: usize) -> Result<Pattern, String> {
     {
         Ok(regex) => Ok(Pattern::new(text.to_owned(), regex)),
         Err(regex::Error::CompiledTooBig(_)) => Err("it is too large".into()),
-        // The last line says what; those before draw the pattern.
+        // The last line has the reason; those before it draw the pattern.
         Err(error) => Err(error
             .to_string()
             .lines()

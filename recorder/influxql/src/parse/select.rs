@@ -2,23 +2,23 @@
 
 use jiff::tz::TimeZone;
 
-use crate::error::Problem;
+use crate::error::SyntaxError;
 use crate::parse::Parser;
-use crate::parse::lex::Token;
+use crate::parse::lexer::Token;
 use crate::statement::{
     Expr, Fill, Literal, Measurement, Number, Order, Origin, Select, Selected, Which,
 };
 
 impl Parser<'_> {
-    /// Everything behind the word SELECT.
-    pub(super) fn select(&mut self) -> Result<Select, Problem> {
+    /// Parses what follows SELECT.
+    pub(super) fn select(&mut self) -> Result<Select, SyntaxError> {
         let mut selected = vec![self.selected()?];
         while self.accept(",")? {
             selected.push(self.selected()?);
         }
         if self.is("INTO") {
-            return Err(Problem::new(self.span.clone(), "SELECT … INTO is not supported")
-                .help("write the answer's points back yourself"));
+            return Err(SyntaxError::new(self.span.clone(), "SELECT … INTO is not supported")
+                .help("write the result's points back yourself"));
         }
         if !self.is("FROM") {
             return Err(self.expected("`FROM`").help("write SELECT … FROM measurement"));
@@ -43,21 +43,21 @@ impl Parser<'_> {
         })
     }
 
-    fn selected(&mut self) -> Result<Selected, Problem> {
+    fn selected(&mut self) -> Result<Selected, SyntaxError> {
         let span = self.span.clone();
         let expr = match self.pattern()? {
             Some(pattern) => Expr::Pattern(pattern),
             None => self.expr()?,
         };
         if expr.any(|expr| matches!(expr, Expr::Binary(op, ..) if op.is_condition())) {
-            return Err(Problem::new(span, format!("`{expr}` is a condition, not a column"))
-                .help("conditions stand behind WHERE"));
+            return Err(SyntaxError::new(span, format!("`{expr}` is a condition, not a column"))
+                .help("conditions belong after WHERE"));
         }
         let alias = if self.accept("AS")? { Some(self.name("a name")?) } else { None };
         Ok(Selected { expr, alias })
     }
 
-    fn origin(&mut self) -> Result<Origin, Problem> {
+    fn origin(&mut self) -> Result<Origin, SyntaxError> {
         if self.accept("(")? {
             self.expect("SELECT")?;
             let select = self.deeper(Self::select)?;
@@ -69,7 +69,7 @@ impl Parser<'_> {
 
     /// `measurement`, `policy.measurement`, `database.policy.measurement` or
     /// `database..measurement`; the last part may be a regular expression.
-    pub(super) fn measurement(&mut self) -> Result<Measurement, Problem> {
+    pub(super) fn measurement(&mut self) -> Result<Measurement, SyntaxError> {
         let span = self.span.clone();
         let mut before: Vec<String> = Vec::new();
         let which = loop {
@@ -87,17 +87,16 @@ impl Parser<'_> {
             before.push(part);
         };
         if before.len() > 2 {
-            return Err(Problem::new(span, "too many parts in the name of a measurement").help(
-                "write database.policy.measurement; a name with a dot stands in double quotes",
-            ));
+            return Err(SyntaxError::new(span, "too many parts in the name of a measurement")
+                .help("write database.policy.measurement; a name with a dot needs double quotes"));
         }
         let mut before = before.into_iter().rev().map(|part| Some(part).filter(|p| !p.is_empty()));
         let policy = before.next().flatten();
         Ok(Measurement { database: before.next().flatten(), policy, which })
     }
 
-    /// Measurements behind FROM, if it is there.
-    pub(super) fn measurements(&mut self) -> Result<Vec<Measurement>, Problem> {
+    /// The measurements after an optional FROM.
+    pub(super) fn measurements(&mut self) -> Result<Vec<Measurement>, SyntaxError> {
         let mut from = Vec::new();
         if self.accept("FROM")? {
             from.push(self.measurement()?);
@@ -108,11 +107,11 @@ impl Parser<'_> {
         Ok(from)
     }
 
-    pub(super) fn condition(&mut self) -> Result<Option<Expr>, Problem> {
+    pub(super) fn condition(&mut self) -> Result<Option<Expr>, SyntaxError> {
         if self.accept("WHERE")? { self.expr().map(Some) } else { Ok(None) }
     }
 
-    fn group(&mut self) -> Result<Vec<Expr>, Problem> {
+    fn group(&mut self) -> Result<Vec<Expr>, SyntaxError> {
         let mut group = Vec::new();
         if self.accept("GROUP")? {
             self.expect("BY")?;
@@ -129,7 +128,7 @@ impl Parser<'_> {
         Ok(group)
     }
 
-    fn fill(&mut self) -> Result<Fill, Problem> {
+    fn fill(&mut self) -> Result<Fill, SyntaxError> {
         if !self.accept("fill")? {
             return Ok(Fill::Null);
         }
@@ -143,7 +142,7 @@ impl Parser<'_> {
             Expr::Name(name) if name.name == "previous" => Fill::Previous,
             Expr::Name(name) if name.name == "linear" => Fill::Linear,
             other => {
-                return Err(Problem::new(span, format!("`{other}` fills nothing")).help(
+                return Err(SyntaxError::new(span, format!("`{other}` fills nothing")).help(
                     "there are fill(null), fill(none), fill(previous), fill(linear) and fill(0)",
                 ));
             }
@@ -153,7 +152,7 @@ impl Parser<'_> {
     }
 
     /// `ORDER BY time`; nothing else can be ordered by.
-    pub(super) fn order(&mut self) -> Result<Option<Order>, Problem> {
+    pub(super) fn order(&mut self) -> Result<Option<Order>, SyntaxError> {
         if !self.accept("ORDER")? {
             return Ok(None);
         }
@@ -161,7 +160,7 @@ impl Parser<'_> {
         if !self.is("ASC") && !self.is("DESC") {
             let span = self.span.clone();
             if self.name("`time`")? != "time" {
-                return Err(Problem::new(span, "rows can only be ordered by time")
+                return Err(SyntaxError::new(span, "rows can only be ordered by time")
                     .help("write ORDER BY time DESC; for the greatest values there is top()"));
             }
         }
@@ -172,7 +171,7 @@ impl Parser<'_> {
         Ok(Some(Order::Ascending))
     }
 
-    fn zone(&mut self) -> Result<Option<TimeZone>, Problem> {
+    fn zone(&mut self) -> Result<Option<TimeZone>, SyntaxError> {
         if !self.accept("tz")? {
             return Ok(None);
         }
@@ -188,7 +187,7 @@ impl Parser<'_> {
         let span = self.span.clone();
         let zone = if name == "UTC" { Ok(TimeZone::UTC) } else { TimeZone::get(&name) };
         let Ok(zone) = zone else {
-            return Err(Problem::new(span, format!("there is no time zone '{name}'")).help(
+            return Err(SyntaxError::new(span, format!("there is no time zone '{name}'")).help(
                 "write a name such as 'Europe/Berlin'; this machine's are in /usr/share/zoneinfo",
             ));
         };

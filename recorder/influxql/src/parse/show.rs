@@ -1,12 +1,12 @@
 //! `SHOW`.
 
-use crate::error::Problem;
+use crate::error::SyntaxError;
 use crate::parse::Parser;
 use crate::statement::{Keys, Listing, Measurement, Show};
 
 impl Parser<'_> {
-    /// Everything behind the word SHOW.
-    pub(super) fn show(&mut self) -> Result<Show, Problem> {
+    /// Parses what follows SHOW.
+    pub(super) fn show(&mut self) -> Result<Show, SyntaxError> {
         let what = self.listing()?;
         let database = if self.accept("ON")? { Some(self.name("a database")?) } else { None };
         let mut show =
@@ -36,7 +36,7 @@ impl Parser<'_> {
         Ok(show)
     }
 
-    fn listing(&mut self) -> Result<Listing, Problem> {
+    fn listing(&mut self) -> Result<Listing, SyntaxError> {
         const HELP: &str = "there are SHOW DATABASES, RETENTION POLICIES, MEASUREMENTS, TAG KEYS, TAG \
              VALUES, FIELD KEYS and SERIES";
         if self.accept("DATABASES")? {
@@ -70,9 +70,9 @@ impl Parser<'_> {
     }
 
     /// `= name` or `=~ /…/`
-    fn like(&mut self) -> Result<Measurement, Problem> {
+    fn like(&mut self) -> Result<Measurement, SyntaxError> {
         if self.accept("=~")? {
-            if !self.is("/") && !matches!(self.token, crate::parse::lex::Token::Pattern(_)) {
+            if !self.is("/") && !matches!(self.token, crate::parse::lexer::Token::Pattern(_)) {
                 return Err(self.expected("a regular expression"));
             }
         } else {
@@ -82,7 +82,7 @@ impl Parser<'_> {
     }
 
     /// `WITH KEY …`
-    fn keys(&mut self) -> Result<Keys, Problem> {
+    fn keys(&mut self) -> Result<Keys, SyntaxError> {
         if !self.is("WITH") {
             return Err(self.expected("`WITH KEY`").help("write SHOW TAG VALUES … WITH KEY = tag"));
         }

@@ -1,27 +1,26 @@
-//! Which functions and columns can stand beside each other, and with which arguments.
+//! Semantic checks: which functions and columns can be combined, and with which arguments.
 
 use crate::error::QueryError;
 use crate::formula::Math;
 use crate::statement::{Expr, Fill, Literal, Selected};
 
-/// What is known of a statement before its columns are looked at.
+/// What is known of a statement before its columns are checked.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Setting {
+pub(crate) struct Context {
     /// There is a `time(…)` in GROUP BY.
     pub windows: bool,
-    /// It comes from the query around this one.
+    /// It is inherited from the outer query.
     pub inherited: bool,
     pub fill: Fill,
     pub limit: usize,
 }
 
-/// What the columns consist of.
 #[derive(Debug, Default)]
-struct Found {
+struct ColumnUsage {
     calls: usize,
     /// Fields and tags beside functions.
     names: bool,
-    /// A function that does not pick rows.
+    /// A function that is not a selector.
     aggregate: bool,
     distinct: bool,
     /// `top` or `bottom`
@@ -34,11 +33,11 @@ fn wrong(message: impl Into<String>, help: impl Into<String>) -> Checked {
     Err(QueryError::new(message, help))
 }
 
-/// Refuses columns that make no sense together.
-pub(crate) fn columns(selected: &[Selected], setting: Setting) -> Checked {
-    let mut found = Found::default();
+/// Rejects columns that cannot be combined.
+pub(crate) fn columns(selected: &[Selected], context: Context) -> Checked {
+    let mut found = ColumnUsage::default();
     for column in selected {
-        found.column(&column.expr, setting, true)?;
+        found.column(&column.expr, context, true)?;
     }
     if selected.is_empty() {
         return wrong(
@@ -48,38 +47,38 @@ pub(crate) fn columns(selected: &[Selected], setting: Setting) -> Checked {
     }
     if let (Some(best), true) = (&found.best, found.calls > 1) {
         return wrong(
-            format!("{best}() cannot stand beside other functions"),
-            "ask two questions, or put one of them into a subquery",
+            format!("{best}() cannot be combined with other functions"),
+            "send two queries, or put one of them into a subquery",
         );
     }
     if found.calls == 0 {
-        if matches!(setting.fill, Fill::None | Fill::Linear) {
+        if matches!(context.fill, Fill::None | Fill::Linear) {
             return wrong("this fill() needs a function", "leave it out, or write mean(field)");
         }
-        if setting.windows && !setting.inherited {
+        if context.windows && !context.inherited {
             return wrong("GROUP BY time(…) needs a function", "write mean(field) or another one");
         }
     }
     if found.distinct && (found.calls != 1 || found.names) {
-        return wrong("distinct() cannot stand beside other columns", "select it alone");
+        return wrong("distinct() cannot be combined with other columns", "select it alone");
     }
     if found.names && found.aggregate {
         return wrong(
-            "fields and tags cannot stand beside functions that join rows",
+            "fields and tags cannot be combined with aggregate functions",
             "give each field a function, or group by the tag",
         );
     }
     if found.names && found.calls > 1 {
         return wrong(
-            "fields and tags can stand beside one function only: they come from the row it picks",
-            "ask for each function in a query of its own",
+            "fields and tags can be combined with one function only: they come from the row it selects",
+            "select each function in a query of its own",
         );
     }
     Ok(())
 }
 
-impl Found {
-    fn column(&mut self, expr: &Expr, setting: Setting, several: bool) -> Checked {
+impl ColumnUsage {
+    fn column(&mut self, expr: &Expr, context: Context, several: bool) -> Checked {
         match expr {
             Expr::Name(_) => self.names = true,
             Expr::Star(_) | Expr::Pattern(_) if several => self.names = true,
@@ -93,7 +92,7 @@ impl Found {
             Expr::Binary(_, left, right) => {
                 for side in [left, right] {
                     if !matches!(**side, Expr::Literal(_)) {
-                        self.column(side, setting, false)?;
+                        self.column(side, context, false)?;
                     }
                 }
             }
@@ -102,11 +101,11 @@ impl Found {
                     arity(name, args, math.arity(), math.arity())?;
                     for arg in args {
                         if !matches!(arg, Expr::Literal(_)) {
-                            self.column(arg, setting, several)?;
+                            self.column(arg, context, several)?;
                         }
                     }
                 }
-                None => return self.call(name, args, setting, several, false),
+                None => return self.call(name, args, context, several, false),
             },
         }
         Ok(())
@@ -116,7 +115,7 @@ impl Found {
         &mut self,
         name: &str,
         args: &[Expr],
-        setting: Setting,
+        context: Context,
         several: bool,
         nested: bool,
     ) -> Checked {
@@ -139,7 +138,7 @@ impl Found {
             "percentile" => {
                 arity(name, args, 2, 2)?;
                 if !matches!(args[1], Expr::Literal(Literal::Integer(_) | Literal::Float(_))) {
-                    return wrong("percentile() wants a number", "write percentile(field, 95)");
+                    return wrong("percentile() expects a number", "write percentile(field, 95)");
                 }
                 self.field(name, &args[0], several)
             }
@@ -148,7 +147,7 @@ impl Found {
                 self.distinct |= !nested;
                 distinct(args)
             }
-            "top" | "bottom" => self.best(name, args, setting),
+            "top" | "bottom" => self.best(name, args, context),
             "integral" => {
                 self.aggregate = true;
                 arity(name, args, 1, 2)?;
@@ -161,43 +160,43 @@ impl Found {
                     Expr::Literal(Literal::Integer(2..)) => {}
                     _ => {
                         return wrong(
-                            "moving_average() wants the number of rows, at least 2",
+                            "moving_average() expects the number of rows, at least 2",
                             "write moving_average(field, 5)",
                         );
                     }
                 }
-                self.stream(name, args, setting, several)
+                self.stream(name, args, context, several)
             }
             "derivative" | "non_negative_derivative" | "elapsed" => {
                 arity(name, args, 1, 2)?;
                 unit(name, args)?;
-                self.stream(name, args, setting, several)
+                self.stream(name, args, context, several)
             }
             "difference" | "non_negative_difference" | "cumulative_sum" => {
                 arity(name, args, 1, 1)?;
-                self.stream(name, args, setting, several)
+                self.stream(name, args, context, several)
             }
             _ => unknown(name),
         }
     }
 
-    /// A function of one row and those before it.
-    fn stream(&mut self, name: &str, args: &[Expr], setting: Setting, several: bool) -> Checked {
+    /// Checks a transformation: a function of one row and those before it.
+    fn stream(&mut self, name: &str, args: &[Expr], context: Context, several: bool) -> Checked {
         self.aggregate = true;
         match &args[0] {
             Expr::Call(inner, args) if Math::named(inner).is_none() => {
-                if !setting.windows {
+                if !context.windows {
                     return wrong(
                         format!("{name}({inner}()) needs windows"),
                         "add GROUP BY time(…), or leave out the inner function",
                     );
                 }
-                self.call(inner, args, setting, several, true)
+                self.call(inner, args, context, several, true)
             }
             field => {
-                if setting.windows && !setting.inherited {
+                if context.windows && !context.inherited {
                     return wrong(
-                        format!("with GROUP BY time(…) {name}() wants a function inside"),
+                        format!("with GROUP BY time(…) {name}() expects a function inside"),
                         format!("write {name}(mean(field))"),
                     );
                 }
@@ -206,7 +205,7 @@ impl Found {
         }
     }
 
-    fn best(&mut self, name: &str, args: &[Expr], setting: Setting) -> Checked {
+    fn best(&mut self, name: &str, args: &[Expr], context: Context) -> Checked {
         if self.best.is_some() {
             self.calls += 1;
         }
@@ -214,17 +213,17 @@ impl Found {
         let help = format!("write {name}(field, 3) or {name}(field, tag, 3)");
         let count = match args.last() {
             Some(Expr::Literal(Literal::Integer(count @ 1..))) if args.len() > 1 => *count,
-            _ => return wrong(format!("{name}() wants the number of rows at its end"), help),
+            _ => return wrong(format!("{name}() expects the number of rows at its end"), help),
         };
-        if setting.limit > 0 && count as usize > setting.limit {
+        if context.limit > 0 && count as usize > context.limit {
             return wrong(
-                format!("{name}() gives {count} rows, LIMIT only lets {} through", setting.limit),
+                format!("{name}() gives {count} rows, LIMIT only lets {} through", context.limit),
                 "make both the same",
             );
         }
         self.names |= args.len() > 2;
         match args[..args.len() - 1].iter().find(|arg| arg.as_name().is_none()) {
-            Some(arg) => wrong(format!("{name}() wants fields and tags, not `{arg}`"), help),
+            Some(arg) => wrong(format!("{name}() expects fields and tags, not `{arg}`"), help),
             None => Ok(()),
         }
     }
@@ -239,7 +238,7 @@ impl Found {
             }
             Expr::Star(_) | Expr::Pattern(_) => no_pattern(arg),
             _ => wrong(
-                format!("{function}() wants a field, not `{arg}`"),
+                format!("{function}() expects a field, not `{arg}`"),
                 "calculate in a subquery: SELECT mean(x) FROM (SELECT a + b AS x FROM …)",
             ),
         }
@@ -254,7 +253,7 @@ fn distinct(args: &[Expr]) -> Checked {
     arity("distinct", args, 1, 1)?;
     match &args[0] {
         Expr::Name(_) => Ok(()),
-        arg => wrong(format!("distinct() wants a field, not `{arg}`"), "write distinct(field)"),
+        arg => wrong(format!("distinct() expects a field, not `{arg}`"), "write distinct(field)"),
     }
 }
 
@@ -270,12 +269,12 @@ fn arity(name: &str, args: &[Expr], least: usize, most: usize) -> Checked {
     )
 }
 
-/// The duration that may be the second argument.
+/// Checks the duration that may be the second argument.
 fn unit(name: &str, args: &[Expr]) -> Checked {
     match args.get(1) {
         None | Some(Expr::Literal(Literal::Duration(1..))) => Ok(()),
         Some(other) => wrong(
-            format!("`{other}` is no unit of time for {name}()"),
+            format!("`{other}` is not a unit of time for {name}()"),
             format!("write {name}(field, 1m)"),
         ),
     }

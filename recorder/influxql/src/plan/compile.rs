@@ -1,10 +1,10 @@
-//! Columns as steps and formulas.
+//! Compiles columns to function nodes and formulas.
 
 use crate::error::QueryError;
 use crate::formula::{Formula, Math, literal};
 use crate::plan::expand::{kind_of, names, result, takes};
 use crate::plan::input::Kind;
-use crate::plan::node::{Fold, Leaf, Node, fold, stream};
+use crate::plan::node::{Aggregate, Leaf, Node, fold, stream};
 use crate::plan::{Column, Read};
 use crate::run::window::Grid;
 use crate::statement::{Expr, Name, Selected};
@@ -43,8 +43,8 @@ pub(crate) fn columns(selected: &[Selected], grid: Option<&Grid>) -> Result<Comp
         out.kinds.push(result(call)?.map(|kind| kind.field_type()));
     }
     // One window before the range is enough for all but a moving average.
-    let most = out.calls.iter().map(Node::most_back).max().unwrap_or(0);
-    out.leaves.iter_mut().for_each(|leaf| leaf.back = leaf.back.min(most));
+    let lookback = out.calls.iter().map(Node::max_lookback).max().unwrap_or(0);
+    out.leaves.iter_mut().for_each(|leaf| leaf.back = leaf.back.min(lookback));
     out.kinds.extend(symbols.names.iter().map(|name| kind_of(name).map(|kind| kind.field_type())));
     for (column, name) in selected.iter().zip(names(selected)) {
         let kind = result(&column.expr)?;
@@ -53,7 +53,7 @@ pub(crate) fn columns(selected: &[Selected], grid: Option<&Grid>) -> Result<Comp
     Ok(out)
 }
 
-/// The place of a name among what is read.
+/// The index of a name among the reads.
 pub(crate) fn read(reads: &mut Vec<Read>, name: &Name) -> usize {
     let read = Read { name: name.name.clone(), kind: kind_of(name) };
     reads.iter().position(|known| *known == read).unwrap_or_else(|| {
@@ -87,14 +87,14 @@ impl<'a> Symbols<'a> {
         match expr {
             Expr::Name(name) => {
                 let place = self.names.iter().position(|known| *known == name);
-                Formula::Place(self.calls.len() + place.unwrap_or(0))
+                Formula::Slot(self.calls.len() + place.unwrap_or(0))
             }
             Expr::Call(name, args) => match Math::named(name) {
                 Some(math) => Formula::Math(math, args.iter().map(|a| self.formula(a)).collect()),
                 None => {
                     let text = expr.to_string();
                     let place = self.calls.iter().position(|(known, _)| *known == text);
-                    Formula::Place(place.unwrap_or(0))
+                    Formula::Slot(place.unwrap_or(0))
                 }
             },
             Expr::Binary(op, left, right) => {
@@ -107,7 +107,7 @@ impl<'a> Symbols<'a> {
 }
 
 impl Compiled {
-    /// A function as steps; `back` is how many windows before the range it needs.
+    /// Compiles a function call; `back` is how many windows before the range it needs.
     fn node(
         &mut self,
         call: &Expr,
@@ -138,17 +138,17 @@ impl Compiled {
                 self.node(inner, back + extra, grid, names)?
             }
         };
-        Ok(Node::Stream(stream, Box::new(inner)))
+        Ok(Node::Transform(stream, Box::new(inner)))
     }
 
     fn leaf(
         &mut self,
         function: &str,
         field: &Name,
-        fold: Option<Fold>,
+        fold: Option<Aggregate>,
         back: usize,
     ) -> Result<Node, QueryError> {
-        if fold != Some(Fold::CountDistinct) {
+        if fold != Some(Aggregate::CountDistinct) {
             fits(function, &field.to_string(), kind_of(field))?;
         }
         let read = read(&mut self.reads, field);
@@ -157,11 +157,11 @@ impl Compiled {
     }
 }
 
-/// Refuses a function for values that it cannot calculate with.
+/// Rejects a function whose input type it does not support.
 fn fits(function: &str, of: &str, kind: Option<Kind>) -> Result<(), QueryError> {
     match kind {
         Some(kind @ Kind::Field(field)) if !takes(function, kind) => Err(QueryError::new(
-            format!("{function}() wants numbers, and {of} is a {field}"),
+            format!("{function}() expects numbers, and {of} is a {field}"),
             "count(), distinct(), first(), last() and mode() take any field",
         )),
         _ => Ok(()),

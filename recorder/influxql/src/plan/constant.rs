@@ -1,4 +1,4 @@
-//! Expressions without names are calculated once, before anything is read.
+//! Constant folding.
 
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -8,16 +8,16 @@ use crate::formula::{Math, binary, literal};
 use crate::statement::{Expr, Literal, Op};
 use crate::value::Value;
 
-/// What `now()` is and where midnight is.
+/// The time of `now()`, and the time zone.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock<'a> {
-    /// Nanoseconds since 1970.
+    /// Nanoseconds since the Unix epoch.
     pub now: i64,
     /// Of times without a zone.
     pub zone: Option<&'a TimeZone>,
 }
 
-/// The same expression with everything calculated that can be.
+/// Folds all constant subexpressions.
 pub(crate) fn fold(expr: &Expr, clock: Clock<'_>) -> Expr {
     match expr {
         Expr::Call(name, args) if name == "now" && args.is_empty() => {
@@ -64,7 +64,7 @@ fn call(name: &str, args: &[Expr]) -> Option<Expr> {
 fn literals(op: Op, a: &Literal, b: &Literal, zone: Option<&TimeZone>) -> Option<Literal> {
     use Literal::{Boolean, Duration, Float, Integer, Text, Time};
     Some(match (op, a, b) {
-        // A text beside a time or a duration is a time.
+        // A string beside a time or a duration is a time.
         (_, Text(text), Time(_) | Duration(_)) => {
             return literals(op, &Time(time(text, zone)?), b, zone);
         }
@@ -109,7 +109,7 @@ fn unliteral(value: &Value) -> Option<Literal> {
     })
 }
 
-/// A text as nanoseconds since 1970: `2024-06-01`, `2024-06-01 00:10:00.5` or RFC 3339.
+/// Parses a time as nanoseconds since the Unix epoch: `2024-06-01`, `2024-06-01 00:10:00.5` or RFC 3339.
 pub(crate) fn time(text: &str, zone: Option<&TimeZone>) -> Option<i64> {
     let stamp = match text.parse::<Timestamp>() {
         Ok(stamp) => stamp,

@@ -1,4 +1,4 @@
-//! Columns with their types, and `*` and patterns replaced by the fields they mean.
+//! Type inference for columns, and expansion of `*` and patterns.
 
 use std::collections::HashMap;
 
@@ -8,10 +8,10 @@ use crate::plan::node;
 use crate::statement::{Expr, Literal, Name, Op, Selected, Type};
 use crate::value::FieldType;
 
-/// Columns of a statement, with those of `*` and of patterns.
+/// After expansion.
 const MAX_COLUMNS: usize = 50_000;
 
-/// The same expression with the type of every name that is known.
+/// Annotates every known name with its type.
 pub(crate) fn typed(expr: &Expr, inputs: &[Input<'_>]) -> Expr {
     match expr {
         Expr::Name(name) => Expr::Name(of_kind(&name.name, kind(inputs, name))),
@@ -42,7 +42,7 @@ pub(crate) fn kind_of(name: &Name) -> Option<Kind> {
     }
 }
 
-/// The columns of a query, with those that `top(field, tag, 3)` brings along.
+/// The columns of a query, with those that `top(field, tag, 3)` adds.
 pub(crate) fn columns(
     selected: &[Selected],
     inputs: &[Input<'_>],
@@ -82,7 +82,7 @@ fn all(inputs: &[Input<'_>], group: &[Expr]) -> Vec<(String, Kind)> {
     let grouped_by_all = group.iter().any(|by| matches!(by, Expr::Star(_) | Expr::Pattern(_)));
     let mut known: Vec<(String, Kind)> = fields(inputs).into_iter().collect();
     if !grouped_by_all {
-        // Tags that already stand in GROUP BY are no columns.
+        // Tags in GROUP BY do not become columns.
         let grouped = |tag: &String| {
             group.iter().any(|by| by.as_name().is_some_and(|name| name.name == *tag))
         };
@@ -149,14 +149,14 @@ fn with_innermost(expr: &Expr, field: &Expr) -> Expr {
     }
 }
 
-/// What functions inside each other make of a field, if all of them take what they are given.
+/// The type that nested functions give for a field, if each supports its input.
 fn all_take(expr: &Expr, kind: Kind) -> Option<Kind> {
     let Expr::Call(name, args) = expr else { return Some(kind) };
     let given = all_take(args.first()?, kind)?;
     if takes(name, given) { node::result(name, Some(given)) } else { None }
 }
 
-/// Whether a function takes values of a type when it is given `*`.
+/// Whether a function applies to fields of a type when it is given `*`.
 pub(crate) fn takes(function: &str, kind: Kind) -> bool {
     let Kind::Field(kind) = kind else { return false };
     match function {
@@ -169,7 +169,7 @@ pub(crate) fn takes(function: &str, kind: Kind) -> bool {
 /// The type of a typed expression.
 ///
 /// # Errors
-/// If two sides cannot be calculated with each other.
+/// The operands of an operator have incompatible types.
 pub(crate) fn result(expr: &Expr) -> Result<Option<Kind>, QueryError> {
     Ok(match expr {
         Expr::Name(name) => kind_of(name),
@@ -214,7 +214,7 @@ fn both(op: Op, a: FieldType, b: FieldType) -> Option<FieldType> {
     }
 }
 
-/// A name for each column: its alias, else what it is made of, with a number if that is taken.
+/// A name for each column: its alias, else a derived name, with a number if that is taken.
 pub(crate) fn names(columns: &[Selected]) -> Vec<String> {
     let mut taken: HashMap<String, usize> = HashMap::new();
     for alias in columns.iter().filter_map(|column| column.alias.as_ref()) {
@@ -242,7 +242,7 @@ pub(crate) fn names(columns: &[Selected]) -> Vec<String> {
     names
 }
 
-/// What a column is called without an alias.
+/// The name of a column without an alias.
 pub(crate) fn name(expr: &Expr) -> String {
     fn parts(expr: &Expr, names: &mut Vec<String>) {
         match expr {

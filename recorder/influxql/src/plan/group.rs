@@ -6,7 +6,6 @@ use crate::plan::input::{self, Input};
 use crate::run::window::Grid;
 use crate::statement::{Expr, Literal};
 
-/// What `GROUP BY` asks for.
 #[derive(Debug, Default)]
 pub(crate) struct Grouping {
     pub grid: Option<Grid>,
@@ -33,7 +32,7 @@ pub(crate) fn read(group: &[Expr], clock: Clock<'_>) -> Result<Grouping, QueryEr
             }
             other => {
                 return Err(QueryError::new(
-                    format!("`{other}` cannot stand in GROUP BY"),
+                    format!("`{other}` is not allowed in GROUP BY"),
                     "group by tags and by time(…)",
                 ));
             }
@@ -60,14 +59,14 @@ fn grid(args: &[Expr], clock: Clock<'_>) -> Result<Grid, QueryError> {
     match offset {
         Some(offset) => Ok(Grid::new(every, offset, clock.zone.cloned())),
         None => Err(QueryError::new(
-            "time() in GROUP BY wants a duration and perhaps an offset",
+            "time() in GROUP BY expects a duration and perhaps an offset",
             "write time(5m) or time(1d, 6h)",
         )),
     }
 }
 
 impl Grouping {
-    /// The tags that are meant, ascending.
+    /// The selected tags, ascending.
     pub fn tags(&self, inputs: &[Input<'_>]) -> Vec<String> {
         let mut tags = Vec::new();
         for by in &self.tags {

@@ -1,4 +1,4 @@
-//! What a query reads: measurements and other queries, and which names they know.
+//! The inputs of a query, measurements and subqueries, and name resolution in them.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use crate::source::{Source, Table};
 use crate::statement::{Measurement, Name, Type, Which};
 use crate::value::FieldType;
 
-/// What a name stands for. If inputs differ, the least one counts.
+/// What a name refers to. If inputs differ, the least one wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
     Field(FieldType),
@@ -25,14 +25,13 @@ impl Kind {
     }
 }
 
-/// Where rows come from.
 pub(crate) enum Input<'s> {
     Table { name: String, table: Box<dyn Table + 's> },
     Query(Box<Query<'s>>),
 }
 
 impl Input<'_> {
-    /// What a name stands for here; fields come before tags.
+    /// Resolves a name; fields take precedence over tags.
     fn kind(&self, name: &str) -> Option<Kind> {
         match self {
             Self::Table { table, .. } => {
@@ -61,7 +60,7 @@ impl Input<'_> {
         }
     }
 
-    /// The tags that a query around can group by: those of stored rows, through all subqueries.
+    /// The tags that an outer query can group by: those of stored rows, through all subqueries.
     pub fn grouping(&self, tags: &mut Vec<String>) {
         match self {
             Self::Table { table, .. } => tags.extend_from_slice(table.tags()),
@@ -77,7 +76,7 @@ impl Input<'_> {
     }
 }
 
-/// What a name stands for in some inputs. `None`: nobody knows it.
+/// Resolves a name in some inputs; `None` if none has it.
 pub(crate) fn kind(inputs: &[Input<'_>], name: &Name) -> Option<Kind> {
     match name.kind {
         Some(Type::Tag) => Some(Kind::Tag),
@@ -113,7 +112,7 @@ pub(crate) fn tags(inputs: &[Input<'_>]) -> Vec<String> {
     tags
 }
 
-/// The measurements that are meant.
+/// Opens the selected measurements.
 pub(crate) fn open<'s>(
     source: &'s dyn Source,
     wanted: &Measurement,

@@ -1,4 +1,4 @@
-//! From a `SELECT` to what has to be read and calculated.
+//! The planner: from a `SELECT` to what has to be read and computed.
 
 pub(crate) mod constant;
 pub(crate) mod expand;
@@ -24,28 +24,28 @@ use crate::value::FieldType;
 use constant::{Clock, fold};
 use input::{Input, Kind};
 use node::{Leaf, Node};
-use times::Times;
+use times::TimeRange;
 
-/// A `SELECT` that can be answered.
+/// The plan of a `SELECT`.
 pub(crate) struct Query<'s> {
     pub inputs: Vec<Input<'s>>,
     /// Whether another query or the caller computes with its rows.
     pub is_input: bool,
     /// All fields and tags it needs.
     pub reads: Vec<Read>,
-    /// Those that stand in a column outside of functions, as places in `reads`.
+    /// Those that appear in a column outside of functions, as indices into `reads`.
     pub direct: Vec<usize>,
     pub leaves: Vec<Leaf>,
     pub calls: Vec<Node>,
     /// The types of the values that formulas use: those of the calls, then the direct ones.
     pub kinds: Vec<Option<FieldType>>,
     pub columns: Vec<Column>,
-    /// What the column of times is called.
+    /// The name of the time column.
     pub time_name: String,
     pub filter: Filter,
-    /// Its own range; that of the query around it counts as well.
-    pub times: Times,
-    /// The tags that group, ascending.
+    /// Its own range; that of the outer query applies as well.
+    pub times: TimeRange,
+    /// The tags of GROUP BY, ascending.
     pub by: Vec<String>,
     pub grid: Option<Grid>,
     pub fill: Fill,
@@ -61,26 +61,26 @@ pub(crate) struct Query<'s> {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Read {
     pub name: String,
-    /// `None`: nobody knows it.
+    /// `None` if no input has it.
     pub kind: Option<Kind>,
 }
 
-/// A column of the answer, behind the time.
+/// A column of the result, after the time.
 pub(crate) struct Column {
     pub name: String,
     pub formula: Formula,
     pub kind: Option<Kind>,
 }
 
-/// What a subquery takes over from the query around it.
+/// What a subquery inherits from the outer query.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Outer<'a> {
     pub grid: Option<&'a Grid>,
-    /// `None`: there is no query around.
+    /// `None` if there is no outer query.
     pub descending: Option<bool>,
 }
 
-/// Looks up what a `SELECT` names and refuses what does not fit together.
+/// Resolves the names of a `SELECT`, and rejects it if it is semantically invalid.
 pub(crate) fn plan<'s>(
     select: &Select,
     source: &'s dyn Source,
@@ -96,14 +96,14 @@ pub(crate) fn plan<'s>(
     let descending = direction(select.order, outer.descending)?;
     let mut fill = select.fill;
     if outer.descending.is_some() && fill == Fill::Null {
-        // Empty windows would be no rows for the query around.
+        // Empty windows would not be rows for the outer query.
         fill = Fill::None;
     }
 
     let (selected, time_name) = without_time(select, clock);
     let own_windows = grouping.grid.is_some();
     let grid = grouping.grid.take().or_else(|| outer.grid.cloned());
-    let setting = check::Setting {
+    let setting = check::Context {
         windows: grid.is_some(),
         inherited: !own_windows,
         fill: select.fill,
@@ -169,7 +169,7 @@ fn direction(order: Option<Order>, outer: Option<bool>) -> Result<bool, QueryErr
     }
 }
 
-/// The columns but for `time`, which always comes first, and the name it is given.
+/// The columns except `time`, which always comes first, and the name of that.
 fn without_time(select: &Select, clock: Clock<'_>) -> (Vec<Selected>, String) {
     let mut time_name = "time".to_owned();
     let mut selected = Vec::with_capacity(select.selected.len());

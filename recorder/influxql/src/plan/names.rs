@@ -1,11 +1,11 @@
-//! Names that nothing has.
+//! Errors for unknown names.
 
 use crate::error::QueryError;
 use crate::plan::Read;
 use crate::plan::input::{self, Input};
 
-/// Refuses a name that is neither a field nor a tag, and a group by anything but a tag. The first
-/// `shown` names are columns, the others stand in the condition alone.
+/// Rejects a name that is neither a field nor a tag, and grouping by anything but a tag. The first `shown` names are
+/// columns; the others appear only in the condition.
 pub(super) fn check(
     reads: &[Read],
     shown: usize,
@@ -29,15 +29,15 @@ pub(super) fn check(
 }
 
 fn unknown(what: &str, name: &str, known: &[String], maybe_text: bool) -> QueryError {
-    const SHOWN: usize = 24;
+    const MAX_LISTED_NAMES: usize = 24;
     let mut help = match tidewire_text::suggest::nearest(name, known.iter().map(String::as_str)) {
         Some(near) => format!("did you mean `{near}`? there are: "),
-        _ if maybe_text => format!("write '{name}' if it is a text; there are: "),
+        _ if maybe_text => format!("write '{name}' if it is a string; there are: "),
         _ => "there are: ".to_owned(),
     };
-    help.push_str(&known[..known.len().min(SHOWN)].join(", "));
-    if known.len() > SHOWN {
-        help.push_str(&format!(" and {} more", known.len() - SHOWN));
+    help.push_str(&known[..known.len().min(MAX_LISTED_NAMES)].join(", "));
+    if known.len() > MAX_LISTED_NAMES {
+        help.push_str(&format!(" and {} more", known.len() - MAX_LISTED_NAMES));
     }
     QueryError::new(format!("there is no {what} `{name}`"), help)
 }

@@ -1,13 +1,13 @@
-//! Functions of several rows as steps.
+//! Plan nodes for functions of several rows.
 
 use crate::formula::Math;
 use crate::plan::input::Kind;
 use crate::statement::{Expr, Literal, Name};
 use crate::value::FieldType;
 
-/// What makes one value of the rows in a window.
+/// An aggregate or selector over the rows of a window.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Fold {
+pub(crate) enum Aggregate {
     Count,
     CountDistinct,
     Distinct,
@@ -24,17 +24,17 @@ pub(crate) enum Fold {
     Spread,
     Stddev,
     Sum,
-    /// The greatest rows or, if not, the least. With tags, those of the best row of each of their
-    /// values; they are told by their places among the columns read directly.
-    Best {
+    /// `top()` or `bottom()`. With tags, only the best row of each tag value competes; `by` has their indices among the
+    /// direct reads.
+    TopN {
         greatest: bool,
         count: usize,
         by: Vec<usize>,
     },
 }
 
-impl Fold {
-    /// Whether it picks rows, whose other columns can then stand beside it.
+impl Aggregate {
+    /// Whether it selects rows, whose other columns can then be selected with it.
     pub fn is_selector(&self) -> bool {
         matches!(
             self,
@@ -43,21 +43,21 @@ impl Fold {
                 | Self::Max
                 | Self::Min
                 | Self::Percentile(_)
-                | Self::Best { .. }
+                | Self::TopN { .. }
         )
     }
 
-    /// Whether windows without rows get one.
+    /// Whether empty windows get a row.
     pub fn is_filled(&self) -> bool {
-        !matches!(self, Self::Distinct | Self::Best { .. })
+        !matches!(self, Self::Distinct | Self::TopN { .. })
     }
 }
 
-/// What makes values of rows in the order of time.
+/// A transformation of rows in time order.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Stream {
+pub(crate) enum Transform {
     CumulativeSum,
-    /// Per unit; the window if none is given, else a second.
+    /// Per `unit`, which defaults to the window, or else to a second.
     Derivative {
         unit: i64,
         positive: bool,
@@ -74,28 +74,28 @@ pub(crate) enum Stream {
     MovingAverage(usize),
 }
 
-impl Stream {
-    /// Whether the first row of a range needs the window before.
+impl Transform {
+    /// Whether the first row of a range needs the previous window.
     pub fn looks_back(self) -> bool {
         !matches!(self, Self::CumulativeSum | Self::Integral { .. })
     }
 }
 
-/// A function with what is inside it.
+/// A function with its input.
 #[derive(Clone, Debug)]
 pub(crate) enum Node {
-    /// A place in the list of leaves.
+    /// An index into the leaves.
     Leaf(usize),
-    Stream(Stream, Box<Node>),
+    Transform(Transform, Box<Node>),
 }
 
 impl Node {
     /// How many windows before the range it can use.
-    pub fn most_back(&self) -> usize {
+    pub fn max_lookback(&self) -> usize {
         match self {
             Self::Leaf(_) => 0,
-            Self::Stream(Stream::MovingAverage(rows), _) => *rows,
-            Self::Stream(_, inner) => inner.most_back().max(1),
+            Self::Transform(Transform::MovingAverage(rows), _) => *rows,
+            Self::Transform(_, inner) => inner.max_lookback().max(1),
         }
     }
 }
@@ -103,47 +103,46 @@ impl Node {
 /// The innermost function, or all rows if there is none.
 #[derive(Clone, Debug)]
 pub(crate) struct Leaf {
-    /// What it reads.
+    /// The index of what it reads.
     pub read: usize,
-    pub fold: Option<Fold>,
+    pub fold: Option<Aggregate>,
     /// How many windows before the range it needs.
     pub back: usize,
 }
 
-/// A function of a window by its name. `place` tells where a tag is among the columns read
-/// directly.
-pub(crate) fn fold(name: &str, args: &[Expr], place: impl Fn(&Name) -> usize) -> Option<Fold> {
+/// An aggregate by its name. `place` resolves a tag to its index among the direct reads.
+pub(crate) fn fold(name: &str, args: &[Expr], place: impl Fn(&Name) -> usize) -> Option<Aggregate> {
     Some(match name {
-        "count" if matches!(args.first(), Some(Expr::Call(..))) => Fold::CountDistinct,
-        "count" => Fold::Count,
-        "distinct" => Fold::Distinct,
-        "first" => Fold::First,
-        "last" => Fold::Last,
-        "max" => Fold::Max,
-        "mean" => Fold::Mean,
-        "median" => Fold::Median,
-        "min" => Fold::Min,
-        "mode" => Fold::Mode,
+        "count" if matches!(args.first(), Some(Expr::Call(..))) => Aggregate::CountDistinct,
+        "count" => Aggregate::Count,
+        "distinct" => Aggregate::Distinct,
+        "first" => Aggregate::First,
+        "last" => Aggregate::Last,
+        "max" => Aggregate::Max,
+        "mean" => Aggregate::Mean,
+        "median" => Aggregate::Median,
+        "min" => Aggregate::Min,
+        "mode" => Aggregate::Mode,
         "percentile" => match args.get(1) {
-            Some(Expr::Literal(Literal::Float(value))) => Fold::Percentile(*value),
-            Some(Expr::Literal(Literal::Integer(value))) => Fold::Percentile(*value as f64),
+            Some(Expr::Literal(Literal::Float(value))) => Aggregate::Percentile(*value),
+            Some(Expr::Literal(Literal::Integer(value))) => Aggregate::Percentile(*value as f64),
             _ => return None,
         },
-        "sketch" => Fold::Sketch,
-        "spread" => Fold::Spread,
-        "stddev" => Fold::Stddev,
-        "sum" => Fold::Sum,
+        "sketch" => Aggregate::Sketch,
+        "spread" => Aggregate::Spread,
+        "stddev" => Aggregate::Stddev,
+        "sum" => Aggregate::Sum,
         "top" | "bottom" => {
             let count = whole(args.last()).unwrap_or(1);
             let by = args.iter().skip(1).filter_map(Expr::as_name).map(place);
-            Fold::Best { greatest: name == "top", count, by: by.collect() }
+            Aggregate::TopN { greatest: name == "top", count, by: by.collect() }
         }
         _ => return None,
     })
 }
 
-/// A function of a stream by its name. `every` is the length of a window, if there are any.
-pub(crate) fn stream(name: &str, args: &[Expr], every: Option<i64>) -> Option<Stream> {
+/// A transformation by its name. `every` is the length of a window, if there are any.
+pub(crate) fn stream(name: &str, args: &[Expr], every: Option<i64>) -> Option<Transform> {
     const SECOND: i64 = 1_000_000_000;
     let unit = match args.get(1) {
         Some(Expr::Literal(Literal::Duration(ns))) => Some(*ns),
@@ -151,14 +150,14 @@ pub(crate) fn stream(name: &str, args: &[Expr], every: Option<i64>) -> Option<St
     };
     let positive = name.starts_with("non_negative");
     Some(match name {
-        "cumulative_sum" => Stream::CumulativeSum,
+        "cumulative_sum" => Transform::CumulativeSum,
         "derivative" | "non_negative_derivative" => {
-            Stream::Derivative { unit: unit.or(every).unwrap_or(SECOND), positive }
+            Transform::Derivative { unit: unit.or(every).unwrap_or(SECOND), positive }
         }
-        "difference" | "non_negative_difference" => Stream::Difference { positive },
-        "elapsed" => Stream::Elapsed { unit: unit.unwrap_or(1) },
-        "integral" => Stream::Integral { unit: unit.unwrap_or(SECOND) },
-        "moving_average" => Stream::MovingAverage(whole(args.get(1))?),
+        "difference" | "non_negative_difference" => Transform::Difference { positive },
+        "elapsed" => Transform::Elapsed { unit: unit.unwrap_or(1) },
+        "integral" => Transform::Integral { unit: unit.unwrap_or(SECOND) },
+        "moving_average" => Transform::MovingAverage(whole(args.get(1))?),
         _ => return None,
     })
 }
@@ -170,7 +169,7 @@ fn whole(arg: Option<&Expr>) -> Option<usize> {
     }
 }
 
-/// The type of what a function gives, by that of its first argument.
+/// The result type of a function, from that of its first argument.
 pub(crate) fn result(name: &str, of: Option<Kind>) -> Option<Kind> {
     let float = Some(Kind::Field(FieldType::Float));
     match name {

@@ -1,19 +1,19 @@
-//! The range of time in a condition, and what else it says.
+//! Extracts the time range from a condition.
 
 use crate::error::QueryError;
 use crate::formula::Math;
 use crate::plan::constant::{Clock, fold, time};
 use crate::statement::{Expr, Literal, Op};
 
-/// A range of time. Both ends belong to it; one that is missing is open.
+/// An inclusive time range. A missing end is open.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Times {
+pub(crate) struct TimeRange {
     pub first: Option<i64>,
     pub last: Option<i64>,
 }
 
-impl Times {
-    /// What is in both.
+impl TimeRange {
+    /// The intersection.
     pub fn and(self, other: Self) -> Self {
         let later = |a: i64, b: i64| a.max(b);
         let earlier = |a: i64, b: i64| a.min(b);
@@ -23,7 +23,7 @@ impl Times {
         }
     }
 
-    /// With a number where an end is open.
+    /// With the limits of `i64` for open ends.
     pub fn range(self) -> std::ops::RangeInclusive<i64> {
         self.first.unwrap_or(i64::MIN)..=self.last.unwrap_or(i64::MAX)
     }
@@ -36,18 +36,18 @@ fn either(a: Option<i64>, b: Option<i64>, choose: fn(i64, i64) -> i64) -> Option
     }
 }
 
-/// Takes the comparisons with `time` out of a condition. The rest has its constants calculated.
+/// Removes the comparisons with `time` from a condition, and folds the constants of the rest.
 pub(crate) fn split(
     condition: Option<&Expr>,
     clock: Clock<'_>,
-) -> Result<(Times, Option<Expr>), QueryError> {
-    let Some(condition) = condition else { return Ok((Times::default(), None)) };
+) -> Result<(TimeRange, Option<Expr>), QueryError> {
+    let Some(condition) = condition else { return Ok((TimeRange::default(), None)) };
     let (times, rest) = part(condition, clock)?;
     let rest = rest.map(|rest| fold(&rest, clock));
     Ok((times, rest.filter(|rest| *rest != Expr::Literal(Literal::Boolean(true)))))
 }
 
-fn part(expr: &Expr, clock: Clock<'_>) -> Result<(Times, Option<Expr>), QueryError> {
+fn part(expr: &Expr, clock: Clock<'_>) -> Result<(TimeRange, Option<Expr>), QueryError> {
     match expr {
         Expr::Binary(Op::And, left, right) => {
             let (left_times, left) = part(left, clock)?;
@@ -64,12 +64,12 @@ fn part(expr: &Expr, clock: Clock<'_>) -> Result<(Times, Option<Expr>), QueryErr
             if expr.any(Expr::is_time) {
                 return Err(QueryError::new(
                     format!("`{expr}` has a time beside an OR"),
-                    "times can only be joined by AND; ask two questions for two ranges",
+                    "times can only be joined by AND; send two queries for two ranges",
                 ));
             }
             check(left)?;
             check(right)?;
-            Ok((Times::default(), Some(expr.clone())))
+            Ok((TimeRange::default(), Some(expr.clone())))
         }
         Expr::Binary(op, left, right) if left.is_time() => Ok((range(*op, right, clock)?, None)),
         Expr::Binary(op, left, right) if right.is_time() => {
@@ -77,13 +77,13 @@ fn part(expr: &Expr, clock: Clock<'_>) -> Result<(Times, Option<Expr>), QueryErr
         }
         other => {
             check(other)?;
-            Ok((Times::default(), Some(other.clone())))
+            Ok((TimeRange::default(), Some(other.clone())))
         }
     }
 }
 
 /// A comparison with `time`.
-fn range(op: Op, with: &Expr, clock: Clock<'_>) -> Result<Times, QueryError> {
+fn range(op: Op, with: &Expr, clock: Clock<'_>) -> Result<TimeRange, QueryError> {
     let wrong = || {
         QueryError::new(
             format!("`time {} {with}` compares a time with something else", op.symbol()),
@@ -103,16 +103,16 @@ fn range(op: Op, with: &Expr, clock: Clock<'_>) -> Result<Times, QueryError> {
         _ => return Err(wrong()),
     };
     Ok(match op {
-        Op::Equal => Times { first: Some(ns), last: Some(ns) },
-        Op::Greater => Times { first: Some(ns.saturating_add(1)), last: None },
-        Op::GreaterEqual => Times { first: Some(ns), last: None },
-        Op::Less => Times { first: None, last: Some(ns.saturating_sub(1)) },
-        Op::LessEqual => Times { first: None, last: Some(ns) },
+        Op::Equal => TimeRange { first: Some(ns), last: Some(ns) },
+        Op::Greater => TimeRange { first: Some(ns.saturating_add(1)), last: None },
+        Op::GreaterEqual => TimeRange { first: Some(ns), last: None },
+        Op::Less => TimeRange { first: None, last: Some(ns.saturating_sub(1)) },
+        Op::LessEqual => TimeRange { first: None, last: Some(ns) },
         _ => return Err(wrong()),
     })
 }
 
-/// Whether somebody wrote `2024-06-01`.
+/// Whether this is an unquoted date such as `2024-06-01`.
 fn is_date(expr: &Expr) -> bool {
     let number = |expr: &Expr| matches!(expr, Expr::Literal(Literal::Integer(_)));
     let Expr::Binary(Op::Subtract, left, day) = expr else { return false };
@@ -120,7 +120,7 @@ fn is_date(expr: &Expr) -> bool {
     number(year) && number(month) && number(day)
 }
 
-/// Refuses what is neither true nor false, and functions of several rows.
+/// Rejects conditions that are not boolean, and functions of several rows.
 fn check(expr: &Expr) -> Result<(), QueryError> {
     match expr {
         Expr::Binary(Op::And | Op::Or, left, right) => {
@@ -131,7 +131,7 @@ fn check(expr: &Expr) -> Result<(), QueryError> {
         Expr::Literal(Literal::Boolean(_)) => return Ok(()),
         _ => {
             return Err(QueryError::new(
-                format!("`{expr}` is no condition"),
+                format!("`{expr}` is not a condition"),
                 "compare it: field > 5, tag = 'text', flag = true",
             ));
         }
@@ -147,7 +147,7 @@ fn check(expr: &Expr) -> Result<(), QueryError> {
     });
     match unknown {
         Some(call) => Err(QueryError::new(
-            format!("`{call}` cannot stand in WHERE"),
+            format!("`{call}` is not allowed in WHERE"),
             "only functions of one row can, such as abs(); for others select from a subquery",
         )),
         None => Ok(()),

@@ -1,26 +1,26 @@
-//! The functions of a query for one group, from the innermost to the outermost.
+//! Evaluates the functions of a query for one group, from the innermost to the outermost.
 
 use std::ops::RangeInclusive;
 
 use crate::error::QueryError;
 use crate::plan::Query;
-use crate::plan::node::{Fold, Leaf, Node};
-use crate::plan::times::Times;
+use crate::plan::node::{Aggregate, Leaf, Node};
+use crate::plan::times::TimeRange;
 use crate::run::fill::fill;
 use crate::run::fold::Point;
-use crate::run::gather::gather;
-use crate::run::group::{Group, Opened};
+use crate::run::group::{Group, OpenTable};
 use crate::run::narrow::narrow;
-use crate::run::stream;
+use crate::run::scan::gather;
+use crate::run::transform;
 use crate::statement::{Fill, Number};
 use crate::value::FieldType;
 
-/// The values of each function in the order of the answer, with LIMIT and OFFSET applied.
+/// The values of each function in result order, with LIMIT and OFFSET applied.
 pub(super) fn values(
     query: &Query<'_>,
-    opened: &[Opened<'_>],
+    opened: &[OpenTable<'_>],
     group: &Group,
-    times: Times,
+    times: TimeRange,
     most: usize,
 ) -> Result<Vec<Vec<Point>>, QueryError> {
     let limit = if query.limit == 0 { usize::MAX } else { query.limit };
@@ -41,10 +41,10 @@ pub(super) fn values(
 /// The values of each function in a range, or in a part of it.
 fn read(
     query: &Query<'_>,
-    opened: &[Opened<'_>],
+    opened: &[OpenTable<'_>],
     group: &Group,
-    all: Times,
-    part: Option<Times>,
+    all: TimeRange,
+    part: Option<TimeRange>,
     most: usize,
 ) -> Result<Vec<Vec<Point>>, QueryError> {
     let times = part.unwrap_or(all);
@@ -66,7 +66,7 @@ fn read(
             _ => i64::MIN..=i64::MAX,
         };
         let gathered = gather(query, opened, group, &leaves, &range, &inner, most)?;
-        // Without a first time the oldest row is where windows begin.
+        // Without a start time, windows begin at the oldest row.
         if all.first.is_none() {
             times.first = None;
         }
@@ -78,8 +78,8 @@ fn read(
     Ok(query.calls.iter().map(|call| evaluate(query, call, &mut found, start)).collect())
 }
 
-/// The range with some windows more on the side where the answer begins.
-pub(super) fn extended(query: &Query<'_>, mut times: Times, back: usize) -> Times {
+/// Extends the range by some windows on the side where the result begins.
+pub(super) fn extended(query: &Query<'_>, mut times: TimeRange, back: usize) -> TimeRange {
     let more = query.grid.as_ref().map_or(0, |grid| grid.every().saturating_mul(back as i64));
     if query.descending {
         times.last = times.last.map(|last| last.saturating_add(more));
@@ -89,25 +89,25 @@ pub(super) fn extended(query: &Query<'_>, mut times: Times, back: usize) -> Time
     times
 }
 
-/// Gives values the times of their windows, and empty windows a row.
+/// Gives values the times of their windows, and fills empty windows.
 fn finish(
     query: &Query<'_>,
     leaf: &Leaf,
     mut points: Vec<Point>,
-    times: Times,
+    times: TimeRange,
     most: usize,
 ) -> Result<Vec<Point>, QueryError> {
     let Some(fold) = &leaf.fold else { return Ok(points) };
     let Some(grid) = &query.grid else {
         // One selector alone keeps the time of its row.
         let keeps = query.calls.len() == 1 && fold.is_selector();
-        if !keeps && !matches!(fold, Fold::Best { .. }) {
+        if !keeps && !matches!(fold, Aggregate::TopN { .. }) {
             let start = times.first.unwrap_or(0);
             points.iter_mut().for_each(|point| point.time = start);
         }
         return Ok(points);
     };
-    if matches!(fold, Fold::Best { .. }) {
+    if matches!(fold, Aggregate::TopN { .. }) {
         return Ok(points);
     }
     for point in &mut points {
@@ -117,7 +117,7 @@ fn finish(
     else {
         return Ok(points);
     };
-    let counts = matches!(fold, Fold::Count | Fold::CountDistinct);
+    let counts = matches!(fold, Aggregate::Count | Aggregate::CountDistinct);
     let with = match query.fill {
         Fill::Null if counts => Fill::Number(Number::Integer(0)),
         with => with,
@@ -127,8 +127,8 @@ fn finish(
     let kind = query.reads[leaf.read].kind.map_or(FieldType::Float, |kind| kind.field_type());
     let kind = match fold {
         _ if counts => FieldType::Integer,
-        Fold::Mean | Fold::Median | Fold::Stddev => FieldType::Float,
-        Fold::Sketch => FieldType::String,
+        Aggregate::Mean | Aggregate::Median | Aggregate::Stddev => FieldType::Float,
+        Aggregate::Sketch => FieldType::String,
         _ => kind,
     };
     fill(points, with, kind, grid, range, most)
@@ -143,9 +143,9 @@ fn evaluate(query: &Query<'_>, node: &Node, found: &mut [Vec<Point>], start: i64
             }
             points
         }
-        Node::Stream(function, inner) => {
+        Node::Transform(function, inner) => {
             let points = evaluate(query, inner, found, start);
-            stream::apply(*function, points, query.grid.as_ref(), start)
+            transform::apply(*function, points, query.grid.as_ref(), start)
         }
     }
 }

@@ -1,4 +1,4 @@
-//! `fill(…)`: rows for windows where nothing was found.
+//! `fill(…)`: rows for empty windows.
 
 use std::ops::RangeInclusive;
 
@@ -8,8 +8,7 @@ use crate::run::window::Grid;
 use crate::statement::{Fill, Number};
 use crate::value::{FieldType, Value};
 
-/// Adds a row for each window of a range that has none. `range` begins and ends with windows;
-/// `most` is how many rows there may be.
+/// Adds a row for each empty window of a range. `range` is aligned to windows; `most` limits the rows.
 pub(crate) fn fill(
     points: Vec<Point>,
     fill: Fill,
@@ -27,7 +26,7 @@ pub(crate) fn fill(
     }
     let mut filled: Vec<Point> = Vec::with_capacity(windows + 1);
     let mut points = points.into_iter().peekable();
-    // The place of the last row that was found.
+    // The index of the last real row.
     let mut last = None;
     let mut start = *range.start();
     while start <= *range.end() {
@@ -45,7 +44,7 @@ pub(crate) fn fill(
                 Fill::Number(number) => constant(number, kind),
                 Fill::Previous => before.map_or(Value::Null, |before| before.value.clone()),
                 Fill::Linear => match (before, points.peek()) {
-                    (Some(before), Some(after)) => between(before, after, start, grid.every()),
+                    (Some(before), Some(after)) => interpolate(before, after, start, grid.every()),
                     _ => Value::Null,
                 },
             };
@@ -78,8 +77,8 @@ pub(crate) fn plain(number: Number) -> Value {
     }
 }
 
-/// The value on the line between two rows. Whole numbers stay whole, cut off.
-fn between(before: &Point, after: &Point, time: i64, every: i64) -> Value {
+/// Interpolates linearly between two rows. Integers are truncated.
+fn interpolate(before: &Point, after: &Point, time: i64, every: i64) -> Value {
     let (Some(from), Some(to)) = (before.value.as_f64(), after.value.as_f64()) else {
         return Value::Null;
     };

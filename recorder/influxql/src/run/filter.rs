@@ -1,11 +1,11 @@
-//! `WHERE`, without the times: what a series' tags decide is not asked of its rows.
+//! Evaluates `WHERE` without its time range. What a series' tags decide is not evaluated for each row.
 
 use crate::formula::{Formula, binary, compare, literal};
 use crate::plan::Read;
 use crate::plan::compile::read;
 use crate::plan::expand::kind_of;
 use crate::plan::input::Kind;
-use crate::run::read::{Bound, Place, Rows};
+use crate::run::read::{Binding, BoundTable, Rows};
 use crate::source::{Cells, Column};
 use crate::statement::{Expr, Literal, Name, Op, Pattern};
 use crate::value::{FieldType, Value};
@@ -16,7 +16,7 @@ pub(crate) enum Filter {
     Known(bool),
     All(Vec<Filter>),
     Any(Vec<Filter>),
-    /// A tag or a text. A missing tag is an empty text, a missing field fails.
+    /// A tag or a string field. A missing tag is an empty string; a missing field fails.
     Text {
         read: usize,
         is_tag: bool,
@@ -115,19 +115,19 @@ impl Filter {
             (_, Expr::Literal(value)) if !is_text && literal(value).as_f64().is_some() => {
                 return Some(Self::Number { read: read(reads, name), op, with: literal(value) });
             }
-            // A text is neither less nor greater than anything.
+            // Strings have no order.
             (_, Expr::Literal(_)) if is_text => return Some(Self::Known(false)),
             _ => return None,
         };
         is_text.then(|| Self::Text { read: read(reads, name), is_tag, test })
     }
 
-    /// What the tags of a series say. `None`: the rows have to be looked at.
-    pub fn series(&self, bound: &Bound<'_>, series: usize) -> Option<bool> {
+    /// Evaluates it on a series' tags. `None` if it depends on the rows.
+    pub fn series(&self, bound: &BoundTable<'_>, series: usize) -> Option<bool> {
         let tag = |read: usize| match bound.places[read] {
-            Place::Tag(tag) => Some(bound.table.tag(series, tag)),
-            Place::Nothing => Some(""),
-            Place::Field(..) => None,
+            Binding::Tag(tag) => Some(bound.table.tag(series, tag)),
+            Binding::Nothing => Some(""),
+            Binding::Field(..) => None,
         };
         match self {
             Self::Known(value) => Some(*value),
@@ -135,7 +135,7 @@ impl Filter {
             Self::Any(parts) => decide(parts, bound, series, true),
             Self::Text { read, is_tag: true, test } => tag(*read).map(|text| test.holds(text)),
             Self::Text { read, is_tag: false, .. } | Self::Number { read, .. } => {
-                (bound.places[*read] == Place::Nothing).then_some(false)
+                (bound.places[*read] == Binding::Nothing).then_some(false)
             }
             Self::Same { reads: [a, b], equal } => {
                 let (a, b) = (tag(*a)?, tag(*b)?);
@@ -145,10 +145,10 @@ impl Filter {
         }
     }
 
-    /// The only series that can pass, ascending, if an index tells. Some may fail all the same.
-    pub fn candidates(&self, bound: &Bound<'_>) -> Option<Vec<usize>> {
+    /// The only series that can pass, ascending, if an index has them. Some may still fail.
+    pub fn candidates(&self, bound: &BoundTable<'_>) -> Option<Vec<usize>> {
         let with = |read: usize, text: &str| match bound.places[read] {
-            Place::Tag(tag) if !text.is_empty() => bound.table.series_with(tag, text),
+            Binding::Tag(tag) if !text.is_empty() => bound.table.series_with(tag, text),
             _ => None,
         };
         let join = |all: &mut dyn Iterator<Item = Option<Vec<usize>>>| {
@@ -201,8 +201,8 @@ impl Filter {
     }
 }
 
-/// For OR, one that is true is enough; for AND, one that is false.
-fn decide(parts: &[Filter], bound: &Bound<'_>, series: usize, enough: bool) -> Option<bool> {
+/// Short-circuits: for OR on one that is true, for AND on one that is false.
+fn decide(parts: &[Filter], bound: &BoundTable<'_>, series: usize, enough: bool) -> Option<bool> {
     let mut open = false;
     for part in parts {
         match part.series(bound, series) {
@@ -259,7 +259,7 @@ fn each<T: PartialOrd + Copy>(cells: &[T], with: T, op: Op) -> Vec<bool> {
     }
 }
 
-/// Takes away the rows that have no value.
+/// Clears the rows that are null.
 pub(crate) fn mask(passes: &mut [bool], column: &Column<'_>) {
     if let Some(valid) = column.valid {
         passes.iter_mut().zip(valid).for_each(|(passes, valid)| *passes &= *valid);

@@ -1,21 +1,21 @@
-//! Which series belong together.
+//! Groups series by the tags of `GROUP BY`.
 
 use std::cmp::Ordering;
 
 use crate::plan::Query;
 use crate::run::filter::Filter;
-use crate::run::read::Bound;
+use crate::run::read::BoundTable;
 
 /// A table with its measurement's name, ready to be read.
-pub(crate) struct Opened<'t> {
+pub(crate) struct OpenTable<'t> {
     pub name: String,
-    pub bound: Bound<'t>,
+    pub bound: BoundTable<'t>,
 }
 
-/// Series that become one series of the answer.
+/// Series that become one series of the result.
 pub(crate) struct Group {
     pub name: String,
-    /// The values of the tags that group.
+    /// The values of the GROUP BY tags.
     pub tags: Vec<String>,
     pub members: Vec<Member>,
 }
@@ -25,14 +25,14 @@ pub(crate) struct Member {
     /// The table's number.
     pub table: usize,
     pub series: Vec<usize>,
-    /// Whether rows have to be looked at, because tags do not decide whether they pass.
+    /// Whether the filter must be evaluated for each row, because tags do not decide it.
     pub open: bool,
 }
 
 /// The groups in the order of their names and tags.
-pub(crate) fn groups(query: &Query<'_>, opened: &[Opened<'_>], by: &[String]) -> Vec<Group> {
+pub(crate) fn groups(query: &Query<'_>, opened: &[OpenTable<'_>], by: &[String]) -> Vec<Group> {
     let mut groups: Vec<Group> = Vec::new();
-    for (number, Opened { name, bound }) in opened.iter().enumerate() {
+    for (number, OpenTable { name, bound }) in opened.iter().enumerate() {
         let table = bound.table;
         let tags: Vec<Option<usize>> =
             by.iter().map(|by| table.tags().iter().position(|tag| tag == by)).collect();
@@ -67,8 +67,8 @@ pub(crate) fn groups(query: &Query<'_>, opened: &[Opened<'_>], by: &[String]) ->
     groups
 }
 
-/// The series whose tags do not rule them out, and whether their rows have to be looked at.
-pub(crate) fn matching(filter: &Filter, bound: &Bound<'_>) -> Vec<(usize, bool)> {
+/// The series that their tags do not rule out, and whether their rows must be filtered.
+pub(crate) fn matching(filter: &Filter, bound: &BoundTable<'_>) -> Vec<(usize, bool)> {
     let passes = |series: usize| match filter.series(bound, series) {
         Some(false) => None,
         known => Some((series, known.is_none())),

@@ -1,55 +1,54 @@
-//! From a statement to its answer.
+//! The executor: from a statement to its result.
 
 mod calls;
-mod change;
-mod chosen;
+mod delete;
 mod fill;
 pub(crate) mod filter;
 mod fold;
-mod gather;
 mod group;
-mod inner;
 mod narrow;
 mod raw;
 mod read;
 mod rows;
+mod scan;
 mod select;
+mod series;
 mod show;
-mod stream;
+mod subquery;
+mod transform;
 pub(crate) mod window;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::answer::Answer;
 use crate::error::QueryError;
-use crate::plan::times::Times;
+use crate::plan::times::TimeRange;
 use crate::plan::{Outer, plan};
+use crate::result::QueryResult;
 use crate::source::Source;
 use crate::statement::Statement;
 
-pub use change::{Affected, affected, predicate};
+pub use delete::{Affected, affected, predicate};
 
-/// What a statement does not say.
+/// Execution options.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// What `now()` is, in nanoseconds since 1970.
+    /// The time of `now()`, in nanoseconds since the Unix epoch.
     pub now: i64,
-    /// The last time of `GROUP BY time(…)` if the statement does not say. `None`: now.
+    /// The end of `GROUP BY time(…)` if the statement has none. `None`: now.
     pub end: Option<i64>,
-    /// Names that nothing has are errors. For InfluxDB they are fields and tags without a value.
+    /// Unknown names are errors. InfluxDB treats them as fields and tags without a value.
     pub strict: bool,
-    /// Larger answers are refused, and so are subqueries and functions that hold more rows in
-    /// memory.
+    /// The maximum rows of a result, and of what subqueries and functions hold in memory.
     pub most_rows: usize,
-    /// The same for the values and texts of an answer or a subquery, in bytes.
+    /// The maximum bytes of the values of a result or a subquery.
     pub most_bytes: usize,
-    /// The caller computes with the rows of the result, so the source is told of rows that it
-    /// [misses](crate::Table::miss), as for a function or a subquery.
+    /// The caller computes with the rows of the result, so the source is notified through [`miss`](crate::Table::miss),
+    /// as for a function or a subquery.
     pub computes: bool,
 }
 
 impl Default for Options {
-    /// The time of this machine, the ways of InfluxDB, and 10 million rows of any length.
+    /// The system clock, InfluxDB's behaviour, and 10 million rows of any length.
     fn default() -> Self {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Self {
@@ -63,33 +62,32 @@ impl Default for Options {
     }
 }
 
-/// Answers `SELECT` and `SHOW`.
+/// Executes `SELECT` and `SHOW`.
 ///
 /// # Errors
-/// If the statement asks for something that does not fit together, if its answer would be too
-/// large, or if reading fails. Statements that change something are refused, and so is
-/// `SHOW DATABASES`: they are for the caller.
+/// The statement is semantically invalid, its result would be too large, or reading fails. Statements that change
+/// something are rejected, and so is `SHOW DATABASES`: they are for the caller.
 pub fn run(
     statement: &Statement,
     source: &dyn Source,
     options: &Options,
-) -> Result<Answer, QueryError> {
+) -> Result<QueryResult, QueryError> {
     match statement {
         Statement::Select(select) => {
             one_database(statement)?;
             let query = plan(select, source, options, Outer::default())?;
-            let around = select::Around {
-                times: Times::default(),
+            let around = select::OuterQuery {
+                times: TimeRange::default(),
                 by: &[],
                 most: options.most_rows,
                 bytes: options.most_bytes,
             };
             let series = select::select(&query, &around)?;
-            Ok(Answer { series, zone: query.zone, ..Answer::default() })
+            Ok(QueryResult { series, zone: query.zone, ..QueryResult::default() })
         }
         Statement::Show(show) => {
             one_database(statement)?;
-            Ok(Answer { series: show::show(show, source, options)?, ..Answer::default() })
+            Ok(QueryResult { series: show::show(show, source, options)?, ..QueryResult::default() })
         }
         _ => Err(QueryError::new(
             "this statement changes something",
@@ -98,13 +96,13 @@ pub fn run(
     }
 }
 
-/// Refuses to read several databases at once.
+/// Rejects a statement that reads several databases.
 fn one_database(statement: &Statement) -> Result<(), QueryError> {
     let named = statement.databases();
     match named.iter().find(|name| **name != named[0]) {
         Some(other) => Err(QueryError::new(
             format!("the statement reads two databases, `{}` and `{other}`", named[0]),
-            "ask each of them a question of its own",
+            "send a separate query to each of them",
         )),
         None => Ok(()),
     }

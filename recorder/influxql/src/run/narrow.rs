@@ -1,21 +1,20 @@
-//! A limit on windows needs only those where the answer begins.
+//! Limit push-down: a limit on windows needs only the first windows of the result.
 
 use crate::plan::Query;
 use crate::plan::input::Input;
-use crate::plan::node::Fold;
-use crate::plan::times::Times;
+use crate::plan::node::Aggregate;
+use crate::plan::times::TimeRange;
 use crate::statement::Fill;
 
-/// The part of a range that holds so many windows at its beginning, in the order of the answer.
-/// `None`: all of it has to be read.
-pub(super) fn narrow(query: &Query<'_>, times: Times, windows: usize) -> Option<Times> {
+/// The part of a range that holds its first `windows` windows in result order. `None` if all of it has to be read.
+pub(super) fn narrow(query: &Query<'_>, times: TimeRange, windows: usize) -> Option<TimeRange> {
     let grid = query.grid.as_ref().filter(|_| query.limit > 0)?;
     // These take values from outside of their window.
     let far = matches!(query.fill, Fill::Previous | Fill::Linear)
         || query.leaves.len() != query.calls.len()
-        || query.calls.iter().any(|call| matches!(call, crate::plan::node::Node::Stream(..)))
+        || query.calls.iter().any(|call| matches!(call, crate::plan::node::Node::Transform(..)))
         || query.inputs.iter().any(|input| matches!(input, Input::Query(_)));
-    let single = |fold: &Fold| fold.is_filled();
+    let single = |fold: &Aggregate| fold.is_filled();
     if far || !query.leaves.iter().all(|leaf| leaf.fold.as_ref().is_some_and(single)) {
         return None;
     }

@@ -1,37 +1,36 @@
-//! Rows as they are stored, for queries without functions.
+//! Raw rows, for queries without functions.
 
 use std::ops::{ControlFlow, RangeInclusive};
 
 use crate::error::QueryError;
 use crate::plan::Query;
 use crate::plan::input::Kind;
-use crate::run::group::{Group, Opened};
-use crate::run::read::{Bound, Place, Rows};
+use crate::run::group::{Group, OpenTable};
+use crate::run::read::{Binding, BoundTable, Rows};
 use crate::run::rows::Writer;
-use crate::run::select::weight;
+use crate::run::select::memory_bytes;
 use crate::source::{Column, Scan};
 use crate::value::Value;
 
-/// What rows in memory may take.
-pub(super) struct Most {
+pub(super) struct MemoryLimits {
     pub rows: usize,
     pub bytes: usize,
 }
 
-/// The rows of a group in the order of the answer.
+/// The rows of a group in result order.
 pub(super) fn rows(
     query: &Query<'_>,
-    opened: &[Opened<'_>],
+    opened: &[OpenTable<'_>],
     group: &Group,
     range: RangeInclusive<i64>,
-    most: Most,
+    most: MemoryLimits,
 ) -> Result<Vec<Value>, QueryError> {
     let wanted = match query.limit {
         0 => usize::MAX,
         limit => limit.saturating_add(query.offset),
     };
     let mut found =
-        Found { query, range, wanted, most, times: Vec::new(), cells: Vec::new(), bytes: 0 };
+        Collector { query, range, wanted, most, times: Vec::new(), cells: Vec::new(), bytes: 0 };
     for member in &group.members {
         let bound = &opened[member.table].bound;
         // A limit lets each series narrow the range for the next one.
@@ -54,29 +53,34 @@ pub(super) fn rows(
     Ok(writer.cells)
 }
 
-struct Found<'a> {
+struct Collector<'a> {
     query: &'a Query<'a>,
     range: RangeInclusive<i64>,
-    /// As many rows as count in the end.
+    /// The number of rows that the result needs.
     wanted: usize,
-    most: Most,
+    most: MemoryLimits,
     times: Vec<i64>,
     /// Rows of everything that is read directly.
     cells: Vec<Value>,
-    /// What `cells` weigh.
+    /// The memory of `cells`.
     bytes: usize,
 }
 
-impl Found<'_> {
+impl Collector<'_> {
     /// Reads series; `open` as in [`Member`](crate::run::group::Member).
-    fn read(&mut self, bound: &Bound<'_>, series: &[usize], open: bool) -> Result<(), QueryError> {
+    fn read(
+        &mut self,
+        bound: &BoundTable<'_>,
+        series: &[usize],
+        open: bool,
+    ) -> Result<(), QueryError> {
         let query = self.query;
         // Rows that only have a field of the condition do not count.
         let is_shown = |field: usize| {
             query
                 .direct
                 .iter()
-                .any(|read| matches!(bound.places[*read], Place::Field(at, _) if at == field))
+                .any(|read| matches!(bound.places[*read], Binding::Field(at, _) if at == field))
         };
         let exact = !open && (0..bound.fields.len()).all(is_shown);
         let limited = self.wanted != usize::MAX;
@@ -118,7 +122,7 @@ impl Found<'_> {
         }
         if limited && self.times.len() >= self.wanted {
             self.sort();
-            self.bytes = weight(&self.cells);
+            self.bytes = memory_bytes(&self.cells);
             if let Some(last) = self.times.last() {
                 self.range = match query.descending {
                     true => *last..=*self.range.end(),
@@ -129,7 +133,7 @@ impl Found<'_> {
         Ok(())
     }
 
-    /// Takes rows of a series that has had some already. Gives back how many.
+    /// Collects rows of a series that has contributed `before` already. Returns how many.
     fn take(&mut self, rows: &Rows<'_>, open: bool, before: usize) -> usize {
         let query = self.query;
         let passes = open.then(|| query.filter.rows(rows));
@@ -137,7 +141,7 @@ impl Found<'_> {
         let fields = query.direct.iter().filter(is_field);
         let fields: Vec<&Column<'_>> = fields.map(|read| &rows.columns[*read]).collect();
         let shown = query.direct.iter().map(|read| match rows.bound.places[*read] {
-            Place::Tag(_) => Shown::Everywhere(rows.value(*read, 0)),
+            Binding::Tag(_) => Shown::Everywhere(rows.value(*read, 0)),
             _ => Shown::Column(&rows.columns[*read]),
         });
         let shown: Vec<Shown<'_>> = shown.collect();
@@ -158,12 +162,11 @@ impl Found<'_> {
                 }));
             }
         }
-        self.bytes += weight(&self.cells[known.1..]);
+        self.bytes += memory_bytes(&self.cells[known.1..]);
         self.times.len() - known.0
     }
 
-    /// The places of the rows of all series in the order of the answer, without those that are too
-    /// many.
+    /// The indices of the rows of all series in result order, up to the limit.
     fn order(&self) -> Vec<usize> {
         let (times, descending) = (&self.times, self.query.descending);
         let sorted = if descending { times.is_sorted_by(|a, b| a >= b) } else { times.is_sorted() };
@@ -177,7 +180,7 @@ impl Found<'_> {
         order
     }
 
-    /// Puts the rows in order and drops those that are too many.
+    /// Sorts the rows, and drops those beyond the limit.
     fn sort(&mut self) {
         let (order, width) = (self.order(), self.query.direct.len());
         let mut cells = Vec::with_capacity(order.len() * width);
@@ -189,7 +192,7 @@ impl Found<'_> {
     }
 }
 
-/// What a column shows of the rows of one series.
+/// The values of a result column for one series.
 enum Shown<'a> {
     /// The value of a tag.
     Everywhere(Value),

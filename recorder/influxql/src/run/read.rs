@@ -1,4 +1,4 @@
-//! The rows of a table under the names and in the types that a query wants.
+//! Binds a query's names and types to the columns of a table.
 
 use std::ops::RangeInclusive;
 
@@ -7,40 +7,38 @@ use crate::plan::input::Kind;
 use crate::source::{Cells, Chunk, Column, Summary, Table};
 use crate::value::{FieldType, Value};
 
-/// Where a value comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum Binding {
     /// The table does not have it.
     Nothing,
     /// A tag's number.
     Tag(usize),
-    /// A column of the chunks, and the type it has to become.
+    /// A column of the chunks, and the type to cast it to.
     Field(usize, Option<FieldType>),
 }
 
-/// A table with the places of everything that a query reads.
-pub(crate) struct Bound<'t> {
+/// A table with the bindings of everything that a query reads.
+pub(crate) struct BoundTable<'t> {
     pub table: &'t dyn Table,
-    pub places: Vec<Place>,
+    pub places: Vec<Binding>,
     /// The fields to scan.
     pub fields: Vec<usize>,
     /// Whether they are all that is read, in this order and in their own types.
     plain: bool,
-    /// It holds the rows of a subquery: these may call a column a tag, and they have had their
-    /// times checked.
+    /// It holds the rows of a subquery: these may treat a column as a tag, and their times are already checked.
     pub inner: bool,
 }
 
-impl<'t> Bound<'t> {
+impl<'t> BoundTable<'t> {
     pub fn new(table: &'t dyn Table, reads: &[Read], inner: bool) -> Self {
         let mut fields = Vec::new();
-        let places: Vec<Place> =
+        let places: Vec<Binding> =
             reads.iter().map(|read| place(table, read, inner, &mut fields)).collect();
-        let plain = (0..).zip(&places).all(|(at, place)| *place == Place::Field(at, None));
+        let plain = (0..).zip(&places).all(|(at, place)| *place == Binding::Field(at, None));
         Self { table, places, fields, plain, inner }
     }
 
-    /// What the table knows of a series without reading it.
+    /// The table's summary of a series.
     pub fn summary(
         &self,
         series: usize,
@@ -48,12 +46,12 @@ impl<'t> Bound<'t> {
         times: &RangeInclusive<i64>,
     ) -> Option<Summary> {
         match self.places[read] {
-            Place::Field(at, None) => self.table.summary(series, self.fields[at], times),
+            Binding::Field(at, None) => self.table.summary(series, self.fields[at], times),
             _ => None,
         }
     }
 
-    /// Hands over a chunk with a column for everything that is read.
+    /// Passes on a chunk with a column for everything that is read.
     pub fn rows<R>(
         &self,
         series: usize,
@@ -69,16 +67,16 @@ impl<'t> Bound<'t> {
             .places
             .iter()
             .map(|place| match place {
-                Place::Field(at, Some(to)) => cast(&chunk.columns[*at].cells, *to),
+                Binding::Field(at, Some(to)) => cast(&chunk.columns[*at].cells, *to),
                 _ => None,
             })
             .collect();
-        // A tag of a subquery can stand in a function.
+        // A tag of a subquery can be the argument of a function.
         let texts: Vec<Vec<&str>> = self
             .places
             .iter()
             .map(|place| match place {
-                Place::Tag(tag) if self.inner => {
+                Binding::Tag(tag) if self.inner => {
                     vec![self.table.tag(series, *tag); chunk.times.len()]
                 }
                 _ => Vec::new(),
@@ -89,12 +87,12 @@ impl<'t> Bound<'t> {
             .iter()
             .enumerate()
             .map(|(i, place)| match place {
-                Place::Field(at, None) => chunk.columns[*at],
-                Place::Field(at, Some(_)) => match &numbers[i] {
+                Binding::Field(at, None) => chunk.columns[*at],
+                Binding::Field(at, Some(_)) => match &numbers[i] {
                     Some(numbers) => Column { cells: numbers.cells(), ..chunk.columns[*at] },
                     None => NOTHING,
                 },
-                Place::Tag(_) if self.inner => {
+                Binding::Tag(_) if self.inner => {
                     Column { cells: Cells::String(&texts[i]), valid: None }
                 }
                 _ => NOTHING,
@@ -106,7 +104,7 @@ impl<'t> Bound<'t> {
 
 /// Some rows of one series.
 pub(crate) struct Rows<'a> {
-    pub bound: &'a Bound<'a>,
+    pub bound: &'a BoundTable<'a>,
     pub series: usize,
     pub times: &'a [i64],
     /// For everything that is read; tags of stored tables have none.
@@ -114,10 +112,10 @@ pub(crate) struct Rows<'a> {
 }
 
 impl Rows<'_> {
-    /// A value, of a tag as well. One that is missing is no text.
+    /// The value of a field or tag. A missing tag is null, not an empty string.
     pub fn value(&self, read: usize, row: usize) -> Value {
         match self.bound.places[read] {
-            Place::Tag(tag) => match self.bound.table.tag(self.series, tag) {
+            Binding::Tag(tag) => match self.bound.table.tag(self.series, tag) {
                 "" => Value::Null,
                 text => Value::from(text),
             },
@@ -126,31 +124,31 @@ impl Rows<'_> {
     }
 }
 
-fn place(table: &dyn Table, read: &Read, inner: bool, fields: &mut Vec<usize>) -> Place {
+fn place(table: &dyn Table, read: &Read, inner: bool, fields: &mut Vec<usize>) -> Binding {
     let tag = || {
         let tag = table.tags().iter().position(|tag| *tag == read.name);
-        tag.map_or(Place::Nothing, Place::Tag)
+        tag.map_or(Binding::Nothing, Binding::Tag)
     };
     let wanted = match read.kind {
         Some(Kind::Field(kind)) => kind,
         Some(Kind::Tag) if inner => FieldType::String,
         Some(Kind::Tag) => return tag(),
-        None => return Place::Nothing,
+        None => return Binding::Nothing,
     };
     let found = table.fields().binary_search_by(|field| field.name.as_str().cmp(&read.name));
-    let Ok(field) = found else { return if inner { tag() } else { Place::Nothing } };
+    let Ok(field) = found else { return if inner { tag() } else { Binding::Nothing } };
     let kind = table.fields()[field].kind;
     if kind != wanted && !(kind.is_number() && wanted.is_number()) {
-        return Place::Nothing;
+        return Binding::Nothing;
     }
     let at = fields.iter().position(|known| *known == field).unwrap_or_else(|| {
         fields.push(field);
         fields.len() - 1
     });
-    Place::Field(at, (kind != wanted).then_some(wanted))
+    Binding::Field(at, (kind != wanted).then_some(wanted))
 }
 
-/// Numbers in another type.
+/// Numbers cast to another type.
 enum Numbers {
     Float(Vec<f64>),
     Integer(Vec<i64>),

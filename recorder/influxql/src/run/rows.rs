@@ -1,4 +1,4 @@
-//! Rows of an answer: what is missing is filled, then the columns are calculated.
+//! Builds the rows of a result: fills gaps, and then evaluates the columns.
 
 use crate::plan::Query;
 use crate::run::fill::plain;
@@ -6,13 +6,12 @@ use crate::run::fold::Point;
 use crate::statement::Fill;
 use crate::value::Value;
 
-/// Calculates the columns of a group's rows, one after the other.
+/// Evaluates the columns of a group's rows, one after the other.
 pub(super) struct Writer<'q> {
     query: &'q Query<'q>,
-    /// What the formulas use: the functions, then the fields and tags beside them.
+    /// The inputs of the formulas: the functions, then the fields and tags beside them.
     symbols: Vec<Value>,
-    /// The places of the columns among the symbols, if they are nothing but different symbols and
-    /// nothing is filled.
+    /// The indices of the columns among the symbols, if they are only distinct symbols and nothing is filled.
     plain: Option<Vec<usize>>,
     /// One row after the other, each with its time first.
     pub cells: Vec<Value>,
@@ -29,7 +28,6 @@ impl<'q> Writer<'q> {
         Self { query, symbols, plain, cells: Vec::new() }
     }
 
-    /// Makes room for so many rows.
     pub fn reserve(&mut self, rows: usize) {
         self.cells.reserve_exact(rows * (self.query.columns.len() + 1));
     }
@@ -55,7 +53,7 @@ impl<'q> Writer<'q> {
             return;
         }
         match self.query.fill {
-            // The value of the row before stays.
+            // The previous row's value stays.
             Fill::Previous => {}
             Fill::Number(number) => {
                 let number = plain(number);
@@ -79,7 +77,7 @@ impl<'q> Writer<'q> {
     }
 }
 
-/// What is no number is nothing.
+/// NaN and infinities become null.
 fn finite(value: Value) -> Value {
     match value {
         Value::Float(value) if !value.is_finite() => Value::Null,

@@ -1,32 +1,35 @@
-//! Answers a `SELECT`, group by group.
+//! Executes a `SELECT`, group by group.
 
-use crate::answer::Series;
 use crate::error::QueryError;
 use crate::plan::Query;
 use crate::plan::input::Input;
-use crate::plan::times::Times;
+use crate::plan::times::TimeRange;
+use crate::result::Series;
 use crate::run::calls::{extended, values};
-use crate::run::chosen::has_rows;
-use crate::run::group::{Group, Opened, groups};
-use crate::run::inner::Inner;
+use crate::run::group::{Group, OpenTable, groups};
 use crate::run::raw;
-use crate::run::read::Bound;
+use crate::run::read::BoundTable;
 use crate::run::rows::join;
+use crate::run::series::has_rows;
+use crate::run::subquery::SubqueryTable;
 use crate::value::Value;
 
-/// What the query around a subquery adds to it.
-pub(super) struct Around<'a> {
-    pub times: Times,
+/// What the outer query imposes on a subquery.
+pub(super) struct OuterQuery<'a> {
+    pub times: TimeRange,
     /// Tags to group by, too.
     pub by: &'a [String],
-    /// How many rows there may be.
+    /// The limit on rows.
     pub most: usize,
-    /// How many bytes they may take.
+    /// The limit on bytes.
     pub bytes: usize,
 }
 
-/// The series of an answer; each row begins with its time.
-pub(super) fn select(query: &Query<'_>, around: &Around<'_>) -> Result<Vec<Series>, QueryError> {
+/// The series of a result; each row begins with its time.
+pub(super) fn select(
+    query: &Query<'_>,
+    around: &OuterQuery<'_>,
+) -> Result<Vec<Series>, QueryError> {
     let times = query.times.and(around.times);
     let raw = query.calls.is_empty();
     let nothing = raw && query.direct.iter().all(|read| query.reads[*read].kind.is_none());
@@ -47,16 +50,16 @@ pub(super) fn select(query: &Query<'_>, around: &Around<'_>) -> Result<Vec<Serie
     let inner = subqueries(query, read, &by, around)?;
     let stored = query.inputs.iter().filter_map(|input| match input {
         Input::Table { name, table } => {
-            let bound = Bound::new(&**table, &query.reads, false);
-            Some(Opened { name: name.clone(), bound })
+            let bound = BoundTable::new(&**table, &query.reads, false);
+            Some(OpenTable { name: name.clone(), bound })
         }
         Input::Query(_) => None,
     });
-    let inner = inner.iter().map(|(name, table)| Opened {
+    let inner = inner.iter().map(|(name, table)| OpenTable {
         name: name.clone(),
-        bound: Bound::new(table, &query.reads, true),
+        bound: BoundTable::new(table, &query.reads, true),
     });
-    let opened: Vec<Opened<'_>> = stored.chain(inner).collect();
+    let opened: Vec<OpenTable<'_>> = stored.chain(inner).collect();
 
     let mut series = Vec::new();
     let (mut rows, mut bytes) = (0, 0);
@@ -72,7 +75,7 @@ pub(super) fn select(query: &Query<'_>, around: &Around<'_>) -> Result<Vec<Serie
         let most = around.most - rows;
         let cells = match raw {
             true => {
-                let most = raw::Most { rows: most, bytes: around.bytes - bytes };
+                let most = raw::MemoryLimits { rows: most, bytes: around.bytes - bytes };
                 raw::rows(query, &opened, &group, times.range(), most)?
             }
             false => {
@@ -101,11 +104,11 @@ pub(super) fn select(query: &Query<'_>, around: &Around<'_>) -> Result<Vec<Serie
         if rows > around.most {
             return Err(QueryError::TooLarge { most: around.most });
         }
-        bytes += weight(&cells);
+        bytes += memory_bytes(&cells);
         if bytes > around.bytes {
             return Err(QueryError::TooLong { most: around.bytes });
         }
-        series.push(answer(query, &by, group, cells));
+        series.push(group_rows(query, &by, group, cells));
     }
     if query.descending {
         series.reverse();
@@ -113,13 +116,13 @@ pub(super) fn select(query: &Query<'_>, around: &Around<'_>) -> Result<Vec<Serie
     Ok(series)
 }
 
-/// The bytes of some values with their texts.
-pub(super) fn weight(values: &[Value]) -> usize {
+/// The memory of some values, including their strings.
+pub(super) fn memory_bytes(values: &[Value]) -> usize {
     let text = |value: &Value| if let Value::Text(text) = value { text.len() } else { 0 };
     size_of_val(values) + values.iter().map(text).sum::<usize>()
 }
 
-fn answer(query: &Query<'_>, by: &[String], group: Group, values: Vec<Value>) -> Series {
+fn group_rows(query: &Query<'_>, by: &[String], group: Group, values: Vec<Value>) -> Series {
     let names = query.columns.iter().map(|column| column.name.clone());
     Series {
         name: Some(group.name),
@@ -129,17 +132,17 @@ fn answer(query: &Query<'_>, by: &[String], group: Group, values: Vec<Value>) ->
     }
 }
 
-/// The answers of the subqueries, as one table for each measurement in them.
+/// The results of the subqueries, as one table for each measurement in them.
 fn subqueries(
     query: &Query<'_>,
-    times: Times,
+    times: TimeRange,
     by: &[String],
-    around: &Around<'_>,
-) -> Result<Vec<(String, Inner)>, QueryError> {
+    around: &OuterQuery<'_>,
+) -> Result<Vec<(String, SubqueryTable)>, QueryError> {
     let mut tables = Vec::new();
     for input in &query.inputs {
         let Input::Query(inner) = input else { continue };
-        let mut answer = select(inner, &Around { times, by, ..*around })?;
+        let mut answer = select(inner, &OuterQuery { times, by, ..*around })?;
         let mut tags = [&inner.by[..], by].concat();
         tags.sort_unstable();
         tags.dedup();
@@ -147,14 +150,17 @@ fn subqueries(
             let named =
                 answer.iter().take_while(|series| series.name.as_ref() == Some(&name)).count();
             let rest = answer.split_off(named);
-            tables.push((name, Inner::new(inner, &tags, std::mem::replace(&mut answer, rest))));
+            tables.push((
+                name,
+                SubqueryTable::new(inner, &tags, std::mem::replace(&mut answer, rest)),
+            ));
         }
     }
     Ok(tables)
 }
 
 /// Whether a group has rows in a range, whatever their fields.
-fn exists(opened: &[Opened<'_>], group: &Group, times: Times) -> Result<bool, QueryError> {
+fn exists(opened: &[OpenTable<'_>], group: &Group, times: TimeRange) -> Result<bool, QueryError> {
     for member in &group.members {
         for series in &member.series {
             if has_rows(opened[member.table].bound.table, *series, times)? {

@@ -1,11 +1,11 @@
-//! Answers `SHOW`.
+//! Executes `SHOW`.
 
 use std::collections::BTreeSet;
 
-use crate::answer::Series;
 use crate::error::QueryError;
+use crate::result::Series;
 use crate::run::Options;
-use crate::run::chosen::{Choice, Found, tables};
+use crate::run::series::{PolicyTable, SeriesPredicate, tables};
 use crate::source::{Source, Table};
 use crate::statement::{Keys, Listing, Show};
 use crate::value::Value;
@@ -28,7 +28,7 @@ pub(super) fn show(
         Listing::Policies => return policies(source),
         _ => {}
     }
-    let choice = Choice::new(show.condition.as_ref(), options.now)?;
+    let choice = SeriesPredicate::new(show.condition.as_ref(), options.now)?;
     let found = tables(source, &show.from)?;
     let mut answer = Vec::new();
     // Measurements and series are one list, all else is listed by measurement.
@@ -59,13 +59,13 @@ pub(super) fn show(
 /// The rows of one measurement.
 fn list(
     what: &Listing,
-    found: &Found<'_>,
-    choice: &Choice,
+    found: &PolicyTable<'_>,
+    choice: &SeriesPredicate,
     rows: &mut Rows,
 ) -> Result<(), QueryError> {
     let table = &*found.table;
     match what {
-        Listing::FieldKeys if found.is_beside => {}
+        Listing::FieldKeys if found.is_implicit_rollup => {}
         Listing::FieldKeys => {
             let field = |field: &crate::source::Field| {
                 vec![field.name.clone(), field.kind.name().to_owned()]
@@ -147,8 +147,8 @@ fn policies(source: &dyn Source) -> Result<Vec<Series>, QueryError> {
     for policy in source.policies().map_err(QueryError::Read)? {
         values.extend([
             Value::Text(policy.name.into()),
-            Value::Text(clock(policy.duration).into()),
-            Value::Text(clock(policy.shard_duration).into()),
+            Value::Text(go_duration(policy.duration).into()),
+            Value::Text(go_duration(policy.shard_duration).into()),
             Value::Integer(1),
             Value::Boolean(policy.default),
         ]);
@@ -158,7 +158,7 @@ fn policies(source: &dyn Source) -> Result<Vec<Series>, QueryError> {
 }
 
 /// A duration in whole seconds, as Go writes it: `168h0m0s`
-fn clock(ns: i64) -> String {
+fn go_duration(ns: i64) -> String {
     let seconds = ns / 1_000_000_000;
     match (seconds / 3600, seconds / 60 % 60, seconds % 60) {
         (0, 0, seconds) => format!("{seconds}s"),

@@ -1,9 +1,9 @@
-//! Windows of time: where they begin and end.
+//! The boundaries of time windows.
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-/// Windows of one length, one after the other, since 1970.
+/// Tumbling windows, aligned to the Unix epoch.
 #[derive(Clone, Debug)]
 pub(crate) struct Grid {
     every: i64,
@@ -23,7 +23,7 @@ impl Grid {
         self.every
     }
 
-    /// The window that a time is in: its first nanosecond, and that of the next one.
+    /// The window that contains a time: its inclusive start and exclusive end.
     pub fn around(&self, time: i64) -> (i64, i64) {
         let time = time.saturating_sub(self.offset);
         let Some(zone) = &self.zone else {
@@ -31,32 +31,32 @@ impl Grid {
             let start = time.saturating_sub(into).saturating_add(self.offset);
             return (start, start.saturating_add(self.every));
         };
-        let ahead = ahead(zone, time);
+        let ahead = utc_offset(zone, time);
         let into = time.saturating_add(ahead).rem_euclid(self.every);
-        // If clocks were changed since the start or will be before the end, these are moved by as
-        // much, unless the window is shorter than the change.
+        // If the UTC offset changes between the time and a boundary, the boundary moves by as much, unless the window
+        // is shorter than the change.
         let moved = |at: i64| {
-            let by = ahead - self::ahead(zone, at);
+            let by = ahead - self::utc_offset(zone, at);
             if by.abs() < self.every { by } else { 0 }
         };
         let mut start = time.saturating_sub(into);
         start = start.saturating_add(moved(start));
         let mut end = time.saturating_add(self.every - into);
         let by = moved(end);
-        if by > 0 || self::ahead(zone, end.saturating_add(by)) == ahead - by {
+        if by > 0 || self::utc_offset(zone, end.saturating_add(by)) == ahead - by {
             end = end.saturating_add(by);
         }
         (start.saturating_add(self.offset), end.saturating_add(self.offset))
     }
 }
 
-/// How far local time is ahead of UTC, in nanoseconds.
-fn ahead(zone: &TimeZone, time: i64) -> i64 {
+/// In nanoseconds.
+fn utc_offset(zone: &TimeZone, time: i64) -> i64 {
     Timestamp::from_nanosecond(i128::from(time))
         .map_or(0, |time| i64::from(zone.to_offset(time).seconds()) * 1_000_000_000)
 }
 
-/// The end of the rows that begin at `from` and are before `time`: found in steps that double.
+/// The end of the rows that begin at `from` and are before `time`, by exponential search.
 pub(crate) fn until(times: &[i64], from: usize, time: i64) -> usize {
     let mut step = 1;
     let mut low = from;

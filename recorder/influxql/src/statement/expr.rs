@@ -13,9 +13,9 @@ pub enum Expr {
     Literal(Literal),
     /// `/…/`
     Pattern(Pattern),
-    /// `function(…)`, the name in small letters.
+    /// `function(…)`, the name in lower case.
     Call(String, Vec<Expr>),
-    /// Two expressions and what is done with them.
+    /// A binary operation.
     Binary(Op, Box<Expr>, Box<Expr>),
 }
 
@@ -46,7 +46,7 @@ impl Expr {
         }
     }
 
-    /// Whether one of the expressions in it is such.
+    /// Whether any subexpression satisfies a test.
     pub(crate) fn any(&self, test: impl Fn(&Expr) -> bool) -> bool {
         let mut found = false;
         self.walk(&mut |expr| found |= test(expr));
@@ -63,7 +63,7 @@ pub struct Name {
     pub kind: Option<Type>,
 }
 
-/// What stands behind `::`.
+/// The annotation after `::`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Type {
     /// A tag, not a field of the same name.
@@ -79,7 +79,7 @@ pub enum Type {
 pub enum Literal {
     /// `42`
     Integer(i64),
-    /// A whole number beyond the signed ones.
+    /// An integer beyond the range of `i64`.
     Unsigned(u64),
     /// `4.2`
     Float(f64),
@@ -89,7 +89,7 @@ pub enum Literal {
     Boolean(bool),
     /// `10s`, in nanoseconds.
     Duration(i64),
-    /// Nanoseconds since 1970: `now()`, or a text where a time is wanted.
+    /// Nanoseconds since the Unix epoch: `now()`, or a string where a time is expected.
     Time(i64),
 }
 
@@ -115,9 +115,9 @@ impl Pattern {
         self.regex.as_str()
     }
 
-    /// The only texts that match, if the pattern lists them: `^(a|b)$`
+    /// The only strings that match, if the pattern lists them: `^(a|b)$`
     ///
-    /// Dashboards write the values of a variable so.
+    /// Dashboards write the values of a variable like this.
     pub(crate) fn texts(&self) -> Option<Vec<String>> {
         let inner = self.text.strip_prefix('^')?.strip_suffix('$')?;
         let listed = inner.strip_prefix('(').and_then(|inner| inner.strip_suffix(')'));
@@ -153,7 +153,7 @@ impl PartialEq for Pattern {
     }
 }
 
-/// What is done with two expressions.
+/// A binary operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Op {
     /// `OR`
@@ -219,7 +219,7 @@ impl Op {
         }
     }
 
-    /// Operators of a higher level bind first; those of one level from the left.
+    /// Its precedence: higher levels bind first. All operators are left-associative.
     pub(crate) fn level(self) -> usize {
         match self {
             Self::Or => 0,
@@ -230,7 +230,7 @@ impl Op {
         }
     }
 
-    /// Whether the result is true or false.
+    /// Whether the result is a boolean.
     pub fn is_condition(self) -> bool {
         self.level() <= 2
     }

@@ -1,4 +1,4 @@
-//! The syntax tree: what a statement says, before anybody knows whether it makes sense.
+//! The abstract syntax tree (AST), before any semantic check.
 
 mod expr;
 mod print;
@@ -27,23 +27,23 @@ pub enum Statement {
     DropDatabase(String),
     /// `CREATE RETENTION POLICY name ON database DURATION …`
     CreatePolicy {
-        /// Where.
+        /// The database.
         database: String,
-        /// What.
+        /// The policy.
         policy: NewPolicy,
     },
     /// `ALTER RETENTION POLICY name ON database DURATION … DEFAULT`
     AlterPolicy {
-        /// Where.
+        /// The database.
         database: String,
-        /// Which, and what changes.
+        /// The policy's name, and what changes.
         policy: NewPolicy,
     },
     /// `DROP RETENTION POLICY name ON database`
     DropPolicy {
-        /// Where.
+        /// The database.
         database: String,
-        /// Which.
+        /// The policy.
         name: String,
     },
     /// `DROP MEASUREMENT name`, in all retention policies.
@@ -55,9 +55,9 @@ pub enum Statement {
 }
 
 impl Statement {
-    /// The database it names, if it does. Else the caller's default counts.
+    /// The database that it names, if any. Otherwise the caller's default applies.
     ///
-    /// A statement reads one database: [`run`](crate::run) refuses one that names several.
+    /// A statement reads one database: [`run`](crate::run) rejects one that names several.
     pub fn database(&self) -> Option<&str> {
         self.databases().first().copied()
     }
@@ -86,7 +86,7 @@ impl Statement {
         self.effect() != Effect::Read
     }
 
-    /// What carrying it out would do. A server decides by this who may send it.
+    /// What executing it would do. A server authorizes it by this.
     pub fn effect(&self) -> Effect<'_> {
         // No wildcard: a new statement must be classified before it compiles.
         match self {
@@ -111,7 +111,7 @@ pub enum Effect<'a> {
     Read,
     /// It adds an empty database of this name, unless there is one.
     CreateDatabase(&'a str),
-    /// It deletes rows, or changes how long they are kept. This has its keywords.
+    /// It deletes rows, or changes their retention. Holds the statement's keywords.
     Alter(&'static str),
 }
 
@@ -120,7 +120,7 @@ pub enum Effect<'a> {
 pub struct NewPolicy {
     /// Empty if none is given.
     pub name: String,
-    /// Nanoseconds. 0: for ever. `None` if it is not given.
+    /// Nanoseconds; 0 is unlimited. `None` if it is not given.
     pub duration: Option<i64>,
     /// Nanoseconds, if given.
     pub shard_duration: Option<i64>,
@@ -144,7 +144,7 @@ pub struct Measurement {
     pub database: Option<String>,
     /// The retention policy, if it is named.
     pub policy: Option<String>,
-    /// Which.
+    /// The name or the pattern.
     pub which: Which,
 }
 
@@ -158,7 +158,7 @@ pub enum Which {
 }
 
 impl Which {
-    /// Whether a name is meant.
+    /// Whether a name matches.
     pub fn matches(&self, name: &str) -> bool {
         match self {
             Self::Name(wanted) => wanted == name,
@@ -223,28 +223,28 @@ pub enum Origin {
     Select(Box<Select>),
 }
 
-/// What stands in a row where nothing was found.
+/// The value of an empty window.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub enum Fill {
-    /// Nothing; counts are 0.
+    /// Null; counts are 0.
     #[default]
     Null,
     /// Windows without values are left out.
     None,
     /// A number.
     Number(Number),
-    /// The value before.
+    /// The previous value.
     Previous,
-    /// A value on the line between the neighbours.
+    /// Linear interpolation between the neighbours.
     Linear,
 }
 
 /// The number in `fill(…)`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Number {
-    /// A whole one.
+    /// An integer.
     Integer(i64),
-    /// Any.
+    /// A float.
     Float(f64),
 }
 
@@ -260,7 +260,7 @@ pub enum Order {
 /// `SHOW …`
 #[derive(Clone, Debug, PartialEq)]
 pub struct Show {
-    /// What.
+    /// What is listed.
     pub what: Listing,
     /// `ON …`
     pub database: Option<String>,
@@ -308,7 +308,7 @@ pub enum Keys {
 }
 
 impl Keys {
-    /// Whether a tag is meant.
+    /// Whether a tag is selected.
     pub fn contains(&self, tag: &str) -> bool {
         match self {
             Self::In(tags) => tags.iter().any(|wanted| wanted == tag),

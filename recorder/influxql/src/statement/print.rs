@@ -1,4 +1,4 @@
-//! Expressions as text, for messages and to recognise what is asked twice.
+//! Formats expressions, for messages and to detect duplicate calls.
 
 use std::fmt::{self, Display, Formatter, Write};
 

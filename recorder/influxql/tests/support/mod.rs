@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value as Json, json};
-use tidewire_influxql::answer::{Answer, json};
+use tidewire_influxql::result::{QueryResult, json};
 use tidewire_influxql::{
     Options, Parameters, QueryError, Statement, affected, parse_with, run as answer,
 };
@@ -30,7 +30,7 @@ pub trait Database {
     fn take(&mut self, policy: &str, lines: Vec<Line>);
 
     /// Answers a statement or carries it out.
-    fn run(&mut self, statement: &Statement, options: &Options) -> Result<Answer, QueryError>;
+    fn run(&mut self, statement: &Statement, options: &Options) -> Result<QueryResult, QueryError>;
 
     fn write(&mut self, policy: &str, text: &str, precision: &str) {
         let unit = match precision {
@@ -87,7 +87,7 @@ impl Server {
         statement: &Statement,
         view: &View,
         options: &Options,
-    ) -> Result<Answer, QueryError> {
+    ) -> Result<QueryResult, QueryError> {
         match statement {
             Statement::CreatePolicy { policy, .. } => self.store.policies.push(policy.name.clone()),
             Statement::CreateDatabase { .. } | Statement::DropDatabase(_) => {}
@@ -98,7 +98,7 @@ impl Server {
                 }
             }
         }
-        Ok(Answer::default())
+        Ok(QueryResult::default())
     }
 }
 
@@ -108,7 +108,7 @@ impl Database for Server {
         self.store.write(policy, lines, now());
     }
 
-    fn run(&mut self, statement: &Statement, options: &Options) -> Result<Answer, QueryError> {
+    fn run(&mut self, statement: &Statement, options: &Options) -> Result<QueryResult, QueryError> {
         let new = || Rc::new(self.store.view(self.chunk, self.summaries));
         let view = self.view.take().unwrap_or_else(new);
         if statement.is_change() {

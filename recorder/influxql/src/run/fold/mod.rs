@@ -1,28 +1,28 @@
-//! Functions of a window: they take rows as slices and keep what they need of them.
+//! Accumulators for aggregates and selectors: they consume slices of rows, and keep a state for each window.
 
-mod best;
-mod choose;
-mod keep;
+mod collect;
+mod distinct;
 mod number;
+mod percentile;
+mod selector;
 mod sketched;
-mod sorted;
 mod spread;
-mod tally;
-mod total;
+mod sum;
+mod top_n;
 
 use std::ops::Range;
 
-use crate::plan::node::Fold;
+use crate::plan::node::Aggregate;
 use crate::run::read::Rows;
 use crate::source::{Column, Summary};
 use crate::value::{FieldType, Value};
 
-/// One value and where it comes from.
+/// One value and its time.
 #[derive(Clone, Debug)]
 pub(crate) struct Point {
     pub time: i64,
     pub value: Value,
-    /// The columns beside it, if it was picked.
+    /// The other columns of a selected row.
     pub beside: Box<[Value]>,
 }
 
@@ -34,11 +34,11 @@ impl Point {
 
 /// Rows of one series that are in one window.
 pub(crate) struct Part<'a> {
-    /// The column to fold.
+    /// The column to aggregate.
     pub column: Column<'a>,
     pub rows: &'a Rows<'a>,
     pub range: Range<usize>,
-    /// The columns to keep beside a picked row.
+    /// The columns to keep with a selected row.
     pub beside: &'a [usize],
 }
 
@@ -63,7 +63,7 @@ impl Part<'_> {
         self.present().next().is_some()
     }
 
-    /// A row that is picked.
+    /// A selected row.
     fn pick(&self, row: usize) -> Point {
         Point {
             time: self.rows.times[row],
@@ -73,20 +73,20 @@ impl Part<'_> {
     }
 }
 
-/// A function with a state for each window. Windows are numbered as they are found.
-pub(crate) trait Folder {
-    /// Takes rows. Those of a series come in the order of time.
+/// A function with a state for each window. Windows are numbered in order of discovery.
+pub(crate) trait Accumulator {
+    /// Consumes rows. Those of a series come in time order.
     fn take(&mut self, window: usize, part: &Part<'_>);
 
-    /// Takes what is known of a series without its rows. Only if [`Fold::is_summed`] or [`Fold::is_sketched`].
+    /// Consumes the summary of a series. Only if [`Aggregate::is_summed`] or [`Aggregate::is_sketched`].
     fn summary(&mut self, _window: usize, _summary: &Summary) {}
 
-    /// Whether a summary changes what a window has picked, so that the picked row is wanted.
+    /// Whether a summary would change a window's selection, so that the row itself is needed.
     fn improves(&self, _window: usize, _summary: &Summary) -> bool {
         true
     }
 
-    /// How many rows are held in memory, or as much as that.
+    /// Its memory, measured in rows.
     fn held(&self) -> usize {
         0
     }
@@ -95,7 +95,7 @@ pub(crate) trait Folder {
     fn points(&mut self, window: usize, start: i64, out: &mut Vec<Point>);
 }
 
-impl Fold {
+impl Aggregate {
     /// Whether summaries of series are all it needs.
     pub fn is_summed(&self) -> bool {
         matches!(
@@ -111,49 +111,49 @@ impl Fold {
         )
     }
 
-    /// Whether it can do with a sketch where rows have gone.
+    /// Whether it can use a sketch where rows have expired.
     pub fn is_sketched(&self) -> bool {
         matches!(self, Self::Median | Self::Percentile(_))
     }
 
-    /// Whether it picks a row by its time.
+    /// Whether it selects a row by its time.
     pub fn is_end(&self) -> bool {
         matches!(self, Self::First | Self::Last)
     }
 
-    /// An empty state for values of a type.
-    pub fn start(&self, kind: FieldType) -> Box<dyn Folder> {
+    /// Creates the accumulator for values of a type.
+    pub fn start(&self, kind: FieldType) -> Box<dyn Accumulator> {
         match self {
-            Self::Count | Self::Mean | Self::Sum => Box::new(total::Total::new(self.clone(), kind)),
+            Self::Count | Self::Mean | Self::Sum => Box::new(sum::Total::new(self.clone(), kind)),
             Self::Sketch => Box::new(sketched::Sketched::default()),
             Self::Spread => Box::new(spread::Spread::default()),
             Self::Stddev => Box::new(spread::Deviation::default()),
             Self::First | Self::Last | Self::Max | Self::Min => {
-                Box::new(choose::Choose::new(self.clone()))
+                Box::new(selector::Selector::new(self.clone()))
             }
             Self::CountDistinct | Self::Distinct | Self::Mode => {
-                Box::new(tally::Tally::new(self.clone()))
+                Box::new(distinct::Tally::new(self.clone()))
             }
             Self::Median | Self::Percentile(_) => match kind {
-                FieldType::Integer => Box::new(sorted::Sorted::<i64>::new(self.clone())),
-                FieldType::Unsigned => Box::new(sorted::Sorted::<u64>::new(self.clone())),
-                _ => Box::new(sorted::Sorted::<f64>::new(self.clone())),
+                FieldType::Integer => Box::new(percentile::Sorted::<i64>::new(self.clone())),
+                FieldType::Unsigned => Box::new(percentile::Sorted::<u64>::new(self.clone())),
+                _ => Box::new(percentile::Sorted::<f64>::new(self.clone())),
             },
-            Self::Best { greatest, count, by } => match kind {
-                FieldType::Integer => Box::new(best::Best::<i64>::new(*greatest, *count, by)),
-                FieldType::Unsigned => Box::new(best::Best::<u64>::new(*greatest, *count, by)),
-                _ => Box::new(best::Best::<f64>::new(*greatest, *count, by)),
+            Self::TopN { greatest, count, by } => match kind {
+                FieldType::Integer => Box::new(top_n::TopN::<i64>::new(*greatest, *count, by)),
+                FieldType::Unsigned => Box::new(top_n::TopN::<u64>::new(*greatest, *count, by)),
+                _ => Box::new(top_n::TopN::<f64>::new(*greatest, *count, by)),
             },
         }
     }
 }
 
-/// All rows as they are, in the order of time.
-pub(crate) fn all() -> Box<dyn Folder> {
-    Box::new(keep::Keep::default())
+/// All rows unchanged, in time order.
+pub(crate) fn all() -> Box<dyn Accumulator> {
+    Box::new(collect::Collect::default())
 }
 
-/// The state of a window, made if it is new.
+/// The state of a window, created on first use.
 fn state<T: Default + Clone>(states: &mut Vec<T>, window: usize) -> &mut T {
     if states.len() <= window {
         states.resize(window + 1, T::default());

@@ -1,4 +1,4 @@
-//! Numbers of three types, handled alike.
+//! A common trait for the three numeric types.
 
 use std::cmp::Ordering;
 
@@ -17,7 +17,7 @@ pub(crate) trait Number: Copy + Default + PartialOrd + 'static {
     /// The closest number of this type.
     fn near(number: f64) -> Self;
 
-    /// The middle between this and a greater number.
+    /// The midpoint between this and a greater number.
     fn middle(self, greater: Self) -> f64;
 
     /// NaN is the greatest.

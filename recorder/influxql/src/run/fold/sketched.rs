@@ -1,6 +1,6 @@
-//! Where the numbers of a window lie, for percentiles later on.
+//! Builds a quantile sketch of each window, for later percentiles.
 
-use crate::run::fold::{Folder, Part, Point, state};
+use crate::run::fold::{Accumulator, Part, Point, state};
 use crate::sketch::Sketch;
 use crate::value::Value;
 
@@ -10,7 +10,7 @@ pub(super) struct Sketched {
     windows: Vec<Sketch>,
 }
 
-impl Folder for Sketched {
+impl Accumulator for Sketched {
     fn take(&mut self, window: usize, part: &Part<'_>) {
         let sketch = state(&mut self.windows, window);
         sketch.extend(part.present().filter_map(|row| part.column.get(row).as_f64()));

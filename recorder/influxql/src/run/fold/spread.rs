@@ -1,13 +1,13 @@
 //! Spread and standard deviation.
 
 use crate::formula::binary;
-use crate::run::fold::choose::extreme;
-use crate::run::fold::{Folder, Part, Point, state};
+use crate::run::fold::selector::extreme;
+use crate::run::fold::{Accumulator, Part, Point, state};
 use crate::source::Summary;
 use crate::statement::Op;
 use crate::value::Value;
 
-/// The difference between the greatest and the least value of each window.
+/// The difference between the maximum and the minimum of each window.
 #[derive(Default)]
 pub(super) struct Spread {
     windows: Vec<Option<(Value, Value)>>,
@@ -31,7 +31,7 @@ impl Spread {
     }
 }
 
-impl Folder for Spread {
+impl Accumulator for Spread {
     fn take(&mut self, window: usize, part: &Part<'_>) {
         if let (Some(least), Some(greatest)) = (extreme(part, false), extreme(part, true)) {
             self.widen(window, part.column.get(least), part.column.get(greatest));
@@ -59,11 +59,11 @@ pub(super) struct Deviation {
 struct Moments {
     count: f64,
     mean: f64,
-    /// The sum of the squares of what the values differ from their mean.
+    /// The sum of squared deviations from the mean.
     squares: f64,
 }
 
-impl Folder for Deviation {
+impl Accumulator for Deviation {
     fn take(&mut self, window: usize, part: &Part<'_>) {
         let values = || part.present().filter_map(|row| part.column.get(row).as_f64());
         let count = values().count() as f64;
@@ -72,7 +72,7 @@ impl Folder for Deviation {
         }
         let mean = values().sum::<f64>() / count;
         let squares: f64 = values().map(|value| (value - mean).powi(2)).sum();
-        // Two groups of numbers joined, after Chan, Golub and LeVeque.
+        // The pairwise update of Chan, Golub and LeVeque.
         let all = state(&mut self.windows, window);
         let apart = mean - all.mean;
         let both = all.count + count;
@@ -83,7 +83,7 @@ impl Folder for Deviation {
 
     fn points(&mut self, window: usize, start: i64, out: &mut Vec<Point>) {
         let Some(all) = self.windows.get(window).filter(|all| all.count > 0.0) else { return };
-        // One value deviates from nothing: 0 / 0.
+        // Undefined for one value: 0 / 0.
         let variance = if all.count < 2.0 { f64::NAN } else { all.squares / (all.count - 1.0) };
         out.push(Point::new(start, Value::Float(variance.sqrt())));
     }

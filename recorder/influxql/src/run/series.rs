@@ -1,32 +1,32 @@
-//! Series chosen by tags and time, for statements that list or delete them.
+//! Selects series by tags and time, for statements that list or delete them.
 
 use crate::error::QueryError;
 use crate::plan::constant::Clock;
-use crate::plan::times::{Times, split};
+use crate::plan::times::{TimeRange, split};
 use crate::run::filter::Filter;
 use crate::run::group::matching;
-use crate::run::read::Bound;
+use crate::run::read::BoundTable;
 use crate::source::{Scan, Source, Table};
 use crate::statement::{Expr, Measurement, Name, Op, Type};
 
 /// A condition on tags and time.
-pub(super) struct Choice {
-    pub times: Times,
+pub(super) struct SeriesPredicate {
+    pub times: TimeRange,
     pub tags: Option<Expr>,
 }
 
-impl Choice {
+impl SeriesPredicate {
     pub fn new(condition: Option<&Expr>, now: i64) -> Result<Self, QueryError> {
         let (times, rest) = split(condition, Clock { now, zone: None })?;
         Ok(Self { times, tags: rest })
     }
 
-    /// Whether it chooses at all.
+    /// Whether it selects everything.
     pub fn is_open(&self) -> bool {
-        self.tags.is_none() && self.times == Times::default()
+        self.tags.is_none() && self.times == TimeRange::default()
     }
 
-    /// Refuses a condition on a field.
+    /// Rejects a condition on a field.
     pub fn check(&self, table: &dyn Table) -> Result<(), QueryError> {
         let Some(condition) = &self.tags else { return Ok(()) };
         let mut field = None;
@@ -48,7 +48,7 @@ impl Choice {
         Ok(())
     }
 
-    /// The series of a table that have such tags, and rows in the range.
+    /// The series of a table that match, and have rows in the range.
     pub fn series(&self, table: &dyn Table) -> Result<Vec<usize>, QueryError> {
         table.prepare(&self.times.range()).map_err(QueryError::Read)?;
         let Some(condition) = &self.tags else {
@@ -57,15 +57,15 @@ impl Choice {
         self.check(table)?;
         let mut reads = Vec::new();
         let filter = Filter::new(Some(&as_tags(condition)), &mut reads);
-        let bound = Bound::new(table, &reads, false);
+        let bound = BoundTable::new(table, &reads, false);
         let alive = table.alive();
         let series = matching(&filter, &bound).into_iter().map(|(series, _)| series);
-        // An index also knows series whose rows are gone.
+        // An index also lists series whose rows are gone.
         self.alive(table, series.filter(|series| alive.binary_search(series).is_ok()).collect())
     }
 
-    /// Whether a measurement is meant. Unlike a series it fits `tag != 'a'` only if it has the tag,
-    /// and in none of its series this value.
+    /// Whether a measurement matches. Unlike a series, it matches `tag != 'a'` only if it has the tag, and none of its
+    /// series has this value.
     pub fn measurement(&self, table: &dyn Table) -> Result<bool, QueryError> {
         let all = Self { times: self.times, tags: None };
         Ok(match &self.tags {
@@ -91,7 +91,7 @@ impl Choice {
 
     /// Those that have rows in the range.
     fn alive(&self, table: &dyn Table, mut series: Vec<usize>) -> Result<Vec<usize>, QueryError> {
-        if self.times != Times::default() {
+        if self.times != TimeRange::default() {
             let mut alive = Vec::with_capacity(series.len());
             for series in series {
                 if has_rows(table, series, self.times)? {
@@ -105,7 +105,11 @@ impl Choice {
 }
 
 /// Whether a series has rows in a range, whatever their fields.
-pub(super) fn has_rows(table: &dyn Table, series: usize, times: Times) -> Result<bool, QueryError> {
+pub(super) fn has_rows(
+    table: &dyn Table,
+    series: usize,
+    times: TimeRange,
+) -> Result<bool, QueryError> {
     let fields: Vec<usize> = (0..table.fields().len()).collect();
     let mut found = false;
     let scan = Scan {
@@ -137,19 +141,19 @@ fn as_tags(expr: &Expr) -> Expr {
 }
 
 /// A measurement in one retention policy.
-pub(super) struct Found<'s> {
+pub(super) struct PolicyTable<'s> {
     pub policy: String,
     pub name: String,
-    /// Whether it is a rollup that nobody has named.
-    pub is_beside: bool,
+    /// Whether it is a rollup that the statement does not name.
+    pub is_implicit_rollup: bool,
     pub table: Box<dyn Table + 's>,
 }
 
-/// The measurements that are meant, in all retention policies unless one is named, by name.
+/// The selected measurements, sorted by name, in all retention policies unless one is named.
 pub(super) fn tables<'s>(
     source: &'s dyn Source,
     from: &[Measurement],
-) -> Result<Vec<Found<'s>>, QueryError> {
+) -> Result<Vec<PolicyTable<'s>>, QueryError> {
     let mut found = Vec::new();
     for policy in source.policies().map_err(QueryError::Read)? {
         let (policy, is_rollup) = (policy.name, policy.rollup);
@@ -164,8 +168,8 @@ pub(super) fn tables<'s>(
             if is_meant(&name)
                 && let Some(table) = source.table(Some(&policy), &name).map_err(QueryError::Read)?
             {
-                let is_beside = is_rollup && !is_named;
-                found.push(Found { policy: policy.clone(), name, is_beside, table });
+                let is_implicit_rollup = is_rollup && !is_named;
+                found.push(PolicyTable { policy: policy.clone(), name, is_implicit_rollup, table });
             }
         }
     }

@@ -1,20 +1,20 @@
-//! Reads the rows of a group once for several functions.
+//! Scans the rows of a group once for several functions.
 
 use std::collections::HashMap;
 use std::ops::{ControlFlow, RangeInclusive};
 
 use crate::error::QueryError;
 use crate::plan::Query;
-use crate::plan::node::{Fold, Leaf};
+use crate::plan::node::{Aggregate, Leaf};
 use crate::run::filter::mask;
-use crate::run::fold::{Folder, Part, Point, all};
-use crate::run::group::{Group, Member, Opened};
-use crate::run::read::{Bound, Place, Rows};
+use crate::run::fold::{Accumulator, Part, Point, all};
+use crate::run::group::{Group, Member, OpenTable};
+use crate::run::read::{Binding, BoundTable, Rows};
 use crate::run::window::{Grid, until};
 use crate::source::{Chunk, Column, Piece, Scan, Summary};
 use crate::value::FieldType;
 
-/// The windows that were found, numbered in that order.
+/// The windows that have rows, numbered in order of discovery.
 struct Windows<'a> {
     grid: Option<&'a Grid>,
     starts: Vec<i64>,
@@ -24,7 +24,7 @@ struct Windows<'a> {
 
 impl Windows<'_> {
     fn place(&mut self, start: i64) -> usize {
-        // The next series has mostly the same windows.
+        // The next series usually has the same windows.
         for guess in [self.last, self.last + 1] {
             if self.starts.get(guess) == Some(&start) {
                 self.last = guess;
@@ -40,11 +40,11 @@ impl Windows<'_> {
     }
 }
 
-/// The values of some functions, which need the same range, for a group: in the order of time. The
-/// rows of subqueries begin with windows, `inner` is their range.
+/// The values of some functions with the same range, for a group, in time order. The rows of subqueries are aligned to
+/// windows; `subquery` is their range.
 pub(super) fn gather(
     query: &Query<'_>,
-    opened: &[Opened<'_>],
+    opened: &[OpenTable<'_>],
     group: &Group,
     leaves: &[&Leaf],
     range: &RangeInclusive<i64>,
@@ -53,7 +53,7 @@ pub(super) fn gather(
 ) -> Result<Vec<Vec<Point>>, QueryError> {
     let kind =
         |leaf: &Leaf| query.reads[leaf.read].kind.map_or(FieldType::Float, |k| k.field_type());
-    let mut folders: Vec<Box<dyn Folder>> = leaves
+    let mut accumulators: Vec<Box<dyn Accumulator>> = leaves
         .iter()
         .map(|leaf| leaf.fold.as_ref().map_or_else(all, |fold| fold.start(kind(leaf))))
         .collect();
@@ -63,29 +63,29 @@ pub(super) fn gather(
     if grid.is_none() {
         windows.place(*range.start());
     }
-    // One function alone can have other columns beside it.
+    // Only a single function can have other columns beside it.
     let beside = if query.calls.len() == 1 { &query.direct[..] } else { &[] };
     let pass = Pass { query, leaves, beside, ends: ends(leaves, grid), most };
     for member in &group.members {
         let bound = &opened[member.table].bound;
         let range = if bound.inner { inner } else { range };
-        pass.table(bound, member, range, &mut windows, &mut folders)?;
+        pass.table(bound, member, range, &mut windows, &mut accumulators)?;
     }
     let mut order: Vec<usize> = (0..windows.starts.len()).collect();
     order.sort_unstable_by_key(|window| windows.starts[*window]);
-    let points = |(leaf, mut folder): (&&Leaf, Box<dyn Folder>)| {
+    let points = |(leaf, mut accumulator): (&&Leaf, Box<dyn Accumulator>)| {
         let mut points = Vec::new();
         if leaf.fold.is_none() {
-            folder.points(0, 0, &mut points);
+            accumulator.points(0, 0, &mut points);
             return points;
         }
-        order.iter().for_each(|at| folder.points(*at, windows.starts[*at], &mut points));
+        order.iter().for_each(|at| accumulator.points(*at, windows.starts[*at], &mut points));
         points
     };
-    Ok(leaves.iter().zip(folders).map(points).collect())
+    Ok(leaves.iter().zip(accumulators).map(points).collect())
 }
 
-/// Which end of a series is all that is wanted: the first row or the last one.
+/// Whether only the first or only the last row of a series is needed.
 #[derive(Clone, Copy, PartialEq)]
 enum Ends {
     Both,
@@ -94,10 +94,10 @@ enum Ends {
 }
 
 fn ends(leaves: &[&Leaf], grid: Option<&Grid>) -> Ends {
-    let only = |fold: Fold| leaves.iter().all(|leaf| leaf.fold.as_ref() == Some(&fold));
+    let only = |fold: Aggregate| leaves.iter().all(|leaf| leaf.fold.as_ref() == Some(&fold));
     match grid {
-        None if only(Fold::First) => Ends::First,
-        None if only(Fold::Last) => Ends::Last,
+        None if only(Aggregate::First) => Ends::First,
+        None if only(Aggregate::Last) => Ends::Last,
         _ => Ends::Both,
     }
 }
@@ -114,17 +114,17 @@ struct Pass<'a> {
 impl Pass<'_> {
     fn table(
         &self,
-        bound: &Bound<'_>,
+        bound: &BoundTable<'_>,
         member: &Member,
         range: &RangeInclusive<i64>,
         windows: &mut Windows<'_>,
-        folders: &mut [Box<dyn Folder>],
+        accumulators: &mut [Box<dyn Accumulator>],
     ) -> Result<(), QueryError> {
         let mut unread = member.series.clone();
         if !member.open {
-            unread.retain(|series| !self.summed(bound, *series, range, windows, folders));
+            unread.retain(|series| !self.summed(bound, *series, range, windows, accumulators));
         }
-        let wants = |such: fn(&Fold) -> bool| {
+        let wants = |such: fn(&Aggregate) -> bool| {
             self.leaves.iter().any(|leaf| leaf.fold.as_ref().is_some_and(such))
         };
         let one = self.ends != Ends::Both && bound.fields.len() == 1 && !member.open;
@@ -134,9 +134,9 @@ impl Pass<'_> {
             times: range.clone(),
             newest_first: self.ends == Ends::Last,
             enough: one.then_some(1),
-            sketches: wants(Fold::is_sketched),
+            sketches: wants(Aggregate::is_sketched),
         };
-        // Which functions have had a row of the present series.
+        // Which functions have had a row of the current series.
         let mut served = (usize::MAX, vec![false; self.leaves.len()]);
         let mut too_many = false;
         let grid = windows.grid;
@@ -147,7 +147,7 @@ impl Pass<'_> {
             let chunk = match piece {
                 Piece::Rows(chunk) => chunk,
                 Piece::Summaries(summaries) => {
-                    return self.summaries(bound, summaries, windows, folders);
+                    return self.summaries(bound, summaries, windows, accumulators);
                 }
             };
             if chunk.times.is_empty() {
@@ -159,9 +159,9 @@ impl Pass<'_> {
             }
             bound.rows(series, chunk, |rows| {
                 let passes = member.open.then(|| self.query.filter.rows(rows));
-                self.rows(rows, passes, windows, folders, &mut served.1);
+                self.rows(rows, passes, windows, accumulators, &mut served.1);
             });
-            let held: usize = folders.iter().map(|folder| folder.held()).sum();
+            let held: usize = accumulators.iter().map(|accumulator| accumulator.held()).sum();
             too_many = held.max(windows.starts.len()) > self.most;
             match self.ends != Ends::Both && served.1.iter().all(|served| *served) {
                 true => ControlFlow::Break(()),
@@ -169,8 +169,8 @@ impl Pass<'_> {
             }
         };
         let read = if !member.open && self.is_summed(bound) {
-            // The first row, the last one and percentiles come from the rows that are there.
-            let wants_rows = scan.sketches || wants(Fold::is_end);
+            // The first row, the last one and percentiles come from raw rows where those exist.
+            let wants_rows = scan.sketches || wants(Aggregate::is_end);
             let together = |times: &RangeInclusive<i64>| {
                 !wants_rows && grid.is_none_or(|grid| grid.around(*times.start()).1 > *times.end())
             };
@@ -188,7 +188,7 @@ impl Pass<'_> {
         rows: &Rows<'_>,
         passes: Option<Vec<bool>>,
         windows: &mut Windows<'_>,
-        folders: &mut [Box<dyn Folder>],
+        accumulators: &mut [Box<dyn Accumulator>],
         served: &mut [bool],
     ) {
         // Each function sees the rows that pass and have a value for it.
@@ -221,17 +221,17 @@ impl Pass<'_> {
                     (windows.place(start), until(rows.times, at, end).max(at + 1))
                 }
             };
-            for (leaf, folder) in folders.iter_mut().enumerate() {
+            for (leaf, accumulator) in accumulators.iter_mut().enumerate() {
                 if self.leaves[leaf].fold.is_some() {
-                    folder.take(window, &part(leaf, at..end));
+                    accumulator.take(window, &part(leaf, at..end));
                 }
             }
             at = end;
         }
-        for (leaf, folder) in folders.iter_mut().enumerate() {
+        for (leaf, accumulator) in accumulators.iter_mut().enumerate() {
             let whole = part(leaf, 0..count);
             if self.leaves[leaf].fold.is_none() {
-                folder.take(0, &whole);
+                accumulator.take(0, &whole);
             }
             if self.ends != Ends::Both {
                 served[leaf] = served[leaf] || whole.any();
@@ -239,25 +239,25 @@ impl Pass<'_> {
         }
     }
 
-    /// Whether summaries can stand for some rows, at least for those that have gone.
-    fn is_summed(&self, bound: &Bound<'_>) -> bool {
+    /// Whether summaries can replace rows, at least expired ones.
+    fn is_summed(&self, bound: &BoundTable<'_>) -> bool {
         let summed = |leaf: &&Leaf| {
             leaf.fold.as_ref().is_some_and(|fold| fold.is_summed() || fold.is_sketched())
-                && matches!(bound.places[leaf.read], Place::Field(_, None))
+                && matches!(bound.places[leaf.read], Binding::Field(_, None))
         };
         self.beside.is_empty() && self.leaves.iter().all(summed)
     }
 
-    /// Takes summaries of rows that lie in one window, or asks for the rows.
+    /// Consumes summaries of rows that lie in one window, or requests the rows.
     fn summaries(
         &self,
-        bound: &Bound<'_>,
+        bound: &BoundTable<'_>,
         summaries: &[Summary],
         windows: &mut Windows<'_>,
-        folders: &mut [Box<dyn Folder>],
+        accumulators: &mut [Box<dyn Accumulator>],
     ) -> ControlFlow<()> {
         let of = |leaf: &Leaf| match bound.places[leaf.read] {
-            Place::Field(at, _) => summaries.get(at),
+            Binding::Field(at, _) => summaries.get(at),
             _ => None,
         };
         let Some(any) = summaries.first() else { return ControlFlow::Break(()) };
@@ -265,30 +265,32 @@ impl Pass<'_> {
         // One selector alone keeps the time of its row.
         if let ([leaf], None, 1) = (self.leaves, windows.grid, self.query.calls.len())
             && leaf.fold.as_ref().is_some_and(|fold| fold.is_selector() && !fold.is_end())
-            && of(leaf).is_none_or(|summary| folders[0].improves(0, summary))
+            && of(leaf).is_none_or(|summary| accumulators[0].improves(0, summary))
         {
             return ControlFlow::Break(());
         }
-        for (leaf, folder) in self.leaves.iter().zip(folders) {
+        for (leaf, accumulator) in self.leaves.iter().zip(accumulators) {
             if let Some(summary) = of(leaf).filter(|summary| summary.count > 0) {
-                folder.summary(window, summary);
+                accumulator.summary(window, summary);
             }
         }
         ControlFlow::Continue(())
     }
 
-    /// Serves a series by what the table knows of it, if that is enough.
+    /// Serves a series from the table's summaries, if they suffice.
     fn summed(
         &self,
-        bound: &Bound<'_>,
+        bound: &BoundTable<'_>,
         series: usize,
         range: &RangeInclusive<i64>,
         windows: &mut Windows<'_>,
-        folders: &mut [Box<dyn Folder>],
+        accumulators: &mut [Box<dyn Accumulator>],
     ) -> bool {
-        const MOST: u64 = 10_000;
-        let summed = |leaf: &&Leaf| leaf.fold.as_ref().is_some_and(Fold::is_summed);
-        let many = |grid: &Grid| range.end().abs_diff(*range.start()) / grid.every() as u64 > MOST;
+        const MAX_SUMMARY_WINDOWS: u64 = 10_000;
+        let summed = |leaf: &&Leaf| leaf.fold.as_ref().is_some_and(Aggregate::is_summed);
+        let many = |grid: &Grid| {
+            range.end().abs_diff(*range.start()) / grid.every() as u64 > MAX_SUMMARY_WINDOWS
+        };
         if !self.beside.is_empty()
             || windows.grid.is_some_and(many)
             || !self.leaves.iter().all(summed)
@@ -320,7 +322,7 @@ impl Pass<'_> {
             }
         }
         for (window, leaf, summary) in known {
-            folders[leaf].summary(window, &summary);
+            accumulators[leaf].summary(window, &summary);
         }
         true
     }

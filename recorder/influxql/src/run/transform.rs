@@ -1,39 +1,38 @@
-//! Functions that look at rows one after the other.
+//! Transformations: functions of consecutive rows.
 
 use std::collections::VecDeque;
 
 use crate::formula::{binary, fit};
-use crate::plan::node::Stream;
+use crate::plan::node::Transform;
 use crate::run::fold::Point;
 use crate::run::window::Grid;
 use crate::statement::Op;
 use crate::value::Value;
 
-/// Applies a function to rows in the order of the answer. Rows without a value are passed over.
-/// `start` is the time of what has none.
+/// Applies a function to rows in result order. Null rows are skipped. `start` is the time of values that have none.
 pub(crate) fn apply(
-    stream: Stream,
+    stream: Transform,
     mut points: Vec<Point>,
     grid: Option<&Grid>,
     start: i64,
 ) -> Vec<Point> {
     points.retain(|point| !point.value.is_null());
     match stream {
-        Stream::CumulativeSum => cumulative_sum(points),
-        Stream::Derivative { unit, positive } => changes(points, positive, |from, to| {
+        Transform::CumulativeSum => cumulative_sum(points),
+        Transform::Derivative { unit, positive } => changes(points, positive, |from, to| {
             let elapsed = from.time.abs_diff(to.time) as f64 / unit as f64;
             Value::Float(difference(from, to).as_f64().unwrap_or(f64::NAN) / elapsed)
         }),
-        Stream::Difference { positive } => changes(points, positive, difference),
-        Stream::Elapsed { unit } => points
+        Transform::Difference { positive } => changes(points, positive, difference),
+        Transform::Elapsed { unit } => points
             .windows(2)
             .map(|pair| {
                 let elapsed = pair[1].time.saturating_sub(pair[0].time) / unit;
                 Point::new(pair[1].time, Value::Integer(elapsed))
             })
             .collect(),
-        Stream::MovingAverage(rows) => moving_average(points, rows),
-        Stream::Integral { unit } => integral(points, unit, grid, start),
+        Transform::MovingAverage(rows) => moving_average(points, rows),
+        Transform::Integral { unit } => integral(points, unit, grid, start),
     }
 }
 
@@ -41,7 +40,7 @@ fn difference(from: &Point, to: &Point) -> Value {
     binary(Op::Subtract, &to.value, &from.value, true)
 }
 
-/// What a function makes of neighbours. Of several rows at one instant the first counts.
+/// Applies a function to neighbouring rows. Of several rows at one instant the first wins.
 fn changes(
     mut points: Vec<Point>,
     positive: bool,
@@ -56,7 +55,7 @@ fn changes(
         .collect()
 }
 
-/// Sums of floating point numbers or of whole ones, whichever the values are.
+/// A sum of floats or of integers, whichever the values are.
 #[derive(Default)]
 struct Sum {
     float: f64,
@@ -107,9 +106,9 @@ fn moving_average(points: Vec<Point>, rows: usize) -> Vec<Point> {
     averages
 }
 
-/// The area under straight lines between the rows, cut where windows end.
+/// The trapezoidal integral, split at window boundaries.
 fn integral(mut points: Vec<Point>, unit: i64, grid: Option<&Grid>, start: i64) -> Vec<Point> {
-    // Of several rows at one instant the last counts.
+    // Of several rows at one instant the last wins.
     points.reverse();
     points.dedup_by_key(|point| point.time);
     points.reverse();

@@ -1,4 +1,4 @@
-//! Answers: series of rows, and InfluxDB v1's JSON of them.
+//! Query results: series of rows, and their encoding in InfluxDB v1's JSON.
 
 mod json;
 mod time;
@@ -10,18 +10,18 @@ use crate::value::Value;
 pub use json::{chunks, json, number};
 pub use time::Epoch;
 
-/// The answer to one statement.
+/// The result of one statement.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Answer {
-    /// None if nothing was found.
+pub struct QueryResult {
+    /// Empty if nothing was found.
     pub series: Vec<Series>,
-    /// Where times are local, from `tz('…')`.
+    /// The zone of local times, from `tz('…')`.
     pub zone: Option<TimeZone>,
-    /// What whoever asked should know beside the rows.
+    /// Warnings for the client.
     pub warnings: Vec<String>,
 }
 
-/// Rows that belong together.
+/// The rows of one measurement and group.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Series {
     /// The measurement, or what is listed.
@@ -30,7 +30,7 @@ pub struct Series {
     pub tags: Vec<(String, String)>,
     /// Names of the columns.
     pub columns: Vec<String>,
-    /// One row after the other.
+    /// The rows, concatenated.
     pub values: Vec<Value>,
 }
 
@@ -51,8 +51,12 @@ impl Series {
     }
 }
 
-impl From<Series> for Answer {
+impl From<Series> for QueryResult {
     fn from(series: Series) -> Self {
         Self { series: vec![series], ..Self::default() }
     }
 }
+
+#[doc(hidden)]
+#[deprecated(note = "use `QueryResult`")]
+pub type Answer = QueryResult;

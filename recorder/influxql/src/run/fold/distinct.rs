@@ -2,15 +2,15 @@
 
 use std::collections::HashMap;
 
-use crate::plan::node::Fold;
-use crate::run::fold::choose::order;
-use crate::run::fold::{Folder, Part, Point, state};
+use crate::plan::node::Aggregate;
+use crate::run::fold::selector::order;
+use crate::run::fold::{Accumulator, Part, Point, state};
 use crate::source::Cells;
 use crate::value::Value;
 
 /// One of these functions and the values of each window.
 pub(super) struct Tally {
-    fold: Fold,
+    fold: Aggregate,
     windows: Vec<Seen>,
     held: usize,
 }
@@ -18,21 +18,21 @@ pub(super) struct Tally {
 #[derive(Clone, Default)]
 struct Seen {
     /// By their bits.
-    numbers: HashMap<u64, Times>,
-    texts: HashMap<Box<str>, Times>,
-    /// What the bits are.
+    numbers: HashMap<u64, Occurrences>,
+    texts: HashMap<Box<str>, Occurrences>,
+    /// A value that shows the type of the bits.
     sample: Option<Value>,
 }
 
-/// How often, when first and when last.
+/// The count, and the first and the last time.
 #[derive(Clone, Copy)]
-struct Times {
+struct Occurrences {
     count: u64,
     first: i64,
     last: i64,
 }
 
-impl Times {
+impl Occurrences {
     fn add(&mut self, time: i64) {
         self.count += 1;
         self.first = self.first.min(time);
@@ -41,18 +41,18 @@ impl Times {
 }
 
 impl Tally {
-    pub fn new(fold: Fold) -> Self {
+    pub fn new(fold: Aggregate) -> Self {
         Self { fold, windows: Vec::new(), held: 0 }
     }
 }
 
-impl Folder for Tally {
+impl Accumulator for Tally {
     fn take(&mut self, window: usize, part: &Part<'_>) {
         let seen = state(&mut self.windows, window);
         self.held -= seen.len();
         for row in part.present() {
             let time = part.rows.times[row];
-            let new = Times { count: 0, first: time, last: time };
+            let new = Occurrences { count: 0, first: time, last: time };
             if let Cells::String(cells) = part.column.cells {
                 if let Some(times) = seen.texts.get_mut(cells[row]) {
                     times.add(time);
@@ -87,12 +87,12 @@ impl Folder for Tally {
         if different == 0 {
             return;
         }
-        if self.fold == Fold::CountDistinct {
+        if self.fold == Aggregate::CountDistinct {
             out.push(Point::new(start, Value::Integer(different as i64)));
             return;
         }
         let mut values = seen.values();
-        if self.fold == Fold::Mode {
+        if self.fold == Aggregate::Mode {
             values.sort_by(|(a, _), (b, _)| order(a, b));
             out.extend(mode(values).map(|value| Point::new(start, value)));
         } else {
@@ -107,7 +107,7 @@ impl Seen {
         self.numbers.len() + self.texts.len()
     }
 
-    fn values(self) -> Vec<(Value, Times)> {
+    fn values(self) -> Vec<(Value, Occurrences)> {
         let texts = self.texts.into_iter().map(|(text, times)| (Value::Text(text.into()), times));
         let value = |bits: u64| match self.sample {
             Some(Value::Float(_)) => Value::Float(f64::from_bits(bits)),
@@ -119,10 +119,9 @@ impl Seen {
     }
 }
 
-/// The most frequent of ascending values. Of several the one that begins early, as InfluxDB has it:
-/// one that begins after the last row of the best so far is no better. If none comes twice, the
-/// least.
-fn mode(values: Vec<(Value, Times)>) -> Option<Value> {
+/// The most frequent of ascending values. In a tie the one that begins early, as in InfluxDB: one that begins after the
+/// last row of the best so far is no better. If none occurs twice, the least.
+fn mode(values: Vec<(Value, Occurrences)>) -> Option<Value> {
     if let Some((Value::Boolean(_), _)) = values.first() {
         let most = values.into_iter().max_by_key(|(_, times)| times.count);
         return most.map(|(value, _)| value);

@@ -1,21 +1,21 @@
-//! Functions that pick a row: first, last, min and max.
+//! Selectors: first, last, min and max.
 
 use std::cmp::Ordering;
 use std::ops::Range;
 
-use crate::plan::node::Fold;
-use crate::run::fold::{Folder, Part, Point, state};
+use crate::plan::node::Aggregate;
+use crate::run::fold::{Accumulator, Part, Point, state};
 use crate::source::{Cells, Summary};
 use crate::value::Value;
 
-/// One of these functions and the rows it has picked.
-pub(super) struct Choose {
-    fold: Fold,
+/// The selected row of each window.
+pub(super) struct Selector {
+    fold: Aggregate,
     windows: Vec<Option<Point>>,
 }
 
-impl Choose {
-    pub fn new(fold: Fold) -> Self {
+impl Selector {
+    pub fn new(fold: Aggregate) -> Self {
         Self { fold, windows: Vec::new() }
     }
 
@@ -23,26 +23,28 @@ impl Choose {
     fn better(&self, new: (i64, &Value), old: &Point) -> bool {
         let time = new.0.cmp(&old.time);
         let value = order(new.1, &old.value);
-        // At one instant the greater value counts, but `false` comes first.
+        // At one instant the greater value wins, but `false` comes first.
         let rises = match new.1 {
-            Value::Boolean(_) if self.fold == Fold::First => value == Ordering::Less,
+            Value::Boolean(_) if self.fold == Aggregate::First => value == Ordering::Less,
             _ => value == Ordering::Greater,
         };
         match self.fold {
-            Fold::First => time == Ordering::Less || (time == Ordering::Equal && rises),
-            Fold::Last => time == Ordering::Greater || (time == Ordering::Equal && rises),
-            // Of equal values the earliest counts.
-            Fold::Max => value == Ordering::Greater || (value.is_eq() && time == Ordering::Less),
+            Aggregate::First => time == Ordering::Less || (time == Ordering::Equal && rises),
+            Aggregate::Last => time == Ordering::Greater || (time == Ordering::Equal && rises),
+            // Of equal values the earliest wins.
+            Aggregate::Max => {
+                value == Ordering::Greater || (value.is_eq() && time == Ordering::Less)
+            }
             _ => value == Ordering::Less || (value.is_eq() && time == Ordering::Less),
         }
     }
 
-    /// The row of a summary that is meant.
+    /// The row of a summary that this selector uses.
     fn picked<'s>(&self, summary: &'s Summary) -> &'s (i64, Value) {
         match self.fold {
-            Fold::First => &summary.first,
-            Fold::Last => &summary.last,
-            Fold::Max => &summary.max,
+            Aggregate::First => &summary.first,
+            Aggregate::Last => &summary.last,
+            Aggregate::Max => &summary.max,
             _ => &summary.min,
         }
     }
@@ -58,23 +60,23 @@ impl Choose {
     }
 }
 
-impl Folder for Choose {
+impl Accumulator for Selector {
     fn take(&mut self, window: usize, part: &Part<'_>) {
         let row = match self.fold {
-            Fold::First => part.present().next(),
-            Fold::Last => part.range.clone().rev().find(|row| part.has(*row)),
-            _ => extreme(part, self.fold == Fold::Max),
+            Aggregate::First => part.present().next(),
+            Aggregate::Last => part.range.clone().rev().find(|row| part.has(*row)),
+            _ => extreme(part, self.fold == Aggregate::Max),
         };
         let Some(row) = row else { return };
         let times = part.rows.times;
         self.offer(window, times[row], &part.column.get(row), || part.pick(row));
         // Rows of a subquery can share an instant.
-        if self.fold == Fold::First {
+        if self.fold == Aggregate::First {
             let same = (row + 1..part.range.end).take_while(|next| times[*next] == times[row]);
             for next in same.filter(|next| part.has(*next)) {
                 self.offer(window, times[next], &part.column.get(next), || part.pick(next));
             }
-        } else if self.fold == Fold::Last {
+        } else if self.fold == Aggregate::Last {
             let same = (part.range.start..row).rev().take_while(|next| times[*next] == times[row]);
             for next in same.filter(|next| part.has(*next)) {
                 self.offer(window, times[next], &part.column.get(next), || part.pick(next));
@@ -110,7 +112,7 @@ pub(crate) fn order(a: &Value, b: &Value) -> Ordering {
     }
 }
 
-/// The first row with the greatest or the least value.
+/// The first row with the maximum or the minimum.
 pub(super) fn extreme(part: &Part<'_>, greatest: bool) -> Option<usize> {
     let (valid, range) = (part.column.valid, part.range.clone());
     match part.column.cells {
@@ -129,7 +131,7 @@ fn best<T: PartialOrd + Copy>(
     range: Range<usize>,
     greatest: bool,
 ) -> Option<usize> {
-    // What is not equal to itself is NaN, which is no value.
+    // Only NaN is unequal to itself, and it counts as null.
     #[expect(clippy::eq_op)]
     let has = |row: &usize| valid.is_none_or(|valid| valid[*row]) && cells[*row] == cells[*row];
     let start = range.clone().find(has)?;

@@ -1,16 +1,16 @@
-//! No function: all rows, for those that look at one after the other.
+//! Collects all rows, for transformations without an aggregate.
 
-use crate::run::fold::{Folder, Part, Point};
+use crate::run::fold::{Accumulator, Part, Point};
 
 /// The rows of all series.
 #[derive(Default)]
-pub(super) struct Keep {
+pub(super) struct Collect {
     points: Vec<Point>,
-    /// Whether a series began before the one ahead of it ended.
+    /// Whether the series overlap in time, so that the rows need sorting.
     mixed: bool,
 }
 
-impl Folder for Keep {
+impl Accumulator for Collect {
     fn take(&mut self, _window: usize, part: &Part<'_>) {
         let first = part.rows.times[part.range.start];
         self.mixed |= self.points.last().is_some_and(|last| last.time > first);

@@ -1,15 +1,15 @@
-//! Functions that need all values in their order: median and percentile.
+//! Median and percentile, which need all values of a window.
 
-use crate::plan::node::Fold;
+use crate::plan::node::Aggregate;
 use crate::run::fold::number::Number;
-use crate::run::fold::{Folder, Part, Point, state};
+use crate::run::fold::{Accumulator, Part, Point, state};
 use crate::sketch::Sketch;
 use crate::source::Summary;
 use crate::value::Value;
 
 /// One of these functions and all values of each window.
 pub(super) struct Sorted<T> {
-    fold: Fold,
+    fold: Aggregate,
     windows: Vec<Values<T>>,
     held: usize,
 }
@@ -17,20 +17,20 @@ pub(super) struct Sorted<T> {
 #[derive(Clone, Default)]
 struct Values<T> {
     values: Vec<T>,
-    /// For percentiles, which pick a row.
+    /// For percentiles, which select a row.
     times: Vec<i64>,
     beside: Vec<Box<[Value]>>,
-    /// Values whose rows have gone.
-    gone: Option<Sketch>,
+    /// Values whose rows have expired.
+    expired: Option<Sketch>,
 }
 
 impl<T: Number> Sorted<T> {
-    pub fn new(fold: Fold) -> Self {
+    pub fn new(fold: Aggregate) -> Self {
         Self { fold, windows: Vec::new(), held: 0 }
     }
 }
 
-impl<T: Number> Folder for Sorted<T> {
+impl<T: Number> Accumulator for Sorted<T> {
     fn take(&mut self, window: usize, part: &Part<'_>) {
         let cells = T::cells(part.column.cells);
         if cells.is_empty() {
@@ -43,7 +43,7 @@ impl<T: Number> Folder for Sorted<T> {
             true => all.values.extend_from_slice(&cells[part.range.clone()]),
             false => all.values.extend(part.present().map(|row| cells[row])),
         }
-        if self.fold != Fold::Median {
+        if self.fold != Aggregate::Median {
             match is_full {
                 true => all.times.extend_from_slice(&part.rows.times[part.range.clone()]),
                 false => all.times.extend(part.present().map(|row| part.rows.times[row])),
@@ -56,17 +56,17 @@ impl<T: Number> Folder for Sorted<T> {
 
     fn summary(&mut self, window: usize, summary: &Summary) {
         if let Some(sketch) = &summary.sketch {
-            state(&mut self.windows, window).gone.get_or_insert_default().merge(sketch);
+            state(&mut self.windows, window).expired.get_or_insert_default().merge(sketch);
         }
     }
 
     fn improves(&self, _window: usize, _summary: &Summary) -> bool {
-        // Which row it was, a sketch does not know.
+        // A sketch cannot identify a row.
         false
     }
 
     fn held(&self) -> usize {
-        // Numbers alone take little.
+        // Bare numbers take an eighth of a row.
         self.held / 8
     }
 
@@ -76,10 +76,10 @@ impl<T: Number> Folder for Sorted<T> {
             let place = (count as f64 * percent / 100.0 + 0.5).floor() - 1.0;
             (0.0..count as f64).contains(&place).then_some(place as usize)
         };
-        if let Some(mut sketch) = all.gone {
+        if let Some(mut sketch) = all.expired {
             sketch.extend(all.values.iter().map(|value| value.as_f64()));
             let value = match self.fold {
-                Fold::Percentile(percent) => place(sketch.count(), percent)
+                Aggregate::Percentile(percent) => place(sketch.count(), percent)
                     .and_then(|place| sketch.at(place as u64))
                     .map(|value| T::near(value).value()),
                 _ => sketch.percentile(0.5).map(Value::Float),
@@ -87,7 +87,7 @@ impl<T: Number> Folder for Sorted<T> {
             out.extend(value.map(|value| Point::new(start, value)));
             return;
         }
-        if let Fold::Percentile(percent) = self.fold {
+        if let Aggregate::Percentile(percent) = self.fold {
             let Some(place) = place(all.values.len() as u64, percent) else { return };
             let row = ranked(&all.values, &all.times, place);
             let beside = all.beside.get(row).cloned().unwrap_or_default();
@@ -98,7 +98,7 @@ impl<T: Number> Folder for Sorted<T> {
     }
 }
 
-/// The row at a place in the order of values; of equal ones the earlier comes first.
+/// The row of a rank; of equal values the earlier comes first.
 fn ranked<T: Number>(values: &[T], times: &[i64], place: usize) -> usize {
     let mut rows: Vec<(T, i64, usize)> =
         values.iter().zip(times).enumerate().map(|(row, (v, time))| (*v, *time, row)).collect();

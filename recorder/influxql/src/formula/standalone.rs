@@ -1,4 +1,4 @@
-//! Expressions without a statement around them.
+//! Standalone expressions, outside a statement.
 
 use super::{Formula, Math};
 use crate::error::ParseError;
@@ -6,7 +6,7 @@ use crate::parse::expression;
 use crate::statement::Expr;
 use crate::value::Value;
 
-/// An expression that stands alone and looks at one row.
+/// A standalone expression over one row.
 ///
 /// ```
 /// use tidewire_influxql::{Calculation, Value};
@@ -23,14 +23,14 @@ pub struct Calculation {
 }
 
 impl Calculation {
-    /// Reads an expression as `SELECT` and `WHERE` have them.
+    /// Parses an expression in the syntax of `SELECT` and `WHERE`.
     ///
     /// # Errors
-    /// Where the text is wrong, and what to do.
+    /// The syntax error, with its position and a remedy.
     pub fn parse(text: &str) -> Result<Self, ParseError> {
         let expr = expression(text)?;
         let mut wrong = None;
-        expr.walk(&mut |part| wrong = wrong.take().or_else(|| unfit(part)));
+        expr.walk(&mut |part| wrong = wrong.take().or_else(|| unsupported(part)));
         if let Some((word, message)) = wrong {
             let column = text.to_ascii_lowercase().find(&word).unwrap_or(0);
             let column = text.get(..column).map_or(0, |before| before.chars().count()) + 1;
@@ -53,16 +53,16 @@ impl Calculation {
         &self.names
     }
 
-    /// What it makes of their values, which come in the order of the names.
+    /// Evaluates it on their values, which come in the order of the names.
     pub fn value(&self, values: &[Value]) -> Value {
         self.formula.value(values, false)
     }
 }
 
-/// What needs more than one row, or makes no sense.
-fn unfit(expr: &Expr) -> Option<(String, String)> {
+/// The first part that needs more than one row or is invalid, and the reason.
+fn unsupported(expr: &Expr) -> Option<(String, String)> {
     match expr {
-        Expr::Star(_) => Some(("*".into(), "`*` is no value".into())),
+        Expr::Star(_) => Some(("*".into(), "`*` is not a value".into())),
         Expr::Call(name, args) => match Math::named(name).map(Math::arity) {
             None => Some((name.clone(), format!("there is no function {name}() for one row"))),
             Some(wants) if wants != args.len() => {

@@ -1,12 +1,12 @@
-//! What a `DELETE` or a `DROP SERIES` means, for the caller to carry out.
+//! Resolves a `DELETE` or a `DROP SERIES`, for the caller to carry out.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use crate::error::QueryError;
-use crate::plan::times::Times;
+use crate::plan::times::TimeRange;
 use crate::run::Options;
-use crate::run::chosen::{Choice, Found, tables};
+use crate::run::series::{PolicyTable, SeriesPredicate, tables};
 use crate::source::Source;
 use crate::statement::{Delete, Expr, Statement};
 
@@ -19,14 +19,14 @@ pub struct Affected {
     pub measurement: String,
     /// Numbers of series, ascending.
     pub series: Vec<usize>,
-    /// The first and the last nanosecond since 1970.
+    /// In nanoseconds since the Unix epoch.
     pub times: RangeInclusive<i64>,
 }
 
 /// Finds what a `DELETE`, `DROP SERIES` or `DROP MEASUREMENT` statement deletes.
 ///
 /// # Errors
-/// If it names fields: series are chosen by their tags and by time. Other statements are refused.
+/// The condition names fields: series are selected only by tags and time. Other statements are rejected.
 pub fn affected(
     statement: &Statement,
     source: &dyn Source,
@@ -48,13 +48,13 @@ pub fn affected(
     Ok(affected)
 }
 
-/// Checks a statement that deletes, and hands over each measurement that it names.
+/// Checks a statement that deletes, and visits each measurement that it names.
 fn checked(
     statement: &Statement,
     source: &dyn Source,
     options: &Options,
-    each: &mut dyn FnMut(&Choice, Found<'_>) -> Result<(), QueryError>,
-) -> Result<Choice, QueryError> {
+    each: &mut dyn FnMut(&SeriesPredicate, PolicyTable<'_>) -> Result<(), QueryError>,
+) -> Result<SeriesPredicate, QueryError> {
     let everything = Delete { from: Vec::new(), condition: None };
     let (delete, name) = match statement {
         Statement::Delete(delete) | Statement::DropSeries(delete) => (delete, None),
@@ -63,8 +63,8 @@ fn checked(
             return Err(QueryError::new("this statement deletes no points", "write DELETE FROM …"));
         }
     };
-    let choice = Choice::new(delete.condition.as_ref(), options.now)?;
-    if matches!(statement, Statement::DropSeries(_)) && choice.times != Times::default() {
+    let choice = SeriesPredicate::new(delete.condition.as_ref(), options.now)?;
+    if matches!(statement, Statement::DropSeries(_)) && choice.times != TimeRange::default() {
         return Err(QueryError::new(
             "DROP SERIES deletes series at all times",
             "write DELETE to delete points of some time",
@@ -79,7 +79,7 @@ fn checked(
         known.extend(found.table.tags().iter().cloned());
         each(&choice, found)?;
     }
-    // A slip in `host != 'a'` would delete everything.
+    // A misspelt tag in `host != 'a'` would delete everything.
     let mut unknown = None;
     if let Some(condition) = delete.condition.as_ref().filter(|_| any) {
         condition.walk(&mut |expr| {
@@ -96,7 +96,7 @@ fn checked(
     }
 }
 
-/// The times that a `DELETE` or `DROP SERIES` statement means, and its condition on tags. It reads no rows.
+/// The time range of a `DELETE` or `DROP SERIES` statement, and its condition on tags. It reads no rows.
 ///
 /// # Errors
 /// As for [`affected`].

@@ -1,13 +1,13 @@
 //! `CREATE`, `ALTER`, `DROP` and `DELETE`.
 
-use crate::error::Problem;
+use crate::error::SyntaxError;
 use crate::parse::Parser;
-use crate::parse::lex::Token;
+use crate::parse::lexer::Token;
 use crate::statement::{Delete, Literal, NewPolicy, Statement};
 
 impl Parser<'_> {
-    /// Everything behind the word CREATE.
-    pub(super) fn create(&mut self) -> Result<Statement, Problem> {
+    /// Parses what follows CREATE.
+    pub(super) fn create(&mut self) -> Result<Statement, SyntaxError> {
         if self.accept("DATABASE")? {
             let name = self.name("a database")?;
             let policy = if self.accept("WITH")? {
@@ -35,8 +35,8 @@ impl Parser<'_> {
         Ok(Statement::CreatePolicy { database, policy: self.policy(name)? })
     }
 
-    /// Everything behind the word ALTER. Its clauses come in any order.
-    pub(super) fn alter(&mut self) -> Result<Statement, Problem> {
+    /// Parses what follows ALTER. Its clauses come in any order.
+    pub(super) fn alter(&mut self) -> Result<Statement, SyntaxError> {
         self.expect("RETENTION")?;
         self.expect("POLICY")?;
         let name = self.name("a retention policy")?;
@@ -59,16 +59,16 @@ impl Parser<'_> {
     }
 
     /// `DURATION … REPLICATION … SHARD DURATION … NAME … DEFAULT`
-    fn policy(&mut self, name: String) -> Result<NewPolicy, Problem> {
+    fn policy(&mut self, name: String) -> Result<NewPolicy, SyntaxError> {
         let mut policy = NewPolicy { name, ..NewPolicy::default() };
         if self.accept("DURATION")? {
-            policy.duration = Some(self.lasting()?);
+            policy.duration = Some(self.retention()?);
         }
-        // There is one copy, whatever is asked.
+        // The replication factor is ignored.
         self.count("REPLICATION")?;
         if self.accept("SHARD")? {
             self.expect("DURATION")?;
-            policy.shard_duration = Some(self.lasting()?);
+            policy.shard_duration = Some(self.retention()?);
         }
         if policy.name.is_empty() && self.accept("NAME")? {
             policy.name = self.name("a retention policy")?;
@@ -78,7 +78,7 @@ impl Parser<'_> {
     }
 
     /// A duration; `INF` is 0.
-    fn lasting(&mut self) -> Result<i64, Problem> {
+    fn retention(&mut self) -> Result<i64, SyntaxError> {
         if self.accept("INF")? {
             return Ok(0);
         }
@@ -89,8 +89,8 @@ impl Parser<'_> {
         Ok(ns)
     }
 
-    /// Everything behind the word DROP.
-    pub(super) fn drop(&mut self) -> Result<Statement, Problem> {
+    /// Parses what follows DROP.
+    pub(super) fn drop(&mut self) -> Result<Statement, SyntaxError> {
         if self.accept("DATABASE")? {
             return self.name("a database").map(Statement::DropDatabase);
         }
@@ -110,14 +110,14 @@ impl Parser<'_> {
     }
 
     /// `FROM … WHERE …`, at least one of them.
-    pub(super) fn delete(&mut self) -> Result<Delete, Problem> {
+    pub(super) fn delete(&mut self) -> Result<Delete, SyntaxError> {
         let span = self.span.clone();
         if !self.is("FROM") && !self.is("WHERE") {
             return Err(self.expected("`FROM` or `WHERE`"));
         }
         let from = self.measurements()?;
         if from.iter().any(|from| from.database.is_some()) {
-            return Err(Problem::new(span, "deleting names no database")
+            return Err(SyntaxError::new(span, "deleting names no database")
                 .help("leave it out: the request's database is meant"));
         }
         Ok(Delete { from, condition: self.condition()? })

@@ -1,4 +1,4 @@
-//! Times in answers.
+//! Timestamps in results.
 
 use std::io::Write;
 use std::str::FromStr;
@@ -8,7 +8,7 @@ use jiff::tz::TimeZone;
 
 use crate::error::QueryError;
 
-/// How times are written: as text or in a unit since 1970, cut off.
+/// How timestamps are written: as strings, or as truncated counts of a unit since the Unix epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Epoch {
     /// RFC 3339, with as many digits as are needed.
@@ -31,7 +31,7 @@ pub enum Epoch {
 impl FromStr for Epoch {
     type Err = QueryError;
 
-    /// Reads the parameter `epoch` of a request. It is text if there is none.
+    /// Parses the parameter `epoch` of a request. An empty one means strings.
     fn from_str(text: &str) -> Result<Self, QueryError> {
         Ok(match text {
             "" | "rfc3339" => Self::Text,

@@ -3,14 +3,13 @@
 use std::ops::Range;
 
 use crate::formula::fit;
-use crate::plan::node::Fold;
-use crate::run::fold::{Folder, Part, Point, state};
+use crate::plan::node::Aggregate;
+use crate::run::fold::{Accumulator, Part, Point, state};
 use crate::source::{Cells, Summary};
 use crate::value::{FieldType, Value};
 
-/// One of these functions and what it has seen.
 pub(super) struct Total {
-    fold: Fold,
+    fold: Aggregate,
     kind: FieldType,
     windows: Vec<Sum>,
 }
@@ -18,30 +17,30 @@ pub(super) struct Total {
 #[derive(Clone, Copy, Default)]
 struct Sum {
     count: u64,
-    /// Of floating point numbers.
+    /// Of floats.
     float: f64,
-    /// Of whole numbers, which cannot overflow here.
+    /// Of integers; it cannot overflow.
     whole: i128,
 }
 
 impl Total {
-    pub fn new(fold: Fold, kind: FieldType) -> Self {
+    pub fn new(fold: Aggregate, kind: FieldType) -> Self {
         Self { fold, kind, windows: Vec::new() }
     }
 }
 
-impl Folder for Total {
+impl Accumulator for Total {
     fn take(&mut self, window: usize, part: &Part<'_>) {
         let Part { column, range, .. } = part;
         let mut new = Sum::default();
-        if self.fold != Fold::Count {
+        if self.fold != Aggregate::Count {
             match column.cells {
                 Cells::Float(cells) => new.float = floats(cells, column.valid, range.clone()),
-                Cells::Integer(cells) => new.whole = wholes(cells, column.valid, range.clone()),
-                Cells::Unsigned(cells) => new.whole = wholes(cells, column.valid, range.clone()),
+                Cells::Integer(cells) => new.whole = integers(cells, column.valid, range.clone()),
+                Cells::Unsigned(cells) => new.whole = integers(cells, column.valid, range.clone()),
                 _ => {}
             }
-            // NaN is no value, and rare enough to be looked for afterwards.
+            // NaN counts as null, and is rare enough to be checked for afterwards.
             if let (Cells::Float(cells), true) = (column.cells, new.float.is_nan()) {
                 new.float = part.present().map(|row| cells[row]).sum();
             } else if column.valid.is_none() && !matches!(column.cells, Cells::Nothing) {
@@ -60,7 +59,7 @@ impl Folder for Total {
     }
 
     fn summary(&mut self, window: usize, summary: &Summary) {
-        if self.fold != Fold::Count && summary.sum.is_null() {
+        if self.fold != Aggregate::Count && summary.sum.is_null() {
             return;
         }
         let sum = state(&mut self.windows, window);
@@ -77,9 +76,9 @@ impl Folder for Total {
         let Some(sum) = self.windows.get(window).filter(|sum| sum.count > 0) else { return };
         let float = self.kind == FieldType::Float;
         let value = match self.fold {
-            Fold::Count => Value::Integer(sum.count as i64),
-            Fold::Sum if float => Value::Float(sum.float),
-            Fold::Sum => fit(sum.whole, self.kind == FieldType::Unsigned),
+            Aggregate::Count => Value::Integer(sum.count as i64),
+            Aggregate::Sum if float => Value::Float(sum.float),
+            Aggregate::Sum => fit(sum.whole, self.kind == FieldType::Unsigned),
             _ if float => Value::Float(sum.float / sum.count as f64),
             _ => Value::Float(sum.whole as f64 / sum.count as f64),
         };
@@ -87,7 +86,7 @@ impl Folder for Total {
     }
 }
 
-/// Eight sums side by side: the processor adds them at once, and less is rounded off.
+/// Eight partial sums: they vectorise, and accumulate less rounding error.
 fn floats(cells: &[f64], valid: Option<&[bool]>, range: Range<usize>) -> f64 {
     let cells = &cells[range.clone()];
     let mut sums = [0.0; 8];
@@ -111,7 +110,11 @@ fn floats(cells: &[f64], valid: Option<&[bool]>, range: Range<usize>) -> f64 {
     }
 }
 
-fn wholes<T: Copy + Into<i128>>(cells: &[T], valid: Option<&[bool]>, range: Range<usize>) -> i128 {
+fn integers<T: Copy + Into<i128>>(
+    cells: &[T],
+    valid: Option<&[bool]>,
+    range: Range<usize>,
+) -> i128 {
     let cells = &cells[range.clone()];
     match valid {
         None => cells.iter().map(|cell| (*cell).into()).sum(),

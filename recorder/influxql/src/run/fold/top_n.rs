@@ -1,16 +1,16 @@
-//! The greatest or the least rows: top and bottom.
+//! `top()` and `bottom()`.
 
 use std::cmp::Ordering;
 
 use crate::run::fold::number::Number;
-use crate::run::fold::{Folder, Part, Point, state};
+use crate::run::fold::{Accumulator, Part, Point, state};
 use crate::value::Value;
 
 /// The best rows of each window.
-pub(super) struct Best<T> {
+pub(super) struct TopN<T> {
     greatest: bool,
     count: usize,
-    /// The columns beside a row that tell which rows compete: only the best of each is taken.
+    /// The columns that partition the rows: only the best row of each partition competes.
     by: Vec<usize>,
     windows: Vec<Vec<Row<T>>>,
     held: usize,
@@ -23,7 +23,7 @@ struct Row<T> {
     point: Point,
 }
 
-impl<T: Number> Best<T> {
+impl<T: Number> TopN<T> {
     pub fn new(greatest: bool, count: usize, by: &[usize]) -> Self {
         Self { greatest, count, by: by.to_vec(), windows: Vec::new(), held: 0 }
     }
@@ -36,7 +36,7 @@ impl<T: Number> Best<T> {
     }
 }
 
-impl<T: Number> Folder for Best<T> {
+impl<T: Number> Accumulator for TopN<T> {
     fn take(&mut self, window: usize, part: &Part<'_>) {
         let cells = T::cells(part.column.cells);
         if cells.is_empty() {
@@ -49,7 +49,7 @@ impl<T: Number> Folder for Best<T> {
             let before = |old: &Row<T>| self.order((old.value, old.point.time), new).is_le();
             let made = || Row { value: new.0, series: part.rows.series, point: part.pick(row) };
             if self.by.is_empty() {
-                // As many as are wanted, in their order.
+                // A sorted list of at most `count` rows.
                 if rows.len() < self.count || rows.last().is_some_and(|last| !before(last)) {
                     let at = rows.partition_point(before);
                     rows.insert(at, made());

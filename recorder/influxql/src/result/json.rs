@@ -5,42 +5,42 @@ use std::io::Write;
 
 use serde::Serialize;
 
-use crate::answer::{Answer, Epoch, Series};
 use crate::error::QueryError;
+use crate::result::{Epoch, QueryResult, Series};
 use crate::value::Value;
 
-/// Writes the answers to the statements of one text. One that failed keeps its own error.
+/// Writes the results of a query's statements. One that failed has its own error.
 ///
 /// ```
-/// use tidewire_influxql::answer::{Answer, Epoch, Series, json};
+/// use tidewire_influxql::result::{QueryResult, Epoch, Series, json};
 ///
 /// let names = ["plant".to_owned()];
-/// let answers = [Ok(Answer::from(Series::list("databases", "name", names)))];
+/// let answers = [Ok(QueryResult::from(Series::list("databases", "name", names)))];
 /// assert_eq!(
 ///     String::from_utf8(json(&answers, Epoch::default()))?,
 ///     r#"{"results":[{"statement_id":0,"series":[{"name":"databases","columns":["name"],"values":[["plant"]]}]}]}"#
 /// );
 /// # Ok::<(), std::string::FromUtf8Error>(())
 /// ```
-pub fn json(answers: &[Result<Answer, QueryError>], epoch: Epoch) -> Vec<u8> {
+pub fn json(results: &[Result<QueryResult, QueryError>], epoch: Epoch) -> Vec<u8> {
     let mut out = Vec::with_capacity(256);
     out.extend(b"{\"results\":[");
-    for (number, answer) in answers.iter().enumerate() {
+    for (number, result) in results.iter().enumerate() {
         comma(number, &mut out);
         out.extend(b"{\"statement_id\":");
         serialize(&number, &mut out);
-        match answer {
+        match result {
             Err(error) => {
                 out.extend(b",\"error\":");
                 quoted(&error.to_string(), &mut out);
             }
-            Ok(answer) if answer.series.is_empty() => warn(answer, &mut out),
-            Ok(answer) => {
-                warn(answer, &mut out);
+            Ok(result) if result.series.is_empty() => warn(result, &mut out),
+            Ok(result) => {
+                warn(result, &mut out);
                 out.extend(b",\"series\":[");
-                for (place, series) in answer.series.iter().enumerate() {
+                for (place, series) in result.series.iter().enumerate() {
                     comma(place, &mut out);
-                    write(series, series.rows(), answer, epoch, &mut out);
+                    write(series, series.rows(), result, epoch, &mut out);
                     out.push(b'}');
                 }
                 out.push(b']');
@@ -52,15 +52,14 @@ pub fn json(answers: &[Result<Answer, QueryError>], epoch: Epoch) -> Vec<u8> {
     out
 }
 
-/// Writes the answer to the statement of a number in several documents, each with at most `most`
-/// rows of one series, as InfluxDB does for `chunked=true`. What has more to come is marked
-/// `partial`.
+/// Writes the result of one statement as several documents, each with at most `max_rows` rows of one series, as InfluxDB
+/// does for `chunked=true`. What is continued is marked `partial`.
 ///
 /// ```
-/// use tidewire_influxql::answer::{Answer, Epoch, Series, chunks};
+/// use tidewire_influxql::result::{QueryResult, Epoch, Series, chunks};
 ///
 /// let names = ["plant", "robots"].map(String::from);
-/// let answer = Ok(Answer::from(Series::list("databases", "name", names)));
+/// let answer = Ok(QueryResult::from(Series::list("databases", "name", names)));
 /// let documents: Vec<Vec<u8>> = chunks(0, &answer, Epoch::default(), 1).collect();
 /// assert_eq!(
 ///     String::from_utf8(documents[0].clone())?,
@@ -70,21 +69,21 @@ pub fn json(answers: &[Result<Answer, QueryError>], epoch: Epoch) -> Vec<u8> {
 /// ```
 pub fn chunks(
     number: usize,
-    answer: &Result<Answer, QueryError>,
+    result: &Result<QueryResult, QueryError>,
     epoch: Epoch,
-    most: usize,
+    max_rows: usize,
 ) -> impl Iterator<Item = Vec<u8>> {
-    let most = most.max(1);
-    let series = || answer.iter().flat_map(|answer| answer.series.iter().map(move |s| (answer, s)));
+    let max_rows = max_rows.max(1);
+    let series = || result.iter().flat_map(|result| result.series.iter().map(move |s| (result, s)));
     let all = series().count();
-    let parts = (1..).zip(series()).flat_map(move |(place, (answer, series))| {
+    let parts = (1..).zip(series()).flat_map(move |(place, (result, series))| {
         let rows = series.rows().len();
-        (0..rows.max(1)).step_by(most).map(move |start| {
+        (0..rows.max(1)).step_by(max_rows).map(move |start| {
             let mut out = begin(number);
-            warn(answer, &mut out);
+            warn(result, &mut out);
             out.extend(b",\"series\":[");
-            write(series, series.rows().skip(start).take(most), answer, epoch, &mut out);
-            let is_cut = start + most < rows;
+            write(series, series.rows().skip(start).take(max_rows), result, epoch, &mut out);
+            let is_cut = start + max_rows < rows;
             out.extend(if is_cut { &b",\"partial\":true}]"[..] } else { b"}]" });
             let more = is_cut || place < all;
             out.extend(if more { &b",\"partial\":true}]}"[..] } else { b"}]}" });
@@ -93,8 +92,8 @@ pub fn chunks(
     });
     let alone = (all == 0).then(|| {
         let mut out = begin(number);
-        match answer {
-            Ok(answer) => warn(answer, &mut out),
+        match result {
+            Ok(result) => warn(result, &mut out),
             Err(error) => {
                 out.extend(b",\"error\":");
                 quoted(&error.to_string(), &mut out);
@@ -106,13 +105,13 @@ pub fn chunks(
     parts.chain(alone)
 }
 
-/// Writes what an answer warns of, in the place that InfluxDB has for it.
-fn warn(answer: &Answer, out: &mut Vec<u8>) {
-    if answer.warnings.is_empty() {
+/// Writes the warnings of a result, where InfluxDB has them.
+fn warn(result: &QueryResult, out: &mut Vec<u8>) {
+    if result.warnings.is_empty() {
         return;
     }
     out.extend(b",\"messages\":[");
-    for (number, warning) in answer.warnings.iter().enumerate() {
+    for (number, warning) in result.warnings.iter().enumerate() {
         comma(number, out);
         out.extend(b"{\"level\":\"warning\",\"text\":");
         quoted(warning, out);
@@ -132,7 +131,7 @@ fn begin(number: usize) -> Vec<u8> {
 fn write<'a>(
     series: &Series,
     rows: impl Iterator<Item = &'a [Value]>,
-    answer: &Answer,
+    result: &QueryResult,
     epoch: Epoch,
     out: &mut Vec<u8>,
 ) {
@@ -170,7 +169,7 @@ fn write<'a>(
                 Value::Unsigned(value) => serialize(value, out),
                 Value::Boolean(value) => serialize(value, out),
                 Value::Text(text) => quoted(text, out),
-                Value::Time(ns) => epoch.write(*ns, answer.zone.as_ref(), out),
+                Value::Time(ns) => epoch.write(*ns, result.zone.as_ref(), out),
             }
         }
         out.push(b']');
@@ -193,7 +192,7 @@ fn quoted(text: &str, out: &mut Vec<u8>) {
     serialize(text, out);
 }
 
-/// Writes a number with as few digits as mean it. A whole one has no `.0`, as InfluxDB has it.
+/// Writes the shortest decimal that round-trips. An integral one has no `.0`, as in InfluxDB.
 fn float(value: f64, out: &mut Vec<u8>) {
     if value == 0.0 || (1e-4..1e15).contains(&value.abs()) {
         return number(value, out);
@@ -204,20 +203,20 @@ fn float(value: f64, out: &mut Vec<u8>) {
     }
 }
 
-/// Writes a number with as few digits as mean it, and without an exponent.
+/// Writes the shortest decimal that round-trips, without an exponent.
 ///
 /// ```
 /// let mut out = Vec::new();
-/// tidewire_influxql::answer::number(-12.50, &mut out);
+/// tidewire_influxql::result::number(-12.50, &mut out);
 /// assert_eq!(out, b"-12.5");
 /// ```
 pub fn number(value: f64, out: &mut Vec<u8>) {
-    // With so many digits there is one decimal at most that means a number.
-    const MOST: f64 = 1e15;
-    // What sensors tell is mostly a whole number of tenths or hundredths: these are quick.
+    // With up to this many digits, at most one decimal maps to a given float.
+    const MAX_EXACT: f64 = 1e15;
+    // The fast path: sensor values are mostly multiples of a tenth or a hundredth.
     for (decimals, scale) in [(0, 1.0), (1, 10.0), (2, 100.0), (3, 1e3), (4, 1e4)] {
         let scaled = value.abs() * scale;
-        if scaled.is_nan() || scaled >= MOST {
+        if scaled.is_nan() || scaled >= MAX_EXACT {
             break;
         }
         let digits = (scaled + 0.5) as u64;
@@ -243,7 +242,7 @@ fn decimal(digits: u64, decimals: usize, out: &mut Vec<u8>) {
 }
 
 pub(super) fn serialize<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) {
-    // Texts and numbers always have a JSON, and writing to memory does not fail.
+    // Strings and numbers always serialise, and writing to memory does not fail.
     let _ = serde_json::to_writer(out, value);
 }
 
@@ -257,7 +256,7 @@ mod tests {
         String::from_utf8(out).unwrap()
     }
 
-    /// How many there are without the zeros around them.
+    /// The number of significant digits.
     fn digits(text: &str) -> usize {
         let digits = text.split('e').next().unwrap_or_default().replace(['-', '.'], "");
         digits.trim_matches('0').len()

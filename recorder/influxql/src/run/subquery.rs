@@ -1,14 +1,14 @@
-//! The answer of a subquery as a table for the query around it.
+//! The result of a subquery as a table for the outer query.
 
 use std::ops::ControlFlow;
 
-use crate::answer::Series;
 use crate::plan::Query;
+use crate::result::Series;
 use crate::source::{Cells, Chunk, Column, Field, Scan, SourceError, Table, Take};
 use crate::value::{FieldType, Value};
 
 /// Rows in memory. Several may have one time.
-pub(super) struct Inner {
+pub(super) struct SubqueryTable {
     tags: Vec<String>,
     fields: Vec<Field>,
     series: Vec<Rows>,
@@ -34,10 +34,10 @@ enum Owned {
     String(Vec<Value>),
 }
 
-impl Inner {
+impl SubqueryTable {
     /// The series of one measurement. Each has the same tags.
     pub fn new(query: &Query<'_>, tags: &[String], answer: Vec<Series>) -> Self {
-        // Columns of one name: the first counts.
+        // Of columns with equal names the first wins.
         let mut columns: Vec<(usize, Field)> = Vec::new();
         for (i, column) in query.columns.iter().enumerate() {
             let kind = column.kind.map_or(FieldType::Float, |kind| kind.field_type());
@@ -94,7 +94,7 @@ fn store<'a>(values: impl Iterator<Item = &'a Value>, kind: FieldType) -> Stored
     Stored { cells, valid }
 }
 
-impl Table for Inner {
+impl Table for SubqueryTable {
     fn tags(&self) -> &[String] {
         &self.tags
     }

@@ -1,8 +1,8 @@
-//! The words of a text, one at a time: what a slash means depends on what stands before it.
+//! The lexer. It yields one token at a time, since the meaning of a slash depends on what precedes it.
 
 use std::ops::Range;
 
-use crate::error::Problem;
+use crate::error::SyntaxError;
 use crate::parse::duration;
 use crate::statement::{Literal, Pattern};
 
@@ -19,12 +19,12 @@ pub(crate) enum Token {
     Duration(i64),
     /// `$name`
     Parameter(String),
-    /// What a parameter stands for.
+    /// The value of a parameter.
     Value(Literal),
     /// A parameter that is a regular expression.
     Pattern(Pattern),
-    /// Operators, brackets and marks.
-    Mark(&'static str),
+    /// Operators, brackets and punctuation.
+    Punct(&'static str),
     End,
 }
 
@@ -34,28 +34,28 @@ impl Token {
         match self {
             Self::Word(word) => format!("`{word}`"),
             Self::Quoted(name) => format!("`\"{name}\"`"),
-            Self::Text(text) if text.chars().count() < 30 => format!("the text '{text}'"),
-            Self::Text(_) => "a text".into(),
+            Self::Text(text) if text.chars().count() < 30 => format!("the string '{text}'"),
+            Self::Text(_) => "a string".into(),
             Self::Integer(value) => format!("`{value}`"),
             Self::Float(value) => format!("`{value}`"),
             Self::Duration(ns) => format!("the duration {}", crate::statement::duration(*ns)),
             Self::Parameter(name) => format!("`${name}`"),
             Self::Value(value) => format!("`{value}`"),
             Self::Pattern(pattern) => format!("`/{}/`", pattern.text()),
-            Self::Mark(mark) => format!("`{mark}`"),
+            Self::Punct(mark) => format!("`{mark}`"),
             Self::End => "the end".into(),
         }
     }
 }
 
 /// Longer ones first.
-const MARKS: [&str; 25] = [
+const PUNCTUATION: [&str; 25] = [
     "=~", "!~", "!=", "<>", "<=", ">=", "::", "=", "<", ">", "(", ")", ",", ";", ".", "+", "-",
     "*", "/", "%", "&", "|", "^", ":", "!",
 ];
 
-/// The token that begins at or behind `at`, and where it stands.
-pub(crate) fn token(text: &str, at: usize) -> Result<(Token, Range<usize>), Problem> {
+/// The token that begins at or after `at`, and its span.
+pub(crate) fn token(text: &str, at: usize) -> Result<(Token, Range<usize>), SyntaxError> {
     let start = skip(text, at)?;
     let rest = &text[start..];
     let Some(first) = rest.chars().next() else { return Ok((Token::End, start..start)) };
@@ -70,17 +70,18 @@ pub(crate) fn token(text: &str, at: usize) -> Result<(Token, Range<usize>), Prob
             let length = run(rest, in_name);
             (Token::Word(rest[..length].to_owned()), length)
         }
-        c => match MARKS.into_iter().find(|mark| rest.starts_with(mark)) {
-            Some(mark) => (Token::Mark(mark), mark.len()),
+        c => match PUNCTUATION.into_iter().find(|mark| rest.starts_with(mark)) {
+            Some(mark) => (Token::Punct(mark), mark.len()),
             None => {
-                let problem =
-                    Problem::new(start..start + c.len_utf8(), format!("unexpected `{c}`"));
+                let syntax_error =
+                    SyntaxError::new(start..start + c.len_utf8(), format!("unexpected `{c}`"));
                 return Err(match c {
-                    c if c.is_alphabetic() => {
-                        problem.help("put names with other letters than a to z in double quotes")
+                    c if c.is_alphabetic() => syntax_error
+                        .help("put names with other letters than a to z in double quotes"),
+                    '`' | '“' | '”' => {
+                        syntax_error.help("write names in \"…\", strings in '…'")
                     }
-                    '`' | '“' | '”' => problem.help("names stand in \"…\", texts in '…'"),
-                    _ => problem,
+                    _ => syntax_error,
                 });
             }
         },
@@ -88,8 +89,8 @@ pub(crate) fn token(text: &str, at: usize) -> Result<(Token, Range<usize>), Prob
     Ok((token, start..start + length))
 }
 
-/// Where the next token begins: behind blanks and comments.
-pub(crate) fn skip(text: &str, mut at: usize) -> Result<usize, Problem> {
+/// The offset of the next token, after white space and comments.
+pub(crate) fn skip(text: &str, mut at: usize) -> Result<usize, SyntaxError> {
     loop {
         let rest = &text[at..];
         at += rest.len() - rest.trim_start().len();
@@ -98,7 +99,7 @@ pub(crate) fn skip(text: &str, mut at: usize) -> Result<usize, Problem> {
             at += rest.find('\n').unwrap_or(rest.len());
         } else if rest.starts_with("/*") {
             let Some(end) = rest.find("*/") else {
-                return Err(Problem::new(at..at + 2, "this comment does not end")
+                return Err(SyntaxError::new(at..at + 2, "this comment does not end")
                     .help("comments are /* … */, or go from -- to the end of the line"));
             };
             at += end + 2;
@@ -116,26 +117,26 @@ fn in_name(c: char) -> bool {
     c.is_ascii_alphanumeric() || c == '_'
 }
 
-/// How many bytes of a text are wanted.
+/// The length of the prefix whose characters satisfy `wanted`.
 fn run(text: &str, wanted: impl Fn(char) -> bool) -> usize {
     text.find(|c| !wanted(c)).unwrap_or(text.len())
 }
 
-fn parameter(text: &str, start: usize) -> Result<(Token, usize), Problem> {
+fn parameter(text: &str, start: usize) -> Result<(Token, usize), SyntaxError> {
     let rest = &text[start + 1..];
     if rest.starts_with('"') {
         let (name, length) = quoted(text, start + 1)?;
         return Ok((Token::Parameter(name), length + 1));
     }
     match run(rest, in_name) {
-        0 => Err(Problem::new(start..start + 1, "`$` without the name of a parameter")
+        0 => Err(SyntaxError::new(start..start + 1, "`$` without the name of a parameter")
             .help("write $name and give its value with the query")),
         length => Ok((Token::Parameter(rest[..length].to_owned()), length + 1)),
     }
 }
 
 /// A number or a duration, and its length.
-fn number(text: &str, start: usize) -> Result<(Token, usize), Problem> {
+fn number(text: &str, start: usize) -> Result<(Token, usize), SyntaxError> {
     let rest = &text[start..];
     let whole = run(rest, digit);
     let mut length = whole;
@@ -153,20 +154,20 @@ fn number(text: &str, start: usize) -> Result<(Token, usize), Problem> {
     }
     let units = run(&rest[length..], |c| in_name(c) || matches!(c, 'µ' | 'μ'));
     let body = &rest[..length + units];
-    let wrong = |message: String| Problem::new(start..start + body.len(), message);
+    let wrong = |message: String| SyntaxError::new(start..start + body.len(), message);
     if units > 0 {
         return match duration::parse(body) {
             Some(ns) => Ok((Token::Duration(ns), body.len())),
             None => Err(wrong(format!("`{body}` is neither a number nor a duration")).help(
-                "durations are whole numbers with a unit: 500ms, 10s, 1h30m; names that begin \
-                       with a digit stand in double quotes",
+                "durations are integers with a unit: 500ms, 10s, 1h30m; names that begin \
+                       with a digit need double quotes",
             )),
         };
     }
     if length == whole {
         return match body.parse() {
             Ok(value) => Ok((Token::Integer(value), length)),
-            Err(_) => Err(wrong(format!("`{body}` is no whole number of 64 bits"))
+            Err(_) => Err(wrong(format!("`{body}` is not a 64-bit integer"))
                 .help("write it with a decimal point")),
         };
     }
@@ -176,8 +177,8 @@ fn number(text: &str, start: usize) -> Result<(Token, usize), Problem> {
     }
 }
 
-/// What stands between quotes, and its length with them.
-fn quoted(text: &str, start: usize) -> Result<(String, usize), Problem> {
+/// The content of a quoted token, and its length with the quotes.
+fn quoted(text: &str, start: usize) -> Result<(String, usize), SyntaxError> {
     let quote = if text[start..].starts_with('"') { '"' } else { '\'' };
     let mut body = String::new();
     let mut chars = text[start + 1..].char_indices();
@@ -190,21 +191,21 @@ fn quoted(text: &str, start: usize) -> Result<(String, usize), Problem> {
                 Some((_, c @ ('\\' | '"' | '\''))) => body.push(c),
                 _ => {
                     let at = start + 1 + at;
-                    return Err(Problem::new(at..at + 1, "unknown escape")
+                    return Err(SyntaxError::new(at..at + 1, "unknown escape")
                         .help(r#"write \\ for a backslash; there are \' \" \n"#));
                 }
             },
             c => body.push(c),
         }
     }
-    Err(Problem::new(start..start + 1, format!("this {quote} has no other")).help(format!(
+    Err(SyntaxError::new(start..start + 1, format!("this {quote} has no other")).help(format!(
         "close it in the same line; write \\{quote} for one inside and \\n for a line feed"
     )))
 }
 
 /// The body of a regular expression that begins with a slash at `start`, and its length with both
 /// slashes.
-pub(crate) fn pattern(text: &str, start: usize) -> Result<(String, usize), Problem> {
+pub(crate) fn pattern(text: &str, start: usize) -> Result<(String, usize), SyntaxError> {
     let mut body = String::new();
     let mut chars = text[start + 1..].char_indices().peekable();
     while let Some((at, c)) = chars.next() {
@@ -224,6 +225,6 @@ pub(crate) fn pattern(text: &str, start: usize) -> Result<(String, usize), Probl
             c => body.push(c),
         }
     }
-    Err(Problem::new(start..start + 1, "this regular expression does not end")
+    Err(SyntaxError::new(start..start + 1, "this regular expression does not end")
         .help(r"it ends with a slash in the same line; write \/ for a slash inside"))
 }
