@@ -4,37 +4,35 @@ use std::io::{self, Write};
 
 use jiff::Timestamp;
 use tidewire_influxql::Value;
-use tidewire_influxql::answer::number;
+use tidewire_influxql::result::number;
 
-use crate::question::{Annotation, Dialect};
+use crate::request::{Annotation, Dialect};
 use crate::table::{Cells, Column, Kind, Table};
 
-/// So many bytes go out at once.
-const PIECE: usize = 64 << 10;
+const FLUSH_BYTES: usize = 64 << 10;
 
 /// Writes results one after the other.
 pub(crate) struct Writer<'a> {
     out: &'a mut dyn Write,
     dialect: &'a Dialect,
     buffer: Vec<u8>,
-    clock: Clock,
-    /// Whether anything went out.
-    pub began: bool,
+    cells: CellWriter,
+    pub has_written: bool,
 }
 
-/// What the rows of a table consist of.
+/// A part of a table's rows.
 enum Part<'a> {
-    /// The same in all rows, with the delimiters around it.
+    /// Constant in all rows, including the delimiters around it.
     Same(Vec<u8>),
     Each(&'a [Value]),
 }
 
 impl<'a> Writer<'a> {
     pub fn new(out: &'a mut dyn Write, dialect: &'a Dialect) -> Self {
-        Self { out, dialect, buffer: Vec::new(), clock: Clock::default(), began: false }
+        Self { out, dialect, buffer: Vec::new(), cells: CellWriter::default(), has_written: false }
     }
 
-    /// Writes the tables of a result, and the line behind it.
+    /// Writes the tables of a result, and the empty line after it.
     pub fn result(&mut self, name: &str, tables: &[Table]) -> io::Result<()> {
         let mut before: Option<&Table> = None;
         for (number, table) in tables.iter().enumerate() {
@@ -52,7 +50,7 @@ impl<'a> Writer<'a> {
         self.flush()
     }
 
-    /// Says in a table of its own why the answer ends here.
+    /// Ends the response with an error table.
     pub fn error(&mut self, message: &str) -> io::Result<()> {
         self.buffer.extend(b"\r\n");
         for annotation in &self.dialect.annotations {
@@ -69,7 +67,7 @@ impl<'a> Writer<'a> {
     }
 
     pub fn flush(&mut self) -> io::Result<()> {
-        self.began |= !self.buffer.is_empty();
+        self.has_written |= !self.buffer.is_empty();
         self.out.write_all(&self.buffer)?;
         self.buffer.clear();
         Ok(())
@@ -85,7 +83,7 @@ impl<'a> Writer<'a> {
         self.buffer.extend(b"\r\n");
     }
 
-    /// Annotations and names.
+    /// Writes the annotations and the header row.
     fn head(&mut self, name: &str, number: usize, table: &Table) {
         let (is_empty, number) = (table.rows == 0, number.to_string());
         let row = |first: [&str; 3], cell: &dyn Fn(&Column) -> String| {
@@ -132,7 +130,7 @@ impl<'a> Writer<'a> {
         for column in &table.columns {
             push(delimiter, &mut same);
             match &column.cells {
-                Cells::Same(value) => self.clock.cell(value, delimiter, &mut same),
+                Cells::Same(value) => self.cells.cell(value, delimiter, &mut same),
                 Cells::Each(values) => {
                     parts.push(Part::Same(std::mem::take(&mut same)));
                     parts.push(Part::Each(values));
@@ -146,11 +144,11 @@ impl<'a> Writer<'a> {
                 match part {
                     Part::Same(bytes) => self.buffer.extend_from_slice(bytes),
                     Part::Each(values) => {
-                        self.clock.cell(&values[row], delimiter, &mut self.buffer);
+                        self.cells.cell(&values[row], delimiter, &mut self.buffer);
                     }
                 }
             }
-            if self.buffer.len() >= PIECE {
+            if self.buffer.len() >= FLUSH_BYTES {
                 self.flush()?;
             }
         }
@@ -158,7 +156,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// Whether two tables can stand below the same names.
+/// Whether two tables can share a header.
 fn alike(a: &Table, b: &Table) -> bool {
     let like = |a: &Column, b: &Column| a.name == b.name && a.kind == b.kind && a.key == b.key;
     a.columns.len() == b.columns.len() && a.columns.iter().zip(&b.columns).all(|(a, b)| like(a, b))
@@ -175,13 +173,13 @@ fn datatype(kind: Kind) -> &'static str {
     }
 }
 
-/// A value as it stands in a cell, without quotes.
+/// A value as an unquoted cell.
 pub(crate) fn text(value: &Value) -> String {
     match value {
         Value::Text(text) => text.to_string(),
         value => {
             let mut out = Vec::new();
-            Clock::default().cell(value, ',', &mut out);
+            CellWriter::default().cell(value, ',', &mut out);
             String::from_utf8_lossy(&out).into_owned()
         }
     }
@@ -191,7 +189,7 @@ fn push(c: char, out: &mut Vec<u8>) {
     out.extend(c.encode_utf8(&mut [0; 4]).as_bytes());
 }
 
-/// Puts quotes around a text that would be read otherwise without them.
+/// Quotes a string if it needs it.
 fn quoted(text: &str, delimiter: char, out: &mut Vec<u8>) {
     let special = |c: char| matches!(c, '"' | '\r' | '\n') || c == delimiter;
     if !text.contains(special) && !text.starts_with(char::is_whitespace) {
@@ -207,15 +205,15 @@ fn quoted(text: &str, delimiter: char, out: &mut Vec<u8>) {
     out.push(b'"');
 }
 
-/// Writes cells. Times of the same minute begin alike: that part is remembered.
+/// Writes cells, and caches the prefix that timestamps of one minute share.
 #[derive(Default)]
-struct Clock {
+struct CellWriter {
     minute: Option<i64>,
     /// `2026-05-01T12:00:`
     text: String,
 }
 
-impl Clock {
+impl CellWriter {
     fn cell(&mut self, value: &Value, delimiter: char, out: &mut Vec<u8>) {
         // Writing to memory does not fail.
         let _ = match value {
@@ -272,7 +270,7 @@ mod tests {
 
     #[test]
     fn times_have_the_digits_they_need() {
-        let mut clock = Clock::default();
+        let mut cells = CellWriter::default();
         for time in [
             "2023-11-14T22:13:20Z",
             "2023-11-14T22:13:59.000000001Z",
@@ -282,7 +280,7 @@ mod tests {
         ] {
             let mut out = Vec::new();
             let ns = time.parse::<Timestamp>().unwrap().as_nanosecond();
-            clock.time(i64::try_from(ns).unwrap(), &mut out);
+            cells.time(i64::try_from(ns).unwrap(), &mut out);
             assert_eq!(String::from_utf8(out).unwrap(), time);
         }
     }

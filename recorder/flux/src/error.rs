@@ -1,16 +1,16 @@
-//! Why a question gets no answer.
+//! Errors of a Flux query.
 
 use std::io;
 
 use tidewire_influxql::QueryError;
 
-/// A question in Flux that is not answered.
+/// Why a Flux query failed.
 ///
 /// ```
-/// use tidewire_flux::{Options, Question, answer};
+/// use tidewire_flux::{Options, Request, execute};
 ///
-/// let question = Question::new("from(bucket: \"plant\") |> range(start: -1h) |> jion()");
-/// let error = answer(&question, &Options::default(), &mut |_, _| unreachable!(), &mut Vec::new());
+/// let request = Request::new("from(bucket: \"plant\") |> range(start: -1h) |> jion()");
+/// let error = execute(&request, &Options::default(), &mut |_, _| unreachable!(), &mut Vec::new());
 /// assert_eq!(
 ///     error.unwrap_err().to_string(),
 ///     "line 1, column 47: `jion` is not known here; \
@@ -20,19 +20,19 @@ use tidewire_influxql::QueryError;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum FluxError {
-    /// The text is no Flux, or asks for what there is not.
+    /// The query is not valid Flux, or uses something that is not supported.
     #[error("{}{message}{}", place(*line, *column), remedy(help))]
     Invalid {
-        /// From 1; 0 if the request's `extern` is meant.
+        /// From 1; 0 for the request's `extern`.
         line: usize,
         /// From 1, in characters.
         column: usize,
-        /// What is wrong.
+        /// The problem.
         message: String,
-        /// What to do.
+        /// The remedy.
         help: Option<String>,
     },
-    /// The request is not as a client of InfluxDB 2 sends it.
+    /// The request body is malformed.
     #[error("{0}")]
     Request(String),
     /// There is no such bucket.
@@ -40,11 +40,11 @@ pub enum FluxError {
         "could not find bucket {0:?}; buckets() lists those that there are, and writing makes one"
     )]
     NoBucket(String),
-    /// The data cannot be had, or are too many.
+    /// Reading failed, or the result is too large.
     #[error(transparent)]
     Query(#[from] QueryError),
-    /// Nobody takes the answer any more.
-    #[error("cannot send the answer: {0}")]
+    /// The result cannot be sent, usually because the client has disconnected.
+    #[error("cannot send the result: {0}")]
     Write(#[from] io::Error),
 }
 
@@ -59,50 +59,50 @@ fn remedy(help: &Option<String>) -> String {
     help.as_ref().map_or(String::new(), |help| format!("; {help}"))
 }
 
-/// Where something stands in the text, in bytes.
+/// A byte offset in the query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct At(u32);
+pub(crate) struct Offset(u32);
 
-impl At {
+impl Offset {
     /// Not in the text but in the request's `extern`.
-    pub const GIVEN: Self = Self(u32::MAX);
+    pub const EXTERN: Self = Self(u32::MAX);
 
-    /// Texts are much shorter than 4 GiB.
+    /// Queries are much shorter than 4 GiB.
     pub fn new(byte: usize) -> Self {
         Self(u32::try_from(byte).unwrap_or(u32::MAX - 1))
     }
 }
 
-/// Something wrong, before it is known in which line.
+/// An error before its offset is converted to a line and column.
 #[derive(Debug)]
 pub(crate) enum Failure {
-    Wrong { at: At, message: String, help: Option<String> },
+    Invalid { at: Offset, message: String, help: Option<String> },
     Query(QueryError),
 }
 
 pub(crate) type Result<T> = std::result::Result<T, Failure>;
 
 impl Failure {
-    pub fn new(at: At, message: impl Into<String>) -> Self {
-        Self::Wrong { at, message: message.into(), help: None }
+    pub fn new(at: Offset, message: impl Into<String>) -> Self {
+        Self::Invalid { at, message: message.into(), help: None }
     }
 
-    /// With what to do.
+    /// Adds a remedy.
     pub fn help(mut self, text: impl Into<String>) -> Self {
-        if let Self::Wrong { help, .. } = &mut self {
+        if let Self::Invalid { help, .. } = &mut self {
             *help = Some(text.into());
         }
         self
     }
 
-    /// With the place counted in lines and characters.
+    /// Converts the offset to a line and column.
     pub fn locate(self, text: &str) -> FluxError {
         let (at, message, help) = match self {
-            Self::Wrong { at, message, help } => (at, message, help),
+            Self::Invalid { at, message, help } => (at, message, help),
             Self::Query(QueryError::NoDatabase(name)) => return FluxError::NoBucket(name),
             Self::Query(error) => return FluxError::Query(error),
         };
-        if at == At::GIVEN {
+        if at == Offset::EXTERN {
             return FluxError::Invalid { line: 0, column: 0, message, help };
         }
         let end = text.floor_char_boundary(at.0 as usize);

@@ -1,4 +1,4 @@
-//! Functions of one row, such as `(r) => r._value > 5.0`, once everything but the row is known.
+//! Row expressions, such as `(r) => r._value > 5.0`, once everything but the row is evaluated.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -8,23 +8,23 @@ use tidewire_influxql::statement::{Op, Pattern};
 
 use crate::table::{Kind, Table};
 
-/// Longer texts are no result of a calculation.
-const MAX_TEXT: usize = 1 << 20;
+/// For strings that an expression computes.
+const MAX_STRING_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Formula {
     Value(Value),
     /// A column by its name.
     Column(Arc<str>),
-    /// A column by its place in a table.
-    Place(usize, Kind),
+    /// A column by its index in a table.
+    Index(usize, Kind),
     Not(Box<Formula>),
     Negate(Box<Formula>),
     Exists(Box<Formula>),
     All(Vec<Formula>),
     Any(Vec<Formula>),
     Binary(Op, Box<Formula>, Box<Formula>),
-    /// Whether a text matches, or not.
+    /// `=~` or `!~`.
     Matches(Box<Formula>, Pattern, bool),
     /// Whether a value is one of these.
     In(Box<Formula>, Arc<[Value]>),
@@ -32,17 +32,17 @@ pub(crate) enum Formula {
     Convert(Kind, Box<Formula>),
 }
 
-/// What a formula cannot do, and what to do instead.
-pub(crate) type Wrong = (String, Option<&'static str>);
+/// An error message and its remedy.
+pub(crate) type EvalError = (String, Option<&'static str>);
 
 impl Formula {
-    pub fn truth(value: bool) -> Self {
+    pub fn boolean(value: bool) -> Self {
         Self::Value(Value::Boolean(value))
     }
 
     fn parts(&self) -> Vec<&Self> {
         match self {
-            Self::Value(_) | Self::Column(_) | Self::Place(..) => Vec::new(),
+            Self::Value(_) | Self::Column(_) | Self::Index(..) => Vec::new(),
             Self::Not(of)
             | Self::Negate(of)
             | Self::Exists(of)
@@ -55,7 +55,7 @@ impl Formula {
         }
     }
 
-    /// How many formulas are in it, and how many inside each other.
+    /// Its number of nodes, and its depth.
     pub fn size(&self) -> (usize, usize) {
         let parts = self.parts();
         let join = |(size, height): (usize, usize), part: &Self| {
@@ -65,32 +65,32 @@ impl Formula {
         parts.into_iter().fold((1, 1), join)
     }
 
-    /// Whether it looks at a column.
+    /// Whether it reads a column.
     pub fn reads(&self, name: &str) -> bool {
         matches!(self, Self::Column(column) if **column == *name)
             || self.parts().into_iter().any(|part| part.reads(name))
     }
 
-    /// With what is known of some columns. What does not depend on others is calculated.
+    /// Partial evaluation: substitutes the known columns, and folds constants.
     ///
-    /// `loose`: nobody can tell false from no value, as in a filter.
-    pub fn knowing(
+    /// `loose`: false and null are equivalent, as in a filter.
+    pub fn specialize(
         &self,
         known: &dyn Fn(&str) -> Option<Self>,
         loose: bool,
-    ) -> Result<Self, Wrong> {
-        let each = |parts: &[Self], loose| -> Result<Vec<Self>, Wrong> {
-            parts.iter().map(|part| part.knowing(known, loose)).collect()
+    ) -> Result<Self, EvalError> {
+        let each = |parts: &[Self], loose| -> Result<Vec<Self>, EvalError> {
+            parts.iter().map(|part| part.specialize(known, loose)).collect()
         };
-        let inner = |part: &Self| Ok::<_, Wrong>(Box::new(part.knowing(known, false)?));
+        let inner = |part: &Self| Ok::<_, EvalError>(Box::new(part.specialize(known, false)?));
         let formula = match self {
-            Self::Value(_) | Self::Place(..) => return Ok(self.clone()),
+            Self::Value(_) | Self::Index(..) => return Ok(self.clone()),
             Self::Column(name) => return Ok(known(name).unwrap_or_else(|| self.clone())),
             Self::All(parts) if loose => {
                 let mut parts = each(parts, true)?;
                 let is_false = |part: &Self| matches!(part, Self::Value(value) if !is_true(value));
                 if parts.iter().any(is_false) {
-                    return Ok(Self::truth(false));
+                    return Ok(Self::boolean(false));
                 }
                 parts.retain(|part| !matches!(part, Self::Value(_)));
                 return Ok(alone(parts, true, Self::All));
@@ -98,7 +98,7 @@ impl Formula {
             Self::Any(parts) if loose => {
                 let mut parts = each(parts, true)?;
                 if parts.iter().any(|part| matches!(part, Self::Value(value) if is_true(value))) {
-                    return Ok(Self::truth(true));
+                    return Ok(Self::boolean(true));
                 }
                 parts.retain(|part| !matches!(part, Self::Value(_)));
                 return Ok(alone(parts, false, Self::Any));
@@ -125,25 +125,25 @@ impl Formula {
         }
     }
 
-    /// For the rows of one table.
-    pub fn of(&self, table: &Table, loose: bool) -> Result<Self, Wrong> {
+    /// Binds the formula to the columns of a table.
+    pub fn of(&self, table: &Table, loose: bool) -> Result<Self, EvalError> {
         let known = |name: &str| {
             let Some(place) = table.place(name) else { return Some(Self::Value(Value::Null)) };
             let column = &table.columns[place];
             Some(match column.cells.same() {
                 Some(value) => Self::Value(value.clone()),
-                None => Self::Place(place, column.kind),
+                None => Self::Index(place, column.kind),
             })
         };
-        self.knowing(&known, loose)
+        self.specialize(&known, loose)
     }
 
-    /// What it gives. `None` if that is nothing in every row.
+    /// Its type; `None` if it is null in every row.
     pub fn kind(&self) -> Option<Kind> {
         match self {
             Self::Value(value) => Kind::of(value),
             Self::Column(_) => None,
-            Self::Place(_, kind) | Self::Convert(kind, _) => Some(*kind),
+            Self::Index(_, kind) | Self::Convert(kind, _) => Some(*kind),
             Self::Binary(op, ..) if op.is_condition() => Some(Kind::Boolean),
             Self::Negate(of) => of.kind(),
             Self::Binary(_, left, right) => left.kind().or_else(|| right.kind()),
@@ -152,9 +152,9 @@ impl Formula {
         }
     }
 
-    /// For a row of the table that it was made for by [`Formula::of`].
-    pub fn value(&self, table: &Table, row: usize) -> Result<Value, Wrong> {
-        let truth = |part: &Self| match part.value(table, row)? {
+    /// Evaluates a row of the table that it was bound to by [`Formula::of`].
+    pub fn value(&self, table: &Table, row: usize) -> Result<Value, EvalError> {
+        let boolean = |part: &Self| match part.value(table, row)? {
             Value::Null => Ok(None),
             Value::Boolean(value) => Ok(Some(value)),
             other => Err((format!("{} is neither true nor false", describe(&other)), None)),
@@ -162,8 +162,8 @@ impl Formula {
         Ok(match self {
             Self::Value(value) => value.clone(),
             Self::Column(_) => Value::Null,
-            Self::Place(place, _) => table.columns[*place].cells.get(row).clone(),
-            Self::Not(of) => truth(of)?.map_or(Value::Null, |value| Value::Boolean(!value)),
+            Self::Index(place, _) => table.columns[*place].cells.get(row).clone(),
+            Self::Not(of) => boolean(of)?.map_or(Value::Null, |value| Value::Boolean(!value)),
             Self::Negate(of) => match of.value(table, row)? {
                 Value::Null => Value::Null,
                 Value::Float(value) => Value::Float(-value),
@@ -172,15 +172,15 @@ impl Formula {
             },
             Self::Exists(of) => Value::Boolean(!of.value(table, row)?.is_null()),
             Self::All(parts) | Self::Any(parts) => {
-                // The last one counts as it is, even if it has no value.
+                // The last operand is returned as it is, even if it is null.
                 let Some((last, others)) = parts.split_last() else { return Ok(Value::Null) };
                 let enough = matches!(self, Self::Any(_));
                 for part in others {
-                    if truth(part)?.unwrap_or(false) == enough {
+                    if boolean(part)?.unwrap_or(false) == enough {
                         return Ok(Value::Boolean(enough));
                     }
                 }
-                truth(last)?.map_or(Value::Null, Value::Boolean)
+                boolean(last)?.map_or(Value::Null, Value::Boolean)
             }
             Self::Binary(op, left, right) => {
                 binary(*op, &left.value(table, row)?, &right.value(table, row)?)?
@@ -195,7 +195,7 @@ impl Formula {
                 Value::Boolean(!value.is_null() && set.contains(&value))
             }
             Self::If(parts) => {
-                let part = if truth(&parts[0])? == Some(true) { &parts[1] } else { &parts[2] };
+                let part = if boolean(&parts[0])? == Some(true) { &parts[1] } else { &parts[2] };
                 part.value(table, row)?
             }
             Self::Convert(kind, of) => convert(of.value(table, row)?, *kind)?,
@@ -203,10 +203,10 @@ impl Formula {
     }
 }
 
-/// Some parts that count together; without any, a value.
+/// Combines operands; without any, returns a constant.
 fn alone(mut parts: Vec<Formula>, none: bool, join: fn(Vec<Formula>) -> Formula) -> Formula {
     match (parts.pop(), parts.is_empty()) {
-        (None, _) => Formula::truth(none),
+        (None, _) => Formula::boolean(none),
         (Some(one), true) => one,
         (Some(last), false) => {
             parts.push(last);
@@ -226,8 +226,7 @@ pub(crate) fn describe(value: &Value) -> String {
     }
 }
 
-/// Which of two values comes first; no value comes before all others. `None`: they cannot be
-/// compared.
+/// Compares two values; null sorts first. `None` if they cannot be compared.
 pub(crate) fn order(a: &Value, b: &Value) -> Option<Ordering> {
     match (a, b) {
         (Value::Null, b) => Some(if b.is_null() { Ordering::Equal } else { Ordering::Less }),
@@ -242,14 +241,14 @@ pub(crate) fn order(a: &Value, b: &Value) -> Option<Ordering> {
     }
 }
 
-/// Compares or calculates. Where there is no value there is no result.
-fn binary(op: Op, a: &Value, b: &Value) -> Result<Value, Wrong> {
+/// Applies an operator. Null propagates.
+fn binary(op: Op, a: &Value, b: &Value) -> Result<Value, EvalError> {
     if a.is_null() || b.is_null() {
         return Ok(Value::Null);
     }
     let unlike = |help| {
         let message = format!(
-            "`{}` cannot stand between {} and {}",
+            "`{}` cannot be applied to {} and {}",
             if op == Op::Equal { "==" } else { op.symbol() },
             describe(a),
             describe(b)
@@ -271,7 +270,7 @@ fn binary(op: Op, a: &Value, b: &Value) -> Result<Value, Wrong> {
             _ => order.is_some_and(Ordering::is_ge),
         }));
     }
-    let by_zero = || ("a whole number is divided by 0".to_owned(), Some("write float(v: …)"));
+    let by_zero = || ("an integer is divided by 0".to_owned(), Some("write float(v: …)"));
     Ok(match (a, b) {
         (Value::Float(a), Value::Float(b)) => Value::Float(match op {
             Op::Add => a + b,
@@ -297,8 +296,8 @@ fn binary(op: Op, a: &Value, b: &Value) -> Result<Value, Wrong> {
             _ => a % b,
         }),
         (Value::Text(a), Value::Text(b)) if op == Op::Add => {
-            if a.len() + b.len() > MAX_TEXT {
-                return Err((format!("a text gets longer than {MAX_TEXT} bytes"), None));
+            if a.len() + b.len() > MAX_STRING_BYTES {
+                return Err((format!("a string gets longer than {MAX_STRING_BYTES} bytes"), None));
             }
             Value::Text([&**a, &**b].concat().into())
         }
@@ -309,8 +308,8 @@ fn binary(op: Op, a: &Value, b: &Value) -> Result<Value, Wrong> {
     })
 }
 
-/// As `float(v: …)` and its like do it.
-pub(crate) fn convert(value: Value, to: Kind) -> Result<Value, Wrong> {
+/// The conversion of `float(v: …)` and similar functions.
+pub(crate) fn convert(value: Value, to: Kind) -> Result<Value, EvalError> {
     let from = Kind::of(&value);
     if from.is_none() || from == Some(to) {
         return Ok(value);

@@ -1,17 +1,17 @@
-//! Flux, the query language of InfluxDB 2: the everyday part of it.
+//! Flux, the query language of InfluxDB 2: the commonly used subset.
 //!
-//! Programs made for InfluxDB 2 ask in Flux. [`answer`] reads such a question, asks the caller for
-//! the data in InfluxQL, and writes the annotated CSV that these programs read. This crate stores
-//! nothing and knows no network. Start reading at `evaluate`, then `read` and `step`.
+//! [`execute`] parses and evaluates a query, reads the data through InfluxQL statements that the caller runs, and
+//! writes the annotated CSV that InfluxDB 2 clients read. `syntax` has the lexer, parser and AST. `evaluate` turns the
+//! AST into streams, `source` pushes down what InfluxQL can do, and `transform` applies the rest in memory.
 //!
 //! ```
-//! use tidewire_flux::{Options, Question, answer};
-//! use tidewire_influxql::answer::{Answer, Series};
+//! use tidewire_flux::{Options, Request, execute};
+//! use tidewire_influxql::result::{QueryResult, Series};
 //! use tidewire_influxql::statement::Statement;
 //! use tidewire_influxql::{QueryError, Value};
 //!
 //! // One measurement `pump` with one field `flow`, which has two values.
-//! let mut ask = |statement: &Statement, database: &str| -> Result<Answer, QueryError> {
+//! let mut ask = |statement: &Statement, database: &str| -> Result<QueryResult, QueryError> {
 //!     assert_eq!(database, "plant");
 //!     let values = match statement {
 //!         Statement::Show(_) => vec![Value::from("flow"), Value::from("float")],
@@ -20,9 +20,9 @@
 //!     let columns = vec![String::new(), String::new()];
 //!     Ok(Series { name: Some("pump".into()), tags: vec![], columns, values }.into())
 //! };
-//! let question = Question::new("from(bucket: \"plant\") |> range(start: 0, stop: 60)");
+//! let request = Request::new("from(bucket: \"plant\") |> range(start: 0, stop: 60)");
 //! let mut csv = Vec::new();
-//! answer(&question, &Options::default(), &mut ask, &mut csv)?;
+//! execute(&request, &Options::default(), &mut ask, &mut csv)?;
 //! assert_eq!(
 //!     String::from_utf8(csv)?.replace("\r\n", "\n"),
 //!     "\
@@ -38,62 +38,63 @@
 //! # What differs from InfluxDB 2
 //!
 //! - `median()` and `quantile()` are exact, where InfluxDB estimates them for many values.
-//! - Line feeds in texts stay as they are. InfluxDB makes CR LF of them.
-//! - Tables come in the order of their group keys where InfluxDB leaves it to chance.
-//! - An error about a column tells which columns there are.
+//! - Line feeds in strings stay as they are. InfluxDB converts them to CR LF.
+//! - Tables come in the order of their group keys where InfluxDB's order is unspecified.
+//! - An error about a column lists the existing columns.
 
 mod csv;
+mod deprecated;
 mod error;
 mod evaluate;
 mod formula;
-mod question;
-mod read;
-mod step;
+mod request;
+mod source;
 mod syntax;
 mod table;
 mod time;
+mod transform;
 
 use std::io::Write;
 
 use tidewire_influxql::QueryError;
-use tidewire_influxql::answer::Answer;
+use tidewire_influxql::result::QueryResult;
 use tidewire_influxql::statement::Statement;
 
+#[allow(deprecated)]
+pub use deprecated::*;
 pub use error::FluxError;
-pub use question::Question;
-/// The time that is `now()`, and how much an answer may hold.
+pub use request::Request;
+/// The time of `now()`, and the limits of a result.
 pub use tidewire_influxql::Options;
 
-/// Answers a statement of InfluxQL about the database that is named. `SHOW DATABASES` is for no
-/// database.
-pub type Ask<'a> = dyn FnMut(&Statement, &str) -> Result<Answer, QueryError> + 'a;
+/// Runs an InfluxQL statement on the named database. `SHOW DATABASES` has no database.
+pub type Ask<'a> = dyn FnMut(&Statement, &str) -> Result<QueryResult, QueryError> + 'a;
 
-/// Answers a question in annotated CSV.
+/// Runs a query, and writes its result as annotated CSV.
 ///
-/// If something fails after a part of the answer is written, that ends with a table which says so,
-/// as clients of InfluxDB 2 expect it.
+/// If it fails after a part of the result is written, the result ends with an error table, as InfluxDB 2 clients
+/// expect.
 ///
 /// # Errors
-/// The question is wrong or the data cannot be had, and nothing is written yet; or `out` refuses to
-/// take more.
-pub fn answer(
-    question: &Question,
+/// The query is invalid or reading fails before anything is written; or writing to `out` fails.
+pub fn execute(
+    request: &Request,
     options: &Options,
     ask: &mut Ask<'_>,
     out: &mut dyn Write,
 ) -> Result<(), FluxError> {
-    let locate = |failure: error::Failure| failure.locate(&question.text);
-    let now = question.now.unwrap_or(options.now);
-    let given = syntax::given(&question.given).map_err(locate)?;
-    let statements = syntax::parse(&question.text).map_err(locate)?;
+    let locate = |failure: error::Failure| failure.locate(&request.text);
+    let now = request.now.unwrap_or(options.now);
+    let given = syntax::parse_extern(&request.given).map_err(locate)?;
+    let statements = syntax::parse(&request.text).map_err(locate)?;
     let yields = evaluate::evaluate(given, &statements, now).map_err(locate)?;
     let limits = table::Limits { rows: options.most_rows, bytes: options.most_bytes };
-    let mut reader = read::Reader { ask, limits };
-    let mut writer = csv::Writer::new(out, &question.dialect);
+    let mut reader = source::Reader { ask, limits };
+    let mut writer = csv::Writer::new(out, &request.dialect);
     for result in &yields {
         match reader.tables(&result.stream).map_err(locate) {
             Ok(tables) => writer.result(&result.name, &tables)?,
-            Err(error) if writer.began => return Ok(writer.error(&error.to_string())?),
+            Err(error) if writer.has_written => return Ok(writer.error(&error.to_string())?),
             Err(error) => return Err(error),
         }
     }

@@ -1,4 +1,4 @@
-//! Tables: what flows from one function to the next.
+//! Tables, which flow from one function of a stream to the next.
 //!
 //! A column of the group key has one value in all rows. Tables of a stream have different keys.
 
@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use tidewire_influxql::{FieldType, QueryError, Value};
 
-use crate::error::{At, Failure, Result};
+use crate::error::{Failure, Offset, Result};
 
 /// The type of a column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +37,7 @@ impl Kind {
         matches!(self, Self::Long | Self::UnsignedLong | Self::Double)
     }
 
-    /// As Flux calls it.
+    /// Its name in Flux.
     pub fn name(self) -> &'static str {
         match self {
             Self::Boolean => "bool",
@@ -84,7 +84,7 @@ impl Cells {
         }
     }
 
-    /// Those of some rows.
+    /// The cells of some rows.
     fn take(&self, rows: &[usize]) -> Self {
         match self {
             Self::Same(value) => Self::Same(value.clone()),
@@ -98,7 +98,7 @@ pub(crate) struct Column {
     pub name: Arc<str>,
     pub kind: Kind,
     pub cells: Cells,
-    /// Whether it is in the group key. Then its cells are the same.
+    /// Whether it is in the group key. Then its cells are constant.
     pub key: bool,
 }
 
@@ -107,7 +107,7 @@ impl Column {
         Self { name: name.into(), kind, cells, key: false }
     }
 
-    /// One of the group key.
+    /// A column of the group key.
     pub fn key(name: &str, kind: Kind, value: Value) -> Self {
         Self { name: name.into(), kind, cells: Cells::Same(value), key: true }
     }
@@ -128,8 +128,8 @@ impl Table {
         self.columns.iter().find(|column| *column.name == *name)
     }
 
-    /// A column that must be there.
-    pub fn need(&self, name: &str, at: At) -> Result<usize> {
+    /// The index of a required column.
+    pub fn require(&self, name: &str, at: Offset) -> Result<usize> {
         self.place(name).ok_or_else(|| {
             let known: Vec<&str> = self.columns.iter().map(|column| &*column.name).collect();
             Failure::new(at, format!("there is no column `{name}`"))
@@ -137,7 +137,7 @@ impl Table {
         })
     }
 
-    /// Moves a column to another place.
+    /// Moves a column to another index.
     pub fn move_to(&mut self, name: &str, to: usize) {
         if let Some(from) = self.place(name) {
             let column = self.columns.remove(from);
@@ -160,20 +160,20 @@ impl Table {
         self.columns.iter().filter(|column| column.key)
     }
 
-    /// What tells its group key from others.
-    fn mark(&self) -> Vec<u8> {
+    /// Its encoded group key, for hashing.
+    fn append_key(&self) -> Vec<u8> {
         let mut keys: Vec<&Column> = self.keys().collect();
         keys.sort_by(|a, b| a.name.cmp(&b.name));
         let mut mark = Vec::new();
         for key in keys {
-            self::mark(&Value::Text(key.name.clone()), &mut mark);
-            self::mark(key.cells.get(0), &mut mark);
+            self::append_key(&Value::Text(key.name.clone()), &mut mark);
+            self::append_key(key.cells.get(0), &mut mark);
         }
         mark
     }
 
     /// Bytes in memory.
-    fn weight(&self) -> usize {
+    fn memory_bytes(&self) -> usize {
         let cells = self.columns.iter().map(|column| match &column.cells {
             Cells::Same(_) => 0,
             Cells::Each(values) if column.kind == Kind::Text => {
@@ -187,8 +187,8 @@ impl Table {
     }
 }
 
-/// Adds what tells a value from others.
-pub(crate) fn mark(value: &Value, out: &mut Vec<u8>) {
+/// Appends an unambiguous encoding of a value.
+pub(crate) fn append_key(value: &Value, out: &mut Vec<u8>) {
     let (kind, bytes) = match value {
         Value::Null => (0, 0),
         Value::Float(value) => (1, value.to_bits()),
@@ -205,7 +205,7 @@ pub(crate) fn mark(value: &Value, out: &mut Vec<u8>) {
     }
 }
 
-/// How much may be held in memory.
+/// Limits on the tables in memory.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
     pub rows: usize,
@@ -215,11 +215,11 @@ pub(crate) struct Limits {
 impl Limits {
     pub fn check(&self, tables: &[Table]) -> Result<()> {
         let rows = tables.iter().map(|table| table.rows).sum();
-        self.room(rows, tables.iter().map(Table::weight).sum())
+        self.check_size(rows, tables.iter().map(Table::memory_bytes).sum())
     }
 
-    /// Whether so much has room.
-    pub fn room(&self, rows: usize, bytes: usize) -> Result<()> {
+    /// Fails if this size exceeds the limits.
+    pub fn check_size(&self, rows: usize, bytes: usize) -> Result<()> {
         if rows > self.rows {
             return Err(QueryError::TooLarge { most: self.rows }.into());
         }
@@ -230,12 +230,12 @@ impl Limits {
     }
 }
 
-/// Makes one table of those with the same group key, in the order in which they come.
-pub(crate) fn merge(tables: Vec<Table>, limits: Limits, at: At) -> Result<Vec<Table>> {
+/// Merges tables with equal group keys, in order of arrival.
+pub(crate) fn merge(tables: Vec<Table>, limits: Limits, at: Offset) -> Result<Vec<Table>> {
     let mut places: HashMap<Vec<u8>, usize> = HashMap::new();
     let mut groups: Vec<Vec<Table>> = Vec::new();
     for table in tables {
-        let place = *places.entry(table.mark()).or_insert(groups.len());
+        let place = *places.entry(table.append_key()).or_insert(groups.len());
         if place == groups.len() {
             groups.push(Vec::new());
         }
@@ -244,8 +244,8 @@ pub(crate) fn merge(tables: Vec<Table>, limits: Limits, at: At) -> Result<Vec<Ta
     groups.into_iter().map(|group| join(group, limits, at)).collect()
 }
 
-/// One below the other. Columns that a table lacks have no values there.
-fn join(mut tables: Vec<Table>, limits: Limits, at: At) -> Result<Table> {
+/// Concatenates tables. Columns that one lacks are null in its rows.
+fn join(mut tables: Vec<Table>, limits: Limits, at: Offset) -> Result<Table> {
     if tables.len() == 1 {
         return Ok(tables.remove(0));
     }
@@ -270,7 +270,8 @@ fn join(mut tables: Vec<Table>, limits: Limits, at: At) -> Result<Table> {
         }
     }
     let rows = tables.iter().map(|table| table.rows).sum::<usize>();
-    limits.room(rows, rows.saturating_mul(columns.len()).saturating_mul(size_of::<Value>()))?;
+    limits
+        .check_size(rows, rows.saturating_mul(columns.len()).saturating_mul(size_of::<Value>()))?;
     for column in &mut columns {
         let parts = tables.iter().map(|table| {
             let cells = table.column(&column.name).map(|column| &column.cells);

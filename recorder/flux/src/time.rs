@@ -1,4 +1,4 @@
-//! Durations with months, and the windows of time that they make.
+//! Calendar durations and time windows.
 
 use jiff::civil::{Date, DateTime};
 use jiff::tz::{Offset, TimeZone};
@@ -7,7 +7,7 @@ use jiff::{Span, Timestamp};
 const SECOND: i64 = 1_000_000_000;
 const DAY: i64 = 24 * 3600 * SECOND;
 
-/// A duration. Months have no length of their own.
+/// A duration. Months have no fixed length.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Duration {
     pub months: i64,
@@ -18,7 +18,7 @@ impl Duration {
     /// `inf`
     pub const FOREVER: Self = Self { months: 0, ns: i64::MAX };
 
-    /// Reads `1h30m`. `None`: that is none, or it is too long.
+    /// Parses `1h30m`. `None` if it is invalid or overflows.
     pub fn parse(text: &str) -> Option<Self> {
         let mut rest = text;
         let mut sum = Self::default();
@@ -33,7 +33,7 @@ impl Duration {
         (!text.is_empty()).then_some(sum)
     }
 
-    /// With so many of a unit more.
+    /// Adds a count of a unit.
     pub fn plus(self, count: i64, unit: &str) -> Option<Self> {
         let (months, ns) = match unit {
             "ns" => (0, 1),
@@ -48,7 +48,7 @@ impl Duration {
             "y" => (12, 0),
             _ => return None,
         };
-        // 8,000 years of months are enough for all times there are.
+        // 8,000 years of months cover all timestamps.
         let months = self.months.checked_add(count.checked_mul(months)?);
         let months = months.filter(|months| months.abs() < 100_000)?;
         Some(Self { months, ns: self.ns.checked_add(count.checked_mul(ns)?)? })
@@ -58,7 +58,7 @@ impl Duration {
         Self { months: -self.months, ns: self.ns.saturating_neg() }
     }
 
-    /// Nanoseconds since 1970, so much later.
+    /// Adds this duration to a time in nanoseconds since the Unix epoch.
     pub fn after(self, time: i64) -> i64 {
         let time = match self.months {
             0 => time,
@@ -76,7 +76,7 @@ impl Duration {
 }
 
 fn utc(time: i64) -> DateTime {
-    // All 64 bits are times that there are.
+    // Every `i64` is a valid timestamp.
     let time = Timestamp::from_nanosecond(i128::from(time)).unwrap_or_default();
     Offset::UTC.to_datetime(time)
 }
@@ -86,7 +86,7 @@ fn since_1970(time: DateTime) -> Option<i64> {
     i64::try_from(time.as_nanosecond()).ok()
 }
 
-/// Windows of time that follow each other, or overlap.
+/// Tumbling or overlapping time windows.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Windows {
     every: Duration,
@@ -95,7 +95,7 @@ pub(crate) struct Windows {
 }
 
 impl Windows {
-    /// `None`: they would have no length, or mix months with days.
+    /// `None` if they would have no length, or mix months with days.
     pub fn new(every: Duration, period: Duration, offset: Duration) -> Option<Self> {
         let length = |of: Duration| of.months > 0 && of.ns == 0 || of.months == 0 && of.ns > 0;
         let ok = length(every) && length(period) && offset.months == 0;
@@ -107,7 +107,7 @@ impl Windows {
         self.every == Duration::FOREVER
     }
 
-    /// Length and offset in nanoseconds, if the windows just follow each other and have one length.
+    /// Length and offset in nanoseconds, if the windows are tumbling and of fixed length.
     pub fn plain(&self) -> Option<(i64, i64)> {
         let is_plain = self.every == self.period && self.every.months == 0 && !self.is_one();
         is_plain.then_some((self.every.ns, self.offset))
@@ -126,7 +126,7 @@ impl Windows {
         }
     }
 
-    /// The first nanosecond of a window, and the first one behind it.
+    /// The inclusive start and the exclusive end of a window.
     pub fn bounds(&self, number: i64) -> (i64, i64) {
         let start = match self.every.months {
             0 => number.saturating_mul(self.every.ns),
@@ -140,7 +140,7 @@ impl Windows {
     }
 }
 
-/// When a month begins, counted from January 1970.
+/// The start of a month, counted from January 1970.
 fn month(number: i64) -> i64 {
     let year = i16::try_from(1970 + number.div_euclid(12)).ok();
     let month = number.rem_euclid(12) as i8 + 1;

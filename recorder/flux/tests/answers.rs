@@ -1,7 +1,7 @@
 //! What InfluxDB 2 answers, by hand for a few rows.
 
 use crate::support::{Plant, options};
-use tidewire_flux::Question;
+use tidewire_flux::Request;
 
 /// Compares line by line, with blanks at the beginning left out.
 #[track_caller]
@@ -412,8 +412,8 @@ fn clients_give_variables_as_a_syntax_tree() {
             {"type": "OptionStatement", "assignment": {"type": "MemberAssignment", "member": {}, "init": {}}},
         ]},
     });
-    let question = Question::read(json.to_string().as_bytes()).unwrap();
-    let answer = Plant::new().answer(&question, &options()).unwrap();
+    let request = Request::read(json.to_string().as_bytes()).unwrap();
+    let answer = Plant::new().answer(&request, &options()).unwrap();
     assert_eq!(answer, ",result,table,_value\r\n,_result,0,4.5\r\n,_result,0,3.5\r\n\r\n");
 }
 

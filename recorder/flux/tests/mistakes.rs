@@ -1,21 +1,24 @@
 //! What is refused, and with which words.
 
 use crate::support::{NOW, Plant, options};
-use tidewire_flux::{Options, Question};
+use tidewire_flux::{Options, Request};
 
 #[test]
 fn errors_tell_the_place_and_what_to_do() {
     let plant = Plant::new();
     let all = "from(bucket: \"plant\") |> range(start: -1h)";
     for (text, message) in [
-        ("", "line 1, column 1: this text gives no tables back; end it with a query"),
-        ("x = 1", "gives no tables back"),
+        ("", "line 1, column 1: this query returns no tables; end it with a query"),
+        ("x = 1", "returns no tables"),
         ("from(bucket: \"plant\"", "line 1, column 21: expected `)`, found the end"),
-        ("from(bucket \"plant\")", "line 1, column 13: expected `)`, found the text \"plant\""),
-        ("from(bucket: 'plant')", "line 1, column 14: unexpected `'`; texts stand in \"…\""),
-        ("from(bucket: \"plant)", "line 1, column 14: this text does not end"),
-        ("a = 1h2x", "line 1, column 5: `1h2x` is no duration; the units are ns"),
-        ("a = 2024-13-01", "line 1, column 5: `2024-13-01` is no time"),
+        ("from(bucket \"plant\")", "line 1, column 13: expected `)`, found the string \"plant\""),
+        (
+            "from(bucket: 'plant')",
+            "line 1, column 14: unexpected `'`; strings are written in \"…\"",
+        ),
+        ("from(bucket: \"plant)", "line 1, column 14: this string does not end"),
+        ("a = 1h2x", "line 1, column 5: `1h2x` is not a duration; the units are ns"),
+        ("a = 2024-13-01", "line 1, column 5: `2024-13-01` is not a time"),
         ("a = 99999999999999999999", "is too large"),
         ("a = \"a\" =~ /(/", "line 1, column 12: wrong regular expression"),
         ("a = \"\\q\"", "line 1, column 6: this backslash means nothing"),
@@ -28,7 +31,7 @@ fn errors_tell_the_place_and_what_to_do() {
         ("from(bucket: \"plant\") |> range(start: now())", "cannot query an empty range"),
         (
             "from(bucket: 5) |> range(start: -1h)",
-            "`bucket` must be a text, not a value of type int",
+            "`bucket` must be a string, not a value of type int",
         ),
         (
             "from(host: \"h\", bucket: \"plant\")",
@@ -49,7 +52,7 @@ fn errors_tell_the_place_and_what_to_do() {
             "|> jion()",
             "line 2, column 4: `jion` is not known here; for what is missing there are InfluxQL",
         ),
-        ("|> mean", "behind `|>` a function is called"),
+        ("|> mean", "`|>` must be followed by a function call"),
         ("|> mean(columns: [\"a\"])", "line 2, column 18: `mean` has no argument `columns` here"),
         (
             "|> mean(column: \"a\")",
@@ -60,15 +63,15 @@ fn errors_tell_the_place_and_what_to_do() {
         ("|> aggregateWindow(every: 0s, fn: mean)", "needs windows of some length"),
         (
             "|> aggregateWindow(every: 1m, fn: 5)",
-            "a function is wanted here, not a value of type int",
+            "a function is expected here, not a value of type int",
         ),
         ("|> window(every: 1mo2h)", "needs windows of some length"),
         ("|> filter(fn: (r) => r._value)", "is neither true nor false"),
         ("|> filter(fn: (x) => true)", "the argument `x` is missing"),
-        ("|> filter(fn: (r) => r._time > 5)", "`>` cannot stand between a value of type time and"),
-        ("|> map(fn: (r) => ({v: r._value + 1}))", "cannot stand between"),
-        ("|> map(fn: (r) => r._value)", "`map` wants an object"),
-        ("|> limit(n: -1)", "`n` must be a whole number"),
+        ("|> filter(fn: (r) => r._time > 5)", "`>` cannot be applied to a value of type time and"),
+        ("|> map(fn: (r) => ({v: r._value + 1}))", "cannot be applied to"),
+        ("|> map(fn: (r) => r._value)", "`map` expects an object"),
+        ("|> limit(n: -1)", "`n` must be an integer"),
         ("|> rename(columns: {a: \"b\"})", "there is no column `a`"),
         ("|> rename(columns: {_value: \"_time\"})", "two columns would be called `_time`"),
         (
@@ -95,16 +98,16 @@ fn requests_are_json_with_a_text() {
         ("from(bucket: \"a\")", "application/vnd.flux"),
         ("{}", "`query` is missing"),
         (r#"{"query": "x", "type": "influxql"}"#, "there is no query type `influxql`"),
-        (r#"{"query": "x", "dialect": {"delimiter": ";;"}}"#, "is not one letter"),
+        (r#"{"query": "x", "dialect": {"delimiter": ";;"}}"#, "is not one character"),
         (r#"{"query": "x", "dialect": {"annotations": ["colour"]}}"#, "unknown variant `colour`"),
-        (r#"{"query": "x", "now": "soon"}"#, "`now` is no time"),
+        (r#"{"query": "x", "now": "soon"}"#, "`now` is not a time"),
     ] {
-        let error = Question::read(json.as_bytes()).unwrap_err().to_string();
+        let error = Request::read(json.as_bytes()).unwrap_err().to_string();
         assert!(error.contains(message), "{json}: {error}");
     }
     let given = r#"{"query": "x", "extern": {"body": [{"type": "VariableAssignment", "id": {"name": "a"}, "init": {"type": "PipeExpression"}}]}}"#;
-    let question = Question::read(given.as_bytes()).unwrap();
-    let error = Plant::new().answer(&question, &options()).unwrap_err();
+    let request = Request::read(given.as_bytes()).unwrap();
+    let error = Plant::new().answer(&request, &options()).unwrap_err();
     assert!(
         error.to_string().starts_with("in `extern`: a PipeExpression cannot be given"),
         "{error}"
@@ -116,7 +119,7 @@ fn an_answer_that_has_begun_ends_with_its_error() {
     let text =
         "from(bucket: \"plant\") |> range(start: -1h) |> filter(fn: (r) => r._field == \"level\")
         from(bucket: \"none\") |> range(start: -1h) |> yield(name: \"none\")";
-    let answer = Plant::new().answer(&Question::new(text), &options()).unwrap();
+    let answer = Plant::new().answer(&Request::new(text), &options()).unwrap();
     let end = "\r\n\r\n,error,reference\r\n,\"could not find bucket \"\"none\"\"; ";
     assert!(answer.contains(end), "{answer}");
 }
@@ -148,11 +151,11 @@ fn nothing_outgrows_its_limits() {
         "a = 1\n".repeat(5000),
         " ".repeat(1 << 20),
     ] {
-        let error = plant.answer(&Question::new(&text), &small);
+        let error = plant.answer(&Request::new(&text), &small);
         assert!(error.is_err(), "{}", text.chars().take(200).collect::<String>());
     }
     // Many conditions are fine.
     let sites = "r.site == \"a\" or ".repeat(3000);
     let text = format!("{turns} |> filter(fn: (r) => {sites} r.site == \"oslo\") |> count()");
-    assert!(plant.answer(&Question::new(text), &small).unwrap().contains(",4,turns,pump"));
+    assert!(plant.answer(&Request::new(text), &small).unwrap().contains(",4,turns,pump"));
 }

@@ -1,32 +1,32 @@
-//! What a known function is called with.
+//! The arguments of a call of a built-in function.
 
 use std::sync::Arc;
 
 use tidewire_influxql::Value;
 
 use super::{Stream, Term};
-use crate::error::{At, Failure, Result};
+use crate::error::{Failure, Offset, Result};
 use crate::time::Duration;
 
 pub(super) struct Arguments {
     /// The function.
     pub name: &'static str,
-    pub at: At,
-    /// What comes through `|>`.
+    pub at: Offset,
+    /// The input from `|>`.
     pub piped: Option<Term>,
-    pub named: Vec<(Arc<str>, At, Term)>,
+    pub named: Vec<(Arc<str>, Offset, Term)>,
 }
 
 impl Arguments {
-    /// An argument, if it is there.
-    pub fn take(&mut self, name: &str) -> Option<(At, Term)> {
+    /// An optional argument.
+    pub fn take(&mut self, name: &str) -> Option<(Offset, Term)> {
         let place = self.named.iter().position(|(known, ..)| **known == *name)?;
         let (_, at, term) = self.named.swap_remove(place);
         Some((at, term))
     }
 
-    /// An argument that must be there.
-    pub fn need(&mut self, name: &str) -> Result<(At, Term)> {
+    /// A required argument.
+    pub fn require(&mut self, name: &str) -> Result<(Offset, Term)> {
         let missing = format!("`{}` needs the argument `{name}`", self.name);
         self.take(name).ok_or_else(|| Failure::new(self.at, missing))
     }
@@ -45,19 +45,19 @@ impl Arguments {
     }
 
     pub fn text(&mut self, name: &str) -> Result<Option<Arc<str>>> {
-        self.read(name, "a text", |term| match term {
+        self.read(name, "a string", |term| match term {
             Term::Value(Value::Text(text)) => Ok(text),
             other => Err(other),
         })
     }
 
-    /// The column that the function is about.
+    /// The argument `column`.
     pub fn column(&mut self) -> Result<Arc<str>> {
         Ok(self.text("column")?.unwrap_or_else(|| "_value".into()))
     }
 
     pub fn texts(&mut self, name: &str) -> Result<Option<Vec<Arc<str>>>> {
-        self.read(name, "an array of texts", |term| {
+        self.read(name, "an array of strings", |term| {
             let Term::Array(items) = &term else { return Err(term) };
             let text = |item: &Term| match item {
                 Term::Value(Value::Text(text)) => Some(text.clone()),
@@ -67,7 +67,7 @@ impl Arguments {
         })
     }
 
-    pub fn truth(&mut self, name: &str) -> Result<Option<bool>> {
+    pub fn boolean(&mut self, name: &str) -> Result<Option<bool>> {
         self.read(name, "true or false", |term| match term {
             Term::Value(Value::Boolean(value)) => Ok(value),
             other => Err(other),
@@ -76,7 +76,7 @@ impl Arguments {
 
     /// A number of rows.
     pub fn count(&mut self, name: &str) -> Result<Option<usize>> {
-        self.read(name, "a whole number", |term| match term {
+        self.read(name, "an integer", |term| match term {
             Term::Value(Value::Integer(value)) => usize::try_from(value).map_err(|_| term),
             other => Err(other),
         })
@@ -96,7 +96,7 @@ impl Arguments {
         })
     }
 
-    /// Nanoseconds since 1970: a time, a duration from now, or seconds.
+    /// Nanoseconds since the Unix epoch, from a time, a duration from now, or seconds.
     pub fn time(&mut self, name: &str, now: i64) -> Result<Option<i64>> {
         self.read(name, "a time or a duration", |term| match term {
             Term::Value(Value::Time(time)) => Ok(time),
@@ -106,27 +106,27 @@ impl Arguments {
         })
     }
 
-    /// The tables that the function is about.
+    /// The input stream.
     pub fn tables(&mut self) -> Result<Stream> {
         let piped = self.piped.take().map(|term| (self.at, term));
         match piped.or_else(|| self.take("tables")) {
             Some((_, Term::Stream(stream))) => Ok(stream),
             Some((at, other)) => {
-                let message = format!("`{}` wants tables, not {}", self.name, other.describe());
+                let message = format!("`{}` expects tables, not {}", self.name, other.describe());
                 Err(Failure::new(at, message))
             }
-            None => Err(Failure::new(self.at, format!("`{}` wants tables", self.name))
+            None => Err(Failure::new(self.at, format!("`{}` expects tables", self.name))
                 .help(format!("write from(…) |> range(…) |> {}(…)", self.name))),
         }
     }
 
-    /// Refuses what the function does not know.
+    /// Rejects unknown arguments.
     pub fn end(&self) -> Result<()> {
         match self.named.first() {
             Some((name, at, _)) => {
                 let message = format!("`{}` has no argument `{name}` here", self.name);
                 Err(Failure::new(*at, message)
-                    .help("leave it out, or ask in InfluxQL at /query or in SQL at /api/v1/sql"))
+                    .help("leave it out, or use InfluxQL at /query or SQL at /api/v1/sql"))
             }
             None => Ok(()),
         }

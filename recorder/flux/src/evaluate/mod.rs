@@ -1,11 +1,10 @@
-//! From statements to streams, before any data is read.
+//! The evaluator: turns the AST into streams, before any data is read.
 //!
-//! A function such as `(r) => r.host == "a"` is called once, with a row that stands for all: what
-//! comes out is a [`Formula`].
+//! A function such as `(r) => r.host == "a"` is called once, with a symbolic row. The result is a [`Formula`].
 
 mod arguments;
-mod functions;
-mod lists;
+mod builtins;
+mod schema;
 mod term;
 
 use std::sync::Arc;
@@ -13,29 +12,29 @@ use std::sync::Arc;
 use tidewire_influxql::Value;
 use tidewire_influxql::statement::Op;
 
-use crate::error::{At, Failure, Result};
-use crate::formula::{Formula, Wrong};
+use crate::error::{Failure, Offset, Result};
+use crate::formula::{EvalError, Formula};
 use crate::syntax::{Expr, Function, Kind, Statement};
 use crate::time::Duration;
 use arguments::Arguments;
 
 pub(crate) use term::{Bucket, Scope, Source, Stream, Term};
 
-/// Expressions that are evaluated for a text.
-const MAX_WORK: usize = 200_000;
-/// Calls and expressions inside each other.
+/// Per query.
+const MAX_EVALUATIONS: usize = 200_000;
+/// Of nested calls and expressions.
 const MAX_DEPTH: usize = 150;
-/// Parts of a formula, and how many of them are inside each other.
-const MAX_FORMULA: (usize, usize) = (50_000, 150);
+/// The number of nodes and the depth.
+const MAX_FORMULA_SIZE: (usize, usize) = (50_000, 150);
 
-/// A result of a text.
+/// A named result of a query.
 #[derive(Debug)]
 pub(crate) struct Yield {
     pub name: Arc<str>,
     pub stream: Stream,
 }
 
-/// Finds what a text gives back.
+/// Evaluates a query to its results.
 pub(crate) fn evaluate(
     given: Vec<Statement>,
     statements: &[Statement],
@@ -51,7 +50,7 @@ pub(crate) fn evaluate(
             Statement::Assign(name, value) => {
                 let term = evaluator.term(value, &scope)?;
                 if **name == *"now" && matches!(term, Term::Function(..)) {
-                    // Durations count from then, too.
+                    // Relative durations count from this time, too.
                     let now = evaluator.call(term.clone(), value.at, None, Vec::new())?;
                     if let Term::Value(Value::Time(now)) = now {
                         evaluator.now = now;
@@ -70,7 +69,7 @@ pub(crate) fn evaluate(
         }
     }
     if evaluator.yields.is_empty() {
-        let wrong = Failure::new(At::new(0), "this text gives no tables back");
+        let wrong = Failure::new(Offset::new(0), "this query returns no tables");
         return Err(wrong.help("end it with a query: from(bucket: \"…\") |> range(start: -1h)"));
     }
     Ok(evaluator.yields)
@@ -83,7 +82,7 @@ struct Evaluator {
     yields: Vec<Yield>,
 }
 
-fn wrong(at: At) -> impl Fn(Wrong) -> Failure {
+fn wrong(at: Offset) -> impl Fn(EvalError) -> Failure {
     move |(message, help)| {
         let failure = Failure::new(at, message);
         if let Some(help) = help { failure.help(help) } else { failure }
@@ -91,7 +90,7 @@ fn wrong(at: At) -> impl Fn(Wrong) -> Failure {
 }
 
 impl Evaluator {
-    fn give(&mut self, name: Arc<str>, stream: Stream, at: At) -> Result<()> {
+    fn give(&mut self, name: Arc<str>, stream: Stream, at: Offset) -> Result<()> {
         if self.yields.iter().any(|known| known.name == name) {
             let message = format!("there are two results called `{name}`");
             return Err(Failure::new(at, message).help("name them: |> yield(name: \"…\")"));
@@ -102,9 +101,9 @@ impl Evaluator {
 
     fn term(&mut self, expr: &Expr, scope: &Scope) -> Result<Term> {
         self.work += 1;
-        if self.depth == MAX_DEPTH || self.work > MAX_WORK {
+        if self.depth == MAX_DEPTH || self.work > MAX_EVALUATIONS {
             return Err(Failure::new(expr.at, "this is too much to evaluate")
-                .help("call fewer functions inside each other"));
+                .help("nest fewer function calls"));
         }
         self.depth += 1;
         let term = self.kind(expr, scope);
@@ -131,31 +130,31 @@ impl Evaluator {
                 Term::Duration(duration) => Term::Duration(duration.negated()),
                 other => {
                     let value = Box::new(other.formula(inner.at)?);
-                    settled(Formula::Negate(value), at)?
+                    fold_constants(Formula::Negate(value), at)?
                 }
             },
             Kind::Not(inner) => {
                 let inner = self.formula(inner, scope)?;
-                settled(Formula::Not(Box::new(inner)), at)?
+                fold_constants(Formula::Not(Box::new(inner)), at)?
             }
             Kind::Exists(inner) => {
                 let inner = self.formula(inner, scope)?;
-                settled(Formula::Exists(Box::new(inner)), at)?
+                fold_constants(Formula::Exists(Box::new(inner)), at)?
             }
-            Kind::All(parts) => settled(Formula::All(self.formulas(parts, scope)?), at)?,
-            Kind::Any(parts) => settled(Formula::Any(self.formulas(parts, scope)?), at)?,
+            Kind::All(parts) => fold_constants(Formula::All(self.formulas(parts, scope)?), at)?,
+            Kind::Any(parts) => fold_constants(Formula::Any(self.formulas(parts, scope)?), at)?,
             Kind::Binary(op @ (Op::Matches | Op::NotMatches), left, right) => {
                 let text = Box::new(self.formula(left, scope)?);
                 let Term::Pattern(pattern) = self.term(right, scope)? else {
-                    let wrong = Failure::new(right.at, "a regular expression is wanted here");
+                    let wrong = Failure::new(right.at, "a regular expression is expected here");
                     return Err(wrong.help("write it between slashes: /^a.*/"));
                 };
-                settled(Formula::Matches(text, pattern, *op == Op::Matches), at)?
+                fold_constants(Formula::Matches(text, pattern, *op == Op::Matches), at)?
             }
             Kind::Binary(op, left, right) => {
                 let left = Box::new(self.formula(left, scope)?);
                 let right = Box::new(self.formula(right, scope)?);
-                settled(Formula::Binary(*op, left, right), at)?
+                fold_constants(Formula::Binary(*op, left, right), at)?
             }
             Kind::If(parts) => match self.term(&parts[0], scope)? {
                 Term::Value(test) => {
@@ -192,12 +191,12 @@ impl Evaluator {
         parts.iter().map(|part| self.formula(part, scope)).collect()
     }
 
-    fn name(&mut self, name: &str, at: At, scope: &Scope) -> Result<Term> {
+    fn name(&mut self, name: &str, at: Offset, scope: &Scope) -> Result<Term> {
         if let Some(term) = scope.find(name) {
             if let Term::Formula(formula) = term {
                 let (size, height) = formula.size();
                 self.work += size;
-                if size > MAX_FORMULA.0 || height > MAX_FORMULA.1 {
+                if size > MAX_FORMULA_SIZE.0 || height > MAX_FORMULA_SIZE.1 {
                     return Err(Failure::new(at, format!("`{name}` is too much to calculate")));
                 }
             }
@@ -207,13 +206,13 @@ impl Evaluator {
             "inf" => Ok(Term::Duration(Duration::FOREVER)),
             "true" => Ok(Term::Value(Value::Boolean(true))),
             "false" => Ok(Term::Value(Value::Boolean(false))),
-            _ => functions::find("", name).map(Term::Known).ok_or_else(|| unknown(name, at)),
+            _ => builtins::find("", name).map(Term::Builtin).ok_or_else(|| unknown(name, at)),
         }
     }
 
     fn record(
         &mut self,
-        base: Option<(At, Term)>,
+        base: Option<(Offset, Term)>,
         members: &[(Arc<str>, Expr)],
         scope: &Scope,
     ) -> Result<Term> {
@@ -228,7 +227,7 @@ impl Evaluator {
                 Ok(Term::Row(all.into()))
             }
             Some((at, base)) if !matches!(base, Term::Record(_)) => {
-                let message = format!("`with` wants an object, not {}", base.describe());
+                let message = format!("`with` expects an object, not {}", base.describe());
                 Err(Failure::new(at, message))
             }
             base => {
@@ -261,29 +260,30 @@ impl Evaluator {
         self.call(called, function.at, piped, named)
     }
 
-    /// Calls a function with what it is given.
     fn call(
         &mut self,
         function: Term,
-        at: At,
+        at: Offset,
         piped: Option<Term>,
-        named: Vec<(Arc<str>, At, Term)>,
+        named: Vec<(Arc<str>, Offset, Term)>,
     ) -> Result<Term> {
         match function {
-            Term::Known(name) => functions::call(self, Arguments { name, at, piped, named }),
-            Term::Function(function, scope) => self.own(&function, scope, at, piped, named),
+            Term::Builtin(name) => builtins::call(self, Arguments { name, at, piped, named }),
+            Term::Function(function, scope) => {
+                self.call_user_function(&function, scope, at, piped, named)
+            }
             other => Err(Failure::new(at, format!("{} cannot be called", other.describe()))),
         }
     }
 
-    /// Calls a function that the text defines.
-    fn own(
+    /// Calls a function that the query defines.
+    fn call_user_function(
         &mut self,
         function: &Function,
         defined: Scope,
-        at: At,
+        at: Offset,
         mut piped: Option<Term>,
-        mut named: Vec<(Arc<str>, At, Term)>,
+        mut named: Vec<(Arc<str>, Offset, Term)>,
     ) -> Result<Term> {
         let mut scope = defined.clone();
         for parameter in &function.parameters {
@@ -318,21 +318,21 @@ impl Evaluator {
                 Statement::Import { .. } | Statement::Setting => {}
             }
         }
-        Err(Failure::new(at, "this function gives nothing back"))
+        Err(Failure::new(at, "this function returns nothing"))
     }
 }
 
-fn unknown(name: &str, at: At) -> Failure {
+fn unknown(name: &str, at: Offset) -> Failure {
     Failure::new(at, format!("`{name}` is not known here"))
         .help("for what is missing there are InfluxQL at /query and SQL at /api/v1/sql")
 }
 
-/// Calculates what does not depend on the row.
-fn settled(formula: Formula, at: At) -> Result<Term> {
-    formula.knowing(&|_| None, false).map(Term::from).map_err(wrong(at))
+/// Folds what does not depend on the row.
+fn fold_constants(formula: Formula, at: Offset) -> Result<Term> {
+    formula.specialize(&|_| None, false).map(Term::from).map_err(wrong(at))
 }
 
-fn member(of: Term, name: &Arc<str>, at: At) -> Result<Term> {
+fn member(of: Term, name: &Arc<str>, at: Offset) -> Result<Term> {
     match of {
         Term::Row(changed) => {
             let changed = changed.iter().find(|(known, _)| known == name);
@@ -348,7 +348,7 @@ fn member(of: Term, name: &Arc<str>, at: At) -> Result<Term> {
             })
         }
         Term::Package(path) => {
-            let function = functions::find(&path, name).map(Term::Known);
+            let function = builtins::find(&path, name).map(Term::Builtin);
             let short = path.rsplit('/').next().unwrap_or_default();
             function.ok_or_else(|| unknown(&format!("{short}.{name}"), at))
         }

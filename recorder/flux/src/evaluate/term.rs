@@ -1,15 +1,15 @@
-//! What an expression is worth.
+//! The values that expressions evaluate to.
 
 use std::sync::Arc;
 
 use tidewire_influxql::Value;
 use tidewire_influxql::statement::Pattern;
 
-use crate::error::{At, Failure, Result};
+use crate::error::{Failure, Offset, Result};
 use crate::formula::{Formula, describe};
-use crate::step::Step;
 use crate::syntax::{Function, Literal};
 use crate::time::Duration;
+use crate::transform::Step;
 
 #[derive(Clone, Debug)]
 pub(crate) enum Term {
@@ -18,25 +18,24 @@ pub(crate) enum Term {
     Pattern(Pattern),
     Array(Arc<[Term]>),
     Record(Arc<[(Arc<str>, Term)]>),
-    /// The row that a function is called for, and what `{r with …}` changes in it.
+    /// The symbolic row, and what `{r with …}` has changed in it.
     Row(Arc<[(Arc<str>, Formula)]>),
     /// Depends on the row.
     Formula(Formula),
     Stream(Stream),
-    /// A function of the text.
+    /// A closure that the query defines.
     Function(Arc<Function>, Scope),
-    /// A function that is always there, by its name.
-    Known(&'static str),
+    Builtin(&'static str),
     /// A package by its path.
     Package(Arc<str>),
 }
 
-/// Tables on their way.
+/// A source and the steps that are applied to it.
 #[derive(Clone, Debug)]
 pub(crate) struct Stream {
     pub source: Source,
     pub steps: Vec<Arc<Step>>,
-    /// Whether the last thing that was done with it is `yield()`.
+    /// Whether its last step is `yield()`.
     pub yielded: bool,
 }
 
@@ -45,15 +44,15 @@ pub(crate) enum Source {
     Bucket(Bucket),
     /// The list of all buckets.
     Buckets,
-    /// The windows of `aggregateWindow()`, whose function is being asked what it does.
+    /// The symbolic input with which the function of `aggregateWindow()` is evaluated.
     Windows,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Bucket {
-    pub at: At,
+    pub at: Offset,
     pub name: Arc<str>,
-    /// The first nanosecond, and the first one behind the range.
+    /// The inclusive start and the exclusive end.
     pub range: Option<(i64, i64)>,
 }
 
@@ -70,18 +69,18 @@ impl Term {
             Self::Formula(_) => "a value of a row".to_owned(),
             Self::Stream(_) => "a stream of tables".to_owned(),
             Self::Function(..) => "a function".to_owned(),
-            Self::Known(name) => format!("the function `{name}`"),
+            Self::Builtin(name) => format!("the function `{name}`"),
             Self::Package(path) => format!("the package `{path}`"),
         }
     }
 
-    /// As something that a row can be asked for.
-    pub fn formula(self, at: At) -> Result<Formula> {
+    /// Converts the term to a row expression.
+    pub fn formula(self, at: Offset) -> Result<Formula> {
         match self {
             Self::Value(value) => Ok(Formula::Value(value)),
             Self::Formula(formula) => Ok(formula),
             other => {
-                Err(Failure::new(at, format!("a value is wanted here, not {}", other.describe())))
+                Err(Failure::new(at, format!("a value is expected here, not {}", other.describe())))
             }
         }
     }
@@ -106,12 +105,12 @@ impl From<Formula> for Term {
     }
 }
 
-/// The names that an expression can use. Later ones hide earlier ones.
+/// The variables in scope. Later ones shadow earlier ones.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Scope(Option<Arc<Bound>>);
+pub(crate) struct Scope(Option<Arc<Binding>>);
 
 #[derive(Debug)]
-struct Bound {
+struct Binding {
     name: Arc<str>,
     term: Term,
     outer: Scope,
@@ -119,7 +118,7 @@ struct Bound {
 
 impl Scope {
     pub fn with(self, name: Arc<str>, term: Term) -> Self {
-        Self(Some(Arc::new(Bound { name, term, outer: self })))
+        Self(Some(Arc::new(Binding { name, term, outer: self })))
     }
 
     pub fn find(&self, name: &str) -> Option<&Term> {

@@ -1,33 +1,33 @@
-//! The syntax tree: what a text says, before anybody knows whether it makes sense.
+//! The abstract syntax tree (AST), before any semantic check.
 
-mod given;
-mod lex;
-mod parse;
+mod externs;
+mod lexer;
+mod parser;
 
 use std::sync::Arc;
 
 use tidewire_influxql::Value;
 use tidewire_influxql::statement::{Op, Pattern};
 
-use crate::error::{At, Failure, Result};
+use crate::error::{Failure, Offset, Result};
 use crate::time::Duration;
 
-pub(crate) use given::given;
-pub(crate) use parse::parse;
+pub(crate) use externs::parse_extern;
+pub(crate) use parser::parse;
 
-/// Expressions inside each other.
+/// Of an expression tree.
 const MAX_HEIGHT: u8 = 60;
 
 #[derive(Clone, Debug)]
 pub(crate) enum Statement {
-    /// `import "path"` and the name that it goes by.
+    /// `import "path"`, and the name that it is bound to.
     Import {
         path: Arc<str>,
         name: Arc<str>,
     },
-    /// `name = value`, also behind `option`.
+    /// `name = value`, also after `option`.
     Assign(Arc<str>, Expr),
-    /// `option package.name = value`: of no use here.
+    /// `option package.name = value`, which is ignored.
     Setting,
     Expression(Expr),
     Return(Expr),
@@ -35,7 +35,7 @@ pub(crate) enum Statement {
 
 #[derive(Clone, Debug)]
 pub(crate) struct Expr {
-    pub at: At,
+    pub at: Offset,
     pub kind: Kind,
     height: u8,
 }
@@ -47,7 +47,7 @@ pub(crate) enum Kind {
     /// `a.b` and `a["b"]`
     Member(Box<Expr>, Arc<str>),
     Call(Box<Expr>, Vec<(Arc<str>, Expr)>),
-    /// What goes through some calls.
+    /// An input and the calls that it is piped through.
     Pipe(Box<Expr>, Vec<Expr>),
     Negate(Box<Expr>),
     Not(Box<Expr>),
@@ -85,13 +85,13 @@ pub(crate) struct Function {
 pub(crate) struct Parameter {
     pub name: Arc<str>,
     pub default: Option<Expr>,
-    /// `=<-`: takes what comes through `|>`.
+    /// `=<-`: receives the input from `|>`.
     pub piped: bool,
 }
 
 impl Expr {
-    /// Refuses what is too deep to walk through.
-    pub fn new(at: At, kind: Kind) -> Result<Self> {
+    /// Rejects a tree that is too deep to traverse recursively.
+    pub fn new(at: Offset, kind: Kind) -> Result<Self> {
         let height = 1 + match &kind {
             Kind::Name(_) | Kind::Literal(_) => 0,
             Kind::Member(inner, _)
@@ -116,7 +116,7 @@ impl Expr {
             }
         };
         if height > MAX_HEIGHT {
-            let message = format!("more than {MAX_HEIGHT} expressions inside each other");
+            let message = format!("more than {MAX_HEIGHT} nested expressions");
             return Err(Failure::new(at, message).help("give parts of it names: part = …"));
         }
         Ok(Self { at, kind, height })

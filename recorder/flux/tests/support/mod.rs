@@ -7,8 +7,8 @@ mod lines;
 #[path = "../../../influxql/tests/support/memory.rs"]
 mod memory;
 
-use tidewire_flux::{FluxError, Options, Question, answer};
-use tidewire_influxql::answer::{Answer, Series};
+use tidewire_flux::{FluxError, Options, Request, execute};
+use tidewire_influxql::result::{QueryResult, Series};
 use tidewire_influxql::statement::{Listing, Statement};
 use tidewire_influxql::{QueryError, run};
 
@@ -45,9 +45,9 @@ impl Plant {
         Self(store)
     }
 
-    pub fn answer(&self, question: &Question, options: &Options) -> Result<String, FluxError> {
+    pub fn answer(&self, request: &Request, options: &Options) -> Result<String, FluxError> {
         let view = self.0.view(2, true);
-        let mut ask = |statement: &Statement, database: &str| -> Result<Answer, QueryError> {
+        let mut ask = |statement: &Statement, database: &str| -> Result<QueryResult, QueryError> {
             match statement {
                 Statement::Show(show) if show.what == Listing::Databases => {
                     let names = ["plant".to_owned()];
@@ -58,7 +58,7 @@ impl Plant {
             }
         };
         let mut out = Vec::new();
-        answer(question, options, &mut ask, &mut out)?;
+        execute(request, options, &mut ask, &mut out)?;
         Ok(String::from_utf8(out).unwrap())
     }
 
@@ -68,8 +68,8 @@ impl Plant {
             "query": text,
             "dialect": {"annotations": ["datatype", "group", "default"], "header": true},
         });
-        let question = Question::read(json.to_string().as_bytes()).unwrap();
-        self.answer(&question, &options()).unwrap_or_else(|error| panic!("{text}: {error}"))
+        let request = Request::read(json.to_string().as_bytes()).unwrap();
+        self.answer(&request, &options()).unwrap_or_else(|error| panic!("{text}: {error}"))
     }
 
     /// The answer to a question about the plant, without the first columns and with short times. The
@@ -81,7 +81,7 @@ impl Plant {
     }
 
     pub fn short(&self, text: &str) -> String {
-        let answer = self.answer(&Question::new(text), &options());
+        let answer = self.answer(&Request::new(text), &options());
         let answer = answer.unwrap_or_else(|error| panic!("{text}: {error}"));
         let answer =
             answer.replace("2024-01-01T", "").replace(",_result", "").replace("\r\n", "\n");
@@ -91,7 +91,7 @@ impl Plant {
     }
 
     pub fn error(&self, text: &str) -> String {
-        match self.answer(&Question::new(text), &options()) {
+        match self.answer(&Request::new(text), &options()) {
             Ok(answer) => panic!("{text}: {answer}"),
             Err(error) => error.to_string(),
         }

@@ -1,4 +1,4 @@
-//! The functions of the package `influxdata/influxdb/schema`: what there is in a bucket.
+//! The package `influxdata/influxdb/schema`, which lists the contents of a bucket.
 
 use std::sync::Arc;
 
@@ -9,9 +9,9 @@ use super::arguments::Arguments;
 use super::{Bucket, Evaluator, Source, Stream, Term};
 use crate::error::{Failure, Result};
 use crate::formula::Formula;
-use crate::step::{Names, What};
+use crate::transform::{ColumnSelection, Transform};
 
-const KNOWN: [&str; 8] = [
+const FUNCTIONS: [&str; 8] = [
     "schema.fieldKeys",
     "schema.fieldsAsCols",
     "schema.measurementFieldKeys",
@@ -23,7 +23,7 @@ const KNOWN: [&str; 8] = [
 ];
 
 pub(super) fn find(name: &str) -> Option<&'static str> {
-    KNOWN.into_iter().find(|known| known.strip_prefix("schema.") == Some(name))
+    FUNCTIONS.into_iter().find(|known| known.strip_prefix("schema.") == Some(name))
 }
 
 pub(super) fn call(evaluator: &mut Evaluator, of: &mut Arguments) -> Result<Term> {
@@ -31,7 +31,7 @@ pub(super) fn call(evaluator: &mut Evaluator, of: &mut Arguments) -> Result<Term
     if of.name == "schema.fieldsAsCols" {
         let mut stream = of.tables()?;
         let (rows, columns) = (vec!["_time".into()], vec!["_field".into()]);
-        stream.then(at, What::Pivot { rows, columns, value: "_value".into() })?;
+        stream.then(at, Transform::Pivot { rows, columns, value: "_value".into() })?;
         return Ok(Term::Stream(stream));
     }
     let name = of.name;
@@ -50,11 +50,11 @@ pub(super) fn call(evaluator: &mut Evaluator, of: &mut Arguments) -> Result<Term
         let measurement = of.text("measurement")?.ok_or_else(|| missing("measurement"))?;
         let column = Box::new(Formula::Column("_measurement".into()));
         let value = Box::new(Formula::Value(Value::Text(measurement)));
-        stream.then(at, What::Filter(Formula::Binary(Op::Equal, column, value)))?;
+        stream.then(at, Transform::Filter(Formula::Binary(Op::Equal, column, value)))?;
     } else if of.name != "schema.measurements" && of.named.iter().any(|(n, ..)| **n == *"predicate")
     {
         let predicate = evaluator.predicate(of, "predicate")?;
-        stream.then(at, What::Filter(predicate))?;
+        stream.then(at, Transform::Filter(predicate))?;
     }
     let value: Arc<str> = "_value".into();
     let tag = match of.name {
@@ -64,14 +64,14 @@ pub(super) fn call(evaluator: &mut Evaluator, of: &mut Arguments) -> Result<Term
             of.text("tag")?.ok_or_else(|| missing("tag"))?
         }
         _ => {
-            stream.then(at, What::Keys(value.clone()))?;
-            stream.then(at, What::Keep(Names::These(vec![value.clone()])))?;
-            stream.then(at, What::Distinct(value))?;
+            stream.then(at, Transform::Keys(value.clone()))?;
+            stream.then(at, Transform::Keep(ColumnSelection::Listed(vec![value.clone()])))?;
+            stream.then(at, Transform::Distinct(value))?;
             return Ok(Term::Stream(stream));
         }
     };
-    stream.then(at, What::Keep(Names::These(vec![tag.clone()])))?;
-    stream.then(at, What::Group { columns: Vec::new(), except: false })?;
-    stream.then(at, What::Distinct(tag))?;
+    stream.then(at, Transform::Keep(ColumnSelection::Listed(vec![tag.clone()])))?;
+    stream.then(at, Transform::Group { columns: Vec::new(), except: false })?;
+    stream.then(at, Transform::Distinct(tag))?;
     Ok(Term::Stream(stream))
 }

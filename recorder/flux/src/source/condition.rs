@@ -1,7 +1,7 @@
-//! From what a filter says to `WHERE`.
+//! Filter push-down: translates a filter to `WHERE`.
 //!
-//! InfluxDB 2 hands the simple parts of a filter to its storage, for which a tag that is missing is
-//! an empty text. So does this, with the same parts.
+//! InfluxDB 2 pushes the simple parts of a filter down to its storage, where a missing tag is an empty string. This
+//! pushes down the same parts, with the same meaning.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use tidewire_influxql::statement::{Expr, Literal, Name, Op, Type};
 use crate::formula::Formula;
 use crate::table::Kind;
 
-/// The condition that means the same for the rows of a field. `None`: there is none.
+/// The equivalent condition for the rows of a field, if there is one.
 pub(super) fn condition(formula: &Formula, field: &str, kind: Kind) -> Option<Expr> {
     let each = |parts: &[Formula], op| {
         let parts: Option<Vec<Expr>> =
@@ -68,7 +68,7 @@ pub(super) fn condition(formula: &Formula, field: &str, kind: Kind) -> Option<Ex
                 let is_number = |kind: Kind| kind.is_number();
                 let like = Kind::of(with)
                     .is_some_and(|with| with == kind || is_number(with) && is_number(kind));
-                // A text is never less than another one there.
+                // InfluxQL does not order strings.
                 let fits = like && (kind != Kind::Text || matches!(op, Op::Equal | Op::NotEqual));
                 return Some(match fits {
                     true => Expr::Binary(*op, Box::new(value(field)), Box::new(literal)),
@@ -87,7 +87,7 @@ pub(super) fn condition(formula: &Formula, field: &str, kind: Kind) -> Option<Ex
     }
 }
 
-/// Whether a column of a stored row is a tag, if it is there.
+/// Whether a column of a stored row can only be a tag.
 pub(super) fn is_tag(name: &str) -> bool {
     !matches!(name, "_time" | "_value" | "_start" | "_stop" | "_field" | "_measurement")
 }
@@ -111,7 +111,7 @@ fn literal(value: &Value) -> Option<Expr> {
     }))
 }
 
-/// Joins conditions so that few are inside each other.
+/// Joins conditions into a balanced tree.
 pub(super) fn join(op: Op, mut parts: Vec<Expr>) -> Expr {
     match parts.len() {
         0 => Expr::Literal(Literal::Boolean(op == Op::And)),

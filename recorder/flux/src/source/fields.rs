@@ -1,4 +1,4 @@
-//! Which measurements and fields a stream reads, and of which rows.
+//! Resolves the measurements and fields that a stream reads, and the filters on their rows.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,32 +7,32 @@ use tidewire_influxql::Value;
 use tidewire_influxql::statement::{Expr, Listing, Measurement, Op, Show, Statement, Which};
 
 use super::condition::{condition, join};
-use super::{Place, Reader};
-use crate::error::{At, Failure, Result};
+use super::{ReadSpec, Reader};
+use crate::error::{Failure, Offset, Result};
 use crate::formula::{Formula, is_true};
 use crate::table::Kind;
 
-/// The name of a field and what it holds.
+/// The name and the type of a field.
 pub(super) type Field = (Arc<str>, Kind);
 
 /// Fields of a measurement that are read in the same way.
 #[derive(Debug)]
-pub(super) struct Chosen {
+pub(super) struct FieldSet {
     pub measurement: Arc<str>,
     pub fields: Vec<Field>,
     pub condition: Option<Expr>,
-    /// What is left to ask of each row, and where that stands.
-    pub rest: Vec<(At, Formula)>,
+    /// Residual filters for each row, with their offsets in the query.
+    pub rest: Vec<(Offset, Formula)>,
 }
 
 impl Reader<'_, '_> {
-    /// Looks up what there is, and what filters make of it.
+    /// Lists the fields, and applies the filters to them.
     pub(super) fn choose(
         &mut self,
-        place: &Place<'_>,
-        filters: &[(At, &Formula)],
-    ) -> Result<Vec<Chosen>> {
-        let mut chosen: Vec<Chosen> = Vec::new();
+        place: &ReadSpec<'_>,
+        filters: &[(Offset, &Formula)],
+    ) -> Result<Vec<FieldSet>> {
+        let mut chosen: Vec<FieldSet> = Vec::new();
         for (measurement, fields) in self.fields(place, filters)? {
             let first = chosen.len();
             for (field, kind) in fields {
@@ -51,7 +51,7 @@ impl Reader<'_, '_> {
                     .find(|other| other.condition == condition && other.rest == rest);
                 match same {
                     Some(other) => other.fields.push((field, kind)),
-                    None => chosen.push(Chosen {
+                    None => chosen.push(FieldSet {
                         measurement: measurement.clone(),
                         fields: vec![(field, kind)],
                         condition,
@@ -63,11 +63,11 @@ impl Reader<'_, '_> {
         Ok(chosen)
     }
 
-    /// The fields of all measurements that filters may mean.
+    /// The fields of all measurements that the filters may match.
     pub(super) fn fields(
         &mut self,
-        place: &Place<'_>,
-        filters: &[(At, &Formula)],
+        place: &ReadSpec<'_>,
+        filters: &[(Offset, &Formula)],
     ) -> Result<Vec<(Arc<str>, Vec<Field>)>> {
         let names = filters.iter().filter_map(|(_, filter)| measurements(filter));
         let names = names.reduce(|a, b| a.intersection(&b).cloned().collect());
@@ -78,15 +78,16 @@ impl Reader<'_, '_> {
             (Some(names), _) => names.iter().map(|name| place.measurement(name)).collect(),
             (None, None) => Vec::new(),
             (None, Some(_)) => {
-                let all = "".parse().map_err(|error: String| Failure::new(At::new(0), error))?;
+                let all =
+                    "".parse().map_err(|error: String| Failure::new(Offset::new(0), error))?;
                 vec![Measurement { which: Which::Pattern(all), ..place.measurement("") }]
             }
         };
         let answer = self.ask(place, &show(Listing::FieldKeys, from))?;
         if answer.series.is_empty() {
-            self.is_there(place)?;
+            self.check_policy(place)?;
         }
-        let measurement = |series: tidewire_influxql::answer::Series| {
+        let measurement = |series: tidewire_influxql::result::Series| {
             let field = |row: &[Value]| {
                 let [Value::Text(name), Value::Text(kind)] = row else { return None };
                 let kind = match &**kind {
@@ -99,7 +100,7 @@ impl Reader<'_, '_> {
                 Some((name.clone(), kind))
             };
             let mut fields: Vec<Field> = series.rows().filter_map(field).collect();
-            // Of another type it may be in another retention policy.
+            // It may have another type in another retention policy.
             fields.dedup_by(|a, b| a.0 == b.0);
             // The topic `rt/scan` keeps the name `/scan` if the filters have that one.
             let name = series.name.unwrap_or_default();
@@ -112,8 +113,7 @@ impl Reader<'_, '_> {
     }
 }
 
-impl Place<'_> {
-    /// A measurement here.
+impl ReadSpec<'_> {
     pub(super) fn measurement(&self, name: &str) -> Measurement {
         Measurement {
             database: None,
@@ -127,9 +127,9 @@ pub(super) fn show(what: Listing, from: Vec<Measurement>) -> Statement {
     Statement::Show(Show { what, database: None, from, condition: None, limit: 0, offset: 0 })
 }
 
-/// What is known of a row before it is read.
+/// The columns of a row that are known before it is read.
 pub(super) fn known<'a>(
-    place: &'a Place<'_>,
+    place: &'a ReadSpec<'_>,
     measurement: &'a Arc<str>,
     field: Option<&'a Arc<str>>,
 ) -> impl Fn(&str) -> Option<Formula> + 'a {
@@ -144,18 +144,18 @@ pub(super) fn known<'a>(
     }
 }
 
-/// What must be true of each row, part by part. `None`: no row passes.
+/// The conjuncts that each row must satisfy. `None` if no row can pass.
 pub(super) fn parts(
-    filters: &[(At, &Formula)],
+    filters: &[(Offset, &Formula)],
     known: &dyn Fn(&str) -> Option<Formula>,
-) -> Result<Option<Vec<(At, Formula)>>> {
+) -> Result<Option<Vec<(Offset, Formula)>>> {
     let mut parts = Vec::new();
     for (at, filter) in filters {
-        let wrong = |(message, help): crate::formula::Wrong| {
+        let wrong = |(message, help): crate::formula::EvalError| {
             let failure = Failure::new(*at, message);
             if let Some(help) = help { failure.help(help) } else { failure }
         };
-        match filter.knowing(known, true).map_err(wrong)? {
+        match filter.specialize(known, true).map_err(wrong)? {
             Formula::Value(value) if is_true(&value) => {}
             Formula::Value(_) => return Ok(None),
             Formula::All(more) => parts.extend(more.into_iter().map(|part| (*at, part))),

@@ -1,18 +1,18 @@
-//! Functions that make one value of a column.
+//! Aggregates: functions that reduce a column to one value.
 
 use tidewire_influxql::Value;
 
-use crate::error::{At, Failure, Result};
+use crate::error::{Failure, Offset, Result};
 use crate::formula::order;
 use crate::table::{Cells, Column, Kind, Table};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Fold {
+pub(crate) enum Aggregator {
     Count,
     Sum,
     Mean,
     Spread,
-    /// Of a sample, or of all there is.
+    /// Of a sample, or of the population.
     Stddev {
         sample: bool,
     },
@@ -23,7 +23,7 @@ pub(crate) enum Fold {
     },
 }
 
-impl Fold {
+impl Aggregator {
     pub fn name(self) -> &'static str {
         match self {
             Self::Count => "count",
@@ -35,7 +35,7 @@ impl Fold {
         }
     }
 
-    /// The type of the result. `None`: there is none for such values.
+    /// The type of the result; `None` if the input type is not supported.
     pub fn kind(self, of: Kind) -> Option<Kind> {
         match self {
             Self::Count => Some(Kind::Long),
@@ -45,8 +45,8 @@ impl Fold {
         }
     }
 
-    /// Why there is no result for such values.
-    pub fn refuse(self, column: &str, of: Kind, at: At) -> Failure {
+    /// The error for an unsupported input type.
+    pub fn refuse(self, column: &str, of: Kind, at: Offset) -> Failure {
         let (name, kind) = (self.name(), of.name());
         Failure::new(at, format!("unsupported input type for {name} aggregate: {kind}")).help(format!(
             "`{column}` must hold numbers: filter for such fields, |> filter(fn: (r) => r._field == \
@@ -55,8 +55,8 @@ impl Fold {
     }
 
     /// The group key and the value.
-    pub(super) fn table(self, table: &Table, column: &str, at: At) -> Result<Table> {
-        let of = &table.columns[table.need(column, at)?];
+    pub(super) fn table(self, table: &Table, column: &str, at: Offset) -> Result<Table> {
+        let of = &table.columns[table.require(column, at)?];
         if of.key {
             let message = format!("`{column}` is in the group key and has one value alone");
             return Err(Failure::new(at, message).help("group by other columns before"));
@@ -119,13 +119,13 @@ fn sum<'a>(values: impl Iterator<Item = &'a Value>) -> Value {
     })
 }
 
-/// An order that has a place for all values: what is no number comes last.
+/// A total order: NaN sorts last.
 pub(super) fn total(a: &Value, b: &Value) -> std::cmp::Ordering {
     let is_none = |value: &Value| matches!(value, Value::Float(value) if value.is_nan());
     order(a, b).unwrap_or_else(|| is_none(a).cmp(&is_none(b)))
 }
 
-/// Between two values it lies on the line from one to the other.
+/// Interpolates linearly between two values.
 fn quantile(mut values: Vec<f64>, q: f64, exact: bool) -> Value {
     let Some(last) = values.len().checked_sub(1) else { return Value::Null };
     values.sort_unstable_by(f64::total_cmp);

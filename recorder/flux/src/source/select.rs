@@ -1,48 +1,47 @@
-//! Reads series by `SELECT`, as rows or as what a function makes of them.
+//! Reads series with `SELECT`, as raw rows or aggregated.
 
 use std::sync::Arc;
 
 use tidewire_influxql::Value;
-use tidewire_influxql::answer::{Answer, Series};
+use tidewire_influxql::result::{QueryResult, Series};
 use tidewire_influxql::statement::{
     Expr, Fill, Literal, Name, Op, Origin, Select, Selected, Statement, Type,
 };
 
-use super::choose::{Chosen, Field};
 use super::condition::{is_tag, join};
-use super::{Place, Reader};
-use crate::error::{At, Failure, Result};
-use crate::step::{Aggregate, Fold, Pick, What, filter};
+use super::fields::{Field, FieldSet};
+use super::{ReadSpec, Reader};
+use crate::error::{Failure, Offset, Result};
 use crate::table::{Cells, Column, Kind, Table};
+use crate::transform::{Aggregate, Aggregator, Selector, Transform, filter};
 
-/// A function of all values, or of those in a window.
+/// An aggregate or selector, of all values or of each window.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Of {
-    Fold(Fold),
-    Pick(Pick),
+pub(super) enum Reducer {
+    Aggregator(Aggregator),
+    Selector(Selector),
 }
 
-/// What is wanted of each series.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Way {
+pub(super) enum ReadMode {
     Rows,
-    One(Of),
-    Windows { of: Of, every: i64, offset: i64, times: Times, empty: bool },
+    One(Reducer),
+    Windows { of: Reducer, every: i64, offset: i64, times: Times, empty: bool },
 }
 
-/// Which end of a window becomes its time.
+/// Which bound of a window becomes its time.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Times {
     Start,
     Stop,
 }
 
-impl Of {
-    /// What a step does with the values of each series, if InfluxQL can do the same.
-    fn step(what: &What) -> Option<Self> {
+impl Reducer {
+    /// The reducer for a step, if InfluxQL has an equivalent.
+    fn step(what: &Transform) -> Option<Self> {
         let (of, column) = match what {
-            What::Fold(fold, column) => (Self::Fold(*fold), column),
-            What::Pick(pick, column) => (Self::Pick(*pick), column),
+            Transform::Aggregator(fold, column) => (Self::Aggregator(*fold), column),
+            Transform::Selector(pick, column) => (Self::Selector(*pick), column),
             _ => return None,
         };
         (**column == *"_value" && of.function().is_some()).then_some(of)
@@ -50,45 +49,47 @@ impl Of {
 
     fn function(self) -> Option<&'static str> {
         match self {
-            // One value alone has no deviation there.
-            Self::Fold(Fold::Stddev { .. }) => None,
-            Self::Fold(Fold::Quantile { q, .. }) => (q == 0.5).then_some("median"),
-            Self::Fold(fold) => Some(fold.name()),
-            Self::Pick(Pick::Quantile(_)) => None,
-            Self::Pick(pick) => Some(pick.name()),
+            // In InfluxQL a single value has no deviation.
+            Self::Aggregator(Aggregator::Stddev { .. }) => None,
+            Self::Aggregator(Aggregator::Quantile { q, .. }) => (q == 0.5).then_some("median"),
+            Self::Aggregator(fold) => Some(fold.name()),
+            Self::Selector(Selector::Quantile(_)) => None,
+            Self::Selector(pick) => Some(pick.name()),
         }
     }
 
-    /// The type of the result. `None`: there is none for such values.
+    /// The type of the result; `None` if the input type is not supported.
     fn kind(self, of: Kind) -> Option<Kind> {
         match self {
-            Self::Fold(fold) => fold.kind(of),
-            Self::Pick(pick) => pick.takes(of).then_some(of),
+            Self::Aggregator(fold) => fold.kind(of),
+            Self::Selector(pick) => pick.takes(of).then_some(of),
         }
     }
 
-    fn refuse(self, of: Kind, at: At) -> Failure {
+    fn refuse(self, of: Kind, at: Offset) -> Failure {
         match self {
-            Self::Fold(fold) => fold.refuse("_value", of, at),
-            Self::Pick(pick) => pick.refuse("_value", of, at),
+            Self::Aggregator(fold) => fold.refuse("_value", of, at),
+            Self::Selector(pick) => pick.refuse("_value", of, at),
         }
     }
 
-    /// InfluxDB's storage does these itself. The columns come in another order then.
+    /// InfluxDB pushes these down to its storage, which changes the order of the columns.
     fn is_stored(self) -> bool {
         match self {
-            Self::Fold(fold) => matches!(fold, Fold::Count | Fold::Sum | Fold::Mean),
-            Self::Pick(_) => true,
+            Self::Aggregator(fold) => {
+                matches!(fold, Aggregator::Count | Aggregator::Sum | Aggregator::Mean)
+            }
+            Self::Selector(_) => true,
         }
     }
 }
 
-impl Way {
-    /// How to do a step while reading. `None`: it needs the rows.
-    pub fn step(what: &What) -> Option<Self> {
+impl ReadMode {
+    /// How to push down a step; `None` if it needs the rows.
+    pub fn step(what: &Transform) -> Option<Self> {
         match what {
-            What::AggregateWindow(aggregate) => Self::windows(aggregate),
-            what => Of::step(what).map(Self::One),
+            Transform::AggregateWindow(aggregate) => Self::windows(aggregate),
+            what => Reducer::step(what).map(Self::One),
         }
     }
 
@@ -100,17 +101,17 @@ impl Way {
             "_stop" => Times::Stop,
             _ => return None,
         };
-        let of = Of::step(&step.what)?;
+        let of = Reducer::step(&step.what)?;
         let empty = aggregate.empty;
         (*aggregate.to == *"_time").then_some(Self::Windows { of, every, offset, times, empty })
     }
 
-    /// Whether no row is picked, whose other columns would be missing.
+    /// Whether it is no selector, whose other columns would be missing.
     pub fn is_fold(self) -> bool {
-        matches!(self.of(), Some(Of::Fold(_)))
+        matches!(self.of(), Some(Reducer::Aggregator(_)))
     }
 
-    fn of(self) -> Option<Of> {
+    fn of(self) -> Option<Reducer> {
         match self {
             Self::Rows => None,
             Self::One(of) | Self::Windows { of, .. } => Some(of),
@@ -118,8 +119,8 @@ impl Way {
     }
 }
 
-impl Place<'_> {
-    /// The conditions for its range.
+impl ReadSpec<'_> {
+    /// The conditions for its time range.
     pub(super) fn times(&self) -> [Expr; 2] {
         let time = |op, ns| {
             let name = Expr::Name(Name { name: "time".to_owned(), kind: None });
@@ -130,19 +131,19 @@ impl Place<'_> {
 }
 
 impl Reader<'_, '_> {
-    /// A table for each field of each series, in the order in which InfluxDB has them.
+    /// A table for each field of each series, in InfluxDB's order.
     pub(super) fn select(
         &mut self,
-        place: &Place<'_>,
-        chosen: &[Chosen],
-        way: Way,
-        at: At,
+        place: &ReadSpec<'_>,
+        chosen: &[FieldSet],
+        mode: ReadMode,
+        at: Offset,
     ) -> Result<Vec<Table>> {
         let mut tables = Vec::new();
         for chosen in chosen.chunk_by(|a, b| a.measurement == b.measurement) {
             let mut found = Vec::new();
             for chosen in chosen {
-                let mut rows = self.fields_of(place, chosen, way, at)?;
+                let mut rows = self.fields_of(place, chosen, mode, at)?;
                 for (at, formula) in &chosen.rest {
                     rows = filter(rows, formula, *at)?;
                 }
@@ -155,60 +156,60 @@ impl Reader<'_, '_> {
         Ok(tables)
     }
 
-    /// Those of some fields of one measurement.
+    /// The tables for some fields of one measurement.
     fn fields_of(
         &mut self,
-        place: &Place<'_>,
-        chosen: &Chosen,
-        way: Way,
-        at: At,
+        place: &ReadSpec<'_>,
+        chosen: &FieldSet,
+        mode: ReadMode,
+        at: Offset,
     ) -> Result<Vec<Table>> {
-        let Some(of) = way.of() else {
-            return self.statement(place, chosen, &chosen.fields, way);
+        let Some(of) = mode.of() else {
+            return self.statement(place, chosen, &chosen.fields, mode);
         };
         let takes = |field: &&Field| of.kind(field.1).is_some();
         let (fields, others): (Vec<_>, Vec<_>) = chosen.fields.iter().partition(takes);
         let others: Vec<Field> = others.into_iter().cloned().collect();
         if let Some((_, kind)) = others.first() {
-            // They only matter if they are there.
-            let count = Way::One(Of::Fold(Fold::Count));
+            // Unsupported fields are an error only if they have rows.
+            let count = ReadMode::One(Reducer::Aggregator(Aggregator::Count));
             if !self.statement(place, chosen, &others, count)?.is_empty() {
                 return Err(of.refuse(*kind, at));
             }
         }
         let fields: Vec<Field> = fields.into_iter().cloned().collect();
         let mut tables = Vec::new();
-        // Beside others a picked value has no time of its own.
-        let at_once = match way {
-            Way::One(Of::Pick(_)) => 1,
+        // Beside other functions a selector loses its own timestamp.
+        let at_once = match mode {
+            ReadMode::One(Reducer::Selector(_)) => 1,
             _ => fields.len().max(1),
         };
         for fields in fields.chunks(at_once) {
-            tables.extend(self.statement(place, chosen, fields, way)?);
+            tables.extend(self.statement(place, chosen, fields, mode)?);
         }
         Ok(tables)
     }
 
     fn statement(
         &mut self,
-        place: &Place<'_>,
-        chosen: &Chosen,
+        place: &ReadSpec<'_>,
+        chosen: &FieldSet,
         fields: &[Field],
-        way: Way,
+        mode: ReadMode,
     ) -> Result<Vec<Table>> {
         if fields.is_empty() {
             return Ok(Vec::new());
         }
-        let select = select(place, chosen, fields, way);
+        let select = select(place, chosen, fields, mode);
         let answer = self.ask(place, &Statement::Select(Box::new(select)))?;
-        Ok(tables(place, &chosen.measurement, answer, fields, way))
+        Ok(tables(place, &chosen.measurement, answer, fields, mode))
     }
 }
 
-fn select(place: &Place<'_>, chosen: &Chosen, fields: &[Field], way: Way) -> Select {
+fn select(place: &ReadSpec<'_>, chosen: &FieldSet, fields: &[Field], mode: ReadMode) -> Select {
     let selected = fields.iter().map(|(name, _)| {
         let field = Expr::Name(Name { name: name.to_string(), kind: Some(Type::Field) });
-        let function = way.of().and_then(Of::function);
+        let function = mode.of().and_then(Reducer::function);
         let expr = match function {
             Some(function) => Expr::Call(function.to_owned(), vec![field]),
             None => field,
@@ -221,7 +222,7 @@ fn select(place: &Place<'_>, chosen: &Chosen, fields: &[Field], way: Way) -> Sel
         Some(names) => names.iter().filter(|name| is_tag(name)).map(tag).collect(),
     };
     let mut fill = Fill::Null;
-    if let Way::Windows { every, offset, empty, .. } = way {
+    if let ReadMode::Windows { every, offset, empty, .. } = mode {
         let duration = |ns| Expr::Literal(Literal::Duration(ns));
         group.push(Expr::Call("time".to_owned(), vec![duration(every), duration(offset)]));
         fill = if empty { Fill::Null } else { Fill::None };
@@ -243,11 +244,11 @@ fn select(place: &Place<'_>, chosen: &Chosen, fields: &[Field], way: Way) -> Sel
 }
 
 fn tables(
-    place: &Place<'_>,
+    place: &ReadSpec<'_>,
     measurement: &Arc<str>,
-    answer: Answer,
+    answer: QueryResult,
     fields: &[Field],
-    way: Way,
+    mode: ReadMode,
 ) -> Vec<Table> {
     let mut tables = Vec::with_capacity(answer.series.len() * fields.len());
     for series in answer.series {
@@ -258,7 +259,7 @@ fn tables(
             .map(|(name, value)| Column::key(name, Kind::Text, Value::from(&**value)))
             .collect();
         for (place_of, (field, kind)) in fields.iter().enumerate() {
-            let (times, values) = rows(place, &series, place_of + 1, way);
+            let (times, values) = rows(place, &series, place_of + 1, mode);
             if values.is_empty() {
                 continue;
             }
@@ -270,33 +271,38 @@ fn tables(
                 tags.retain(|tag| names.contains(&tag.name));
             }
             tags.sort_by(|a, b| a.name.cmp(&b.name));
-            let kind = way.of().and_then(|of| of.kind(*kind)).unwrap_or(*kind);
-            tables.push(table(place, tags, times, alike(values, kind), way));
+            let kind = mode.of().and_then(|of| of.kind(*kind)).unwrap_or(*kind);
+            tables.push(table(place, tags, times, alike(values, kind), mode));
         }
     }
     tables
 }
 
-/// Times and values of a field. None if it has no values.
-fn rows(place: &Place<'_>, series: &Series, column: usize, way: Way) -> (Vec<Value>, Vec<Value>) {
+/// Times and values of a field; empty if it has no values.
+fn rows(
+    place: &ReadSpec<'_>,
+    series: &Series,
+    column: usize,
+    mode: ReadMode,
+) -> (Vec<Value>, Vec<Value>) {
     let rows = series.rows();
     let (mut times, mut values) = (Vec::with_capacity(rows.len()), Vec::with_capacity(rows.len()));
-    let keeps_empty = matches!(way, Way::Windows { empty: true, .. });
+    let keeps_empty = matches!(mode, ReadMode::Windows { empty: true, .. });
     let mut any = false;
     for row in rows {
         let (Some(Value::Time(time)), Some(value)) = (row.first(), row.get(column)) else {
             continue;
         };
-        // A count of 0 stands where there is nothing.
+        // A count is 0 where there are no values.
         let is_none = value.is_null()
-            || way.of().is_some_and(|of| matches!(of, Of::Fold(Fold::Count)))
+            || mode.of().is_some_and(|of| matches!(of, Reducer::Aggregator(Aggregator::Count)))
                 && *value == Value::Integer(0);
         any |= !is_none;
         if is_none && !keeps_empty {
             continue;
         }
-        times.push(Value::Time(match way {
-            Way::Windows { every, times, .. } => match times {
+        times.push(Value::Time(match mode {
+            ReadMode::Windows { every, times, .. } => match times {
                 Times::Start => (*time).max(place.range.0),
                 Times::Stop => time.saturating_add(every).min(place.range.1),
             },
@@ -307,7 +313,7 @@ fn rows(place: &Place<'_>, series: &Series, column: usize, way: Way) -> (Vec<Val
     if any { (times, values) } else { (Vec::new(), Vec::new()) }
 }
 
-/// Values and their type. Sums that outgrow whole numbers are floating point numbers.
+/// Values and their common type. Sums that overflow integers are floats.
 fn alike(mut values: Vec<Value>, expected: Kind) -> (Kind, Vec<Value>) {
     let mut kinds = values.iter().filter_map(Kind::of);
     let first = kinds.next().unwrap_or(expected);
@@ -320,13 +326,13 @@ fn alike(mut values: Vec<Value>, expected: Kind) -> (Kind, Vec<Value>) {
     (Kind::Double, values)
 }
 
-/// With the columns in the order that InfluxDB has.
+/// With the columns in InfluxDB's order.
 fn table(
-    place: &Place<'_>,
+    place: &ReadSpec<'_>,
     tags: Vec<Column>,
     times: Vec<Value>,
     (kind, values): (Kind, Vec<Value>),
-    way: Way,
+    mode: ReadMode,
 ) -> Table {
     let rows = values.len();
     let time = Column::new("_time", Kind::Time, Cells::Each(times));
@@ -335,9 +341,9 @@ fn table(
         Column::key("_start", Kind::Time, Value::Time(place.range.0)),
         Column::key("_stop", Kind::Time, Value::Time(place.range.1)),
     ];
-    let has_time = !matches!(way, Way::One(Of::Fold(_)));
+    let has_time = !matches!(mode, ReadMode::One(Reducer::Aggregator(_)));
     let time = has_time.then_some(time);
-    let is_stored = way.of().is_none_or(Of::is_stored);
+    let is_stored = mode.of().is_none_or(Reducer::is_stored);
     match (is_stored, place.by) {
         (true, None) => {
             columns.extend(time);
@@ -358,7 +364,7 @@ fn table(
     Table { columns, rows }
 }
 
-/// What tells in which order the tables of a measurement come: tags, then fields.
+/// The sort key of a measurement's tables: tags, then fields.
 fn series(table: &Table) -> (Vec<(Arc<str>, String)>, String) {
     let mut tags = Vec::new();
     let mut field = String::new();

@@ -1,4 +1,4 @@
-//! What there is: measurements, fields, tags and their values.
+//! Metadata queries: measurements, fields, tags and their values.
 //!
 //! `keep(columns: ["host"]) |> group() |> distinct(column: "host")` and
 //! `keys() |> keep(columns: ["_value"]) |> distinct()` need no rows to be read. The package `schema`
@@ -10,59 +10,65 @@ use std::sync::Arc;
 use tidewire_influxql::Value;
 use tidewire_influxql::statement::{Expr, Keys, Listing, Measurement, Op, Show, Statement};
 
-use super::choose::{known, parts};
 use super::condition::{condition, join};
-use super::{Place, Reader, select::Way};
-use crate::error::{At, Result};
+use super::fields::{known, parts};
+use super::{ReadSpec, Reader, select::ReadMode};
+use crate::error::{Offset, Result};
 use crate::formula::Formula;
-use crate::step::{Fold, Names, What};
 use crate::table::{Cells, Column, Kind, Table};
+use crate::transform::{Aggregator, ColumnSelection, Transform};
 
-/// What is to be listed.
-pub(super) enum Wanted<'a> {
+pub(super) enum ListKind<'a> {
     /// The values of a column that all rows of a series share.
     Values(&'a Arc<str>),
     /// The names of such columns.
-    Names,
+    ColumnSelection,
 }
 
-/// Whether three functions list something.
-pub(super) fn wanted<'a>(first: &'a What, second: &'a What, third: &'a What) -> Option<Wanted<'a>> {
+/// Recognises three steps that form a listing.
+pub(super) fn list_kind<'a>(
+    first: &'a Transform,
+    second: &'a Transform,
+    third: &'a Transform,
+) -> Option<ListKind<'a>> {
     match (first, second, third) {
         (
-            What::Keep(Names::These(kept)),
-            What::Group { columns, except: false },
-            What::Distinct(of),
+            Transform::Keep(ColumnSelection::Listed(kept)),
+            Transform::Group { columns, except: false },
+            Transform::Distinct(of),
         ) => {
             let is_shared = !matches!(&**of, "_time" | "_value" | "_start" | "_stop");
             (columns.is_empty() && kept[..] == [of.clone()] && is_shared)
-                .then_some(Wanted::Values(of))
+                .then_some(ListKind::Values(of))
         }
-        (What::Keys(keys), What::Keep(Names::These(kept)), What::Distinct(of)) => {
-            (keys == of && kept[..] == [of.clone()] && **of == *"_value").then_some(Wanted::Names)
-        }
+        (
+            Transform::Keys(keys),
+            Transform::Keep(ColumnSelection::Listed(kept)),
+            Transform::Distinct(of),
+        ) => (keys == of && kept[..] == [of.clone()] && **of == *"_value")
+            .then_some(ListKind::ColumnSelection),
         _ => None,
     }
 }
 
 impl Reader<'_, '_> {
-    /// Lists in one table.
+    /// The listing as one table.
     pub(super) fn list(
         &mut self,
-        place: &Place<'_>,
-        filters: &[(At, &Formula)],
-        wanted: Wanted<'_>,
+        place: &ReadSpec<'_>,
+        filters: &[(Offset, &Formula)],
+        wanted: ListKind<'_>,
     ) -> Result<Vec<Table>> {
-        let mut found = match self.quickly(place, filters, &wanted)? {
+        let mut found = match self.from_index(place, filters, &wanted)? {
             Some(found) => found,
             None => self.by_series(place, filters, &wanted)?,
         };
         let mut values: Vec<Value> = Vec::new();
-        if matches!(wanted, Wanted::Names) && !found.is_empty() {
+        if matches!(wanted, ListKind::ColumnSelection) && !found.is_empty() {
             // In the order of InfluxDB.
-            let around = ["_start", "_stop", "_measurement", "_field"];
-            found.retain(|name| !around.contains(&&**name));
-            values.extend(around[..3].iter().map(|name| Value::from(*name)));
+            let context = ["_start", "_stop", "_measurement", "_field"];
+            found.retain(|name| !context.contains(&&**name));
+            values.extend(context[..3].iter().map(|name| Value::from(*name)));
             values.extend(found.into_iter().map(Value::Text));
             values.push(Value::from("_field"));
         } else {
@@ -73,16 +79,16 @@ impl Reader<'_, '_> {
         Ok(vec![Table { columns, rows }])
     }
 
-    /// As InfluxQL lists them. `None`: filters ask for more than that can tell.
-    fn quickly(
+    /// Lists with `SHOW` statements. `None` if the filters need more than those support.
+    fn from_index(
         &mut self,
-        place: &Place<'_>,
-        filters: &[(At, &Formula)],
-        wanted: &Wanted<'_>,
+        place: &ReadSpec<'_>,
+        filters: &[(Offset, &Formula)],
+        wanted: &ListKind<'_>,
     ) -> Result<Option<BTreeSet<Arc<str>>>> {
         let mut found = BTreeSet::new();
-        let of: &str = if let Wanted::Values(of) = wanted { of } else { "" };
-        // Measurements that are asked in the same way.
+        let of: &str = if let ListKind::Values(of) = wanted { of } else { "" };
+        // Measurements with equal conditions share a statement.
         let mut groups: Vec<(Vec<Expr>, Vec<Measurement>)> = Vec::new();
         for (measurement, fields) in self.fields(place, filters)? {
             let Some(parts) = parts(filters, &known(place, &measurement, None))? else { continue };
@@ -125,31 +131,32 @@ impl Reader<'_, '_> {
                 }
             }
         }
-        // A measurement without tags has the others.
+        // A measurement without tags still has the other columns.
         if of.is_empty() && found.is_empty() && !self.fields(place, filters)?.is_empty() {
             found.insert("_field".into());
         }
         Ok(Some(found))
     }
 
-    /// From the series that have such rows.
+    /// Lists from the series that have matching rows.
     fn by_series(
         &mut self,
-        place: &Place<'_>,
-        filters: &[(At, &Formula)],
-        wanted: &Wanted<'_>,
+        place: &ReadSpec<'_>,
+        filters: &[(Offset, &Formula)],
+        wanted: &ListKind<'_>,
     ) -> Result<BTreeSet<Arc<str>>> {
-        let at = filters.first().map_or(At::new(0), |(at, _)| *at);
+        let at = filters.first().map_or(Offset::new(0), |(at, _)| *at);
         let chosen = self.choose(place, filters)?;
         let mut found = BTreeSet::new();
         for chosen in &chosen {
-            let count = What::Fold(Fold::Count, "_value".into());
-            let way = Way::step(&count).filter(|_| chosen.rest.is_empty()).unwrap_or(Way::Rows);
-            let tables = self.select(place, std::slice::from_ref(chosen), way, at)?;
+            let count = Transform::Aggregator(Aggregator::Count, "_value".into());
+            let mode =
+                ReadMode::step(&count).filter(|_| chosen.rest.is_empty()).unwrap_or(ReadMode::Rows);
+            let tables = self.select(place, std::slice::from_ref(chosen), mode, at)?;
             for key in tables.iter().flat_map(Table::keys) {
                 match (wanted, key.cells.get(0)) {
-                    (Wanted::Names, _) => drop(found.insert(key.name.clone())),
-                    (Wanted::Values(of), Value::Text(text)) if **of == key.name => {
+                    (ListKind::ColumnSelection, _) => drop(found.insert(key.name.clone())),
+                    (ListKind::Values(of), Value::Text(text)) if **of == key.name => {
                         found.insert(text.clone());
                     }
                     _ => {}

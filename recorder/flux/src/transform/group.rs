@@ -1,4 +1,4 @@
-//! `group()`: which rows are in one table.
+//! `group()`: regroups rows into tables.
 
 use std::cmp::Ordering;
 use std::collections::HashMap;
@@ -6,18 +6,17 @@ use std::sync::Arc;
 
 use tidewire_influxql::Value;
 
-use crate::error::{At, Result};
+use crate::error::{Offset, Result};
 use crate::formula::order;
-use crate::table::{Cells, Limits, Table, mark, merge};
+use crate::table::{Cells, Limits, Table, append_key, merge};
 
-/// Makes one table of all rows that have the same values in some columns, in the order of these
-/// values, or in all columns but some.
+/// Groups rows by some columns, or by all but some. The tables are sorted by their group keys.
 pub(super) fn group(
     tables: Vec<Table>,
     columns: &[Arc<str>],
     except: bool,
     limits: Limits,
-    at: At,
+    at: Offset,
 ) -> Result<Vec<Table>> {
     let mut parts = Vec::with_capacity(tables.len());
     for mut table in tables {
@@ -39,7 +38,7 @@ pub(super) fn group(
     Ok(tables)
 }
 
-/// Parts in which each column of the group key has one value.
+/// Splits a table so that each column of the group key is constant in each part.
 pub(super) fn split(mut table: Table) -> Vec<Table> {
     for column in table.columns.iter_mut().filter(|column| column.key) {
         if let Cells::Each(values) = &column.cells
@@ -62,7 +61,7 @@ pub(super) fn split(mut table: Table) -> Vec<Table> {
     let mut groups: Vec<Vec<usize>> = Vec::new();
     for row in 0..table.rows {
         let mut key = Vec::new();
-        differ.iter().for_each(|place| mark(table.columns[*place].cells.get(row), &mut key));
+        differ.iter().for_each(|place| append_key(table.columns[*place].cells.get(row), &mut key));
         let place = *places.entry(key).or_insert(groups.len());
         if place == groups.len() {
             groups.push(Vec::new());

@@ -1,19 +1,19 @@
-//! Functions that change which columns there are, and what they are called.
+//! Functions that add, drop and rename columns.
 
 use std::sync::Arc;
 
 use tidewire_influxql::Value;
 
-use super::{Names, Renamed};
-use crate::error::{At, Failure, Result};
+use super::{ColumnSelection, Renames};
+use crate::error::{Failure, Offset, Result};
 use crate::formula::{Formula, is_true};
 use crate::table::{Cells, Column, Kind, Table};
 
-/// What a function says of the name of a column.
-fn said(formula: &Formula, name: &Arc<str>, at: At) -> Result<Value> {
+/// Evaluates a function on the name of a column.
+fn evaluate_on_name(formula: &Formula, name: &Arc<str>, at: Offset) -> Result<Value> {
     let known =
         |column: &str| (column == "column").then(|| Formula::Value(Value::Text(name.clone())));
-    let formula = formula.knowing(&known, false);
+    let formula = formula.specialize(&known, false);
     match formula.map_err(|(message, _)| Failure::new(at, message))? {
         Formula::Value(value) => Ok(value),
         _ => Err(Failure::new(at, "this function may look at the name of the column alone")),
@@ -21,37 +21,39 @@ fn said(formula: &Formula, name: &Arc<str>, at: At) -> Result<Value> {
 }
 
 /// Keeps some columns, or drops them.
-pub(super) fn keep(table: Table, names: &Names, keep: bool, at: At) -> Result<Table> {
+pub(super) fn keep(table: Table, names: &ColumnSelection, keep: bool, at: Offset) -> Result<Table> {
     let mut columns = Vec::with_capacity(table.columns.len());
     for column in table.columns {
         let meant = match names {
-            Names::These(names) => names.contains(&column.name),
-            Names::Such(formula) => is_true(&said(formula, &column.name, at)?),
+            ColumnSelection::Listed(names) => names.contains(&column.name),
+            ColumnSelection::Matching(formula) => {
+                is_true(&evaluate_on_name(formula, &column.name, at)?)
+            }
         };
         if meant == keep {
             columns.push(column);
         }
     }
-    // Rows without columns are none.
+    // A table without columns has no rows.
     let rows = if columns.is_empty() { 0 } else { table.rows };
     Ok(Table { columns, rows })
 }
 
-pub(super) fn rename(mut table: Table, names: &Renamed, at: At) -> Result<Table> {
+pub(super) fn rename(mut table: Table, names: &Renames, at: Offset) -> Result<Table> {
     match names {
-        Renamed::These(names) => {
+        Renames::Listed(names) => {
             let places: Result<Vec<usize>> =
-                names.iter().map(|(from, _)| table.need(from, at)).collect();
+                names.iter().map(|(from, _)| table.require(from, at)).collect();
             for (place, (_, to)) in places?.into_iter().zip(names) {
                 table.columns[place].name = to.clone();
             }
         }
-        Renamed::By(formula) => {
+        Renames::By(formula) => {
             for column in &mut table.columns {
-                match said(formula, &column.name, at)? {
+                match evaluate_on_name(formula, &column.name, at)? {
                     Value::Text(name) => column.name = name,
                     other => {
-                        let message = format!("{} is no name", crate::formula::describe(&other));
+                        let message = format!("{} is not a name", crate::formula::describe(&other));
                         return Err(Failure::new(at, message));
                     }
                 }
@@ -69,8 +71,8 @@ pub(super) fn rename(mut table: Table, names: &Renamed, at: At) -> Result<Table>
     }
 }
 
-pub(super) fn duplicate(mut table: Table, from: &str, to: &Arc<str>, at: At) -> Result<Table> {
-    let mut column = table.columns[table.need(from, at)?].clone();
+pub(super) fn duplicate(mut table: Table, from: &str, to: &Arc<str>, at: Offset) -> Result<Table> {
+    let mut column = table.columns[table.require(from, at)?].clone();
     column.name = to.clone();
     match table.place(to) {
         Some(place) => {

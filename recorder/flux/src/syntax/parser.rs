@@ -1,20 +1,20 @@
-//! From words to statements, by recursive descent.
+//! A recursive-descent parser.
 
 use std::sync::Arc;
 
 use tidewire_influxql::Value;
 use tidewire_influxql::statement::Op;
 
-use super::lex::{Token, is_keyword, tokens};
+use super::lexer::{Token, is_keyword, tokens};
 use super::{Expr, Function, Kind, Literal, Parameter, Statement};
-use crate::error::{At, Failure, Result};
+use crate::error::{Failure, Offset, Result};
 
-/// Brackets inside each other.
+/// Of nested brackets.
 const MAX_DEPTH: usize = 50;
-/// Variables and parameters in a text: they are looked up one after the other.
+/// Variables and parameters in a query: their lookup is linear.
 const MAX_NAMES: usize = 1000;
 
-/// Operators of a level bind from the left; later levels bind first.
+/// Operators by precedence, lowest first. All are left-associative.
 const LEVELS: [&[(&str, Op)]; 3] = [
     &[
         ("==", Op::Equal),
@@ -30,14 +30,14 @@ const LEVELS: [&[(&str, Op)]; 3] = [
     &[("*", Op::Multiply), ("/", Op::Divide), ("%", Op::Remainder)],
 ];
 
-/// Reads all statements of a text.
+/// Parses all statements of a query.
 pub(crate) fn parse(text: &str) -> Result<Vec<Statement>> {
     let mut parser = Parser { tokens: tokens(text)?, next: 0, depth: 0, names: 0 };
     parser.statements(false)
 }
 
 struct Parser {
-    tokens: Vec<(Token, At)>,
+    tokens: Vec<(Token, Offset)>,
     next: usize,
     depth: usize,
     names: usize,
@@ -48,19 +48,19 @@ impl Parser {
         &self.tokens[self.next].0
     }
 
-    fn at(&self) -> At {
+    fn at(&self) -> Offset {
         self.tokens[self.next].1
     }
 
-    /// The last token is never passed.
+    /// Never advances past the last token.
     fn advance(&mut self) {
         self.next = (self.next + 1).min(self.tokens.len() - 1);
     }
 
-    /// Whether a mark or a keyword comes so many tokens behind the next one.
+    /// Looks ahead: whether the token this far after the next one is the given punctuation or keyword.
     fn comes(&self, behind: usize, wanted: &str) -> bool {
         match self.tokens.get(self.next + behind) {
-            Some((Token::Mark(mark), _)) => *mark == wanted,
+            Some((Token::Punct(mark), _)) => *mark == wanted,
             Some((Token::Word(word), _)) => &**word == wanted,
             _ => false,
         }
@@ -97,7 +97,7 @@ impl Parser {
         }
     }
 
-    /// A name, or one in quotes.
+    /// An identifier, or a quoted one.
     fn key(&mut self) -> Result<Arc<str>> {
         match self.token() {
             Token::Literal(Literal::Value(Value::Text(text))) => {
@@ -118,10 +118,10 @@ impl Parser {
         Ok(())
     }
 
-    /// Goes one bracket deeper.
+    /// Parses with the nesting depth increased by one.
     fn deeper<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         if self.depth == MAX_DEPTH {
-            let message = format!("more than {MAX_DEPTH} brackets inside each other");
+            let message = format!("more than {MAX_DEPTH} nested brackets");
             return Err(Failure::new(self.at(), message));
         }
         self.depth += 1;
@@ -198,7 +198,7 @@ impl Parser {
         })
     }
 
-    /// Parts with a keyword between them.
+    /// Operands separated by a keyword.
     fn joined(
         &mut self,
         by: &str,
@@ -249,7 +249,7 @@ impl Parser {
             let at = self.at();
             let call = self.unary()?;
             if !matches!(call.kind, Kind::Call(..)) {
-                let wrong = Failure::new(at, "behind `|>` a function is called");
+                let wrong = Failure::new(at, "`|>` must be followed by a function call");
                 return Err(wrong.help("write |> mean()"));
             }
             calls.push(call);
@@ -344,7 +344,7 @@ impl Parser {
         Expr::new(at, Kind::Name(name))
     }
 
-    /// `name: value, …` up to the closing bracket. A name alone has the value that goes by it.
+    /// `name: value, …` up to the closing bracket. A name alone is short for `name: name`.
     fn members(&mut self, end: &str) -> Result<Vec<(Arc<str>, Expr)>> {
         let mut members: Vec<(Arc<str>, Expr)> = Vec::new();
         while !self.accept(end) {
@@ -366,13 +366,13 @@ impl Parser {
         Ok(members)
     }
 
-    /// Whether `=>` stands behind the bracket that closes the next one.
+    /// Whether `=>` follows the bracket that closes the next one.
     fn begins_function(&self) -> bool {
         let mut open = 0;
         for (at, (token, _)) in self.tokens[self.next..].iter().enumerate() {
             match token {
-                Token::Mark("(") => open += 1,
-                Token::Mark(")") => open -= 1,
+                Token::Punct("(") => open += 1,
+                Token::Punct(")") => open -= 1,
                 _ => {}
             }
             if open == 0 {
@@ -412,7 +412,7 @@ impl Parser {
             false => vec![Statement::Return(self.expression()?)],
         };
         if !matches!(body.last(), Some(Statement::Return(_))) {
-            let wrong = Failure::new(at, "this function gives nothing back");
+            let wrong = Failure::new(at, "this function returns nothing");
             return Err(wrong.help("end it with return …"));
         }
         Expr::new(at, Kind::Function(Arc::new(Function { parameters, body })))

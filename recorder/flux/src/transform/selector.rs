@@ -1,16 +1,16 @@
-//! Functions that pick rows.
+//! Selectors, and other functions that choose or order rows.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 
 use tidewire_influxql::Value;
 
-use super::fold::total;
-use crate::error::{At, Failure, Result};
-use crate::table::{Cells, Column, Kind, Table, mark};
+use super::aggregate::total;
+use crate::error::{Failure, Offset, Result};
+use crate::table::{Cells, Column, Kind, Table, append_key};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Pick {
+pub(crate) enum Selector {
     First,
     Last,
     Min,
@@ -18,7 +18,7 @@ pub(crate) enum Pick {
     Quantile(f64),
 }
 
-impl Pick {
+impl Selector {
     pub fn name(self) -> &'static str {
         match self {
             Self::First => "first",
@@ -29,22 +29,23 @@ impl Pick {
         }
     }
 
-    /// Whether there is a result for such values.
+    /// Whether it supports this input type.
     pub fn takes(self, of: Kind) -> bool {
         of.is_number() || of == Kind::Time || matches!(self, Self::First | Self::Last)
     }
 
-    /// Why there is no result for such values.
-    pub fn refuse(self, column: &str, of: Kind, at: At) -> Failure {
+    /// The error for an unsupported input type.
+    pub fn refuse(self, column: &str, of: Kind, at: Offset) -> Failure {
         let (name, kind) = (self.name(), of.name());
-        let message = format!("`{name}` wants numbers, and `{column}` holds values of type {kind}");
+        let message =
+            format!("`{name}` expects numbers, and `{column}` holds values of type {kind}");
         Failure::new(at, message)
             .help("filter for such fields: |> filter(fn: (r) => r._field == \"…\")")
     }
 
-    /// The row that has the value.
-    pub(super) fn table(self, table: &Table, column: &str, at: At) -> Result<Table> {
-        let of = &table.columns[table.need(column, at)?];
+    /// The selected row.
+    pub(super) fn table(self, table: &Table, column: &str, at: Offset) -> Result<Table> {
+        let of = &table.columns[table.require(column, at)?];
         if !self.takes(of.kind) {
             return Err(self.refuse(column, of.kind, at));
         }
@@ -79,7 +80,7 @@ pub(super) fn tail(table: &Table, count: usize, offset: usize) -> Table {
     table.take(&(end.saturating_sub(count)..end).collect::<Vec<usize>>())
 }
 
-/// Sorts by some columns; those that are not there do not count. Rows without a value come first.
+/// Sorts by some columns, ignoring missing ones. Nulls come first.
 pub(super) fn sort(table: &Table, columns: &[Arc<str>], descending: bool) -> Table {
     let columns = columns.iter().filter_map(|name| table.column(name));
     let by: Vec<&Vec<Value>> = columns
@@ -99,7 +100,7 @@ pub(super) fn sort(table: &Table, columns: &[Arc<str>], descending: bool) -> Tab
     table.take(&rows)
 }
 
-/// The different values of a column, as `_value`.
+/// The distinct values of a column, as `_value`.
 pub(super) fn distinct(table: &Table, column: &str) -> Table {
     let (kind, values) = match table.column(column) {
         Some(Column { key: true, cells, kind, .. }) => (*kind, vec![cells.get(0).clone()]),
@@ -107,7 +108,7 @@ pub(super) fn distinct(table: &Table, column: &str) -> Table {
             let mut known = HashSet::new();
             let values = (0..table.rows).map(|row| of.cells.get(row)).filter(|value| {
                 let mut key = Vec::new();
-                mark(value, &mut key);
+                append_key(value, &mut key);
                 known.insert(key)
             });
             (of.kind, values.cloned().collect())

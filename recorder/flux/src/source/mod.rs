@@ -1,24 +1,24 @@
-//! Answers streams: what InfluxQL can do is asked of it, the rest is done with the tables.
+//! Executes streams: pushes down to InfluxQL what it can do, and applies the remaining steps in memory.
 
-mod choose;
 mod condition;
+mod fields;
 mod list;
 mod select;
 
 use std::sync::Arc;
 
-use tidewire_influxql::answer::Answer;
+use tidewire_influxql::result::QueryResult;
 use tidewire_influxql::statement::{Listing, Statement};
 use tidewire_influxql::{QueryError, Value};
 
 use crate::Ask;
-use crate::error::{At, Failure, Result};
+use crate::error::{Failure, Offset, Result};
 use crate::evaluate::{Bucket, Source, Stream};
 use crate::formula::Formula;
-use crate::step::{Around, Fold, Step, What};
 use crate::table::{Cells, Column, Kind, Limits, Table};
-use choose::Chosen;
-use select::Way;
+use crate::transform::{Aggregator, Context, Step, Transform};
+use fields::FieldSet;
+use select::ReadMode;
 
 /// Reads tables for streams.
 pub(crate) struct Reader<'a, 'b> {
@@ -26,18 +26,18 @@ pub(crate) struct Reader<'a, 'b> {
     pub limits: Limits,
 }
 
-/// Where a stream reads.
-struct Place<'a> {
+/// What a stream reads.
+struct ReadSpec<'a> {
     database: &'a str,
     policy: Option<&'a str>,
-    /// The first nanosecond, and the first one behind.
+    /// The inclusive start and the exclusive end.
     range: (i64, i64),
-    /// The columns that rows are grouped by, if series are not to be kept apart.
+    /// The columns that rows are grouped by, if series are merged.
     by: Option<&'a [Arc<str>]>,
 }
 
 impl Reader<'_, '_> {
-    /// The tables that a stream ends with.
+    /// The result tables of a stream.
     pub fn tables(&mut self, stream: &Stream) -> Result<Vec<Table>> {
         let (mut tables, done, range) = match &stream.source {
             Source::Bucket(bucket) => {
@@ -50,16 +50,16 @@ impl Reader<'_, '_> {
         };
         self.limits.check(&tables)?;
         for step in &stream.steps[done..] {
-            tables = step.run(tables, Around { limits: self.limits, range })?;
+            tables = step.run(tables, Context { limits: self.limits, range })?;
         }
         Ok(tables)
     }
 
-    fn ask(&mut self, place: &Place<'_>, statement: &Statement) -> Result<Answer> {
+    fn ask(&mut self, place: &ReadSpec<'_>, statement: &Statement) -> Result<QueryResult> {
         Ok((self.ask)(statement, place.database)?)
     }
 
-    /// Reads, and does the first steps on the way. Tells how many these were.
+    /// Reads a bucket with its first steps pushed down. Also returns how many these were.
     fn bucket(
         &mut self,
         bucket: &Bucket,
@@ -70,68 +70,74 @@ impl Reader<'_, '_> {
             Some((database, policy)) => (database, Some(policy)),
             None => (&*bucket.name, None),
         };
-        let place = Place { database, policy, range, by: None };
-        let filters: Vec<(At, &Formula)> = steps
+        let place = ReadSpec { database, policy, range, by: None };
+        let filters: Vec<(Offset, &Formula)> = steps
             .iter()
             .map_while(|step| match &step.what {
-                What::Filter(formula) => Some((step.at, formula)),
+                Transform::Filter(formula) => Some((step.at, formula)),
                 _ => None,
             })
             .collect();
         let done = filters.len();
         let steps = &steps[done..];
         if let [first, second, third, ..] = steps
-            && let Some(of) = list::wanted(&first.what, &second.what, &third.what)
+            && let Some(of) = list::list_kind(&first.what, &second.what, &third.what)
         {
             return Ok((self.list(&place, &filters, of)?, done + 3));
         }
         let chosen = self.choose(&place, &filters)?;
-        // What is left to ask of rows comes before everything else.
+        // Residual filters must run before any other step.
         let is_simple = chosen.iter().all(|chosen| chosen.rest.is_empty());
         let step = steps.first().filter(|_| is_simple);
-        if let Some((step, way)) = step.and_then(|step| Some((step, Way::step(&step.what)?))) {
-            return Ok((self.select(&place, &chosen, way, step.at)?, done + 1));
+        if let Some((step, mode)) = step.and_then(|step| Some((step, ReadMode::step(&step.what)?)))
+        {
+            return Ok((self.select(&place, &chosen, mode, step.at)?, done + 1));
         }
         if let Some(step) = step
-            && let What::Group { columns, except: false } = &step.what
+            && let Transform::Group { columns, except: false } = &step.what
             && !columns.iter().any(|name| matches!(&**name, "_time" | "_value"))
         {
             let tables = self.grouped(&place, &chosen, columns, steps)?;
             return Ok((tables, done + steps.len().min(2)));
         }
-        Ok((self.select(&place, &chosen, Way::Rows, bucket.at)?, done))
+        Ok((self.select(&place, &chosen, ReadMode::Rows, bucket.at)?, done))
     }
 
-    /// Does `group()`, which is the first step, and the one behind it.
+    /// Pushes down a leading `group()`, and the step after it.
     ///
     /// InfluxDB's storage does this, and keeps the range in the group key.
     fn grouped(
         &mut self,
-        place: &Place<'_>,
-        chosen: &[Chosen],
+        place: &ReadSpec<'_>,
+        chosen: &[FieldSet],
         columns: &[Arc<str>],
         steps: &[Arc<Step>],
     ) -> Result<Vec<Table>> {
         let at = steps[0].at;
         let range = ["_start".into(), "_stop".into()];
         let keys = range.into_iter().chain(columns.iter().cloned()).collect();
-        let group = Step { at, what: What::Group { columns: keys, except: false } };
-        let around = Around { limits: self.limits, range: Some(place.range) };
+        let group = Step { at, what: Transform::Group { columns: keys, except: false } };
+        let context = Context { limits: self.limits, range: Some(place.range) };
         let next = steps.get(1);
         let is_one = matches!(chosen, [chosen] if chosen.fields.len() == 1);
-        let way = next.and_then(|next| Way::step(&next.what)).filter(|way| way.is_fold() && is_one);
-        let mut tables = match (next, way) {
-            // The values of one field can be joined while they are read.
-            (Some(next), Some(way)) => {
-                let place = Place { by: Some(columns), ..*place };
-                group.run(self.select(&place, chosen, way, next.at)?, around)?
+        let mode = next
+            .and_then(|next| ReadMode::step(&next.what))
+            .filter(|mode| mode.is_fold() && is_one);
+        let mut tables = match (next, mode) {
+            // The values of one field can be aggregated while they are read.
+            (Some(next), Some(mode)) => {
+                let place = ReadSpec { by: Some(columns), ..*place };
+                group.run(self.select(&place, chosen, mode, next.at)?, context)?
             }
-            (Some(next), None) => {
-                next.run(group.run(self.select(place, chosen, Way::Rows, at)?, around)?, around)?
-            }
-            (None, _) => group.run(self.select(place, chosen, Way::Rows, at)?, around)?,
+            (Some(next), None) => next.run(
+                group.run(self.select(place, chosen, ReadMode::Rows, at)?, context)?,
+                context,
+            )?,
+            (None, _) => group.run(self.select(place, chosen, ReadMode::Rows, at)?, context)?,
         };
-        if let Some(What::Fold(Fold::Count | Fold::Sum, column)) = next.map(|next| &next.what) {
+        if let Some(Transform::Aggregator(Aggregator::Count | Aggregator::Sum, column)) =
+            next.map(|next| &next.what)
+        {
             for table in &mut tables {
                 table.move_to(column, 2);
             }
@@ -139,10 +145,10 @@ impl Reader<'_, '_> {
         Ok(tables)
     }
 
-    /// Refuses a retention policy that there is not. Databases are refused by whoever is asked.
-    fn is_there(&mut self, place: &Place<'_>) -> Result<()> {
+    /// Rejects an unknown retention policy. The caller's InfluxQL rejects unknown databases.
+    fn check_policy(&mut self, place: &ReadSpec<'_>) -> Result<()> {
         let Some(policy) = place.policy else { return Ok(()) };
-        let policies = self.ask(place, &choose::show(Listing::Policies, Vec::new()))?;
+        let policies = self.ask(place, &fields::show(Listing::Policies, Vec::new()))?;
         let mut rows = policies.series.iter().flat_map(|series| series.rows());
         match rows.any(|row| matches!(row, [Value::Text(name), ..] if **name == *policy)) {
             true => Ok(()),
@@ -150,15 +156,15 @@ impl Reader<'_, '_> {
         }
     }
 
-    /// All buckets: databases, and retention policies that are no defaults.
+    /// All buckets: databases, and retention policies other than the default.
     fn buckets(&mut self) -> Result<Vec<Table>> {
-        let place = Place { database: "", policy: None, range: (0, 0), by: None };
-        let databases = self.ask(&place, &choose::show(Listing::Databases, Vec::new()))?;
+        let place = ReadSpec { database: "", policy: None, range: (0, 0), by: None };
+        let databases = self.ask(&place, &fields::show(Listing::Databases, Vec::new()))?;
         let mut names: Vec<(Value, Value, Value)> = Vec::new();
         for row in databases.series.iter().flat_map(|series| series.rows()) {
             let [Value::Text(database)] = row else { continue };
-            let place = Place { database, ..place };
-            let policies = self.ask(&place, &choose::show(Listing::Policies, Vec::new()))?;
+            let place = ReadSpec { database, ..place };
+            let policies = self.ask(&place, &fields::show(Listing::Policies, Vec::new()))?;
             for row in policies.series.iter().flat_map(|series| series.rows()) {
                 let [Value::Text(policy), Value::Text(duration), _, _, default] = row else {
                     continue;
@@ -190,5 +196,5 @@ fn unbounded(bucket: &Bucket) -> Failure {
     let name = &bucket.name;
     let message = format!("cannot submit unbounded read to {name:?}");
     Failure::new(bucket.at, message)
-        .help("say of which time, right behind from(): |> range(start: -1h)")
+        .help("give a time range, right after from(): |> range(start: -1h)")
 }

@@ -1,4 +1,4 @@
-//! `extern`: variables that a client sends beside the text, as a syntax tree in JSON.
+//! `extern`: variables that a client sends beside the query, as an AST in JSON.
 
 use std::sync::Arc;
 
@@ -6,11 +6,11 @@ use serde_json::Value as Json;
 use tidewire_influxql::Value;
 
 use super::{Expr, Kind, Literal, Statement};
-use crate::error::{At, Failure, Result};
+use crate::error::{Failure, Offset, Result};
 use crate::time::Duration;
 
 /// Reads the statements of a file.
-pub(crate) fn given(file: &Json) -> Result<Vec<Statement>> {
+pub(crate) fn parse_extern(file: &Json) -> Result<Vec<Statement>> {
     let mut statements = Vec::new();
     for statement in items(&file["body"]) {
         let assignment = match &statement["assignment"] {
@@ -37,25 +37,29 @@ fn kind(node: &Json) -> &str {
 fn wrong(node: &Json) -> Failure {
     let what = match kind(node) {
         "" => {
-            format!("`{}` is no expression", node.to_string().chars().take(40).collect::<String>())
+            format!(
+                "`{}` is not an expression",
+                node.to_string().chars().take(40).collect::<String>()
+            )
         }
         kind => format!("a {kind} cannot be given"),
     };
-    Failure::new(At::GIVEN, what).help("give texts, numbers, times, durations, arrays and objects")
+    Failure::new(Offset::EXTERN, what)
+        .help("give strings, numbers, times, durations, arrays and objects")
 }
 
 fn text(json: &Json) -> Result<Arc<str>> {
     json.as_str().map(Into::into).ok_or_else(|| wrong(json))
 }
 
-/// A name, or a text that stands for one.
+/// An identifier, or a string literal that stands for one.
 fn name(node: &Json) -> Result<Arc<str>> {
     text(if node["name"].is_string() { &node["name"] } else { &node["value"] })
 }
 
 fn expression(node: &Json) -> Result<Expr> {
     let value = |value: Value| Ok(Kind::Literal(Literal::Value(value)));
-    // Numbers of 64 bits come as texts, too.
+    // 64-bit numbers may also be strings.
     let number = || match &node["value"] {
         Json::String(text) => text.clone(),
         other => other.to_string(),
@@ -104,7 +108,7 @@ fn expression(node: &Json) -> Result<Expr> {
         "ObjectExpression" => Ok(Kind::Record { with: None, members: members(node)? }),
         _ => Err(wrong(node)),
     };
-    Expr::new(At::GIVEN, kind?)
+    Expr::new(Offset::EXTERN, kind?)
 }
 
 fn members(object: &Json) -> Result<Vec<(Arc<str>, Expr)>> {

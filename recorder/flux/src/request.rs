@@ -5,26 +5,25 @@ use serde_json::Value as Json;
 
 use crate::error::FluxError;
 
-/// A text in Flux, and how the answer is to be written.
+/// A Flux query, and the CSV dialect of its result.
 ///
 /// ```
-/// use tidewire_flux::Question;
+/// use tidewire_flux::Request;
 ///
-/// let question = Question::read(br#"{"query": "buckets()", "dialect": {"annotations": ["group"]}}"#)?;
+/// let request = Request::read(br#"{"query": "buckets()", "dialect": {"annotations": ["group"]}}"#)?;
 /// assert_eq!(question.text(), "buckets()");
 /// # Ok::<(), tidewire_flux::FluxError>(())
 /// ```
 #[derive(Clone, Debug, Default)]
-pub struct Question {
+pub struct Request {
     pub(crate) text: String,
-    /// Variables, as a syntax tree.
+    /// The `extern` variables, as an AST.
     pub(crate) given: Json,
-    /// What `now()` is, if the client says so.
+    /// The time of `now()`, if the client sets it.
     pub(crate) now: Option<i64>,
     pub(crate) dialect: Dialect,
 }
 
-/// How the answer is written.
 #[derive(Clone, Debug)]
 pub(crate) struct Dialect {
     pub header: bool,
@@ -54,27 +53,26 @@ struct Body {
     #[serde(rename = "extern")]
     given: Option<Json>,
     now: Option<String>,
-    dialect: Option<Wanted>,
+    dialect: Option<DialectBody>,
 }
 
 #[derive(Default, Deserialize)]
-struct Wanted {
+struct DialectBody {
     header: Option<bool>,
     delimiter: Option<String>,
     annotations: Option<Vec<Annotation>>,
 }
 
-impl Question {
-    /// A text alone, as it comes with the content type `application/vnd.flux`. The answer has no
-    /// annotations.
+impl Request {
+    /// A plain query, as sent with the content type `application/vnd.flux`. The result has no annotations.
     pub fn new(text: impl Into<String>) -> Self {
         Self { text: text.into(), ..Self::default() }
     }
 
-    /// Reads the JSON that clients send.
+    /// Parses the JSON that clients send.
     ///
     /// # Errors
-    /// [`FluxError::Request`] says what is wrong with it.
+    /// [`FluxError::Request`] describes the problem.
     pub fn read(json: &[u8]) -> Result<Self, FluxError> {
         let wrong = |text: String| FluxError::Request(text);
         let body: Body = serde_json::from_slice(json).map_err(|error| {
@@ -87,34 +85,34 @@ impl Question {
             return Err(wrong(format!("there is no query type `{kind}`; leave `type` out")));
         }
         let text = body.query.filter(|text| !text.is_empty());
-        let text = text.ok_or_else(|| wrong("`query` is missing: the text in Flux".to_owned()))?;
+        let text = text.ok_or_else(|| wrong("`query` is missing: the Flux query".to_owned()))?;
         let now = match body.now {
-            // Programs in Go send the year 1 if they mean nothing.
+            // Go clients send the year 1 for an unset time.
             Some(now) => match now.parse::<jiff::Timestamp>() {
                 Ok(time) => i64::try_from(time.as_nanosecond()).ok(),
-                Err(error) => return Err(wrong(format!("`now` is no time: {error}"))),
+                Err(error) => return Err(wrong(format!("`now` is not a time: {error}"))),
             },
             None => None,
         };
-        let wanted = body.dialect.unwrap_or_default();
-        let delimiter = wanted.delimiter.filter(|delimiter| !delimiter.is_empty());
+        let requested = body.dialect.unwrap_or_default();
+        let delimiter = requested.delimiter.filter(|delimiter| !delimiter.is_empty());
         let delimiter = delimiter.unwrap_or_else(|| ",".to_owned());
         let mut letters = delimiter.chars();
         let (Some(delimiter), None) = (letters.next(), letters.next()) else {
-            return Err(wrong(format!("the delimiter {delimiter:?} is not one letter")));
+            return Err(wrong(format!("the delimiter {delimiter:?} is not one character")));
         };
         if matches!(delimiter, '"' | '\r' | '\n' | '\u{fffd}') {
-            return Err(wrong(format!("{delimiter:?} cannot stand between columns")));
+            return Err(wrong(format!("{delimiter:?} cannot separate columns")));
         }
         let dialect = Dialect {
-            header: wanted.header.unwrap_or(true),
+            header: requested.header.unwrap_or(true),
             delimiter,
-            annotations: wanted.annotations.unwrap_or_default(),
+            annotations: requested.annotations.unwrap_or_default(),
         };
         Ok(Self { text, given: body.given.unwrap_or_default(), now, dialect })
     }
 
-    /// The text.
+    /// The query text.
     pub fn text(&self) -> &str {
         &self.text
     }

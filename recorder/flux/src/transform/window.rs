@@ -1,11 +1,11 @@
-//! `window()` and `aggregateWindow()`, for what the tables themselves do not do.
+//! `window()` and `aggregateWindow()`, where they are not pushed down.
 
 use std::collections::BTreeMap;
 
 use tidewire_influxql::Value;
 
-use super::{Aggregate, Around, Fold, What, shape};
-use crate::error::{At, Failure, Result};
+use super::{Aggregate, Aggregator, Context, Transform, columns};
+use crate::error::{Failure, Offset, Result};
 use crate::table::{Cells, Column, Kind, Table, merge};
 use crate::time::Windows;
 
@@ -14,27 +14,27 @@ pub(super) fn window(
     tables: Vec<Table>,
     windows: &Windows,
     empty: bool,
-    around: Around,
-    at: At,
+    context: Context,
+    at: Offset,
 ) -> Result<Vec<Table>> {
     let mut parts = Vec::with_capacity(tables.len());
     let mut rows = 0;
     for table in tables {
         if windows.is_one() {
-            parts.push(bounded(table, around.range.unwrap_or((i64::MIN, i64::MAX))));
+            parts.push(bounded(table, context.range.unwrap_or((i64::MIN, i64::MAX))));
             continue;
         }
-        let found = find(&table, windows, empty, around, at)?;
+        let found = find(&table, windows, empty, context, at)?;
         rows += found.values().map(|rows| rows.len().max(1)).sum::<usize>();
         let width = table.columns.len() * size_of::<Column>();
-        around.limits.room(rows, found.len().saturating_mul(width))?;
+        context.limits.check_size(rows, found.len().saturating_mul(width))?;
         for (number, rows) in found {
             let (start, stop) = windows.bounds(number);
-            let (first, last) = around.range.unwrap_or((start, stop));
+            let (first, last) = context.range.unwrap_or((start, stop));
             parts.push(bounded(table.take(&rows), (start.max(first), stop.min(last))));
         }
     }
-    merge(parts, around.limits, at)
+    merge(parts, context.limits, at)
 }
 
 /// The rows of each window by its number.
@@ -42,16 +42,16 @@ fn find(
     table: &Table,
     windows: &Windows,
     empty: bool,
-    around: Around,
-    at: At,
+    context: Context,
+    at: Offset,
 ) -> Result<BTreeMap<i64, Vec<usize>>> {
     let mut found: BTreeMap<i64, Vec<usize>> = BTreeMap::new();
     let mut count = 0;
     let mut one_more = || {
         count += 1;
-        around.limits.room(count, 0)
+        context.limits.check_size(count, 0)
     };
-    if let (true, Some((first, last))) = (empty, around.range) {
+    if let (true, Some((first, last))) = (empty, context.range) {
         let mut number = windows.last(first);
         while windows.bounds(number.saturating_sub(1)).1 > first {
             number = number.saturating_sub(1);
@@ -63,7 +63,7 @@ fn find(
             one_more()?;
         }
     }
-    let times = &table.columns[table.need("_time", at)?];
+    let times = &table.columns[table.require("_time", at)?];
     if times.kind != Kind::Time {
         return Err(Failure::new(at, "`_time` holds no times"));
     }
@@ -91,19 +91,19 @@ fn bounded(mut table: Table, (start, stop): (i64, i64)) -> Table {
     table
 }
 
-/// Does something with each window, and joins what comes out.
+/// Applies steps to each window, and merges the results.
 pub(super) fn aggregate(
     tables: Vec<Table>,
     aggregate: &Aggregate,
-    around: Around,
-    at: At,
+    context: Context,
+    at: Offset,
 ) -> Result<Vec<Table>> {
-    let range = around.range.unwrap_or((i64::MIN, i64::MAX));
+    let range = context.range.unwrap_or((i64::MIN, i64::MAX));
     let mut joined = Vec::with_capacity(tables.len());
     for table in tables {
-        let mut parts = window(vec![table], &aggregate.windows, aggregate.empty, around, at)?;
+        let mut parts = window(vec![table], &aggregate.windows, aggregate.empty, context, at)?;
         for step in &aggregate.steps {
-            parts = step.run(parts, around)?;
+            parts = step.run(parts, context)?;
         }
         for mut part in parts {
             if aggregate.empty && part.rows == 0 {
@@ -112,15 +112,15 @@ pub(super) fn aggregate(
                     column.cells = Cells::Same(Value::Null);
                 }
             }
-            let part = shape::duplicate(part, &aggregate.from, &aggregate.to, at)?;
+            let part = columns::duplicate(part, &aggregate.from, &aggregate.to, at)?;
             joined.push(bounded(part, range));
         }
     }
-    let mut tables = merge(joined, around.limits, at)?;
-    // InfluxDB has quicker ways for these, which put the time first.
+    let mut tables = merge(joined, context.limits, at)?;
+    // InfluxDB has optimised versions of these, which put the time first.
     let quick = matches!(
         aggregate.steps.first().map(|step| &step.what),
-        Some(What::Fold(Fold::Count | Fold::Sum | Fold::Mean, _)) if aggregate.steps.len() == 1
+        Some(Transform::Aggregator(Aggregator::Count | Aggregator::Sum | Aggregator::Mean, _)) if aggregate.steps.len() == 1
     );
     for table in tables.iter_mut().filter(|_| quick) {
         table.move_to(&aggregate.to, 0);

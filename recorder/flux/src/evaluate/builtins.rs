@@ -1,22 +1,23 @@
-//! The functions that are always there.
+//! The built-in functions.
 
 use std::sync::Arc;
 
 use tidewire_influxql::Value;
 
 use super::arguments::Arguments;
-use super::{Bucket, Evaluator, Source, Stream, Term, lists, wrong};
-use crate::error::{At, Failure, Result};
+use super::{Bucket, Evaluator, Source, Stream, Term, schema, wrong};
+use crate::error::{Failure, Offset, Result};
 use crate::formula::{Formula, convert};
-use crate::step::{Aggregate, Changed, Fold, Names, Pick, Renamed, Step, What};
 use crate::table::Kind;
 use crate::time::{Duration, Windows};
+use crate::transform::{
+    Aggregate, Aggregator, ColumnSelection, MapRecord, Renames, Selector, Step, Transform,
+};
 
-/// Steps of a stream.
 const MAX_STEPS: usize = 200;
 
 #[rustfmt::skip]
-const KNOWN: [&str; 52] = [
+const BUILTINS: [&str; 52] = [
     "aggregateWindow", "bool", "bottom", "buckets", "contains", "count", "cumulativeSum",
     "derivative", "difference", "distinct", "drop", "duplicate", "fill", "filter", "first",
     "float", "from", "group", "int", "keep", "keys", "last", "limit", "map", "max", "mean",
@@ -25,16 +26,16 @@ const KNOWN: [&str; 52] = [
     "toUInt", "today", "top", "uint", "window", "yield",
 ];
 
-/// The function of a name. Those without a package are always there.
+/// Looks up a function. Those without a package need no import.
 pub(super) fn find(package: &str, name: &str) -> Option<&'static str> {
     match package {
-        "" | "influxdata/influxdb" => KNOWN.into_iter().find(|known| *known == name),
-        "influxdata/influxdb/schema" | "influxdata/influxdb/v1" => lists::find(name),
+        "" | "influxdata/influxdb" => BUILTINS.into_iter().find(|known| *known == name),
+        "influxdata/influxdb/schema" | "influxdata/influxdb/v1" => schema::find(name),
         _ => None,
     }
 }
 
-/// Calls a known function.
+/// Calls a built-in function.
 pub(super) fn call(evaluator: &mut Evaluator, mut of: Arguments) -> Result<Term> {
     let at = of.at;
     let term = match of.name {
@@ -60,7 +61,7 @@ pub(super) fn call(evaluator: &mut Evaluator, mut of: Arguments) -> Result<Term>
             let mut stream = of.tables()?;
             let name = of.text("name")?.unwrap_or_else(|| "_result".into());
             if stream.source == Source::Windows {
-                return Err(Failure::new(at, "`yield` cannot stand in aggregateWindow()"));
+                return Err(Failure::new(at, "`yield` is not allowed in aggregateWindow()"));
             }
             evaluator.give(name, stream.clone(), at)?;
             stream.yielded = true;
@@ -78,7 +79,7 @@ pub(super) fn call(evaluator: &mut Evaluator, mut of: Arguments) -> Result<Term>
         "time" => converted(&mut of, Kind::Time)?,
         "uint" => converted(&mut of, Kind::UnsignedLong)?,
         "contains" => contains(&mut of)?,
-        name if name.starts_with("schema.") => lists::call(evaluator, &mut of)?,
+        name if name.starts_with("schema.") => schema::call(evaluator, &mut of)?,
         _ => {
             let mut stream = of.tables()?;
             for what in steps(evaluator, &mut of)? {
@@ -92,10 +93,10 @@ pub(super) fn call(evaluator: &mut Evaluator, mut of: Arguments) -> Result<Term>
 }
 
 impl Stream {
-    /// One step further.
-    pub(super) fn then(&mut self, at: At, what: What) -> Result<()> {
+    /// Appends a step to the stream.
+    pub(super) fn then(&mut self, at: Offset, what: Transform) -> Result<()> {
         if self.steps.len() == MAX_STEPS {
-            let message = format!("more than {MAX_STEPS} functions behind each other");
+            let message = format!("more than {MAX_STEPS} chained functions");
             return Err(Failure::new(at, message));
         }
         self.steps.push(Arc::new(Step { at, what }));
@@ -117,20 +118,20 @@ fn range(evaluator: &Evaluator, of: &mut Arguments) -> Result<Term> {
         return Err(Failure::new(at, "cannot query an empty range")
             .help("`start` must be before `stop`, which is now if it is not given"));
     }
-    let filters = stream.steps.iter().all(|step| matches!(step.what, What::Filter(_)));
+    let filters = stream.steps.iter().all(|step| matches!(step.what, Transform::Filter(_)));
     match &mut stream.source {
         Source::Bucket(bucket) if bucket.range.is_none() && filters => {
             bucket.range = Some((start, stop));
             Ok(Term::Stream(stream))
         }
-        _ => Err(Failure::new(at, "`range` is possible once, right behind from()")
+        _ => Err(Failure::new(at, "`range` is possible once, right after from()")
             .help("later on filter by time: |> filter(fn: (r) => r._time >= …)")),
     }
 }
 
-/// `float(v: …)` and its like.
+/// `float(v: …)` and similar functions.
 fn converted(of: &mut Arguments, kind: Kind) -> Result<Term> {
-    let (at, value) = of.need("v")?;
+    let (at, value) = of.require("v")?;
     Ok(match value.formula(at)? {
         Formula::Value(value) => Term::Value(convert(value, kind).map_err(wrong(at))?),
         formula => Term::Formula(Formula::Convert(kind, Box::new(formula))),
@@ -138,8 +139,8 @@ fn converted(of: &mut Arguments, kind: Kind) -> Result<Term> {
 }
 
 fn contains(of: &mut Arguments) -> Result<Term> {
-    let (value_at, value) = of.need("value")?;
-    let (at, set) = of.need("set")?;
+    let (value_at, value) = of.require("value")?;
+    let (at, set) = of.require("set")?;
     let Term::Array(items) = set else {
         return Err(Failure::new(at, format!("`set` must be an array, not {}", set.describe())));
     };
@@ -149,35 +150,35 @@ fn contains(of: &mut Arguments) -> Result<Term> {
     };
     let set: Vec<Value> = items.iter().map(value_of).collect::<Result<_>>()?;
     let formula = Formula::In(Box::new(value.formula(value_at)?), set.into());
-    formula.knowing(&|_| None, false).map(Term::from).map_err(wrong(at))
+    formula.specialize(&|_| None, false).map(Term::from).map_err(wrong(at))
 }
 
-/// What a function does with the tables that it is given.
-fn steps(evaluator: &mut Evaluator, of: &mut Arguments) -> Result<Vec<What>> {
+/// The steps that a function applies to its input stream.
+fn steps(evaluator: &mut Evaluator, of: &mut Arguments) -> Result<Vec<Transform>> {
     Ok(vec![match of.name {
         "filter" => {
             if of.text("onEmpty")?.is_some_and(|mode| *mode != *"drop") {
                 return Err(Failure::new(of.at, "`filter` keeps no empty tables here")
                     .help("leave `onEmpty` out"));
             }
-            What::Filter(evaluator.predicate(of, "fn")?)
+            Transform::Filter(evaluator.predicate(of, "fn")?)
         }
         "map" => {
-            of.truth("mergeKey")?;
-            What::Map(evaluator.changed(of)?)
+            of.boolean("mergeKey")?;
+            Transform::Map(evaluator.changed(of)?)
         }
         "window" => {
-            let empty = of.truth("createEmpty")?.unwrap_or(false);
-            What::Window { windows: windows(of)?, empty }
+            let empty = of.boolean("createEmpty")?.unwrap_or(false);
+            Transform::Window { windows: windows(of)?, empty }
         }
-        "aggregateWindow" => What::AggregateWindow(evaluator.aggregate(of)?),
-        "count" => What::Fold(Fold::Count, of.column()?),
-        "sum" => What::Fold(Fold::Sum, of.column()?),
-        "mean" => What::Fold(Fold::Mean, of.column()?),
-        "spread" => What::Fold(Fold::Spread, of.column()?),
+        "aggregateWindow" => Transform::AggregateWindow(evaluator.aggregate(of)?),
+        "count" => Transform::Aggregator(Aggregator::Count, of.column()?),
+        "sum" => Transform::Aggregator(Aggregator::Sum, of.column()?),
+        "mean" => Transform::Aggregator(Aggregator::Mean, of.column()?),
+        "spread" => Transform::Aggregator(Aggregator::Spread, of.column()?),
         "stddev" => {
             let sample = of.text("mode")?.is_none_or(|mode| *mode != *"population");
-            What::Fold(Fold::Stddev { sample }, of.column()?)
+            Transform::Aggregator(Aggregator::Stddev { sample }, of.column()?)
         }
         "median" | "quantile" => {
             let q = if of.name == "median" { Some(0.5) } else { of.number("q")? };
@@ -190,31 +191,33 @@ fn steps(evaluator: &mut Evaluator, of: &mut Arguments) -> Result<Vec<What>> {
             of.number("compression")?;
             match of.text("method")?.as_deref() {
                 None | Some("estimate_tdigest") => {
-                    What::Fold(Fold::Quantile { q, exact: false }, of.column()?)
+                    Transform::Aggregator(Aggregator::Quantile { q, exact: false }, of.column()?)
                 }
-                Some("exact_mean") => What::Fold(Fold::Quantile { q, exact: true }, of.column()?),
-                Some("exact_selector") => What::Pick(Pick::Quantile(q), of.column()?),
+                Some("exact_mean") => {
+                    Transform::Aggregator(Aggregator::Quantile { q, exact: true }, of.column()?)
+                }
+                Some("exact_selector") => Transform::Selector(Selector::Quantile(q), of.column()?),
                 Some(other) => {
                     return Err(Failure::new(of.at, format!("there is no method `{other}`"))
                         .help("there are estimate_tdigest, exact_mean and exact_selector"));
                 }
             }
         }
-        "first" => What::Pick(Pick::First, of.column()?),
-        "last" => What::Pick(Pick::Last, of.column()?),
-        "min" => What::Pick(Pick::Min, of.column()?),
-        "max" => What::Pick(Pick::Max, of.column()?),
-        "distinct" => What::Distinct(of.column()?),
-        "limit" => What::Limit { count: rows(of)?, offset: of.count("offset")?.unwrap_or(0) },
-        "tail" => What::Tail { count: rows(of)?, offset: of.count("offset")?.unwrap_or(0) },
+        "first" => Transform::Selector(Selector::First, of.column()?),
+        "last" => Transform::Selector(Selector::Last, of.column()?),
+        "min" => Transform::Selector(Selector::Min, of.column()?),
+        "max" => Transform::Selector(Selector::Max, of.column()?),
+        "distinct" => Transform::Distinct(of.column()?),
+        "limit" => Transform::Limit { count: rows(of)?, offset: of.count("offset")?.unwrap_or(0) },
+        "tail" => Transform::Tail { count: rows(of)?, offset: of.count("offset")?.unwrap_or(0) },
         "sort" => {
-            let descending = of.truth("desc")?.unwrap_or(false);
-            What::Sort { columns: columns(of)?, descending }
+            let descending = of.boolean("desc")?.unwrap_or(false);
+            Transform::Sort { columns: columns(of)?, descending }
         }
         "top" | "bottom" => {
             let descending = of.name == "top";
-            let sort = What::Sort { columns: columns(of)?, descending };
-            return Ok(vec![sort, What::Limit { count: rows(of)?, offset: 0 }]);
+            let sort = Transform::Sort { columns: columns(of)?, descending };
+            return Ok(vec![sort, Transform::Limit { count: rows(of)?, offset: 0 }]);
         }
         "group" => {
             let except = match of.text("mode")?.as_deref() {
@@ -225,27 +228,27 @@ fn steps(evaluator: &mut Evaluator, of: &mut Arguments) -> Result<Vec<What>> {
                         .help("there are by and except"));
                 }
             };
-            What::Group { columns: of.texts("columns")?.unwrap_or_default(), except }
+            Transform::Group { columns: of.texts("columns")?.unwrap_or_default(), except }
         }
-        "keep" => What::Keep(evaluator.names(of)?),
-        "drop" => What::Drop(evaluator.names(of)?),
-        "rename" => What::Rename(evaluator.renamed(of)?),
+        "keep" => Transform::Keep(evaluator.names(of)?),
+        "drop" => Transform::Drop(evaluator.names(of)?),
+        "rename" => Transform::Rename(evaluator.renamed(of)?),
         "duplicate" => {
             let column = of.column()?;
             let to = of
                 .text("as")?
                 .ok_or_else(|| Failure::new(of.at, "`duplicate` needs the argument `as`"))?;
-            What::Duplicate { column, to }
+            Transform::Duplicate { column, to }
         }
         "set" => {
             let (Some(column), Some(value)) = (of.text("key")?, of.text("value")?) else {
                 let message = "`set` needs the arguments `key` and `value`";
                 return Err(Failure::new(of.at, message));
             };
-            What::Set { column, value }
+            Transform::Set { column, value }
         }
-        "keys" => What::Keys(of.column()?),
-        "pivot" => What::Pivot {
+        "keys" => Transform::Keys(of.column()?),
+        "pivot" => Transform::Pivot {
             rows: of.texts("rowKey")?.unwrap_or_default(),
             columns: of.texts("columnKey")?.unwrap_or_default(),
             value: of.text("valueColumn")?.unwrap_or_else(|| "_value".into()),
@@ -260,10 +263,10 @@ fn steps(evaluator: &mut Evaluator, of: &mut Arguments) -> Result<Vec<What>> {
                 }
                 None => None,
             };
-            if value.is_none() && of.truth("usePrevious")? != Some(true) {
+            if value.is_none() && of.boolean("usePrevious")? != Some(true) {
                 return Err(Failure::new(of.at, "`fill` needs `value` or `usePrevious: true`"));
             }
-            What::Fill { column, value }
+            Transform::Fill { column, value }
         }
         "derivative" => {
             let second = Duration { months: 0, ns: 1_000_000_000 };
@@ -271,14 +274,14 @@ fn steps(evaluator: &mut Evaluator, of: &mut Arguments) -> Result<Vec<What>> {
             if unit.months != 0 || unit.ns <= 0 {
                 return Err(Failure::new(of.at, "`unit` must be a duration without months"));
             }
-            let positive = of.truth("nonNegative")?.unwrap_or(false);
-            What::Derivative { unit: unit.ns, positive, columns: columns(of)? }
+            let positive = of.boolean("nonNegative")?.unwrap_or(false);
+            Transform::Derivative { unit: unit.ns, positive, columns: columns(of)? }
         }
         "difference" => {
-            let positive = of.truth("nonNegative")?.unwrap_or(false);
-            What::Difference { positive, columns: columns(of)? }
+            let positive = of.boolean("nonNegative")?.unwrap_or(false);
+            Transform::Difference { positive, columns: columns(of)? }
         }
-        "cumulativeSum" => What::CumulativeSum(columns(of)?),
+        "cumulativeSum" => Transform::CumulativeSum(columns(of)?),
         "toBool" => to(Kind::Boolean),
         "toFloat" => to(Kind::Double),
         "toInt" => to(Kind::Long),
@@ -289,10 +292,10 @@ fn steps(evaluator: &mut Evaluator, of: &mut Arguments) -> Result<Vec<What>> {
     }])
 }
 
-/// `{r with _value: float(v: r._value)}` and its like.
-fn to(kind: Kind) -> What {
+/// `{r with _value: float(v: r._value)}` and similar records.
+fn to(kind: Kind) -> Transform {
     let value = Formula::Convert(kind, Box::new(Formula::Column("_value".into())));
-    What::Map(Changed { with: true, members: vec![("_value".into(), value)] })
+    Transform::Map(MapRecord { with: true, members: vec![("_value".into(), value)] })
 }
 
 fn rows(of: &mut Arguments) -> Result<usize> {
@@ -325,54 +328,54 @@ fn windows(of: &mut Arguments) -> Result<Windows> {
 
 impl Evaluator {
     /// Calls a function that is an argument.
-    fn given(
+    fn parse_extern(
         &mut self,
-        (at, function): (At, Term),
+        (at, function): (Offset, Term),
         piped: Option<Term>,
         name: &str,
         value: Term,
-    ) -> Result<(At, Term)> {
-        if !matches!(function, Term::Function(..) | Term::Known(_)) {
-            let message = format!("a function is wanted here, not {}", function.describe());
+    ) -> Result<(Offset, Term)> {
+        if !matches!(function, Term::Function(..) | Term::Builtin(_)) {
+            let message = format!("a function is expected here, not {}", function.describe());
             return Err(Failure::new(at, message));
         }
         Ok((at, self.call(function, at, piped, vec![(name.into(), at, value)])?))
     }
 
-    /// What a function says of a row.
+    /// Evaluates a predicate function to a formula.
     pub(super) fn predicate(&mut self, of: &mut Arguments, name: &str) -> Result<Formula> {
-        let (at, said) = self.given(of.need(name)?, None, "r", Term::Row([].into()))?;
+        let (at, said) = self.parse_extern(of.require(name)?, None, "r", Term::Row([].into()))?;
         said.formula(at)
     }
 
-    /// What a function makes of a row.
-    fn changed(&mut self, of: &mut Arguments) -> Result<Changed> {
-        let (at, made) = self.given(of.need("fn")?, None, "r", Term::Row([].into()))?;
+    /// Evaluates the function of `map()` to a record of formulas.
+    fn changed(&mut self, of: &mut Arguments) -> Result<MapRecord> {
+        let (at, made) = self.parse_extern(of.require("fn")?, None, "r", Term::Row([].into()))?;
         match made {
-            Term::Row(members) => Ok(Changed { with: true, members: members.to_vec() }),
+            Term::Row(members) => Ok(MapRecord { with: true, members: members.to_vec() }),
             Term::Record(members) => {
                 let member =
                     |(name, term): &(Arc<str>, Term)| Ok((name.clone(), term.clone().formula(at)?));
                 let members = members.iter().map(member).collect::<Result<_>>()?;
-                Ok(Changed { with: false, members })
+                Ok(MapRecord { with: false, members })
             }
             other => {
-                let message = format!("`map` wants an object, not {}", other.describe());
+                let message = format!("`map` expects an object, not {}", other.describe());
                 Err(Failure::new(at, message).help("write fn: (r) => ({r with _value: …})"))
             }
         }
     }
 
-    fn names(&mut self, of: &mut Arguments) -> Result<Names> {
+    fn names(&mut self, of: &mut Arguments) -> Result<ColumnSelection> {
         if let Some(names) = of.texts("columns")? {
-            return Ok(Names::These(names));
+            return Ok(ColumnSelection::Listed(names));
         }
         let column = Term::Formula(Formula::Column("column".into()));
-        let (at, such) = self.given(of.need("fn")?, None, "column", column)?;
-        Ok(Names::Such(such.formula(at)?))
+        let (at, such) = self.parse_extern(of.require("fn")?, None, "column", column)?;
+        Ok(ColumnSelection::Matching(such.formula(at)?))
     }
 
-    fn renamed(&mut self, of: &mut Arguments) -> Result<Renamed> {
+    fn renamed(&mut self, of: &mut Arguments) -> Result<Renames> {
         if let Some((at, columns)) = of.take("columns") {
             let Term::Record(members) = &columns else {
                 let wrong = format!("`columns` must be an object, not {}", columns.describe());
@@ -380,30 +383,31 @@ impl Evaluator {
             };
             let member = |(name, term): &(Arc<str>, Term)| match term {
                 Term::Value(Value::Text(to)) => Ok((name.clone(), to.clone())),
-                other => Err(Failure::new(at, format!("{} is no name", other.describe()))),
+                other => Err(Failure::new(at, format!("{} is not a name", other.describe()))),
             };
-            return Ok(Renamed::These(members.iter().map(member).collect::<Result<_>>()?));
+            return Ok(Renames::Listed(members.iter().map(member).collect::<Result<_>>()?));
         }
         let column = Term::Formula(Formula::Column("column".into()));
-        let (at, name) = self.given(of.need("fn")?, None, "column", column)?;
-        Ok(Renamed::By(name.formula(at)?))
+        let (at, name) = self.parse_extern(of.require("fn")?, None, "column", column)?;
+        Ok(Renames::By(name.formula(at)?))
     }
 
     fn aggregate(&mut self, of: &mut Arguments) -> Result<Aggregate> {
         let column = Term::Value(Value::Text(of.column()?));
         let source = Stream { source: Source::Windows, steps: Vec::new(), yielded: false };
-        let function = of.need("fn")?;
-        let (at, given) = self.given(function, Some(Term::Stream(source)), "column", column)?;
+        let function = of.require("fn")?;
+        let (at, given) =
+            self.parse_extern(function, Some(Term::Stream(source)), "column", column)?;
         let steps = match given {
             Term::Stream(Stream { source: Source::Windows, steps, .. }) => steps,
             _ => {
-                return Err(Failure::new(at, "`fn` must give back the tables that it takes")
+                return Err(Failure::new(at, "`fn` must return the tables that it takes")
                     .help("write fn: mean, or fn: (tables=<-, column) => tables |> …"));
             }
         };
         let from = of.text("timeSrc")?.unwrap_or_else(|| "_stop".into());
         let to = of.text("timeDst")?.unwrap_or_else(|| "_time".into());
-        let empty = of.truth("createEmpty")?.unwrap_or(true);
+        let empty = of.boolean("createEmpty")?.unwrap_or(true);
         Ok(Aggregate { windows: windows(of)?, steps, from, to, empty })
     }
 }

@@ -1,4 +1,4 @@
-//! From text to words: names, literals and marks.
+//! The lexer.
 
 use std::sync::Arc;
 
@@ -6,18 +6,16 @@ use jiff::Timestamp;
 use tidewire_influxql::Value;
 
 use super::Literal;
-use crate::error::{At, Failure, Result};
+use crate::error::{Failure, Offset, Result};
 use crate::time::Duration;
 
-/// Longer texts are refused.
-const MAX_BYTES: usize = 1 << 20;
+const MAX_QUERY_BYTES: usize = 1 << 20;
 /// Each regular expression may take some megabytes.
 const MAX_PATTERNS: usize = 100;
-/// Texts with `${…}` inside each other.
-const MAX_NESTED: usize = 8;
+const MAX_INTERPOLATION_DEPTH: usize = 8;
 
 /// Longer ones first.
-const MARKS: [&str; 28] = [
+const PUNCTUATION: [&str; 28] = [
     "|>", "=>", "==", "=~", "!=", "!~", "<=", ">=", "<-", "=", "<", ">", "(", ")", "[", "]", "{",
     "}", ",", ":", ".", "+", "-", "*", "/", "%", "^", "?",
 ];
@@ -27,17 +25,17 @@ pub(super) enum Token {
     /// A name or a keyword.
     Word(Arc<str>),
     Literal(Literal),
-    Mark(&'static str),
+    Punct(&'static str),
     End,
 }
 
 impl Token {
-    /// Whether a slash behind it divides. Else a regular expression begins there.
+    /// Whether a slash after it is a division. Otherwise it begins a regular expression.
     fn is_operand(&self) -> bool {
         match self {
             Self::Word(word) => !is_keyword(word),
             Self::Literal(_) => true,
-            Self::Mark(mark) => matches!(*mark, ")" | "]" | "}"),
+            Self::Punct(mark) => matches!(*mark, ")" | "]" | "}"),
             Self::End => false,
         }
     }
@@ -46,20 +44,19 @@ impl Token {
         match self {
             Self::Word(word) => format!("`{word}`"),
             Self::Literal(Literal::Value(Value::Text(text))) if text.len() < 30 => {
-                format!("the text {text:?}")
+                format!("the string {text:?}")
             }
-            Self::Literal(Literal::Value(Value::Text(_))) => "a text".to_owned(),
+            Self::Literal(Literal::Value(Value::Text(_))) => "a string".to_owned(),
             Self::Literal(Literal::Value(Value::Time(_))) => "a time".to_owned(),
             Self::Literal(Literal::Value(_)) => "a number".to_owned(),
             Self::Literal(Literal::Duration(_)) => "a duration".to_owned(),
             Self::Literal(Literal::Pattern(pattern)) => format!("`/{}/`", pattern.text()),
-            Self::Mark(mark) => format!("`{mark}`"),
+            Self::Punct(mark) => format!("`{mark}`"),
             Self::End => "the end".to_owned(),
         }
     }
 }
 
-/// Words that are no names.
 pub(super) fn is_keyword(word: &str) -> bool {
     const KEYWORDS: [&str; 13] = [
         "and", "or", "not", "exists", "if", "then", "else", "return", "import", "package",
@@ -68,11 +65,11 @@ pub(super) fn is_keyword(word: &str) -> bool {
     KEYWORDS.contains(&word)
 }
 
-/// All words of a text and where they stand; the last one is its end.
-pub(super) fn tokens(text: &str) -> Result<Vec<(Token, At)>> {
-    if text.len() > MAX_BYTES {
-        let message = format!("{} bytes are too long, {MAX_BYTES} are allowed", text.len());
-        return Err(Failure::new(At::new(0), message));
+/// All tokens of a query with their offsets; the last is `End`.
+pub(super) fn tokens(text: &str) -> Result<Vec<(Token, Offset)>> {
+    if text.len() > MAX_QUERY_BYTES {
+        let message = format!("{} bytes are too long, {MAX_QUERY_BYTES} are allowed", text.len());
+        return Err(Failure::new(Offset::new(0), message));
     }
     let mut lexer = Lexer { text, at: 0, found: Vec::new(), patterns: 0, nested: 0 };
     lexer.until(None)?;
@@ -83,21 +80,21 @@ pub(super) fn tokens(text: &str) -> Result<Vec<(Token, At)>> {
 struct Lexer<'a> {
     text: &'a str,
     at: usize,
-    found: Vec<(Token, At)>,
+    found: Vec<(Token, Offset)>,
     patterns: usize,
     nested: usize,
 }
 
 impl Lexer<'_> {
     fn push(&mut self, at: usize, token: Token) {
-        self.found.push((token, At::new(at)));
+        self.found.push((token, Offset::new(at)));
     }
 
     fn rest(&self) -> &str {
         &self.text[self.at..]
     }
 
-    /// Reads up to the end, or behind the brace that closes `${`, which stands at `open`.
+    /// Reads to the end, or past the brace that closes the `${` at `open`.
     fn until(&mut self, open: Option<usize>) -> Result<()> {
         let mut braces = 0;
         loop {
@@ -105,7 +102,7 @@ impl Lexer<'_> {
             let at = self.at;
             let Some(first) = self.rest().chars().next() else {
                 return match open {
-                    Some(open) => Err(Failure::new(At::new(open), "this `${` is not closed")),
+                    Some(open) => Err(Failure::new(Offset::new(open), "this `${` is not closed")),
                     None => Ok(()),
                 };
             };
@@ -128,11 +125,14 @@ impl Lexer<'_> {
                     Token::Word(word)
                 }
                 c => {
-                    let Some(mark) = MARKS.into_iter().find(|mark| self.rest().starts_with(mark))
+                    let Some(mark) =
+                        PUNCTUATION.into_iter().find(|mark| self.rest().starts_with(mark))
                     else {
-                        let wrong = Failure::new(At::new(at), format!("unexpected `{c}`"));
+                        let wrong = Failure::new(Offset::new(at), format!("unexpected `{c}`"));
                         return Err(match c {
-                            '\'' | '“' | '”' | '`' => wrong.help("texts stand in \"…\""),
+                            '\'' | '“' | '”' | '`' => {
+                                wrong.help("strings are written in \"…\"")
+                            }
                             '|' => wrong.help("functions follow each other by |>"),
                             _ => wrong,
                         });
@@ -144,14 +144,14 @@ impl Lexer<'_> {
                         "}" => braces -= 1,
                         _ => {}
                     }
-                    Token::Mark(mark)
+                    Token::Punct(mark)
                 }
             };
             self.push(at, token);
         }
     }
 
-    /// Passes blanks and comments.
+    /// Skips white space and comments.
     fn skip(&mut self) {
         loop {
             self.at += self.rest().len() - self.rest().trim_start().len();
@@ -162,7 +162,7 @@ impl Lexer<'_> {
         }
     }
 
-    /// A text. With `${…}` in it, it becomes a sum of texts.
+    /// A string literal. One with `${…}` becomes a concatenation.
     fn quoted(&mut self) -> Result<()> {
         let start = self.at;
         self.at += 1;
@@ -171,8 +171,8 @@ impl Lexer<'_> {
         loop {
             let at = self.at;
             let Some(c) = self.rest().chars().next() else {
-                let wrong = Failure::new(At::new(start), "this text does not end");
-                return Err(wrong.help("put \" behind it"));
+                let wrong = Failure::new(Offset::new(start), "this string does not end");
+                return Err(wrong.help("put \" after it"));
             };
             self.at += c.len_utf8();
             match c {
@@ -181,36 +181,36 @@ impl Lexer<'_> {
                 '$' if self.rest().starts_with('{') => {
                     self.at += 1;
                     let marks = if parts == 0 { &["("][..] } else { &["+"] };
-                    marks.iter().for_each(|mark| self.push(at, Token::Mark(mark)));
+                    marks.iter().for_each(|mark| self.push(at, Token::Punct(mark)));
                     let before = std::mem::take(&mut body);
                     self.push(at, Token::Literal(Literal::Value(Value::Text(before.into()))));
                     // ${x} is + string(v: (x))
-                    self.push(at, Token::Mark("+"));
+                    self.push(at, Token::Punct("+"));
                     self.push(at, Token::Word("string".into()));
-                    self.push(at, Token::Mark("("));
+                    self.push(at, Token::Punct("("));
                     self.push(at, Token::Word("v".into()));
-                    self.push(at, Token::Mark(":"));
-                    self.push(at, Token::Mark("("));
+                    self.push(at, Token::Punct(":"));
+                    self.push(at, Token::Punct("("));
                     self.nested += 1;
-                    if self.nested > MAX_NESTED {
-                        let message = format!("more than {MAX_NESTED} texts inside each other");
-                        return Err(Failure::new(At::new(at), message));
+                    if self.nested > MAX_INTERPOLATION_DEPTH {
+                        let message = format!("more than {MAX_INTERPOLATION_DEPTH} nested strings");
+                        return Err(Failure::new(Offset::new(at), message));
                     }
                     self.until(Some(at))?;
                     self.nested -= 1;
-                    self.push(self.at, Token::Mark(")"));
-                    self.push(self.at, Token::Mark(")"));
+                    self.push(self.at, Token::Punct(")"));
+                    self.push(self.at, Token::Punct(")"));
                     parts += 1;
                 }
                 c => body.push(c),
             }
         }
         if parts > 0 {
-            self.push(start, Token::Mark("+"));
+            self.push(start, Token::Punct("+"));
         }
         self.push(start, Token::Literal(Literal::Value(Value::Text(body.into()))));
         if parts > 0 {
-            self.push(start, Token::Mark(")"));
+            self.push(start, Token::Punct(")"));
         }
         Ok(())
     }
@@ -225,12 +225,14 @@ impl Lexer<'_> {
             Some('x') => match rest.get(1..3).and_then(|hex| u8::from_str_radix(hex, 16).ok()) {
                 Some(byte @ 0..0x80) => (char::from(byte), 3),
                 _ => {
-                    let wrong = Failure::new(At::new(at), "`\\x` is no letter");
-                    return Err(wrong.help("write two hexadecimal digits up to 7f, or the letter"));
+                    let wrong = Failure::new(Offset::new(at), "`\\x` is not a character");
+                    return Err(
+                        wrong.help("write two hexadecimal digits up to 7f, or the character")
+                    );
                 }
             },
             _ => {
-                let wrong = Failure::new(At::new(at), "this backslash means nothing");
+                let wrong = Failure::new(Offset::new(at), "this backslash means nothing");
                 return Err(wrong.help("write \\\\ for a backslash"));
             }
         };
@@ -240,7 +242,7 @@ impl Lexer<'_> {
     }
 
     fn pattern(&mut self) -> Result<Token> {
-        let start = At::new(self.at);
+        let start = Offset::new(self.at);
         let mut escaped = false;
         let end = self.rest()[1..].find(|c| {
             let ends = c == '\n' || c == '/' && !escaped;
@@ -249,7 +251,7 @@ impl Lexer<'_> {
         });
         let Some(end) = end.filter(|end| self.rest()[1 + end..].starts_with('/')) else {
             return Err(Failure::new(start, "this regular expression does not end").help(
-                "put / behind it; where a number is divided, something must stand before the slash",
+                "put / after it; where a number is divided, something must stand before the slash",
             ));
         };
         self.patterns += 1;
@@ -267,7 +269,7 @@ impl Lexer<'_> {
 
     /// A number, a duration or a time.
     fn number(&mut self) -> Result<Token> {
-        let start = At::new(self.at);
+        let start = Offset::new(self.at);
         let rest = self.rest();
         let length = date(rest);
         if length > 0 {
@@ -276,7 +278,7 @@ impl Lexer<'_> {
             let time = whole.parse::<Timestamp>().ok();
             let time = time.and_then(|time| i64::try_from(time.as_nanosecond()).ok());
             let Some(time) = time else {
-                let wrong = Failure::new(start, format!("`{text}` is no time"));
+                let wrong = Failure::new(start, format!("`{text}` is not a time"));
                 return Err(wrong.help("write 2026-05-01T12:00:00Z"));
             };
             self.at += length;
@@ -293,7 +295,7 @@ impl Lexer<'_> {
         if rest[whole..].starts_with(|c: char| c.is_alphabetic()) {
             let length = rest.find(|c: char| !c.is_alphanumeric()).unwrap_or(rest.len());
             let Some(duration) = Duration::parse(&rest[..length]) else {
-                let wrong = format!("`{}` is no duration", &rest[..length]);
+                let wrong = format!("`{}` is not a duration", &rest[..length]);
                 let help = "the units are ns, us, ms, s, m, h, d, w, mo and y, such as 1h30m";
                 return Err(Failure::new(start, wrong).help(help));
             };
@@ -309,8 +311,8 @@ impl Lexer<'_> {
     }
 }
 
-/// How long the time at the beginning of a text is: `2026-05-01`, perhaps with `T12:00:00.5Z`. 0 if
-/// there is none.
+/// The length of the time literal at the start of a text: `2026-05-01`, perhaps with `T12:00:00.5Z`. 0 if there is
+/// none.
 fn date(text: &str) -> usize {
     let like = |text: &[u8], shape: &[u8]| {
         text.len() >= shape.len()

@@ -2,21 +2,21 @@
 
 use tidewire_influxql::Value;
 
-use super::Changed;
+use super::MapRecord;
 use super::group::split;
-use crate::error::{At, Failure, Result};
-use crate::formula::{Formula, Wrong, describe};
+use crate::error::{Failure, Offset, Result};
+use crate::formula::{EvalError, Formula, describe};
 use crate::table::{Cells, Column, Kind, Limits, Table, merge};
 
-fn wrong(at: At) -> impl Fn(Wrong) -> Failure {
+fn wrong(at: Offset) -> impl Fn(EvalError) -> Failure {
     move |(message, help)| {
         let failure = Failure::new(at, message);
         if let Some(help) = help { failure.help(help) } else { failure }
     }
 }
 
-/// Keeps the rows for which it is true. Tables without any go.
-pub(crate) fn filter(tables: Vec<Table>, formula: &Formula, at: At) -> Result<Vec<Table>> {
+/// Keeps the rows for which the formula is true. Empty tables are dropped.
+pub(crate) fn filter(tables: Vec<Table>, formula: &Formula, at: Offset) -> Result<Vec<Table>> {
     let mut kept = Vec::with_capacity(tables.len());
     for table in tables {
         let formula = formula.of(&table, true).map_err(wrong(at))?;
@@ -40,12 +40,12 @@ pub(crate) fn filter(tables: Vec<Table>, formula: &Formula, at: At) -> Result<Ve
     Ok(kept)
 }
 
-/// Makes a new row of each. The columns come in the order of their names.
+/// Maps each row to a new one. The columns are sorted by name.
 pub(super) fn map(
     tables: Vec<Table>,
-    changed: &Changed,
+    changed: &MapRecord,
     limits: Limits,
-    at: At,
+    at: Offset,
 ) -> Result<Vec<Table>> {
     let mut made = Vec::with_capacity(tables.len());
     for table in tables.iter().filter(|table| table.rows > 0) {
@@ -60,7 +60,7 @@ pub(super) fn map(
             let Some(kind) = formula.kind() else { continue };
             let cells = match &formula {
                 Formula::Value(value) => Cells::Same(value.clone()),
-                Formula::Place(place, _) => table.columns[*place].cells.clone(),
+                Formula::Index(place, _) => table.columns[*place].cells.clone(),
                 formula => Cells::Each(values(table, formula, kind, limits, at)?),
             };
             let key = table.column(name).is_some_and(|column| column.key);
@@ -77,7 +77,7 @@ fn values(
     formula: &Formula,
     kind: Kind,
     limits: Limits,
-    at: At,
+    at: Offset,
 ) -> Result<Vec<Value>> {
     let mut values = Vec::with_capacity(table.rows);
     let mut bytes = 0;
@@ -89,7 +89,7 @@ fn values(
         }
         if let Value::Text(text) = &value {
             bytes += text.len();
-            limits.room(0, bytes)?;
+            limits.check_size(0, bytes)?;
         }
         values.push(value);
     }

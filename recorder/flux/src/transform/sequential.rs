@@ -4,11 +4,16 @@ use std::sync::Arc;
 
 use tidewire_influxql::Value;
 
-use crate::error::{At, Failure, Result};
+use crate::error::{Failure, Offset, Result};
 use crate::table::{Cells, Column, Kind, Table};
 
-/// Puts a value where there is none: the one that is given, or the one before.
-pub(super) fn fill(mut table: Table, name: &str, with: Option<&Value>, at: At) -> Result<Table> {
+/// Fills nulls with a given value, or with the previous one.
+pub(super) fn fill(
+    mut table: Table,
+    name: &str,
+    with: Option<&Value>,
+    at: Offset,
+) -> Result<Table> {
     let (rows, Some(place)) = (table.rows, table.place(name)) else {
         if let Some((value, kind)) = with.and_then(|value| Some((value, Kind::of(value)?))) {
             table.columns.push(Column::new(name, kind, Cells::Same(value.clone())));
@@ -38,11 +43,11 @@ pub(super) fn fill(mut table: Table, name: &str, with: Option<&Value>, at: At) -
     Ok(table)
 }
 
-/// Some columns of numbers, each calculated anew from its values.
+/// Recomputes some numeric columns from their values.
 fn each(
     mut table: Table,
     names: &[Arc<str>],
-    at: At,
+    at: Offset,
     mut work: impl FnMut(&Cells, Kind) -> (Kind, Vec<Value>),
 ) -> Result<Table> {
     for name in names {
@@ -59,25 +64,24 @@ fn each(
     Ok(table)
 }
 
-/// Without the first row, which has none before it.
-fn behind_first(table: &Table) -> Table {
+fn without_first_row(table: &Table) -> Table {
     table.take(&(1..table.rows).collect::<Vec<usize>>())
 }
 
-/// How much a value grew for each unit of time. `positive`: when it falls there is no value.
+/// The change per unit of time. With `positive`, a decrease gives null.
 pub(super) fn derivative(
     table: &Table,
     unit: i64,
     positive: bool,
     columns: &[Arc<str>],
-    at: At,
+    at: Offset,
 ) -> Result<Table> {
-    let place = table.need("_time", at)?;
+    let place = table.require("_time", at)?;
     let time = |row: usize| match table.columns[place].cells.get(row) {
         Value::Time(time) => *time,
         _ => i64::MIN,
     };
-    // Of rows with the same time the first counts.
+    // Of rows with equal times the first wins.
     let is_new = |row: &usize| *row == 0 || time(*row) != time(row - 1);
     let rows: Vec<usize> = (0..table.rows).filter(is_new).collect();
     if rows.windows(2).any(|pair| time(pair[0]) > time(pair[1])) {
@@ -101,15 +105,15 @@ pub(super) fn derivative(
         });
         (Kind::Double, grown.collect())
     })?;
-    Ok(behind_first(&table))
+    Ok(without_first_row(&table))
 }
 
-/// How much a value grew since the row before. `positive`: when it falls there is no value.
+/// The change since the previous row. With `positive`, a decrease gives null.
 pub(super) fn difference(
     table: &Table,
     positive: bool,
     columns: &[Arc<str>],
-    at: At,
+    at: Offset,
 ) -> Result<Table> {
     let rows = table.rows;
     let table = each(table.clone(), columns, at, |cells, kind| {
@@ -136,11 +140,10 @@ pub(super) fn difference(
         let grown = grown.collect();
         (if kind == Kind::Double { kind } else { Kind::Long }, grown)
     })?;
-    Ok(behind_first(&table))
+    Ok(without_first_row(&table))
 }
 
-/// The sum of a value and all before it.
-pub(super) fn cumulative_sum(table: Table, columns: &[Arc<str>], at: At) -> Result<Table> {
+pub(super) fn cumulative_sum(table: Table, columns: &[Arc<str>], at: Offset) -> Result<Table> {
     let rows = table.rows;
     each(table, columns, at, |cells, kind| {
         let mut sum = match kind {

@@ -1,22 +1,22 @@
-//! `pivot()`: from a row for each value to a row with many.
+//! `pivot()`: from a row for each value to a row with many columns.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use tidewire_influxql::Value;
 
-use super::fold::total;
-use crate::error::{At, Failure, Result};
-use crate::table::{Cells, Column, Limits, Table, mark};
+use super::aggregate::total;
+use crate::error::{Failure, Offset, Result};
+use crate::table::{Cells, Column, Limits, Table, append_key};
 
-/// Makes columns of the values of some columns, and rows of those of others.
+/// Turns the values of some columns into columns, and those of others into row keys.
 pub(super) fn pivot(
     tables: &[Table],
     rows: &[Arc<str>],
     columns: &[Arc<str>],
     value: &str,
     limits: Limits,
-    at: At,
+    at: Offset,
 ) -> Result<Vec<Table>> {
     if rows.is_empty() || columns.is_empty() {
         return Err(Failure::new(at, "`pivot` needs columns in `rowKey` and `columnKey`").help(
@@ -24,45 +24,45 @@ pub(super) fn pivot(
         ));
     }
     let mut places: HashMap<Vec<u8>, usize> = HashMap::new();
-    let mut made: Vec<Made> = Vec::new();
+    let mut output: Vec<Output> = Vec::new();
     let mut cells = 0;
     for table in tables {
-        let from = From::new(table, rows, columns, value, at)?;
-        let place = *places.entry(from.key()).or_insert(made.len());
-        if place == made.len() {
-            made.push(Made::new(&from));
+        let from = Input::new(table, rows, columns, value, at)?;
+        let place = *places.entry(from.key()).or_insert(output.len());
+        if place == output.len() {
+            output.push(Output::new(&from));
         }
-        let made = &mut made[place];
-        cells -= made.cells();
-        made.add(&from, limits, at)?;
-        cells += made.cells();
-        limits.room(0, cells.saturating_mul(size_of::<Value>()))?;
+        let output = &mut output[place];
+        cells -= output.cells();
+        output.add(&from, limits, at)?;
+        cells += output.cells();
+        limits.check_size(0, cells.saturating_mul(size_of::<Value>()))?;
     }
-    Ok(made.into_iter().map(Made::table).collect())
+    Ok(output.into_iter().map(Output::table).collect())
 }
 
-/// A table and where its columns go, by their places.
-struct From<'a> {
+/// An input table, and the roles of its columns by index.
+struct Input<'a> {
     table: &'a Table,
     rows: Vec<usize>,
     columns: Vec<usize>,
     value: usize,
-    /// What stays as it is: the other columns of the group key, and those that tell rows apart.
+    /// The columns that are kept: the rest of the group key, and the row key.
     stay: Vec<usize>,
 }
 
-impl<'a> From<'a> {
+impl<'a> Input<'a> {
     fn new(
         table: &'a Table,
         rows: &[Arc<str>],
         columns: &[Arc<str>],
         value: &str,
-        at: At,
+        at: Offset,
     ) -> Result<Self> {
         let places = |names: &[Arc<str>]| -> Result<Vec<usize>> {
-            names.iter().map(|name| table.need(name, at)).collect()
+            names.iter().map(|name| table.require(name, at)).collect()
         };
-        let (rows, columns, value) = (places(rows)?, places(columns)?, table.need(value, at)?);
+        let (rows, columns, value) = (places(rows)?, places(columns)?, table.require(value, at)?);
         let stays = |place: &usize| {
             let is_used = *place == value || columns.contains(place);
             !is_used && (table.columns[*place].key || rows.contains(place))
@@ -71,19 +71,19 @@ impl<'a> From<'a> {
         Ok(Self { table, rows, columns, value, stay })
     }
 
-    /// What tells the group keys of the new tables apart.
+    /// The encoded group key of the output table.
     fn key(&self) -> Vec<u8> {
         let mut key = Vec::new();
         for column in self.stay.iter().map(|place| &self.table.columns[*place]) {
             if column.key {
-                mark(&Value::Text(column.name.clone()), &mut key);
-                mark(column.cells.get(0), &mut key);
+                append_key(&Value::Text(column.name.clone()), &mut key);
+                append_key(column.cells.get(0), &mut key);
             }
         }
         key
     }
 
-    /// What the column is called that a row's value goes to.
+    /// The name of the column that a row's value goes to.
     fn name(&self, row: usize) -> Arc<str> {
         let names = self.columns.iter().map(|place| crate::csv::text(self.cell(*place, row)));
         names.collect::<Vec<String>>().join("_").into()
@@ -94,24 +94,23 @@ impl<'a> From<'a> {
     }
 }
 
-/// A new table.
-struct Made {
-    /// Those that stay, and then the new ones.
+struct Output {
+    /// The kept columns, and then the new ones.
     columns: Vec<Column>,
     stay: usize,
-    /// What tells rows apart, one row after the other.
+    /// The row keys, concatenated.
     keys: Vec<Value>,
     /// Values that each row has in `keys`.
     width: usize,
     rows: usize,
-    /// Whether each key comes behind the one before, so that a later one must be new.
+    /// Whether the keys ascend so far, so that a greater one must be new.
     sorted: bool,
     /// Rows by their keys, as far as they had to be looked up.
     places: HashMap<Vec<u8>, usize>,
 }
 
-impl Made {
-    fn new(from: &From<'_>) -> Self {
+impl Output {
+    fn new(from: &Input<'_>) -> Self {
         let column = |place: &usize| {
             let column = &from.table.columns[*place];
             let cells = match column.key {
@@ -130,7 +129,7 @@ impl Made {
         self.rows.saturating_mul(self.columns.len())
     }
 
-    fn add(&mut self, from: &From<'_>, limits: Limits, at: At) -> Result<()> {
+    fn add(&mut self, from: &Input<'_>, limits: Limits, at: Offset) -> Result<()> {
         let mut next = 0;
         let mut last: Option<(Arc<str>, usize)> = None;
         let same = |place: &usize| from.table.columns[*place].cells.same().is_some();
@@ -156,7 +155,7 @@ impl Made {
                 Some((known, place)) if *known == name => *place,
                 _ => {
                     let place = self.column(&name, from, at)?;
-                    limits.room(0, self.cells().saturating_mul(size_of::<Value>()))?;
+                    limits.check_size(0, self.cells().saturating_mul(size_of::<Value>()))?;
                     last = Some((name, place));
                     place
                 }
@@ -171,7 +170,7 @@ impl Made {
         Ok(())
     }
 
-    /// The row of a key; as many as there are rows if it is new. Mostly it is the next one.
+    /// The row of a key, or the number of rows if it is new. Usually it is the next one.
     fn row(&mut self, key: &[&Value], next: usize) -> usize {
         let known = |row: usize| &self.keys[row * self.width..][..self.width];
         if next < self.rows && known(next).iter().eq(key.iter().copied()) {
@@ -183,7 +182,7 @@ impl Made {
         }
         let marked = |key: &mut dyn Iterator<Item = &Value>| {
             let mut marked = Vec::new();
-            key.for_each(|value| mark(value, &mut marked));
+            key.for_each(|value| append_key(value, &mut marked));
             marked
         };
         for row in self.places.len()..self.rows {
@@ -198,8 +197,8 @@ impl Made {
         }
     }
 
-    /// The place of a new column.
-    fn column(&mut self, name: &str, from: &From<'_>, at: At) -> Result<usize> {
+    /// The index of a new column.
+    fn column(&mut self, name: &str, from: &Input<'_>, at: Offset) -> Result<usize> {
         let kind = from.table.columns[from.value].kind;
         match self.columns.iter().position(|column| *column.name == *name) {
             Some(place) if place < self.stay => {

@@ -1,0 +1,8 @@
+//! Former names of public items.
+
+#[doc(hidden)]
+#[deprecated(note = "use `Request`")]
+pub type Question = crate::Request;
+#[doc(hidden)]
+#[deprecated(note = "use `execute`")]
+pub use crate::execute as answer;
