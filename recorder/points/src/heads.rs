@@ -1,4 +1,4 @@
-//! What the heads of points stand for.
+//! The series cache: maps the head of a point, which is its unparsed measurement and tags, to a series ID.
 
 use std::hash::BuildHasher;
 use std::ops::Range;
@@ -6,34 +6,33 @@ use std::ops::Range;
 use hashbrown::{DefaultHashBuilder, HashTable};
 use parking_lot::RwLock;
 
-/// Bytes that are remembered; then it begins anew.
-const MOST: usize = 64 << 20;
+/// Beyond it the cache is cleared.
+const MAX_CACHE_BYTES: usize = 64 << 20;
 
-/// Longer heads are not remembered.
-const LONGEST: usize = 4096;
+/// Longer heads are not cached.
+const MAX_HEAD_BYTES: usize = 4096;
 
-/// Remembers which series the head of a point stands for: its measurement and tags as they are
-/// written. Everyone who reads points into one registry shares it.
+/// Caches which series the head of a point stands for. The head is its measurement and tags as they are written. All
+/// readers for one registry share the cache.
 #[derive(Debug, Default)]
 pub struct Heads {
-    pub(crate) known: RwLock<Known>,
+    pub(crate) known: RwLock<HeadCache>,
 }
 
-/// What is behind the lock.
 #[derive(Debug, Default)]
-pub(crate) struct Known {
-    /// A head stands for a series in one of them.
+pub(crate) struct HeadCache {
+    /// The namespaces of heads.
     spaces: Vec<Space>,
     heads: Vec<Head>,
     places: HashTable<u32>,
     hasher: DefaultHashBuilder,
-    /// The heads as they are written, one behind the other.
+    /// The bytes of all heads, concatenated.
     text: Vec<u8>,
 }
 
-/// How heads are written. The same bytes can mean two things.
+/// The format of a head. The same bytes can mean different things in two formats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Writing {
+pub(crate) enum WireFormat {
     Lines,
     Json,
     Protobuf,
@@ -41,27 +40,26 @@ pub(crate) enum Writing {
     Csv,
 }
 
-/// A way of writing, a database and a policy.
-type Space = (Writing, String, String);
+/// A format, a database and a retention policy.
+type Space = (WireFormat, String, String);
 
-/// One head.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Head {
     start: u32,
     end: u32,
     space: u32,
-    /// The table's number in the registry.
+    /// The table's ID in the registry.
     pub table: u32,
-    /// The series' number in the table.
+    /// The series' ID in the table.
     pub series: u32,
     /// How many tags it has.
     pub tags: u32,
 }
 
-/// A head that was not known.
+/// A head that is not cached yet.
 #[derive(Debug)]
-pub(crate) struct New {
-    /// Where it stands.
+pub(crate) struct NewHead {
+    /// Its range in the input.
     pub text: Range<usize>,
     pub table: u32,
     pub series: u32,
@@ -69,23 +67,24 @@ pub(crate) struct New {
 }
 
 impl Heads {
-    /// The number of a way of writing, a database and a policy.
-    pub(crate) fn space(&self, writing: Writing, database: &str, policy: &str) -> u32 {
-        let is_it = |(how, of, name): &Space| *how == writing && of == database && name == policy;
-        let find = |known: &Known| known.spaces.iter().position(is_it);
+    /// The ID of a namespace.
+    pub(crate) fn space(&self, wire_format: WireFormat, database: &str, policy: &str) -> u32 {
+        let is_it =
+            |(how, of, name): &Space| *how == wire_format && of == database && name == policy;
+        let find = |known: &HeadCache| known.spaces.iter().position(is_it);
         if let Some(space) = find(&self.known.read()) {
             return space as u32;
         }
         let mut known = self.known.write();
         let space = find(&known).unwrap_or_else(|| {
-            known.spaces.push((writing, database.to_owned(), policy.to_owned()));
+            known.spaces.push((wire_format, database.to_owned(), policy.to_owned()));
             known.spaces.len() - 1
         });
         space as u32
     }
 
-    /// Remembers heads that stand in `all`, in place of what they stood for before.
-    pub(crate) fn add(&self, space: u32, all: &[u8], new: impl IntoIterator<Item = New>) {
+    /// Caches heads whose bytes are in `all`, replacing earlier entries.
+    pub(crate) fn add(&self, space: u32, all: &[u8], new: impl IntoIterator<Item = NewHead>) {
         let mut known = self.known.write();
         new.into_iter().for_each(|new| known.add(space, &all[new.text.clone()], &new));
     }
@@ -103,17 +102,17 @@ impl Head {
     }
 }
 
-impl Known {
-    fn add(&mut self, space: u32, text: &[u8], new: &New) {
-        if text.len() > LONGEST {
+impl HeadCache {
+    fn add(&mut self, space: u32, text: &[u8], new: &NewHead) {
+        if text.len() > MAX_HEAD_BYTES {
             return;
         }
-        if self.text.len() + size_of::<Head>() * self.heads.len() > MOST {
+        if self.text.len() + size_of::<Head>() * self.heads.len() > MAX_CACHE_BYTES {
             self.text.clear();
             self.heads.clear();
             self.places.clear();
         }
-        let New { table, series, tags, .. } = *new;
+        let NewHead { table, series, tags, .. } = *new;
         if let Some(place) = self.place(space, text) {
             let head = &mut self.heads[place as usize];
             (head.table, head.series) = (table, series);
@@ -137,13 +136,13 @@ impl Known {
         self.places.find(self.hasher.hash_one(text), same).copied()
     }
 
-    /// What a head stands for.
+    /// Looks up a head.
     pub fn find(&self, space: u32, text: &[u8]) -> Option<(usize, &Head)> {
         self.place(space, text).map(|place| (place as usize, &self.heads[place as usize]))
     }
 
-    /// The head at a place, if it is the one that a line begins with. Programs send their series in
-    /// the same order again and again, so that most often the one after the last head follows.
+    /// The head at a predicted index, if the line begins with it. Clients send their series in the same order each
+    /// time, so the head after the previous one usually matches.
     #[inline]
     pub fn expect(&self, place: usize, space: u32, line: &[u8]) -> Option<&Head> {
         let head = self.heads.get(place)?;
@@ -152,8 +151,8 @@ impl Known {
             .then_some(head)
     }
 
-    /// The same for points whose heads have two parts, which need not stand together: `first`, and
-    /// what `rest` begins with. Comes with the length of the second part.
+    /// The same for heads in two parts, which need not be adjacent: `first`, and a prefix of `rest`. Also returns the
+    /// length of the second part.
     #[inline]
     pub fn expect_parts(
         &self,
@@ -175,22 +174,22 @@ mod tests {
     #[test]
     fn it_forgets_before_it_grows_too_large() {
         let heads = Heads::default();
-        let space = |database| heads.space(Writing::Lines, database, "x");
+        let space = |database| heads.space(WireFormat::Lines, database, "x");
         let (a, b) = (space("a"), space("b"));
         assert_eq!(space("a"), a);
-        assert_ne!(heads.space(Writing::Json, "a", "x"), a);
+        assert_ne!(heads.space(WireFormat::Json, "a", "x"), a);
         let add = |space, text: &str, table, series| {
-            let new = New { text: 0..text.len(), table, series, tags: 0 };
+            let new = NewHead { text: 0..text.len(), table, series, tags: 0 };
             heads.add(space, text.as_bytes(), [new]);
         };
-        let long = "x".repeat(LONGEST - 10);
+        let long = "x".repeat(MAX_HEAD_BYTES - 10);
         for i in 0..40_000 {
             let text = format!("{long}{i}");
             add(a, &text, 1, i);
             let known = heads.known.read();
             assert_eq!(known.find(a, text.as_bytes()).map(|(_, head)| head.series), Some(i));
             assert!(known.find(b, text.as_bytes()).is_none());
-            assert!(known.text.len() <= MOST + LONGEST);
+            assert!(known.text.len() <= MAX_CACHE_BYTES + MAX_HEAD_BYTES);
         }
         add(b, "m", 2, 7);
         add(b, "m", 3, 8);

@@ -1,9 +1,8 @@
-//! Points as programs write them, in any format, into batches of rows.
+//! Parsers for data points: line protocol, JSON, CSV, Protobuf and Prometheus remote write, into batches of rows.
 //!
-//! A [`Reader`] takes bytes in a [`Format`], piece by piece, and fills a
-//! [`Batch`](tidewire_table::Batch), which a store takes in. What is wrong with a point costs that
-//! one alone. This crate knows neither files nor sockets. Start at `reader.rs`; `lines` reads line
-//! protocol, the other formats meet in `intake.rs`.
+//! A [`Reader`] takes bytes in a [`Format`], chunk by chunk, and fills a [`Batch`](tidewire_table::Batch) for a store.
+//! An invalid point is rejected without affecting the others. Start at `reader.rs`; `lines` parses line protocol, and
+//! the other formats share `row_builder.rs`.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -18,24 +17,27 @@
 //! assert!(report.to_string().starts_with("unable to parse 'tide level=': line 2, column 12:"));
 //! ```
 
-mod clock;
 mod csv;
+mod deprecated;
 mod heads;
-mod intake;
 pub mod json;
 mod lines;
 mod name;
 mod number;
-mod place;
+mod position;
 pub mod prometheus;
 mod protobuf;
 mod reader;
 mod report;
+mod row_builder;
 mod target;
+mod timestamp;
 
 pub use csv::CsvOptions;
+#[allow(deprecated)]
+pub use deprecated::*;
 pub use heads::Heads;
 pub use lines::Lines;
 pub use reader::{Format, Reader};
-pub use report::{Mistake, Refusal, Report, TOO_OLD};
+pub use report::{PointError, Refusal, Report, TOO_OLD};
 pub use target::Target;

@@ -1,14 +1,14 @@
-//! Names of fields, found again in the next point.
+//! Field names, prepared for fast comparison with the next point.
 
-/// A field's name as it is written, ready to be compared with what comes. It has whatever tells that
-/// it ends there: the `=` in lines, quotes in JSON, its length in Protobuf.
+/// A field's name as it is written, including what delimits it: the `=` in line protocol, quotes in JSON, its length in
+/// Protobuf.
 #[derive(Debug)]
 pub struct Name {
     text: Box<[u8]>,
-    /// Its first and its last eight bytes; a shorter one has zeros behind it.
+    /// Its first and its last eight bytes; a shorter name is padded with zeros.
     first: u64,
     last: u64,
-    /// Which bits of these count.
+    /// The bits of these that are compared.
     mask: u64,
 }
 
@@ -25,7 +25,7 @@ impl Name {
         self.text.len()
     }
 
-    /// Whether a line goes on with it. It may say no if hardly anything follows.
+    /// Whether `line` begins with it. May be a false negative near the end of the input.
     #[inline]
     pub fn begins(&self, line: &[u8]) -> bool {
         let len = self.text.len();

@@ -1,29 +1,29 @@
-//! Numbers in lines and in JSON, read by hand where that is exact.
+//! Fast number parsing for line protocol and JSON, by hand where that is exact.
 
 use crate::name::word;
 
-/// Where a value ends.
+/// Whether a byte ends a value.
 pub fn is_end(byte: u8) -> bool {
     matches!(byte, b',' | b' ' | b'\n' | b'\r')
 }
 
 const POWERS: [f64; 8] = [1e0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7];
 
-const WHOLE_POWERS: [u64; DIGITS + 1] = {
-    let mut powers = [1; DIGITS + 1];
+const INTEGER_POWERS: [u64; MAX_DIGITS + 1] = {
+    let mut powers = [1; MAX_DIGITS + 1];
     let mut at = 1;
-    while at <= DIGITS {
+    while at <= MAX_DIGITS {
         powers[at] = 10 * powers[at - 1];
         at += 1;
     }
     powers
 };
 
-/// Digits that always fit 64 bits.
-const DIGITS: usize = 19;
+/// This many digits always fit into 64 bits.
+const MAX_DIGITS: usize = 19;
 
-/// Reads digits: the number they make behind another one, and the place behind them. What is beyond
-/// [`DIGITS`] of them means nothing.
+/// Appends digits to `number`, and returns the result and the offset after them. The result is meaningless beyond
+/// [`MAX_DIGITS`] digits.
 #[inline]
 fn digits(bytes: &[u8], mut at: usize, mut number: u64) -> (u64, usize) {
     while let Some(chunk) = bytes.get(at..).and_then(word) {
@@ -31,9 +31,9 @@ fn digits(bytes: &[u8], mut at: usize, mut number: u64) -> (u64, usize) {
         if count == 0 {
             return (number, at);
         }
-        // Zeros go before the digits.
+        // Pad with leading zeros.
         let more = join(values << (64 - 8 * count));
-        (number, at) = (number.wrapping_mul(WHOLE_POWERS[count]).wrapping_add(more), at + count);
+        (number, at) = (number.wrapping_mul(INTEGER_POWERS[count]).wrapping_add(more), at + count);
         if count < 8 {
             return (number, at);
         }
@@ -45,7 +45,7 @@ fn digits(bytes: &[u8], mut at: usize, mut number: u64) -> (u64, usize) {
     (number, at)
 }
 
-/// Eight bytes, digits as their values, and how many digits they begin with.
+/// Converts eight bytes to digit values, and counts the leading digits.
 #[inline]
 fn values(chunk: u64) -> (u64, usize) {
     let values = chunk ^ 0x3030_3030_3030_3030;
@@ -53,7 +53,7 @@ fn values(chunk: u64) -> (u64, usize) {
     (values, others.trailing_zeros() as usize / 8)
 }
 
-/// The number that eight digits make. Neighbours are joined to numbers of two, four and eight.
+/// The value of eight digits (SWAR): neighbours are combined into numbers of two, four and eight.
 #[inline]
 fn join(digits: u64) -> u64 {
     let pairs = digits.wrapping_mul(10).wrapping_add(digits >> 8) & 0x00ff_00ff_00ff_00ff;
@@ -61,11 +61,11 @@ fn join(digits: u64) -> u64 {
     fours.wrapping_mul(10_000).wrapping_add(fours >> 32) & 0xffff_ffff
 }
 
-/// Up to seven digits without a branch for each of them.
+/// Up to seven digits, parsed without a branch for each.
 struct Short {
     number: u64,
     digits: usize,
-    /// The byte behind them.
+    /// The byte after them.
     next: u8,
 }
 
@@ -76,12 +76,12 @@ fn short(bytes: &[u8], at: usize) -> Option<Short> {
     if digits.wrapping_sub(1) >= 7 {
         return None;
     }
-    // Zeros go before the digits.
+    // Pad with leading zeros.
     let number = join(values << (64 - 8 * digits));
     Some(Short { number, digits, next: (chunk >> (8 * digits)) as u8 })
 }
 
-/// A floating point number, the place behind it and the byte there; `None` if it is none.
+/// A float, the offset after it and the byte there; `None` if there is no valid float.
 #[inline]
 pub fn float(bytes: &[u8], start: usize) -> Option<(f64, usize, u8)> {
     let Some(Short { number, digits, next }) = short(bytes, start) else {
@@ -98,8 +98,8 @@ pub fn float(bytes: &[u8], start: usize) -> Option<(f64, usize, u8)> {
     let Some(part) = short(bytes, end + 1).filter(|part| is_end(part.next)) else {
         return long_float(bytes, start);
     };
-    // Both are exact, so the quotient is the nearest number.
-    let number = (number * WHOLE_POWERS[part.digits] + part.number) as f64;
+    // Both operands are exact, so the quotient is correctly rounded.
+    let number = (number * INTEGER_POWERS[part.digits] + part.number) as f64;
     Some((number / POWERS[part.digits], end + 1 + part.digits, part.next))
 }
 
@@ -117,21 +117,21 @@ fn long_float(bytes: &[u8], start: usize) -> Option<(f64, usize, u8)> {
         count += decimals;
     }
     let next = *bytes.get(at)?;
-    if count == 0 || count > DIGITS || !is_end(next) {
+    if count == 0 || count > MAX_DIGITS || !is_end(next) {
         return any_float(bytes, start);
     }
-    let number = divide(number, WHOLE_POWERS[decimals]);
+    let number = divide(number, INTEGER_POWERS[decimals]);
     Some((if negative { -number } else { number }, at, next))
 }
 
-/// The floating point number that is nearest to a fraction.
+/// The correctly rounded quotient.
 #[inline]
 fn divide(number: u64, by: u64) -> f64 {
     if number == 0 {
         return 0.0;
     }
-    // Shifted so that the quotient has 63 or 64 bits. That is more than a float keeps, and the last
-    // one tells whether anything is left over: so the conversion rounds as it must.
+    // Shifted so that the quotient has 63 or 64 bits. That is more than a float keeps, and the last one is a sticky bit
+    // for the remainder, so the conversion rounds correctly.
     let shift = 63 + number.leading_zeros() - by.leading_zeros();
     let shifted = u128::from(number) << shift;
     let (quotient, rest) = (shifted / u128::from(by), shifted % u128::from(by));
@@ -155,10 +155,10 @@ fn any_float(bytes: &[u8], start: usize) -> Option<(f64, usize, u8)> {
 #[inline]
 fn whole(bytes: &[u8], start: usize) -> Option<(u64, usize)> {
     let (number, end) = digits(bytes, start, 0);
-    (end > start && end - start <= DIGITS).then_some((number, end))
+    (end > start && end - start <= MAX_DIGITS).then_some((number, end))
 }
 
-/// A signed number and the place behind it; `None` if it is none or a rare one.
+/// A signed integer and the offset after it; `None` if it is invalid or needs the slow path.
 #[inline]
 pub fn signed(bytes: &[u8], start: usize) -> Option<(i64, usize)> {
     let negative = *bytes.get(start)? == b'-';
@@ -181,7 +181,7 @@ pub fn unsigned(bytes: &[u8], start: usize) -> Option<(u64, usize)> {
     (*bytes.get(at)? == b'u').then_some((number, at + 1))
 }
 
-/// Nanoseconds since 1970 from a count of units, which may have a part, and the place behind it.
+/// Nanoseconds since the Unix epoch from a possibly fractional count of units, and the offset after it.
 #[inline]
 pub fn since(bytes: &[u8], start: usize, unit: i64) -> Option<(i64, usize)> {
     let (whole, end) = whole(bytes, start)?;
@@ -194,21 +194,21 @@ pub fn since(bytes: &[u8], start: usize, unit: i64) -> Option<(i64, usize)> {
     if !matches!(decimals, 1..=9) {
         return None;
     }
-    let part = part * unit as u64 / WHOLE_POWERS[decimals];
+    let part = part * unit as u64 / INTEGER_POWERS[decimals];
     Some((whole.checked_add(part as i64)?, behind))
 }
 
-/// A number of JSON.
+/// A JSON number.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Literal {
-    /// A whole one without a sign.
+    /// A non-negative integer.
     Whole(u64),
-    /// A whole one below zero.
+    /// A negative integer.
     Negative(i64),
     Float(f64),
 }
 
-/// A number of JSON and the place behind it; `None` if it is none or may go on.
+/// A JSON number and the offset after it; `None` if it is invalid or may continue in the next chunk.
 #[inline]
 pub fn json(bytes: &[u8], start: usize) -> Option<(Literal, usize)> {
     let Some(Short { number, digits, next }) = short(bytes, start) else {
@@ -223,8 +223,8 @@ pub fn json(bytes: &[u8], start: usize) -> Option<(Literal, usize)> {
     }
     match short(bytes, end + 1) {
         Some(part) if !matches!(part.next, b'e' | b'E') => {
-            // Both are exact, so the quotient is the nearest number.
-            let number = (number * WHOLE_POWERS[part.digits] + part.number) as f64;
+            // Both operands are exact, so the quotient is correctly rounded.
+            let number = (number * INTEGER_POWERS[part.digits] + part.number) as f64;
             let number = number / POWERS[part.digits];
             Some((Literal::Float(number), end + 1 + part.digits))
         }
@@ -238,7 +238,7 @@ fn long_json(bytes: &[u8], start: usize) -> Option<(Literal, usize)> {
     let negative = *bytes.get(start)? == b'-';
     let first = start + usize::from(negative);
     let (number, end) = digits(bytes, first, 0);
-    let is_usual = |digits| digits <= DIGITS && (end == first + 1 || bytes[first] != b'0');
+    let is_usual = |digits| digits <= MAX_DIGITS && (end == first + 1 || bytes[first] != b'0');
     let next = *bytes.get(end)?;
     if end == first || !is_usual(end - first) || matches!(next, b'e' | b'E') {
         return any_json(bytes, start);
@@ -257,8 +257,8 @@ fn long_json(bytes: &[u8], start: usize) -> Option<(Literal, usize)> {
     if decimals == 0 || !is_usual(behind - first - 1) || matches!(next, b'e' | b'E') {
         return any_json(bytes, start);
     }
-    let power = WHOLE_POWERS[decimals];
-    // If both are exact, the quotient is the nearest number.
+    let power = INTEGER_POWERS[decimals];
+    // If both operands are exact, the quotient is correctly rounded.
     let number =
         if number < 1 << 53 { number as f64 / power as f64 } else { divide(number, power) };
     Some((Literal::Float(if negative { -number } else { number }), behind))

@@ -1,27 +1,27 @@
-//! One shape for all formats.
+//! One reader interface for all formats.
 
 use tidewire_table::Batch;
 
 use crate::csv::Csv;
-use crate::heads::Writing;
+use crate::heads::WireFormat;
 use crate::json::Json;
 use crate::protobuf::Protobuf;
-use crate::{CsvOptions, Heads, Lines, Mistake, Report, Target};
+use crate::{CsvOptions, Heads, Lines, PointError, Report, Target};
 
-/// How points are written.
+/// The format of points.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 #[expect(clippy::large_enum_variant, reason = "there is one for each request")]
 pub enum Format {
     /// InfluxDB's line protocol. A field keeps its type.
     Lines,
-    /// Points in JSON: one, an array of them, or one behind the other.
+    /// Points in JSON: one, an array, or a sequence of them.
     Json,
     /// A table in CSV.
     Csv(CsvOptions),
     /// `tidewire.v1.Points`, as `points.proto` describes it.
     Protobuf,
-    /// `prometheus.WriteRequest`, unpacked from snappy.
+    /// `prometheus.WriteRequest`, after snappy decompression.
     Prometheus,
 }
 
@@ -60,7 +60,7 @@ impl Format {
 
 /// Reads points in any format into a batch.
 ///
-/// Bytes come in pieces that may end anywhere. What is wrong with a point costs that one alone.
+/// Bytes arrive in chunks that may end anywhere. An invalid point does not affect the others.
 ///
 /// ```
 /// use std::sync::Arc;
@@ -89,7 +89,7 @@ enum Inner<'a> {
     Protobuf(Box<Protobuf<'a>>),
 }
 
-/// Calls the same function of whichever reader it is.
+/// Dispatches a call to the reader of the format.
 macro_rules! each {
     ($inner:expr, $reader:ident => $call:expr) => {
         match $inner {
@@ -102,28 +102,28 @@ macro_rules! each {
 }
 
 impl<'a> Reader<'a> {
-    /// Adds points to a batch. Whoever reads points for the same registry shares the heads.
+    /// Creates a reader that adds points to a batch. All readers for one registry should share `heads`.
     pub fn new(format: &Format, heads: &'a Heads, batch: Batch, target: Target<'a>) -> Self {
-        let protobuf = |writing, batch| {
-            Inner::Protobuf(Box::new(Protobuf::new(writing, heads, batch, target)))
+        let protobuf = |wire_format, batch| {
+            Inner::Protobuf(Box::new(Protobuf::new(wire_format, heads, batch, target)))
         };
         Self(match format {
             Format::Lines => Inner::Lines(Box::new(Lines::new(heads, batch, target))),
             Format::Json => Inner::Json(Box::new(Json::new(heads, batch, target))),
             Format::Csv(options) => Inner::Csv(Box::new(Csv::new(options, heads, batch, target))),
-            Format::Protobuf => protobuf(Writing::Protobuf, batch),
-            Format::Prometheus => protobuf(Writing::Prometheus, batch),
+            Format::Protobuf => protobuf(WireFormat::Protobuf, batch),
+            Format::Prometheus => protobuf(WireFormat::Prometheus, batch),
         })
     }
 
-    /// Reads whole points and returns how many bytes they have. What is left belongs to a point whose
-    /// end is still to come, unless these are the `last` bytes, or the batch is full: give it again, with
-    /// what follows.
+    /// Reads complete points and returns the number of bytes consumed. Pass the remainder again with the bytes that
+    /// follow. There is a remainder if the batch is full, or if a point is incomplete and these are not the `last`
+    /// bytes.
     pub fn read(&mut self, bytes: &[u8], last: bool) -> usize {
         each!(&mut self.0, reader => reader.read(bytes, last))
     }
 
-    /// Changes the time of the points to come that have none, in nanoseconds since 1970.
+    /// Sets the timestamp of further points that have none, in nanoseconds since the Unix epoch.
     pub fn set_now(&mut self, now: i64) {
         match &mut self.0 {
             Inner::Lines(lines) => lines.set_now(now),
@@ -138,13 +138,13 @@ impl<'a> Reader<'a> {
         each!(&self.0, reader => reader.is_full())
     }
 
-    /// Gives the rows so far, and goes on with an empty batch.
+    /// Returns the rows so far, and continues with an empty batch.
     pub fn take(&mut self, next: Batch) -> Batch {
         each!(&mut self.0, reader => reader.take(next))
     }
 
-    /// Gives what was wrong since the last time. Of many mistakes at once only the first 100 are kept.
-    pub fn take_mistakes(&mut self) -> Vec<Mistake> {
+    /// Returns the errors since the last call, at most the first 100.
+    pub fn take_errors(&mut self) -> Vec<PointError> {
         std::mem::take(match &mut self.0 {
             Inner::Lines(lines) => &mut lines.report.mistakes,
             Inner::Json(json) => &mut json.into.report.mistakes,
@@ -153,7 +153,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// The rows, and what became of the points.
+    /// Returns the rows and the report.
     pub fn end(self) -> (Batch, Report) {
         each!(self.0, reader => reader.end())
     }

@@ -1,23 +1,22 @@
-//! What became of some points.
+//! The report of a write: accepted and rejected points.
 
 use std::fmt;
 
 use serde::Serialize;
 use tidewire_table::{Kind, MAX_TAGS, TIME};
 
-/// So many refusals are told as text.
-const TOLD: usize = 10;
+/// Refusals that are reported as text.
+const MAX_REFUSALS: usize = 10;
 
-/// So many mistakes are kept for those who answer with a list.
-const LISTED: usize = 100;
+/// Errors that are kept for a structured response.
+const MAX_ERRORS: usize = 100;
 
-/// Bytes of a refused line that are repeated.
-const QUOTED: usize = 200;
+/// Bytes of a rejected line that are quoted.
+const MAX_QUOTED_BYTES: usize = 200;
 
-/// What became of some points: how many were taken in, and why others were not.
+/// How many points were accepted, and why others were rejected.
 ///
-/// As text it has one refusal in each line. Those of line protocol have the words that InfluxDB's
-/// clients look for.
+/// As text it has one error per line. Those of line protocol use the wording that InfluxDB's clients match on.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Report {
     /// Points that became rows.
@@ -27,12 +26,13 @@ pub struct Report {
     /// The first 10 of them, if they were line protocol.
     pub refusals: Vec<Refusal>,
     /// The first 100 of them in any format.
-    pub mistakes: Vec<Mistake>,
-    /// Samples of Prometheus without a number (NaN): neither taken nor refused.
+    #[doc(alias = "errors")]
+    pub mistakes: Vec<PointError>,
+    /// Prometheus samples without a number (NaN): neither accepted nor rejected.
     pub left_out: u64,
 }
 
-/// What is wrong with a point, and where. It can be sent to whoever wrote the point:
+/// The error of a point, and its position. It can be serialised for the client:
 ///
 /// ```
 /// use tidewire_points::{Format, Heads, Reader, Target};
@@ -50,33 +50,33 @@ pub struct Report {
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
-pub struct Mistake {
+pub struct PointError {
     /// The line, from 1, if the format has lines.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub line: Option<u64>,
     /// The character in the line, from 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub column: Option<u64>,
-    /// The point's place in its array or message, from 0.
+    /// The point's index in its array or message, from 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub index: Option<u64>,
     /// The member of the point, or the column of the table, such as `fields.level`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub member: Option<String>,
-    /// What is expected there, or what to do.
+    /// What is expected there, or the remedy.
     pub reason: String,
 }
 
-/// Why a line was refused.
+/// Why a line was rejected.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Refusal {
-    /// It is no line protocol.
+    /// It is not valid line protocol.
     Unparsable {
         /// Its number, from 1.
         line: u64,
         /// How it begins.
         text: String,
-        /// Where it is wrong and what is expected there.
+        /// The position of the error, and what is expected there.
         reason: String,
     },
     /// A field has another type than before.
@@ -92,7 +92,7 @@ pub enum Refusal {
         /// What the field had before.
         known: Kind,
     },
-    /// A tag or a field is called `time`, as the time of each row is.
+    /// A tag or a field is called `time`, which is reserved for the timestamp.
     Name {
         /// Its number, from 1.
         line: u64,
@@ -108,7 +108,7 @@ pub enum Refusal {
         /// The measurement.
         measurement: String,
     },
-    /// It is older than its retention policy keeps.
+    /// It is older than its retention period.
     TooOld {
         /// Its number, from 1.
         line: u64,
@@ -116,36 +116,38 @@ pub enum Refusal {
 }
 
 impl Report {
-    /// Counts a line of line protocol that is refused, with what is wrong with it.
+    /// Counts a rejected line of line protocol.
     pub(crate) fn refuse(&mut self, refusal: impl FnOnce() -> Refusal) {
         self.refused += 1;
-        if self.mistakes.len() < LISTED {
+        if self.mistakes.len() < MAX_ERRORS {
             let refusal = refusal();
-            self.mistakes.push(refusal.mistake());
-            if self.refusals.len() < TOLD {
+            self.mistakes.push(refusal.point_error());
+            if self.refusals.len() < MAX_REFUSALS {
                 self.refusals.push(refusal);
             }
         }
     }
 
-    /// Counts a point in another format that is refused.
-    pub(crate) fn mistake(&mut self, mistake: impl FnOnce() -> Mistake) {
+    /// Counts a rejected point of another format.
+    pub(crate) fn point_error(&mut self, point_error: impl FnOnce() -> PointError) {
         self.refused += 1;
-        if self.mistakes.len() < LISTED {
-            self.mistakes.push(mistake());
+        if self.mistakes.len() < MAX_ERRORS {
+            self.mistakes.push(point_error());
         }
     }
 }
 
 impl Refusal {
-    fn mistake(&self) -> Mistake {
+    fn point_error(&self) -> PointError {
         let (line, member, reason) = match self {
             Self::Unparsable { line, reason, .. } => {
-                // The parser says it first, as `column 12: expected a tag`.
-                let told = reason.strip_prefix("column ").and_then(|rest| rest.split_once(": "));
-                let place = told.and_then(|(column, what)| Some((column.parse().ok()?, what)));
+                // The parser puts the position first: `column 12: expected a tag`.
+                let positioned =
+                    reason.strip_prefix("column ").and_then(|rest| rest.split_once(": "));
+                let place =
+                    positioned.and_then(|(column, what)| Some((column.parse().ok()?, what)));
                 let (column, reason) = place.map_or((None, reason.as_str()), |(c, w)| (Some(c), w));
-                return Mistake { column, ..Mistake::new(reason).line(*line) };
+                return PointError { column, ..PointError::new(reason).line(*line) };
             }
             Self::Conflict { line, field, found, known, .. } => {
                 let (found, known) = (found.name(), known.name());
@@ -161,14 +163,14 @@ impl Refusal {
             }
             Self::TooOld { line } => (line, None, TOO_OLD.to_owned()),
         };
-        Mistake { member, ..Mistake::new(reason).line(*line) }
+        PointError { member, ..PointError::new(reason).line(*line) }
     }
 }
 
-/// Why a point is refused that would be deleted at once.
+/// The reason for rejecting a point that would expire at once.
 pub const TOO_OLD: &str = "the point is older than its retention policy keeps";
 
-impl Mistake {
+impl PointError {
     pub(crate) fn new(reason: impl Into<String>) -> Self {
         Self { reason: reason.into(), ..Self::default() }
     }
@@ -178,7 +180,7 @@ impl Mistake {
     }
 }
 
-impl fmt::Display for Mistake {
+impl fmt::Display for PointError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut places = Vec::new();
         places.extend(self.line.map(|line| format!("line {line}")));
@@ -192,21 +194,21 @@ impl fmt::Display for Mistake {
     }
 }
 
-/// The beginning of a refused line, fit to be shown.
+/// The beginning of a rejected line, for display.
 pub(crate) fn quote(line: &[u8]) -> String {
-    let text = String::from_utf8_lossy(&line[..line.len().min(QUOTED)]);
+    let text = String::from_utf8_lossy(&line[..line.len().min(MAX_QUOTED_BYTES)]);
     let text: String = text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
-    if line.len() > QUOTED { text + "…" } else { text }
+    if line.len() > MAX_QUOTED_BYTES { text + "…" } else { text }
 }
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let told: Vec<String> = match self.refusals.is_empty() {
-            true => self.mistakes.iter().take(TOLD).map(Mistake::to_string).collect(),
+        let positioned: Vec<String> = match self.refusals.is_empty() {
+            true => self.mistakes.iter().take(MAX_REFUSALS).map(PointError::to_string).collect(),
             false => self.refusals.iter().map(Refusal::to_string).collect(),
         };
-        f.write_str(&told.join("\n"))?;
-        match self.refused - told.len() as u64 {
+        f.write_str(&positioned.join("\n"))?;
+        match self.refused - positioned.len() as u64 {
             0 => Ok(()),
             more if self.refusals.is_empty() => write!(f, "\nand {more} more points"),
             more => write!(f, "\nand {more} more lines"),

@@ -1,4 +1,4 @@
-//! What points do not say themselves.
+//! The destination and the defaults of a write.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -7,23 +7,23 @@ use tidewire_table::{DATABASE, POLICY, TableName};
 use crate::json::time::of_number;
 use crate::number::Literal;
 
-/// Where points go, and what counts if they do not say it.
+/// Where points are written, and the defaults for what they omit.
 #[derive(Clone, Copy, Debug)]
 pub struct Target<'a> {
     /// Their database.
     pub database: &'a str,
     /// Their retention policy.
     pub policy: &'a str,
-    /// What the times of lines count, in nanoseconds. 0: the size of each time tells it.
+    /// The unit of timestamps in line protocol, in nanoseconds. With 0 it is inferred from the magnitude of each.
     pub unit: i64,
-    /// The time of points that have none, in nanoseconds since 1970.
+    /// The timestamp of points that have none, in nanoseconds since the Unix epoch.
     pub now: i64,
-    /// Lines that are older are refused.
+    /// Older points are rejected.
     pub since: i64,
 }
 
 impl Default for Target<'_> {
-    /// The default database, nanoseconds, and the clock of this machine.
+    /// The default database, nanoseconds, and the system clock.
     fn default() -> Self {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Self {
@@ -37,7 +37,7 @@ impl Default for Target<'_> {
 }
 
 impl Target<'_> {
-    /// The time of a line in nanoseconds, unless it is too far away.
+    /// A line's timestamp in nanoseconds, unless it overflows.
     #[inline]
     pub(crate) fn time(&self, count: i64) -> Option<i64> {
         match self.unit {

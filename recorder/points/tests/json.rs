@@ -93,25 +93,31 @@ fn whole_numbers_suit_their_field() {
 #[test]
 fn errors_name_the_member_and_what_is_expected() {
     for (text, expected) in [
-        ("", "this is no JSON: EOF while parsing a value at line 1 column 0; send a point such as"),
+        (
+            "",
+            "this is not JSON: EOF while parsing a value at line 1 column 0; send a point such as",
+        ),
         ("{\"measurement\": \"m\", \"value\": 1", "EOF while parsing an object"),
         ("{\"measurement\": \"m\", \"value\": 1} x", "trailing characters"),
         ("5", "a point or an array of points"),
         ("[5]", "`[0]`: expected an object with a point, found 5"),
-        (r#"{"value": 1}"#, "`measurement`: expected a name as text, found nothing"),
-        (r#"{"measurement": 5, "value": 1}"#, "`measurement`: expected a name as text, found 5"),
+        (r#"{"value": 1}"#, "`measurement`: expected a name as a string, found nothing"),
+        (
+            r#"{"measurement": 5, "value": 1}"#,
+            "`measurement`: expected a name as a string, found 5",
+        ),
         (
             r#"{"measurement": "m"}"#,
-            "`value`: expected a number, a text, true or false, or values in `fields`, found nothing",
+            "`value`: expected a number, a string, true or false, or values in `fields`, found nothing",
         ),
         (r#"{"measurement": "m", "fields": {}}"#, "`value`: expected"),
         (
             r#"{"measurement": "m", "value": {}}"#,
-            "`value`: expected a number, a text, true or false, found an object",
+            "`value`: expected a number, a string, true or false, found an object",
         ),
         (
             r#"[{"measurement": "m", "value": 1}, {"measurement": "m", "fields": {"a": []}}]"#,
-            "`[1].fields.a`: expected a number, a text, true or false, found an array",
+            "`[1].fields.a`: expected a number, a string, true or false, found an array",
         ),
         (
             r#"{"measurement": "m", "fields": 1}"#,
@@ -119,7 +125,7 @@ fn errors_name_the_member_and_what_is_expected() {
         ),
         (
             r#"{"measurement": "m", "value": 1, "tags": ["a"]}"#,
-            "`tags`: expected an object with a text for each tag, found an array",
+            "`tags`: expected an object with a string for each tag, found an array",
         ),
         (
             r#"{"measurement": "m", "value": 1, "tags": {"": "a"}}"#,
@@ -147,11 +153,11 @@ fn errors_name_the_member_and_what_is_expected() {
         ),
         (
             r#"{"measurement": "m", "value": 1, "tags": {"a": {}}}"#,
-            "`tags.a`: expected a text, found an object",
+            "`tags.a`: expected a string, found an object",
         ),
         (
             r#"{"measurement": "m", "value": 1, "timestamp": "noon"}"#,
-            "`timestamp`: expected seconds, ms, µs or ns since 1970, or a text such as \"2026-05-01T12:00:00Z\", found \"noon\"",
+            "`timestamp`: expected seconds, ms, µs or ns since 1970, or a string such as \"2026-05-01T12:00:00Z\", found \"noon\"",
         ),
         (
             r#"{"measurement": "m", "value": 1, "time": 5}"#,

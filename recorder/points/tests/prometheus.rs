@@ -69,7 +69,7 @@ fn questions_are_read() {
         ]
     );
     let error = read_request(b"what?").unwrap_err().to_string();
-    assert!(error.starts_with("this is no prometheus.ReadRequest"), "{error}");
+    assert!(error.starts_with("this is not a prometheus.ReadRequest"), "{error}");
 }
 
 #[test]

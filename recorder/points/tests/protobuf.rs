@@ -238,7 +238,7 @@ fn a_wrong_point_costs_itself() {
 fn other_bytes_are_refused_in_words() {
     for (bytes, told) in [
         (&br#"{"measurement": "m"}"#[..], "point 0: this looks like JSON"),
-        (b"cpu,host=a v=1", "point 0: this is no message of Protocol Buffers: nothing behind"),
+        (b"cpu,host=a v=1", "point 0: this is not a Protocol Buffers message: nothing after"),
         (&POINTS[..POINTS.len() - 1], "point 2: the message ends in the middle of a field"),
     ] {
         let words = outcome(bytes).1;

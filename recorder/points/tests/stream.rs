@@ -173,34 +173,34 @@ fn what_is_no_json_costs_itself() {
         (
             format!("{a}\noops\n{b}\nno, no\n{c}"),
             3,
-            "line 2, column 1: this is no JSON: expected value\nline 4",
+            "line 2, column 1: this is not JSON: expected value\nline 4",
         ),
         (
             format!("{a}\n{{\"measurement\": \"m\n{b}\n{c}"),
             3,
-            "line 2, column 19: this is no JSON: control character",
+            "line 2, column 19: this is not JSON: control character",
         ),
         (
             format!("{a}\n{{\"measurement\": \"m\", \"value\": 1\n{b}"),
             2,
-            "line 3, column 1: this is no JSON: expected `,` or `}`",
+            "line 3, column 1: this is not JSON: expected `,` or `}`",
         ),
         (
             format!("{a}\n{}\n{b}", a.replace(": 1}", ": NaN}")),
             2,
-            "line 2, column 47: NaN and Infinity are no JSON",
+            "line 2, column 47: NaN and Infinity are not JSON",
         ),
         (
             format!("{{\n  \"measurement\": \"m\",\n  \"value\": -Infinity\n}}\n{b}"),
             1,
             "line 3, column 13: NaN and Infinity",
         ),
-        (format!("{a} x {b}\n{c}"), 2, "line 1, column 50: this is no JSON: expected value"),
+        (format!("{a} x {b}\n{c}"), 2, "line 1, column 50: this is not JSON: expected value"),
         // Arrays.
         (
             format!("[{a}, {{\"value\": oops}}, {b}]"),
             2,
-            "line 1, column 62, point 1: this is no JSON: expected",
+            "line 1, column 62, point 1: this is not JSON: expected",
         ),
         (
             format!("[{a}, 5, [{c}], {b}]"),
@@ -215,12 +215,16 @@ fn what_is_no_json_costs_itself() {
         (
             format!("[{a},\n{{\"measurement\": \"m\",\n{b}]"),
             2,
-            "line 3, column 1, point 1: this is no JSON: key must be a string",
+            "line 3, column 1, point 1: this is not JSON: key must be a string",
         ),
-        (format!("[{a}, {{\"value\": [}}, {b}, {c}"), 1, "this is no JSON: expected value\nline 1"),
+        (
+            format!("[{a}, {{\"value\": [}}, {b}, {c}"),
+            1,
+            "this is not JSON: expected value\nline 1",
+        ),
         (format!("[{a}, {b}"), 2, "point 2: the array has no end"),
-        (format!("[{a}, {b},]"), 2, "point 2: this is no JSON: expected value"),
-        (format!("[{a}, {b}, {{\"measu"), 2, "point 2: this is no JSON: EOF while parsing"),
+        (format!("[{a}, {b},]"), 2, "point 2: this is not JSON: expected value"),
+        (format!("[{a}, {b}, {{\"measu"), 2, "point 2: this is not JSON: EOF while parsing"),
         // What is right as it is.
         (format!("{a}{b}\n\n  {c}\r\n"), 3, ""),
         (format!("[]\n[{a}]\n[{b}, {c}]"), 3, ""),
@@ -237,7 +241,7 @@ fn a_mistake_has_the_place_of_its_member() {
     for (text, told) in [
         (
             "{\"measurement\": \"größe\", \"fields\": {\"a\": 1, \"b.c\": []}}",
-            "line 1, column 52, `fields.b.c`: expected a number, a text, true or false, found an array",
+            "line 1, column 52, `fields.b.c`: expected a number, a string, true or false, found an array",
         ),
         (
             "[{\"measurement\": \"m\", \"value\": 1},\n {\"measurement\": \"m\",\n  \"value\": {}}]",
@@ -245,7 +249,7 @@ fn a_mistake_has_the_place_of_its_member() {
         ),
         (
             "\n{\"value\": 1}",
-            "line 2, column 1, `measurement`: expected a name as text, found nothing",
+            "line 2, column 1, `measurement`: expected a name as a string, found nothing",
         ),
         (
             "{\"measurement\": \"m\", \"value\": 1, \"timestamp\": -10}",

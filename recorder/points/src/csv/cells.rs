@@ -1,4 +1,4 @@
-//! Where a row ends, and its cells. A cell in quotes may hold anything, `""` is a quote in it.
+//! Splits CSV into rows and cells. A quoted cell may hold anything; `""` stands for a quote.
 
 use std::borrow::Cow;
 
@@ -7,9 +7,9 @@ use std::borrow::Cow;
 pub enum End {
     /// At this line feed.
     Feed(usize),
-    /// It may go on.
+    /// It may continue in the next chunk.
     Open,
-    /// In a quote that is open.
+    /// Inside an open quote.
     Quoted,
 }
 
@@ -33,7 +33,7 @@ pub fn end(bytes: &[u8], separator: u8) -> End {
     }
 }
 
-/// The place behind the quote that closes the one at `at`.
+/// The offset after the quote that closes the one at `at`.
 fn quoted(bytes: &[u8], at: usize) -> Option<usize> {
     let mut at = at + 1;
     loop {
@@ -45,7 +45,7 @@ fn quoted(bytes: &[u8], at: usize) -> Option<usize> {
     }
 }
 
-/// The cells of a row, with their places in it.
+/// The cells of a row, with their offsets.
 pub fn split(row: &str, separator: u8) -> Vec<(usize, Cow<'_, str>)> {
     let (mut cells, mut start) = (Vec::new(), 0);
     loop {

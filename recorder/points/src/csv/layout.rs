@@ -1,13 +1,13 @@
-//! What the columns of a table are.
+//! Detects the roles of a table's columns.
 
 use std::borrow::Cow;
 
 use tidewire_csv::{Column, Kind, Reading, Times, text};
 
-use super::SAMPLE;
+use super::DETECTION_BYTES;
 use super::options::{CsvOptions, explain};
-use crate::Mistake;
-use crate::intake::{Intake, NoName, check};
+use crate::PointError;
+use crate::row_builder::{NameError, RowBuilder, check};
 
 /// How the rows of a table become points.
 #[derive(Debug)]
@@ -17,47 +17,46 @@ pub struct Layout {
     pub separator: u8,
     /// How times are written.
     pub times: Times,
-    /// What each cell of a row is.
+    /// The role of each cell of a row.
     pub cells: Vec<Role>,
     /// The fields' names.
     fields: Vec<String>,
     /// The tags' names, in the order of their cells.
     pub tags: Vec<String>,
-    /// The form of the rows, and the place of each field in it.
+    /// The shape of the rows, and the index of each field in it.
     pub form: Option<usize>,
     pub places: Vec<usize>,
 }
 
-/// What a cell is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// Nothing that is needed.
+    /// Ignored.
     None,
     Time,
     Tag,
-    /// The value of a field. Without a kind, each cell says what it is.
+    /// The value of a field. Without a type, it is inferred for each cell.
     Field(usize, Option<Kind>),
 }
 
-/// What the beginning of a table tells.
-pub enum Found {
-    /// How it is read, and where the first row begins.
+/// The result of layout detection.
+pub enum Detection {
+    /// The layout, and the offset of the first row.
     Layout(Layout, usize),
-    /// The same of the text that the bytes stand for.
+    /// The same for transcoded input, with the decoded text.
     Text(Layout, Vec<u8>, usize),
-    /// Nothing certain.
+    /// More input is needed.
     More,
 }
 
 impl Layout {
-    /// Tells it from the first bytes of a table, or all of them if they are the `last`.
-    pub fn find(options: &CsvOptions, bytes: &[u8], last: bool) -> Result<Found, Mistake> {
+    /// Detects the layout from the first bytes of a table, or from all of them if they are the `last`.
+    pub fn find(options: &CsvOptions, bytes: &[u8], last: bool) -> Result<Detection, PointError> {
         let measurement = &options.measurement;
         if measurement.is_empty() || measurement.contains('\0') {
-            return Err(Mistake::new("say which table the rows go to: `measurement=NAME`"));
+            return Err(PointError::new("say which table the rows go to: `measurement=NAME`"));
         }
         // UTF-16 has zeros; some old programs end lines with CR alone.
-        let first = &bytes[..bytes.len().min(SAMPLE)];
+        let first = &bytes[..bytes.len().min(DETECTION_BYTES)];
         let is_plain = options.encoding.is_empty()
             && !first.starts_with(b"\xff\xfe")
             && !first.starts_with(b"\xfe\xff")
@@ -65,43 +64,45 @@ impl Layout {
             && (first.contains(&b'\n') || !first.contains(&b'\r'));
         if !is_plain {
             if !last {
-                return Ok(Found::More);
+                return Ok(Detection::More);
             }
             let text = text(bytes, &options.reading()).map_err(|error| wrong(&error))?;
             let layout = Self::of(options, &text)?;
             let at = begin(&text, layout.reading.skip());
-            return Ok(Found::Text(layout, text, at));
+            return Ok(Detection::Text(layout, text, at));
         }
-        if bytes.len() >= SAMPLE
+        if bytes.len() >= DETECTION_BYTES
             && let Some(feed) = memchr::memrchr(b'\n', first)
             && let Ok(layout) = Self::of(options, &bytes[..=feed])
             && layout.is_certain()
         {
             let at = begin(bytes, layout.reading.skip());
-            return Ok(Found::Layout(layout, at));
+            return Ok(Detection::Layout(layout, at));
         }
         if !last {
-            return Ok(Found::More);
+            return Ok(Detection::More);
         }
         let layout = Self::of(options, bytes)?;
         let at = begin(bytes, layout.reading.skip());
-        Ok(Found::Layout(layout, at))
+        Ok(Detection::Layout(layout, at))
     }
 
-    /// Whether further rows cannot tell otherwise.
+    /// Whether further rows cannot change it.
     fn is_certain(&self) -> bool {
         self.times != Times::Other
             && (self.separator == b',' || self.reading.decimal() == Some('.'))
     }
 
-    fn of(options: &CsvOptions, text: &[u8]) -> Result<Self, Mistake> {
+    fn of(options: &CsvOptions, text: &[u8]) -> Result<Self, PointError> {
         let mut reading = Reading::find(text, &options.reading()).map_err(|error| wrong(&error))?;
         let mut tags = Vec::new();
         for name in &options.tags {
             tags.push(reading.column(name).ok_or_else(|| {
                 let names = reading.columns().iter().map(|column| column.name.as_str());
                 let there = names.collect::<Vec<_>>().join("`, `");
-                Mistake::new(format!("`tags={name}`: there is no such column; there are `{there}`"))
+                PointError::new(format!(
+                    "`tags={name}`: there is no such column; there are `{there}`"
+                ))
             })?);
         }
         let is_point = |column: &Column| column.name.trim().eq_ignore_ascii_case("point");
@@ -126,13 +127,13 @@ impl Layout {
         for (at, (column, name)) in layout.reading.columns().iter().zip(names).enumerate() {
             check(name).map_err(|why| {
                 let reason = match why {
-                    NoName::Empty => "this is no name for a column",
-                    NoName::Time => {
+                    NameError::Empty => "this is not a valid name for a column",
+                    NameError::Time => {
                         "each row has a time of its own: call this column otherwise, or take the time \
                          from it with `time=`"
                     }
                 };
-                Mistake { member: Some(column.name.clone()), ..Mistake::new(reason) }
+                PointError { member: Some(column.name.clone()), ..PointError::new(reason) }
             })?;
             layout.cells[column.place()] = if tags.contains(&at) {
                 layout.tags.push(name.to_owned());
@@ -145,13 +146,13 @@ impl Layout {
         }
         if layout.fields.is_empty() {
             let reason = "no column is left for values: all are times or tags";
-            return Err(Mistake::new(reason));
+            return Err(PointError::new(reason));
         }
         Ok(layout)
     }
 
-    /// Finds the places of the fields in a new batch.
-    pub fn prepare(&mut self, into: &mut Intake<'_>) -> usize {
+    /// Resolves the fields in a new batch.
+    pub fn prepare(&mut self, into: &mut RowBuilder<'_>) -> usize {
         // The same tags under other names are another series.
         let written =
             [&self.measurement, &self.tags.join("\0")].map(|part| part.as_str()).join("\0");
@@ -165,7 +166,7 @@ impl Layout {
     }
 }
 
-/// Where the line behind so many others begins.
+/// The offset after this many lines.
 fn begin(text: &[u8], lines: u64) -> usize {
     match lines.checked_sub(1) {
         Some(before) => {
@@ -177,7 +178,7 @@ fn begin(text: &[u8], lines: u64) -> usize {
     }
 }
 
-fn wrong(error: &tidewire_csv::CsvError) -> Mistake {
+fn wrong(error: &tidewire_csv::CsvError) -> PointError {
     let (line, reason) = explain(error);
-    Mistake { line, ..Mistake::new(reason) }
+    PointError { line, ..PointError::new(reason) }
 }

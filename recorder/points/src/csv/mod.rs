@@ -1,64 +1,64 @@
 //! Rows of a CSV table as points.
 //!
-//! `layout` tells from the table's beginning what its columns are. `quick` reads rows as machines write them
-//! straight into columns, `careful` any others, and tells what is wrong with them.
+//! `layout` detects the columns from the table's beginning. `fast` reads plain rows straight into columns; `slow`
+//! reads all others, and explains their errors.
 
-mod careful;
 mod cells;
+mod fast;
 mod layout;
 mod options;
-mod quick;
+mod slow;
 
 use parking_lot::RwLockReadGuard;
 use tidewire_table::Batch;
 
-use crate::heads::Writing;
-use crate::intake::Intake;
-use crate::place::Waiting;
-use crate::{Heads, Mistake, Report, Target};
-use layout::{Found, Layout};
+use crate::heads::WireFormat;
+use crate::position::RetryBudget;
+use crate::row_builder::RowBuilder;
+use crate::{Heads, PointError, Report, Target};
+use layout::{Detection, Layout};
 
 pub use options::CsvOptions;
 
-/// The layout is told from so many bytes, if they tell it.
-const SAMPLE: usize = 16 << 10;
+/// The layout is detected from this many bytes, if they suffice.
+const DETECTION_BYTES: usize = 16 << 10;
 
 #[derive(Debug)]
 pub struct Csv<'a> {
-    pub into: Intake<'a>,
+    pub into: RowBuilder<'a>,
     options: CsvOptions,
     layout: Option<Layout>,
     /// The table cannot be read.
-    is_lost: bool,
-    /// Only the whole table tells how it is read.
+    has_failed: bool,
+    /// The layout can only be detected from the whole table.
     needs_all: bool,
     /// The line that comes next, from 1.
     line: u64,
-    waiting: Waiting,
-    /// Bytes that were looked at for the end of a quote in vain.
-    looked: usize,
-    /// The tags of a row, each behind its length.
+    waiting: RetryBudget,
+    /// Bytes that were searched in vain for a closing quote.
+    scanned: usize,
+    /// The tags of a row, each prefixed with its length.
     key: Vec<u8>,
-    /// Text that was in another encoding, and how far it has been read.
+    /// Transcoded text, and how far it has been read.
     text: Option<(Vec<u8>, usize)>,
-    /// Lines that are no rows: wrong only if rows come behind them. The first of them, and how many.
-    below: (Vec<Mistake>, u64),
+    /// Lines that are not rows, which are errors only if rows follow: the first few, and their number.
+    trailing_errors: (Vec<PointError>, u64),
 }
 
 impl<'a> Csv<'a> {
     pub fn new(options: &CsvOptions, heads: &'a Heads, batch: Batch, target: Target<'a>) -> Self {
         Self {
-            into: Intake::new(heads, Writing::Csv, batch, target),
+            into: RowBuilder::new(heads, WireFormat::Csv, batch, target),
             options: options.clone(),
             layout: None,
-            is_lost: false,
+            has_failed: false,
             needs_all: false,
             line: 1,
-            waiting: Waiting::default(),
-            looked: 0,
+            waiting: RetryBudget::default(),
+            scanned: 0,
             key: Vec::new(),
             text: None,
-            below: Default::default(),
+            trailing_errors: Default::default(),
         }
     }
 
@@ -68,32 +68,32 @@ impl<'a> Csv<'a> {
             self.text = Some((text, at + used));
             return bytes.len();
         }
-        if self.is_lost {
+        if self.has_failed {
             return bytes.len();
         }
         if self.layout.is_some() {
             return self.read_rows(bytes, last);
         }
-        if bytes.is_empty() || !last && (self.needs_all || bytes.len() < SAMPLE) {
+        if bytes.is_empty() || !last && (self.needs_all || bytes.len() < DETECTION_BYTES) {
             return 0;
         }
         match Layout::find(&self.options, bytes, last) {
-            Ok(Found::Layout(layout, at)) => {
+            Ok(Detection::Layout(layout, at)) => {
                 self.begin(layout);
                 at + self.read_rows(&bytes[at..], last)
             }
-            Ok(Found::Text(layout, text, at)) => {
+            Ok(Detection::Text(layout, text, at)) => {
                 self.begin(layout);
                 self.text = Some((text, at));
                 self.read(bytes, last)
             }
-            Ok(Found::More) => {
+            Ok(Detection::More) => {
                 self.needs_all = true;
                 0
             }
-            Err(mistake) => {
-                self.into.report.mistake(|| mistake);
-                self.is_lost = true;
+            Err(point_error) => {
+                self.into.report.point_error(|| point_error);
+                self.has_failed = true;
                 bytes.len()
             }
         }
@@ -119,21 +119,21 @@ impl<'a> Csv<'a> {
         (self.into.batch, self.into.report)
     }
 
-    /// Reads rows and returns how many bytes they have.
+    /// Reads rows and returns the number of bytes consumed.
     fn read_rows(&mut self, bytes: &[u8], last: bool) -> usize {
         let Some(mut layout) = self.layout.take() else { return bytes.len() };
         let mut at = 0;
-        if self.waiting.is_worth_it(bytes, b'\n', last) {
+        if self.waiting.should_retry(bytes, b'\n', last) {
             while !self.is_full() {
                 let form = match layout.form {
                     Some(form) => form,
                     None => layout.prepare(&mut self.into),
                 };
-                at = self.read_quick(&layout, form, bytes, at);
+                at = self.read_fast(&layout, form, bytes, at);
                 if self.is_full() || at == bytes.len() {
                     break;
                 }
-                match self.read_careful(&mut layout, form, &bytes[at..], last) {
+                match self.read_slow(&mut layout, form, &bytes[at..], last) {
                     Some(len) => at += len,
                     None => break,
                 }
@@ -143,37 +143,37 @@ impl<'a> Csv<'a> {
         at
     }
 
-    /// Reads rows from `at` on until one is unusual, and returns where that begins.
-    fn read_quick(&mut self, layout: &Layout, form: usize, bytes: &[u8], mut at: usize) -> usize {
+    /// Reads rows from `at` on until one needs the slow path, and returns its offset.
+    fn read_fast(&mut self, layout: &Layout, form: usize, bytes: &[u8], mut at: usize) -> usize {
         let heads = self.into.heads;
         loop {
             let mut known = heads.known.read();
             let is_usual = loop {
-                if self.is_full() || self.into.has_much_new() {
+                if self.is_full() || self.into.should_flush_heads() {
                     break true;
                 }
-                match quick::read(&mut self.into, &known, layout, form, &mut self.key, bytes, at) {
+                match fast::read(&mut self.into, &known, layout, form, &mut self.key, bytes, at) {
                     Some(next) => at = next,
                     None => break false,
                 }
                 self.line += 1;
-                if self.below.1 > 0 {
+                if self.trailing_errors.1 > 0 {
                     self.refuse_below();
                 }
                 RwLockReadGuard::bump(&mut known);
             };
             drop(known);
-            self.into.remember();
+            self.into.flush_heads();
             if !is_usual || self.is_full() {
                 return at;
             }
         }
     }
 
-    /// A row has come: what stood above it and was none is wrong.
+    /// A row has followed, so the invalid lines above it are errors.
     fn refuse_below(&mut self) {
-        let (mistakes, count) = std::mem::take(&mut self.below);
+        let (mistakes, count) = std::mem::take(&mut self.trailing_errors);
         self.into.report.refused += count - mistakes.len() as u64;
-        mistakes.into_iter().for_each(|mistake| self.into.report.mistake(|| mistake));
+        mistakes.into_iter().for_each(|point_error| self.into.report.point_error(|| point_error));
     }
 }

@@ -1,9 +1,9 @@
-//! What a table does not say itself, in the words of a URL's parameters.
+//! Options for CSV, named like the parameters of a URL.
 
 use tidewire_csv::CsvError;
 
-/// How the rows of a CSV table become points. Only the measurement must be said: the rest is told from the
-/// table where it is left empty.
+/// How the rows of a CSV table become points. Only the measurement is required: empty options are detected from the
+/// table.
 ///
 /// ```
 /// use tidewire_points::CsvOptions;
@@ -19,7 +19,7 @@ use tidewire_csv::CsvError;
 pub struct CsvOptions {
     /// The table that the rows go to.
     pub measurement: String,
-    /// Columns that tell series apart, beside one that is called `point`.
+    /// Tag columns, beside one that is called `point`.
     pub tags: Vec<String>,
     /// The column of the time, or two: date and time of day.
     pub time: Vec<String>,
@@ -36,7 +36,7 @@ pub struct CsvOptions {
     pub encoding: String,
     /// Cells that stand for no value, beside `NaN`, `NULL`, `N/A`, `-` and the like.
     pub missing: Vec<String>,
-    /// Columns to take as text, whatever they hold.
+    /// Columns to read as strings, whatever they hold.
     pub text: Vec<String>,
 }
 
@@ -50,7 +50,7 @@ impl CsvOptions {
             "tags" => self.tags = list(),
             "time" => self.time = list(),
             "time-format" => self.time_format = value.to_owned(),
-            // A `+` in a URL is a blank.
+            // A `+` in a URL is a space.
             "zone" => self.zone = value.replacen(' ', "+", usize::from(value.starts_with(' '))),
             "decimal" => self.decimal = value.to_owned(),
             "separator" => self.separator = value.to_owned(),
@@ -62,7 +62,7 @@ impl CsvOptions {
         true
     }
 
-    /// The parameter that was probably meant, if somebody gives one that there is not.
+    /// The parameter that an unknown one probably means.
     pub fn meant(parameter: &str) -> Option<&'static str> {
         let all = [
             "measurement",
@@ -93,7 +93,7 @@ impl CsvOptions {
     }
 }
 
-/// The line and the words of an error.
+/// The line and the message of an error.
 pub fn explain(error: &CsvError) -> (Option<u64>, String) {
     match error {
         CsvError::Place { line, what, .. } => (Some(*line), as_parameters(what)),
@@ -105,8 +105,8 @@ pub fn explain(error: &CsvError) -> (Option<u64>, String) {
     }
 }
 
-/// Words that name options as on a command line, with those of a URL: `` `--time-format day-first` ``
-/// becomes `` `time-format=day-first` ``.
+/// Rewrites command-line options in a message as URL parameters: `` `--time-format day-first` `` becomes ``
+/// `time-format=day-first` ``.
 pub fn as_parameters(words: &str) -> String {
     let mut parts = words.split("`--");
     let mut out = parts.next().unwrap_or_default().to_owned();

@@ -1,6 +1,6 @@
-//! Points in JSON: one object, an array of them, or one behind the other.
+//! Points in JSON: one object, an array, or a sequence of objects.
 //!
-//! [`read`] takes in a whole document or nothing of it:
+//! [`read`] accepts a whole document or nothing of it:
 //!
 //! ```
 //! use std::sync::Arc;
@@ -15,20 +15,20 @@
 //! let error = json::read(wrong.as_bytes(), &mut batch, &Target::default()).unwrap_err();
 //! assert_eq!(
 //!     error.to_string(),
-//!     "`[0].value`: expected a number, a text, true or false, found an array"
+//!     "`[0].value`: expected a number, a string, true or false, found an array"
 //! );
 //! # Ok::<(), json::JsonError>(())
 //! ```
 //!
-//! A [`Reader`](crate::Reader) takes in what is right, piece by piece, and far quicker. `stream` tells
-//! points apart, `quick` reads usual ones, `point` reads any and tells what is wrong.
+//! A [`Reader`](crate::Reader) accepts the valid points, chunk by chunk, and is much faster. `stream` finds the
+//! boundaries of points, `fast` reads common ones, and `point` reads any and explains its errors.
 
-mod once;
+mod cursor;
+mod fast;
 mod point;
-mod quick;
 mod stream;
-mod text;
 pub mod time;
+mod unique;
 
 use std::fmt;
 
@@ -38,31 +38,31 @@ use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess,
 use tidewire_table::Batch;
 
 use crate::Target;
-use once::Once;
+use unique::UniqueJson;
 
 pub(crate) use stream::Json;
 
-/// Cells that a batch may have: rows of a table times its columns.
-const MOST_CELLS: usize = 8 << 20;
+/// Rows of a table times its columns.
+const MAX_BATCH_CELLS: usize = 8 << 20;
 
-/// A document has no points, or wrong ones. None of its points should be stored.
+/// A document has no points, or invalid ones. None of its points should be stored.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum JsonError {
-    /// It is no JSON.
+    /// It is not valid JSON.
     #[error(
-        "this is no JSON: {0}; send a point such as \
+        "this is not JSON: {0}; send a point such as \
          {{\"measurement\": \"cpu\", \"value\": 0.5, \"tags\": {{\"host\": \"a\"}}}}"
     )]
     Syntax(serde_json::Error),
-    /// A member is missing or has a wrong value.
+    /// A member is missing or has an invalid value.
     #[error("`{member}`: expected {expected}, found {found}")]
     Member {
         /// Which, such as `[2].tags.host`.
         member: String,
-        /// What would be right.
+        /// What is expected.
         expected: String,
-        /// What is there.
+        /// What was found.
         found: String,
     },
     /// Most fields would be empty in most rows.
@@ -72,15 +72,15 @@ pub enum JsonError {
 
 /// Adds the points of a document to a batch and returns how many there are.
 ///
-/// Numbers are floating point numbers. A whole number stays one if the field has whole numbers
-/// already, or if a floating point number cannot hold it.
+/// Numbers are stored as floats. An integer stays one if the field holds integers already, or if a float cannot
+/// represent it.
 ///
 /// # Errors
-/// What is wrong and where. The batch may have points of the document then.
+/// The error and its position. The batch may then hold some points of the document.
 pub fn read(text: &[u8], batch: &mut Batch, target: &Target<'_>) -> Result<usize, JsonError> {
-    // Editors on Windows begin a file with it.
+    // Editors on Windows write a byte order mark.
     let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
-    // Whoever wants all or nothing gets old points, too.
+    // This all-or-nothing interface also accepts expired points.
     let target = Target { since: i64::MIN, ..*target };
     let mut reader = Reader { batch, target, count: 0, cells: 0, error: None };
     let mut json = serde_json::Deserializer::from_slice(text);
@@ -100,7 +100,7 @@ struct Reader<'r, 'b> {
     error: Option<JsonError>,
 }
 
-/// A point, or an array of points that are taken in one by one.
+/// A point, or an array of points that are added one by one.
 struct Points<'p, 'r, 'b>(&'p mut Reader<'r, 'b>);
 
 impl<'de> Visitor<'de> for Points<'_, '_, '_> {
@@ -111,7 +111,7 @@ impl<'de> Visitor<'de> for Points<'_, '_, '_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<(), A::Error> {
-        let point = Once::deserialize(MapAccessDeserializer::new(map))?;
+        let point = UniqueJson::deserialize(MapAccessDeserializer::new(map))?;
         self.0.take("", &point).map_err(A::Error::custom)
     }
 
@@ -127,20 +127,20 @@ impl<'de> DeserializeSeed<'de> for Element<'_, '_, '_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<(), D::Error> {
-        let point = Once::deserialize(json)?;
+        let point = UniqueJson::deserialize(json)?;
         let place = format!("[{}]", self.0.count);
         self.0.take(&place, &point).map_err(D::Error::custom)
     }
 }
 
 impl Reader<'_, '_> {
-    /// Keeps the error beside serde's, which has a text only.
-    fn take(&mut self, place: &str, point: &Once) -> Result<(), &'static str> {
+    /// Keeps the typed error beside serde's, which is only a string.
+    fn take(&mut self, place: &str, point: &UniqueJson) -> Result<(), &'static str> {
         let now = self.target.now.saturating_add(self.count as i64);
         let target = Target { now, ..self.target };
         let added = point::add(self.batch, &target, place, point).and_then(|cells| {
             (self.count, self.cells) = (self.count + 1, self.cells + cells);
-            if self.cells > MOST_CELLS { Err(JsonError::TooWide) } else { Ok(()) }
+            if self.cells > MAX_BATCH_CELLS { Err(JsonError::TooWide) } else { Ok(()) }
         });
         added.map_err(|error| {
             self.error = Some(error);

@@ -1,24 +1,24 @@
-//! One point with all rules: what becomes of it, or what is wrong with it.
+//! The slow path: validates one point and adds it, or explains its error.
 
 use serde_json::{Map, Number, Value as Json};
 use tidewire_table::{Batch, MAX_TAGS, Table, Value};
 
-use super::once::Once;
+use super::unique::UniqueJson;
 use super::{JsonError, time};
 use crate::Target;
-use crate::clock::Clock;
-use crate::intake::{NoName, check, suit};
 use crate::number::Literal;
+use crate::row_builder::{NameError, check, coerce};
+use crate::timestamp::Clock;
 
 const MEMBERS: [&str; 5] = ["measurement", "value", "fields", "tags", "timestamp"];
 
-/// Adds a point to a batch, and returns how many cells a row of its table has there. The time of
-/// the target is that of points which have none.
+/// Adds a point to a batch, and returns the number of cells in a row of its table. The target's time is the default
+/// timestamp.
 pub fn add(
     batch: &mut Batch,
     target: &Target<'_>,
     place: &str,
-    point: &Once,
+    point: &UniqueJson,
 ) -> Result<usize, JsonError> {
     if let Some(name) = &point.twice {
         return Err(JsonError::Member {
@@ -42,7 +42,7 @@ pub fn add(
     let of = |name: &str| point.get(name).unwrap_or(&none);
     let measurement = match of("measurement") {
         Json::String(name) if !name.is_empty() && !name.contains('\0') => name,
-        other => return Err(wrong(place, "measurement", "a name as text", other)),
+        other => return Err(wrong(place, "measurement", "a name as a string", other)),
     };
     let time = match of("timestamp") {
         Json::Null if target.now < target.since => {
@@ -51,7 +51,7 @@ pub fn add(
         Json::Null => target.now,
         given => {
             let time = time(given).ok_or_else(|| {
-                let expected = "seconds, ms, µs or ns since 1970, or a text such as \
+                let expected = "seconds, ms, µs or ns since 1970, or a string such as \
                                 \"2026-05-01T12:00:00Z\"";
                 wrong(place, "timestamp", expected, given)
             })?;
@@ -111,15 +111,15 @@ fn values<'p>(
         }
     }
     if values.is_empty() {
-        let expected = "a number, a text, true or false, or values in `fields`";
+        let expected = "a number, a string, true or false, or values in `fields`";
         return Err(wrong(place, "value", expected, &Json::Null));
     }
     Ok(values)
 }
 
-/// The tags that are written so, if they are right.
+/// Parses written tags, if they are valid.
 pub fn tags_of(written: &[u8]) -> Option<Vec<(String, String)>> {
-    let read: Once = serde_json::from_slice(written).ok()?;
+    let read: UniqueJson = serde_json::from_slice(written).ok()?;
     tags("", &read.json).ok().filter(|_| read.twice.is_none())
 }
 
@@ -127,7 +127,7 @@ fn tags(place: &str, json: &Json) -> Result<Vec<(String, String)>, JsonError> {
     let tags = match json {
         Json::Null => return Ok(Vec::new()),
         Json::Object(tags) => tags,
-        other => return Err(wrong(place, "tags", "an object with a text for each tag", other)),
+        other => return Err(wrong(place, "tags", "an object with a string for each tag", other)),
     };
     let tag = |(name, value): (&String, &Json)| {
         check_name(place, "tags", name)?;
@@ -135,7 +135,7 @@ fn tags(place: &str, json: &Json) -> Result<Vec<(String, String)>, JsonError> {
             Json::Null => String::new(),
             Json::String(text) => text.clone(),
             Json::Number(_) | Json::Bool(_) => value.to_string(),
-            _ => return Err(wrong(place, &format!("tags.{name}"), "a text", value)),
+            _ => return Err(wrong(place, &format!("tags.{name}"), "a string", value)),
         };
         Ok((name.clone(), text))
     };
@@ -146,8 +146,8 @@ fn tags(place: &str, json: &Json) -> Result<Vec<(String, String)>, JsonError> {
 fn check_name(place: &str, of: &str, name: &str) -> Result<(), JsonError> {
     let found = || Json::String(name.to_owned());
     check(name).map_err(|why| match why {
-        NoName::Empty => wrong(place, of, "a name for each value", &found()),
-        NoName::Time => {
+        NameError::Empty => wrong(place, of, "a name for each value", &found()),
+        NameError::Time => {
             let expected =
                 "another name, since the point's own time is called so (give it in `timestamp`)";
             wrong(place, &format!("{of}.{name}"), expected, &found())
@@ -155,7 +155,7 @@ fn check_name(place: &str, of: &str, name: &str) -> Result<(), JsonError> {
     })
 }
 
-/// A value in the kind that suits its field, unless it is null.
+/// A value coerced to its field's type, unless it is null.
 fn value<'p>(
     table: &Table,
     place: &str,
@@ -170,9 +170,9 @@ fn value<'p>(
         Json::Number(number) => {
             let number = literal(number)
                 .ok_or_else(|| wrong(place, path, "a number within 64 bits", json))?;
-            suit(number, || table.schema.read().kind(name))
+            coerce(number, || table.schema.read().kind(name))
         }
-        other => return Err(wrong(place, path, "a number, a text, true or false", other)),
+        other => return Err(wrong(place, path, "a number, a string, true or false", other)),
     };
     Ok(Some(value))
 }
@@ -206,7 +206,7 @@ fn wrong(place: &str, name: &str, expected: &str, found: &Json) -> JsonError {
         Json::Null => "nothing".to_owned(),
         Json::Array(_) => "an array".to_owned(),
         Json::Object(_) => "an object".to_owned(),
-        Json::String(text) if text.chars().count() > 40 => "a longer text".to_owned(),
+        Json::String(text) if text.chars().count() > 40 => "a longer string".to_owned(),
         short => short.to_string(),
     };
     JsonError::Member { member: member(place, name), expected: expected.to_owned(), found }

@@ -1,32 +1,31 @@
-//! Points that come piece by piece: one behind the other, or in an array. What is wrong with one costs
-//! that one alone.
+//! A chunked stream of points, in sequence or in an array. An invalid point does not affect the others.
 
 use parking_lot::RwLockReadGuard;
 use tidewire_table::Batch;
 
-use super::once::Once;
-use super::text::{Text, plain};
-use super::{JsonError, point, quick};
-use crate::heads::Writing;
-use crate::intake::Intake;
-use crate::place::{Place, Waiting};
-use crate::{Heads, Mistake, Report, Target};
+use super::cursor::{Text, plain};
+use super::unique::UniqueJson;
+use super::{JsonError, fast, point};
+use crate::heads::WireFormat;
+use crate::position::{Position, RetryBudget};
+use crate::row_builder::RowBuilder;
+use crate::{Heads, PointError, Report, Target};
 
-/// Editors on Windows begin a file with it.
-const MARK: &[u8] = b"\xef\xbb\xbf";
+/// Editors on Windows write it.
+const BOM: &[u8] = b"\xef\xbb\xbf";
 
 /// With its sign.
-const LONGEST_WORD: usize = "-Infinity".len();
+const MAX_WORD_BYTES: usize = "-Infinity".len();
 
 #[derive(Debug)]
 pub struct Json<'a> {
-    pub into: Intake<'a>,
+    pub into: RowBuilder<'a>,
     state: State,
-    /// The place of the next point in the array that is open.
+    /// The index of the next point in the open array.
     array: Option<u64>,
-    /// Where the next bytes stand.
-    place: Place,
-    waiting: Waiting,
+    /// The position of the next bytes.
+    place: Position,
+    waiting: RetryBudget,
     is_begun: bool,
 }
 
@@ -39,13 +38,13 @@ enum State {
     Point,
     /// A comma, or the end of the array.
     Comma,
-    /// The end of a point that is no JSON.
-    End(Broken),
+    /// The end of a malformed point.
+    End(Recovery),
 }
 
-/// How far something broken has been followed.
+/// The state of skipping a malformed point.
 #[derive(Debug, Default)]
-struct Broken {
+struct Recovery {
     /// Objects and arrays that are open.
     depth: usize,
     is_string: bool,
@@ -56,33 +55,33 @@ struct Broken {
 impl<'a> Json<'a> {
     pub fn new(heads: &'a Heads, batch: Batch, target: Target<'a>) -> Self {
         Self {
-            into: Intake::new(heads, Writing::Json, batch, target),
+            into: RowBuilder::new(heads, WireFormat::Json, batch, target),
             state: State::Any,
             array: None,
-            place: Place::default(),
-            waiting: Waiting::default(),
+            place: Position::default(),
+            waiting: RetryBudget::default(),
             is_begun: false,
         }
     }
 
     pub fn read(&mut self, bytes: &[u8], last: bool) -> usize {
-        if !self.waiting.is_worth_it(bytes, b'}', last) {
+        if !self.waiting.should_retry(bytes, b'}', last) {
             return 0;
         }
         let mut at = 0;
         if !self.is_begun {
-            if bytes.len() < MARK.len() && MARK.starts_with(bytes) && !last {
+            if bytes.len() < BOM.len() && BOM.starts_with(bytes) && !last {
                 return 0;
             }
-            at = if bytes.starts_with(MARK) { MARK.len() } else { 0 };
+            at = if bytes.starts_with(BOM) { BOM.len() } else { 0 };
             self.is_begun = true;
         }
         while !self.is_full() {
-            at = self.read_quick(bytes, at);
+            at = self.read_fast(bytes, at);
             if self.is_full() {
                 break;
             }
-            match self.read_careful(bytes, at, last) {
+            match self.read_slow(bytes, at, last) {
                 Some(next) => at = next,
                 None => break,
             }
@@ -102,7 +101,7 @@ impl<'a> Json<'a> {
     pub fn end(mut self) -> (Batch, Report) {
         if self.array.is_some() {
             let reason = match self.state {
-                State::End(_) => "nothing behind this could be read: the array has no other end",
+                State::End(_) => "nothing after this could be read: the array has no other end",
                 _ => "the array has no end: a part of it may be missing",
             };
             self.refuse(&[], 0, None, reason.into());
@@ -110,13 +109,13 @@ impl<'a> Json<'a> {
         (self.into.batch, self.into.report)
     }
 
-    /// Reads points from `at` on until something unusual comes, and returns where that begins.
-    fn read_quick(&mut self, bytes: &[u8], mut at: usize) -> usize {
+    /// Reads points from `at` on until one needs the slow path, and returns its offset.
+    fn read_fast(&mut self, bytes: &[u8], mut at: usize) -> usize {
         let heads = self.into.heads;
         loop {
             let mut known = heads.known.read();
             let is_usual = loop {
-                if self.is_full() || self.into.has_much_new() {
+                if self.is_full() || self.into.should_flush_heads() {
                     break true;
                 }
                 let mut text = Text { bytes, at };
@@ -126,7 +125,7 @@ impl<'a> Json<'a> {
                     State::End(_) => None,
                 };
                 let read = begins.filter(|byte| *byte == b'{');
-                match read.and_then(|_| quick::read(&mut self.into, &known, bytes, text.at)) {
+                match read.and_then(|_| fast::read(&mut self.into, &known, bytes, text.at)) {
                     Some(end) => at = end,
                     None => break false,
                 }
@@ -134,14 +133,14 @@ impl<'a> Json<'a> {
                 RwLockReadGuard::bump(&mut known);
             };
             drop(known);
-            self.into.remember();
+            self.into.flush_heads();
             if !is_usual || self.is_full() {
                 return at;
             }
         }
     }
 
-    /// Goes on behind a point.
+    /// Advances the state after a point.
     fn pass(&mut self) {
         self.waiting.forget();
         self.state = match &mut self.array {
@@ -153,10 +152,10 @@ impl<'a> Json<'a> {
         };
     }
 
-    /// Reads whatever begins at `at` and returns where that ends; `None` if the end is still to come.
-    fn read_careful(&mut self, bytes: &[u8], at: usize, last: bool) -> Option<usize> {
+    /// Reads whatever begins at `at` and returns its end; `None` if it is incomplete.
+    fn read_slow(&mut self, bytes: &[u8], at: usize, last: bool) -> Option<usize> {
         if let State::End(broken) = &mut self.state {
-            let (end, next) = broken.follow(bytes, at, self.array.is_some());
+            let (end, next) = broken.skip_malformed(bytes, at, self.array.is_some());
             let is_further = end > at || next.is_some();
             if let Some(next) = next {
                 self.state = next;
@@ -185,7 +184,7 @@ impl<'a> Json<'a> {
             (State::Comma, ..) => {
                 let reason = "expected `,` and another point, or `]`";
                 self.refuse(bytes, at, None, reason.into());
-                self.lose();
+                self.begin_recovery();
                 Some(at)
             }
             _ => self.read_point(bytes, at, last),
@@ -193,12 +192,13 @@ impl<'a> Json<'a> {
     }
 
     fn read_point(&mut self, bytes: &[u8], at: usize, last: bool) -> Option<usize> {
-        let mut points = serde_json::Deserializer::from_slice(&bytes[at..]).into_iter::<Once>();
+        let mut points =
+            serde_json::Deserializer::from_slice(&bytes[at..]).into_iter::<UniqueJson>();
         match points.next()? {
             Ok(point) => {
                 let end = at + points.byte_offset();
                 if end == bytes.len() && !last && !matches!(bytes[end - 1], b'}' | b']' | b'"') {
-                    // A number may go on.
+                    // A number may continue in the next chunk.
                     self.waiting.wait(bytes.len() - at);
                     return None;
                 }
@@ -212,20 +212,20 @@ impl<'a> Json<'a> {
             }
             Err(error) => {
                 let (offset, reason) = explain(&bytes[at..], &error);
-                if at + offset + LONGEST_WORD > bytes.len() && !last {
-                    // The reason may need the rest of a word.
+                if at + offset + MAX_WORD_BYTES > bytes.len() && !last {
+                    // The error message may need the rest of a word.
                     self.waiting.wait(bytes.len() - at);
                     return None;
                 }
                 self.refuse(bytes, at + offset, None, reason);
-                self.lose();
+                self.begin_recovery();
                 Some(at)
             }
         }
     }
 
-    /// Takes in a point that begins at `at`, or tells what is wrong with it.
-    fn put(&mut self, bytes: &[u8], at: usize, point: &Once) {
+    /// Adds the point that begins at `at`, or reports its error.
+    fn put(&mut self, bytes: &[u8], at: usize, point: &UniqueJson) {
         let target = Target { now: self.into.now(), ..self.into.target };
         match point::add(&mut self.into.batch, &target, "", point) {
             Ok(cells) => self.into.count(cells),
@@ -241,25 +241,30 @@ impl<'a> Json<'a> {
 
     fn refuse(&mut self, bytes: &[u8], at: usize, member: Option<String>, reason: String) {
         let (place, index) = (self.place, self.array);
-        self.into.report.mistake(|| {
+        self.into.report.point_error(|| {
             let place = place.behind(&bytes[..at]);
             let (line, column) = (Some(place.line), Some(place.column));
-            Mistake { line, column, index, member, reason }
+            PointError { line, column, index, member, reason }
         });
     }
 
-    /// What begins next is broken: where may it end?
-    fn lose(&mut self) {
+    /// Starts skipping a malformed point.
+    fn begin_recovery(&mut self) {
         self.waiting.forget();
         self.array = self.array.map(|next| next + 1);
-        self.state = State::End(Broken::default());
+        self.state = State::End(Recovery::default());
     }
 }
 
-impl Broken {
-    /// Follows it from `at` on, and returns where it ends, and what comes there. That is where its
-    /// brackets are closed, or where a line begins like a point.
-    fn follow(&mut self, bytes: &[u8], at: usize, is_array: bool) -> (usize, Option<State>) {
+impl Recovery {
+    /// Skips from `at` on to where the brackets are closed, or where a line begins like a point. Returns that offset
+    /// and the next state.
+    fn skip_malformed(
+        &mut self,
+        bytes: &[u8],
+        at: usize,
+        is_array: bool,
+    ) -> (usize, Option<State>) {
         let behind = || if is_array { State::Comma } else { State::Any };
         for (here, byte) in bytes.iter().enumerate().skip(at) {
             let is_new_line = std::mem::replace(&mut self.is_new_line, *byte == b'\n');
@@ -267,7 +272,7 @@ impl Broken {
                 return (here, Some(if is_array { State::Point } else { State::Any }));
             }
             if self.is_string {
-                // No string has a line feed.
+                // No string contains a line feed.
                 let is_end = *byte == b'"' && !self.is_escaped || *byte == b'\n';
                 self.is_escaped = *byte == b'\\' && !self.is_escaped;
                 self.is_string = !is_end;
@@ -291,27 +296,27 @@ impl Broken {
     }
 }
 
-/// Where something is no JSON, and why.
+/// The offset and the reason of a syntax error.
 fn explain(text: &[u8], error: &serde_json::Error) -> (usize, String) {
     let mut feeds = memchr::memchr_iter(b'\n', text);
     let line = error.line().checked_sub(2).and_then(|before| feeds.nth(before));
     let begin = line.map_or(0, |feed| feed + 1);
-    // It counts a line feed, which no string may have, to the next line.
+    // serde_json attributes a line feed inside a string to the next line.
     let at = (begin + error.column()).saturating_sub(1).min(text.len());
     let is_letter = |byte: &&u8| byte.is_ascii_alphabetic();
     let before = text[..at].iter().rev().take_while(is_letter).count();
     let word = &text[at - before..];
     let word = &word[..word.iter().take_while(is_letter).count()];
     if [&b"nan"[..], b"infinity", b"inf"].iter().any(|other| word.eq_ignore_ascii_case(other)) {
-        let reason = "NaN and Infinity are no JSON: leave the field out, or write null";
+        let reason = "NaN and Infinity are not JSON: leave the field out, or write null";
         return (at - before, reason.into());
     }
     let words = error.to_string();
     let words = words.rsplit_once(" at line ").map_or(words.as_str(), |(words, _)| words);
-    (at, format!("this is no JSON: {words}"))
+    (at, format!("this is not JSON: {words}"))
 }
 
-/// Where the value of a member stands that errors call so, such as `fields.flow`.
+/// The offset of the value of a member with this path, such as `fields.flow`.
 fn find(point: Text<'_>, path: &str) -> Option<usize> {
     let value = |of: Text<'_>, name: &str| {
         let is_it = |written: &[u8]| plain(written).is_some_and(|plain| plain == name);

@@ -1,11 +1,12 @@
-//! Times of points: numbers whose size tells their unit, and texts.
+//! Timestamps of points: strings, and numbers whose unit is inferred from their magnitude.
 
 use jiff::Timestamp;
 
-use crate::clock::Clock;
 use crate::number::Literal;
+use crate::timestamp::Clock;
 
-/// What a time since 1970 counts, in nanoseconds. Its size tells it: until the year 5138 seconds have at most 11 digits.
+/// The unit of a Unix timestamp in nanoseconds, from its magnitude: until the year 5138, seconds have at most 11
+/// digits.
 pub fn unit(size: f64) -> i64 {
     match size.abs() {
         size if size < 1e11 => 1_000_000_000,
@@ -15,7 +16,7 @@ pub fn unit(size: f64) -> i64 {
     }
 }
 
-/// Nanoseconds since 1970, in the [`unit`] that the number's size tells.
+/// Nanoseconds since the Unix epoch, with the inferred [`unit`].
 pub fn of_number(number: Literal) -> Option<i64> {
     let whole = match number {
         Literal::Whole(number) => i64::try_from(number).ok()?,
@@ -32,7 +33,7 @@ pub fn of_number(number: Literal) -> Option<i64> {
     whole.checked_mul(unit(whole as f64))
 }
 
-/// Nanoseconds since 1970 of a text that names its zone.
+/// Nanoseconds since the Unix epoch of a string that has a zone.
 pub fn of_text(clock: &mut Clock, text: &str) -> Option<i64> {
     match clock.read(text.as_bytes()) {
         Some((time, true)) => Some(time),

@@ -2,17 +2,17 @@
 
 use tidewire_table::TIME;
 
-/// With more tags it would take too long to look for a name that comes twice.
-const MOST: usize = 32;
+/// With more tags, the check for duplicate names would take too long.
+const MAX_FAST_TAGS: usize = 32;
 
-/// A head that was not seen before and has nothing unusual.
+/// An uncached head without escapes.
 pub struct Head<'l> {
     pub measurement: &'l str,
     pub tags: Vec<(&'l str, &'l str)>,
 }
 
 impl<'l> Head<'l> {
-    /// Takes it apart; `None` if it needs a careful look.
+    /// Parses a head; `None` if it needs the slow path.
     pub fn read(text: &'l [u8]) -> Option<Self> {
         if matches!(text.first()?, b'#' | b'\t') {
             return None;
@@ -23,7 +23,8 @@ impl<'l> Head<'l> {
             let (name, equals, behind) = cut(rest, [b'=', b',']);
             let value;
             (value, stop, rest) = cut(behind, [b'=', b',']);
-            let is_known = tags.len() > MOST || tags.iter().any(|(known, _)| *known == name);
+            let is_known =
+                tags.len() > MAX_FAST_TAGS || tags.iter().any(|(known, _)| *known == name);
             let is_usual = equals == Some(b'=') && !name.is_empty() && !value.is_empty();
             if !is_usual || is_known || name == TIME {
                 return None;
@@ -35,7 +36,7 @@ impl<'l> Head<'l> {
     }
 }
 
-/// Text up to one of two marks, to a backslash or a NUL, which one it is, and what follows.
+/// Splits at one of two delimiters, a backslash or a NUL. Returns the text before it, the byte, and the rest.
 #[inline]
 fn cut(text: &str, marks: [u8; 2]) -> (&str, Option<u8>, &str) {
     let is_stop = |byte: &u8| marks.contains(byte) || matches!(byte, b'\\' | 0);
@@ -45,7 +46,7 @@ fn cut(text: &str, marks: [u8; 2]) -> (&str, Option<u8>, &str) {
     }
 }
 
-/// Where measurement and tags end: at a blank without a backslash before it.
+/// The end of measurement and tags: the first unescaped space.
 pub fn end(line: &[u8]) -> Option<usize> {
     let mut at = 0;
     loop {

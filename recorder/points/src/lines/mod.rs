@@ -1,13 +1,13 @@
 //! Line protocol into columns.
 //!
-//! `quick` reads a line that looks like those before it: its head is known, and its fields have the
-//! names and types of an earlier line. It gives up at anything else. `careful` then reads the line
-//! with all rules, and tells what is wrong with it; what it finds makes the next such line a quick one.
+//! `fast` reads a line that looks like earlier ones: its head is cached, and its fields have the names and types of an
+//! earlier line. It gives up at anything else. `slow` then parses the line completely and explains any error; what
+//! it learns lets the next such line take the fast path.
 
-mod careful;
-mod form;
+mod fast;
 mod head;
-mod quick;
+mod shape;
+mod slow;
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -16,21 +16,20 @@ use hashbrown::HashMap;
 use parking_lot::RwLockReadGuard;
 use tidewire_table::{Batch, Column, Kind, TIME, Table, Value};
 
-use crate::heads::{New, Writing};
+use crate::heads::{NewHead, WireFormat};
 use crate::report::quote;
 use crate::{Heads, Refusal, Report, Target};
-use careful::{Careful, FieldValue, Line};
-use form::Form;
+use shape::Shape;
+use slow::{FieldValue, Line, SlowParser};
 
-/// Cells that a batch may have: rows of a table times its columns, whether they have values or not.
-const MOST_CELLS: i64 = 8 << 20;
+/// Rows of a table times its columns, including nulls.
+const MAX_BATCH_CELLS: i64 = 8 << 20;
 
-/// New heads that are remembered together.
-const NEW: usize = 256;
+const NEW_HEADS_PER_FLUSH: usize = 256;
 
 /// Reads line protocol into a batch.
 ///
-/// Lines come in pieces that may end anywhere. What is wrong with a line costs that line alone.
+/// Lines arrive in chunks that may end anywhere. An invalid line does not affect the others.
 ///
 /// ```
 /// use std::sync::Arc;
@@ -49,29 +48,28 @@ const NEW: usize = 256;
 pub struct Lines<'a> {
     heads: &'a Heads,
     target: Target<'a>,
-    /// The number of database and policy in the heads.
+    /// The namespace in the series cache.
     space: u32,
     batch: Batch,
-    forms: Vec<Form>,
-    /// The place of a table's form, by the table's number.
+    forms: Vec<Shape>,
+    /// Indices into `forms`, by table ID.
     tables: HashMap<u32, usize>,
     /// The same by the measurement.
     names: HashMap<String, (u32, usize)>,
-    /// Table and form of the line before.
+    /// Table and shape of the previous line.
     latest: (u32, usize),
-    /// Fields that the quick way has read of its line: those that follow each other in the form.
+    /// The consecutive fields of the shape that the fast path has read from the current line.
     run: Range<usize>,
-    /// Such runs before that.
+    /// Earlier such runs of the line.
     begun: Vec<Range<usize>>,
-    /// Heads that were not known.
-    new: Vec<New>,
-    /// The place in the heads of the line before.
+    /// Heads that are not cached yet.
+    new: Vec<NewHead>,
+    /// The cache index of the previous line's head.
     head: usize,
-    careful: Careful,
+    slow: SlowParser,
     /// The number of the line, from 1.
     line: u64,
-    /// Cells that the batch still takes.
-    room: i64,
+    cells_left: i64,
     pub(crate) report: Report,
 }
 
@@ -81,9 +79,9 @@ impl<'a> Lines<'a> {
         self.target.now = now;
     }
 
-    /// Adds lines to a batch. Whoever reads lines for the same registry shares the heads.
+    /// Creates a reader that adds lines to a batch. All readers for one registry should share `heads`.
     pub fn new(heads: &'a Heads, batch: Batch, target: Target<'a>) -> Self {
-        let space = heads.space(Writing::Lines, target.database, target.policy);
+        let space = heads.space(WireFormat::Lines, target.database, target.policy);
         Self {
             heads,
             target,
@@ -97,27 +95,27 @@ impl<'a> Lines<'a> {
             begun: Vec::new(),
             new: Vec::new(),
             head: 0,
-            careful: Careful::default(),
+            slow: SlowParser::default(),
             line: 1,
-            room: MOST_CELLS,
+            cells_left: MAX_BATCH_CELLS,
             report: Report::default(),
         }
     }
 
-    /// Reads whole lines and returns how many bytes they have. What is left belongs to a line whose
-    /// end is still to come, unless these are the `last` bytes, or the batch is full: give it again, with
-    /// what follows.
+    /// Reads complete lines and returns the number of bytes consumed. Pass the remainder again with the bytes that
+    /// follow. There is a remainder if the batch is full, or if a line is incomplete and these are not the `last`
+    /// bytes.
     pub fn read(&mut self, bytes: &[u8], last: bool) -> usize {
         let mut at = 0;
-        if !self.careful.is_worth_it(bytes, last) {
+        if !self.slow.should_retry(bytes, last) {
             return at;
         }
         while at < bytes.len() && !self.is_full() {
-            if !self.careful.is_string_open() {
-                at = self.read_quick(bytes, at);
+            if !self.slow.is_string_open() {
+                at = self.read_fast(bytes, at);
             }
             if at < bytes.len() && !self.is_full() {
-                match self.read_careful(&bytes[at..], last) {
+                match self.read_slow(&bytes[at..], last) {
                     Some(len) => at += len,
                     None => break,
                 }
@@ -128,33 +126,37 @@ impl<'a> Lines<'a> {
 
     /// Whether the batch must be [taken](Self::take) before more lines are read.
     pub fn is_full(&self) -> bool {
-        self.room < 0
+        self.cells_left < 0
     }
 
-    /// Gives the rows so far, and goes on with an empty batch.
+    /// Returns the rows so far, and continues with an empty batch.
     pub fn take(&mut self, next: Batch) -> Batch {
         self.forms.clear();
         self.tables.clear();
         self.names.clear();
         self.begun.clear();
         self.run = 0..0;
-        (self.latest, self.room) = ((u32::MAX, 0), MOST_CELLS);
+        (self.latest, self.cells_left) = ((u32::MAX, 0), MAX_BATCH_CELLS);
         std::mem::replace(&mut self.batch, next)
     }
 
-    /// The rows, and what became of the lines.
+    /// Returns the rows and the report.
     pub fn end(self) -> (Batch, Report) {
         (self.batch, self.report)
     }
 
-    /// Reads lines from `at` on until one is unusual, and returns where that begins.
-    fn read_quick(&mut self, bytes: &[u8], mut at: usize) -> usize {
+    /// Reads lines from `at` on until one needs the slow path, and returns its offset.
+    fn read_fast(&mut self, bytes: &[u8], mut at: usize) -> usize {
         loop {
             let heads = self.heads;
             let mut known = heads.known.read();
             let mut is_usual = true;
-            while is_usual && at < bytes.len() && !self.is_full() && self.new.len() < NEW {
-                match self.quick(&known, bytes, at) {
+            while is_usual
+                && at < bytes.len()
+                && !self.is_full()
+                && self.new.len() < NEW_HEADS_PER_FLUSH
+            {
+                match self.fast_line(&known, bytes, at) {
                     Some(next) => {
                         (at, self.line) = (next, self.line + 1);
                         self.report.taken += 1;
@@ -164,7 +166,7 @@ impl<'a> Lines<'a> {
                 RwLockReadGuard::bump(&mut known);
             }
             drop(known);
-            let is_paused = self.new.len() == NEW;
+            let is_paused = self.new.len() == NEW_HEADS_PER_FLUSH;
             if !self.new.is_empty() {
                 heads.add(self.space, bytes, self.new.drain(..));
             }
@@ -174,16 +176,16 @@ impl<'a> Lines<'a> {
         }
     }
 
-    /// Reads one line and returns its length with the line feed; `None` if its end is still to come.
-    fn read_careful(&mut self, bytes: &[u8], last: bool) -> Option<usize> {
-        // A quick attempt may have begun a row.
+    /// Reads one line and returns its length with the line feed; `None` if it is incomplete.
+    fn read_slow(&mut self, bytes: &[u8], last: bool) -> Option<usize> {
+        // The fast path may have begun a row.
         if let Some(form) = self.forms.get(self.latest.1) {
             let rows = self.batch.at(form.place);
             for run in self.begun.drain(..).chain([std::mem::take(&mut self.run)]) {
                 form.fields[run].iter().for_each(|field| rows.unset(field.column));
             }
         }
-        let (line, read) = self.careful.read(bytes, last)?;
+        let (line, read) = self.slow.read(bytes, last)?;
         match read {
             Ok(Some(read)) => self.put(line, &read),
             Ok(None) => {}
@@ -197,7 +199,7 @@ impl<'a> Lines<'a> {
         Some((line.len() + 1).min(bytes.len()))
     }
 
-    /// Takes in a line, and remembers what it looks like.
+    /// Adds a parsed line, and caches its head and fields.
     fn put(&mut self, text: &[u8], line: &Line<'_>) {
         let number = self.line;
         let time = match line.timestamp {
@@ -230,7 +232,7 @@ impl<'a> Lines<'a> {
             return self.report.refuse(|| Refusal::Tags { line: number, measurement });
         }
         let form = *self.tables.entry(table.id).or_insert_with(|| {
-            self.forms.push(Form::new(place));
+            self.forms.push(Shape::new(place));
             let form = self.forms.len() - 1;
             self.names.insert(line.measurement.clone().into_owned(), (table.id, form));
             form
@@ -255,8 +257,8 @@ impl<'a> Lines<'a> {
             });
         }
         for (written, column) in new {
-            // Its rows before this one have no value.
-            self.room -= form.rows;
+            // The earlier rows get nulls in the new column.
+            self.cells_left -= form.rows;
             let place = rows.column(&column.name, column.kind);
             form.add(written.clone(), place, column.kind);
         }
@@ -267,19 +269,19 @@ impl<'a> Lines<'a> {
         let series = rows.series(line.tags.iter().map(|(name, value)| (&**name, &**value)));
         rows.end(series, time);
         form.rows += 1;
-        self.room -= form.fields.len() as i64;
+        self.cells_left -= form.fields.len() as i64;
         self.report.taken += 1;
         let start = text.len() - text.trim_ascii_start().len();
         if let Some(end) = head::end(&text[start..]) {
             let (text, tags) = (&text[start..start + end], line.tags.len() as u32);
-            let new = New { text: 0..end, table: table.id, series, tags };
+            let new = NewHead { text: 0..end, table: table.id, series, tags };
             self.heads.add(self.space, text, [new]);
         }
     }
 }
 
-/// Adds columns to a table, all or none: the first one that has another kind than before, if there
-/// is one, with the kind it had. Whoever watches a table decides that.
+/// Adds columns to a table, all or none. Returns the first whose type conflicts, with its existing type. For a table
+/// with a write hook, the hook decides conflicts.
 fn conflict<'c>(
     table: &Table,
     columns: impl Iterator<Item = &'c Column> + Clone,
@@ -289,7 +291,7 @@ fn conflict<'c>(
         return None;
     }
     drop(known);
-    // Two writers may bring the same new field at once, and the second one shall see the first.
+    // Two writers may add the same new field at once, and the second must see the first.
     let mut known = table.schema.write();
     let other =
         |column: &&'c Column| known.find(column).is_none() && known.kind(&column.name).is_some();
@@ -336,8 +338,8 @@ mod tests {
 
     use super::*;
 
-    /// Bytes that the careful way looks at in a text that comes in pieces.
-    fn looked(text: &str, piece: usize) -> usize {
+    /// Bytes that the slow path scans in a text that arrives in chunks.
+    fn scanned(text: &str, piece: usize) -> usize {
         let heads = Heads::default();
         let mut lines = Lines::new(&heads, Batch::new(Arc::default()), Target::default());
         let (mut at, mut end) = (0, 0);
@@ -346,7 +348,7 @@ mod tests {
             at += lines.read(&text.as_bytes()[at..end], end == text.len());
         }
         assert_eq!(at, text.len());
-        lines.careful.looked
+        lines.slow.scanned
     }
 
     #[test]
@@ -370,8 +372,8 @@ mod tests {
         ]);
         for text in texts {
             for piece in [10, 1000, text.len()] {
-                let looked = looked(&text, piece);
-                assert!(looked < 8 * text.len(), "{looked} of {}: {:.20}", text.len(), text);
+                let scanned = scanned(&text, piece);
+                assert!(scanned < 8 * text.len(), "{scanned} of {}: {:.20}", text.len(), text);
             }
         }
     }

@@ -1,7 +1,7 @@
-//! What Prometheus sends and asks: remote write 1.0 and 2.0, and remote read.
+//! Prometheus remote write 1.0 and 2.0, and remote read.
 //!
-//! Samples come through a [`Reader`](crate::Reader) for
-//! [`Format::Prometheus`](crate::Format::Prometheus). Questions are read and answered here:
+//! Samples are written through a [`Reader`](crate::Reader) for [`Format::Prometheus`](crate::Format::Prometheus). Read
+//! requests are decoded and their responses encoded here:
 //!
 //! ```
 //! use tidewire_points::prometheus::{Comparison, ReadResponse, read_request};

@@ -1,4 +1,4 @@
-//! Samples that are no finite numbers. They have a field of their own, so that they do not spoil sums and means of `value`.
+//! NaN and infinite samples. They have their own field, so that they do not spoil sums and means of `value`.
 
 /// The name of that field. It has `stale`, `NaN`, `+Inf` or `-Inf`.
 pub const NON_FINITE: &str = "non_finite";

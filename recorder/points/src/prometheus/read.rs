@@ -1,22 +1,22 @@
-//! What Prometheus asks, and what it gets: `prometheus.ReadRequest` and `prometheus.ReadResponse`.
+//! Remote read: `prometheus.ReadRequest` and `prometheus.ReadResponse`.
 
 use crate::protobuf::wire::{Broken, Value as Plain, Wire, put_bytes, put_varint};
 
-/// A question: all samples of some series in some time.
+/// A query for all samples of some series in a time range.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Query {
-    /// The first moment, in milliseconds since 1970.
+    /// The start, in milliseconds since the Unix epoch.
     pub start: i64,
-    /// The last one, which counts, too.
+    /// The inclusive end.
     pub end: i64,
-    /// Which series: each of them must hold.
+    /// A series must match all of them.
     pub matchers: Vec<Matcher>,
 }
 
-/// What a label must be like.
+/// A label matcher.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Matcher {
-    /// The label's name. The metric is called by `__name__`.
+    /// The label's name. `__name__` is the metric's name.
     pub name: String,
     /// What it is compared with.
     pub value: String,
@@ -24,23 +24,23 @@ pub struct Matcher {
     pub how: Comparison,
 }
 
-/// How labels are compared. One that a series does not have is empty.
+/// How labels are compared. A missing label counts as empty.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Comparison {
-    /// It is the value.
+    /// `=`
     #[default]
     Equal,
-    /// It is another one.
+    /// `!=`
     NotEqual,
-    /// The value is a regular expression for all of it.
+    /// `=~`: the value is a regular expression for the whole label.
     Matches,
-    /// The same, and it does not match.
+    /// `!~`
     MatchesNot,
 }
 
-/// The bytes are no request.
+/// The bytes are not a valid request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this is no prometheus.ReadRequest, unpacked from snappy: {0}")]
+#[error("this is not a prometheus.ReadRequest, decompressed with snappy: {0}")]
 pub struct ReadError(String);
 
 impl From<Broken> for ReadError {
@@ -49,17 +49,17 @@ impl From<Broken> for ReadError {
     }
 }
 
-/// The questions of a request, as it is when it has been unpacked from snappy.
+/// Decodes the queries of a request, after snappy decompression.
 ///
 /// # Errors
-/// These are other bytes.
+/// The bytes are not a `ReadRequest`.
 pub fn read_request(bytes: &[u8]) -> Result<Vec<Query>, ReadError> {
     let (mut queries, mut wire) = (Vec::new(), Wire::new(bytes));
     while let Some(field) = wire.next()? {
         match field {
             (1, Plain::Bytes(message)) => queries.push(query(message)?),
-            (1, _) => return Err(Broken::Wrong.into()),
-            // Which answers it understands: plain samples are always among them.
+            (1, _) => return Err(Broken::Invalid.into()),
+            // The accepted response types, which always include plain samples.
             _ => {}
         }
     }
@@ -73,7 +73,7 @@ fn query(message: &[u8]) -> Result<Query, ReadError> {
             (1, Plain::Varint(time)) => query.start = time as i64,
             (2, Plain::Varint(time)) => query.end = time as i64,
             (3, Plain::Bytes(message)) => query.matchers.push(matcher(message)?),
-            (1..=3, _) => return Err(Broken::Wrong.into()),
+            (1..=3, _) => return Err(Broken::Invalid.into()),
             _ => {}
         }
     }
@@ -99,24 +99,24 @@ fn matcher(message: &[u8]) -> Result<Matcher, ReadError> {
             }
             (2, Plain::Bytes(name)) => matcher.name = text(name)?,
             (3, Plain::Bytes(value)) => matcher.value = text(value)?,
-            (1..=3, _) => return Err(Broken::Wrong.into()),
+            (1..=3, _) => return Err(Broken::Invalid.into()),
             _ => {}
         }
     }
     Ok(matcher)
 }
 
-/// An answer on its way: for each question its series, in the order of the questions.
+/// Builds a response: the series of each query, in the order of the queries.
 #[derive(Clone, Debug, Default)]
 pub struct ReadResponse {
     bytes: Vec<u8>,
-    /// The series of the question that is answered.
+    /// The series of the current query.
     result: Vec<u8>,
 }
 
 impl ReadResponse {
-    /// Adds a series to the answer of a question: its labels in any order, and its samples, times in
-    /// milliseconds since 1970 and ascending.
+    /// Adds a series to the current query's result: its labels in any order, and its samples in ascending order of
+    /// their times, which are milliseconds since the Unix epoch.
     pub fn add<'l>(
         &mut self,
         labels: impl IntoIterator<Item = (&'l str, &'l str)>,
@@ -143,13 +143,13 @@ impl ReadResponse {
         put_bytes(&mut self.result, 1, &series);
     }
 
-    /// Ends the answer of a question. One that found nothing has an end, too.
+    /// Ends the result of a query. It must also be called for an empty result.
     pub fn end(&mut self) {
         put_bytes(&mut self.bytes, 1, &self.result);
         self.result.clear();
     }
 
-    /// The whole answer, to be packed with snappy.
+    /// The whole response, to be compressed with snappy.
     pub fn into_bytes(self) -> Vec<u8> {
         self.bytes
     }

@@ -1,5 +1,4 @@
-//! Remote write 2.0. Its series name their labels by reference into a table of symbols; with the labels written out they are those
-//! of 1.0.
+//! Remote write 2.0. Its series refer to labels in a symbol table; with the labels expanded they are those of 1.0.
 
 use crate::protobuf::wire::{Broken, Value, Wire, put_bytes};
 
@@ -42,8 +41,9 @@ pub fn v2_to_v1(request: &[u8], max_bytes: usize) -> Result<Vec<u8>, V2Error> {
     let (mut out, mut wire) = (Vec::new(), Wire::new(request));
     while let Some(field) = wire.next()? {
         if let (5, Value::Bytes(message)) = field {
-            let room = max_bytes.saturating_sub(out.len());
-            let series = series(message, &symbols, room)?.ok_or(V2Error::TooLarge(max_bytes))?;
+            let cells_left = max_bytes.saturating_sub(out.len());
+            let series =
+                series(message, &symbols, cells_left)?.ok_or(V2Error::TooLarge(max_bytes))?;
             put_bytes(&mut out, 1, &series);
         }
     }

@@ -1,35 +1,38 @@
-//! Samples that Prometheus sends: the series of a `prometheus.WriteRequest`.
+//! Remote write: the series of a `prometheus.WriteRequest`.
 
 use std::borrow::Cow;
 
 use tidewire_table::{Kind, Value};
 
 use super::non_finite::{self, NON_FINITE};
-use crate::heads::Known;
-use crate::intake::Intake;
+use crate::heads::HeadCache;
 use crate::protobuf::wire::{Broken, Value as Plain, Wire, put_bytes};
 use crate::protobuf::{Wrong, measurement, series_of};
 use crate::report::TOO_OLD;
+use crate::row_builder::RowBuilder;
 
-/// The label with the metric's name.
-const NAME: &[u8] = b"__name__";
+const NAME_LABEL: &[u8] = b"__name__";
 
-/// What stands before a label: its number, and that bytes follow.
-const LABEL: u8 = 1 << 3 | 2;
+/// The Protobuf key of a label: its field number and wire type.
+const LABEL_KEY: u8 = 1 << 3 | 2;
 
-/// The field of all samples, with room behind it, so that it is found quickly.
-const VALUE: &[u8; 16] = b"value\0\0\0\0\0\0\0\0\0\0\0";
+/// The field of all samples, padded for the fast comparison.
+const VALUE_FIELD: &[u8; 16] = b"value\0\0\0\0\0\0\0\0\0\0\0";
 
-/// Takes in the samples of a series: the metric's name is their measurement, labels are tags. An error
-/// comes with the number of samples that are refused.
-pub fn read(into: &mut Intake<'_>, known: &Known, message: &[u8]) -> Result<(), (Wrong, u64)> {
+/// Adds the samples of a series: the metric's name is their measurement, and labels are tags. An error includes the
+/// number of rejected samples.
+pub fn read(
+    into: &mut RowBuilder<'_>,
+    known: &HeadCache,
+    message: &[u8],
+) -> Result<(), (Wrong, u64)> {
     let all = |wrong| (wrong, samples(message));
     let mut wire = Wire::new(message);
     let first = match wire.next() {
-        Ok(Some((1, Plain::Bytes(first)))) if message[0] == LABEL => label(first).ok(),
+        Ok(Some((1, Plain::Bytes(first)))) if message[0] == LABEL_KEY => label(first).ok(),
         _ => None,
     };
-    let Some((NAME, name)) = first else {
+    let Some((NAME_LABEL, name)) = first else {
         let sorted = sort(message).map_err(all)?;
         return read(into, known, &sorted);
     };
@@ -40,12 +43,12 @@ pub fn read(into: &mut Intake<'_>, known: &Known, message: &[u8]) -> Result<(), 
     });
     let form = form.ok_or_else(|| all(wrong.unwrap_or_else(nameless)))?;
     let mut series = match into.expect(known, form, &message[end..]) {
-        Some((series, len)) if message.get(end + len) != Some(&LABEL) => {
+        Some((series, len)) if message.get(end + len) != Some(&LABEL_KEY) => {
             wire.at += len;
             Some(series)
         }
         _ => {
-            while message.get(wire.at) == Some(&LABEL) {
+            while message.get(wire.at) == Some(&LABEL_KEY) {
                 wire.next().map_err(|broken| all(broken.into()))?;
             }
             None
@@ -74,9 +77,9 @@ pub fn read(into: &mut Intake<'_>, known: &Known, message: &[u8]) -> Result<(), 
     put(into, form, series.filter(|_| has_rows), wire)
 }
 
-/// Takes in samples, one by one. Without a series none of them becomes a row.
+/// Adds samples one by one. Without a series none of them becomes a row.
 fn put(
-    into: &mut Intake<'_>,
+    into: &mut RowBuilder<'_>,
     form: usize,
     series: Option<u32>,
     mut wire: Wire<'_>,
@@ -84,9 +87,9 @@ fn put(
     let since = into.target.since;
     into.begin();
     let mut row = into.row(form);
-    let field = match row.expect(VALUE) {
+    let field = match row.expect(VALUE_FIELD) {
         Some((field, _)) => field,
-        None => row.field(&VALUE[..5], || Some("value".into())).unwrap_or(0),
+        None => row.field(&VALUE_FIELD[..5], || Some("value".into())).unwrap_or(0),
     };
     let place = series.map(|series| (series, row.column(field, Kind::Float)));
     let (mut taken, mut refused, mut wrong) = (0, 0, None);
@@ -130,7 +133,7 @@ fn sample(message: &[u8]) -> Result<(f64, Option<i64>), Broken> {
         match field {
             (1, Plain::Fixed64(bits)) => value = f64::from_bits(bits),
             (2, Plain::Varint(milliseconds)) => time = milliseconds as i64,
-            (1 | 2, _) => return Err(Broken::Wrong),
+            (1 | 2, _) => return Err(Broken::Invalid),
             _ => {}
         }
     }
@@ -159,7 +162,7 @@ fn label(message: &[u8]) -> Result<(&[u8], &[u8]), Broken> {
     Ok((name, value))
 }
 
-/// The same series with the metric's name at its beginning, then the other labels.
+/// Reorders a series: the metric's name first, then the other labels.
 #[cold]
 fn sort(message: &[u8]) -> Result<Vec<u8>, Wrong> {
     let (mut name, mut labels, mut others) = (None, Vec::new(), Vec::new());
@@ -168,9 +171,9 @@ fn sort(message: &[u8]) -> Result<Vec<u8>, Wrong> {
         let start = wire.at;
         match wire.next()? {
             None => break,
-            Some((1, Plain::Bytes(entry))) if label(entry)?.0 == NAME => name = Some(entry),
+            Some((1, Plain::Bytes(entry))) if label(entry)?.0 == NAME_LABEL => name = Some(entry),
             Some((1, Plain::Bytes(entry))) => put_bytes(&mut labels, 1, entry),
-            Some((1, _)) => return Err(Wrong::new("", Broken::Wrong.to_string())),
+            Some((1, _)) => return Err(Wrong::new("", Broken::Invalid.to_string())),
             Some(_) => others.extend_from_slice(&message[start..wire.at]),
         }
     }

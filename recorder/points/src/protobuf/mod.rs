@@ -1,7 +1,7 @@
 //! Points in Protocol Buffers, as `points.proto` describes them, and as Prometheus sends them.
 //!
-//! `wire` tells fields apart, `point` reads one row, `series` many of them. Each is read on its own, so
-//! that what is wrong with one costs that one alone.
+//! `wire` decodes fields, `point` reads one row, and `series` many. Each is read separately, so an invalid one does not
+//! affect the others.
 
 mod point;
 mod series;
@@ -10,31 +10,30 @@ pub mod wire;
 use parking_lot::RwLockReadGuard;
 use tidewire_table::{Batch, Value};
 
-use crate::heads::{Known, Writing};
-use crate::intake::{Intake, NoName, check};
+use crate::heads::{HeadCache, WireFormat};
 use crate::prometheus::write;
 use crate::report::TOO_OLD;
-use crate::{Heads, Mistake, Report, Target};
+use crate::row_builder::{NameError, RowBuilder, check};
+use crate::{Heads, PointError, Report, Target};
 pub use point::series as series_of;
 use wire::{Broken, Value as Plain, Wire};
 
-/// Reads the parts of a message that comes piece by piece.
+/// Reads the parts of a message that arrives in chunks.
 #[derive(Debug)]
 pub struct Protobuf<'a> {
-    /// What the message is.
-    writing: Writing,
-    pub into: Intake<'a>,
-    /// How many points and series came so far.
+    wire_format: WireFormat,
+    pub into: RowBuilder<'a>,
+    /// The numbers of points and series so far.
     points: u64,
     series: u64,
     /// How many bytes the next one needs at least.
     needed: usize,
-    is_lost: bool,
-    /// A point whose fields were put in order.
+    has_failed: bool,
+    /// Scratch space for reordering a point's fields.
     ordered: Vec<u8>,
 }
 
-/// What is wrong with a point.
+/// Why a point is rejected.
 #[derive(Debug)]
 pub struct Wrong {
     /// Which part of it.
@@ -53,16 +52,16 @@ impl Wrong {
         Self { member: member.into(), reason: reason.into() }
     }
 
-    /// A field that has another type than in `points.proto`.
+    /// A field whose wire type differs from `points.proto`.
     fn kind(member: &str) -> Self {
         Self::new(member, "this has another type than in points.proto")
     }
 
-    /// A tag or field that may not be called so.
-    fn name(of: &str, name: &str, why: NoName) -> Self {
+    /// A tag or field with an invalid name.
+    fn name(of: &str, name: &str, why: NameError) -> Self {
         match why {
-            NoName::Empty => Self::new(of, "expected a name for each value"),
-            NoName::Time => {
+            NameError::Empty => Self::new(of, "expected a name for each value"),
+            NameError::Time => {
                 let reason = "each point has a time of its own: give this another name";
                 Self::new(format!("{of}.{name}"), reason)
             }
@@ -74,7 +73,7 @@ impl Wrong {
     }
 }
 
-impl From<Wrong> for Mistake {
+impl From<Wrong> for PointError {
     fn from(wrong: Wrong) -> Self {
         let member = Some(wrong.member).filter(|member| !member.is_empty());
         Self { member, ..Self::new(wrong.reason) }
@@ -82,20 +81,25 @@ impl From<Wrong> for Mistake {
 }
 
 impl<'a> Protobuf<'a> {
-    pub fn new(writing: Writing, heads: &'a Heads, batch: Batch, target: Target<'a>) -> Self {
+    pub fn new(
+        wire_format: WireFormat,
+        heads: &'a Heads,
+        batch: Batch,
+        target: Target<'a>,
+    ) -> Self {
         Self {
-            writing,
-            into: Intake::new(heads, writing, batch, target),
+            wire_format,
+            into: RowBuilder::new(heads, wire_format, batch, target),
             points: 0,
             series: 0,
             needed: 0,
-            is_lost: false,
+            has_failed: false,
             ordered: Vec::new(),
         }
     }
 
     pub fn read(&mut self, bytes: &[u8], last: bool) -> usize {
-        if self.is_lost {
+        if self.has_failed {
             return bytes.len();
         }
         if bytes.len() < self.needed && !last {
@@ -106,18 +110,18 @@ impl<'a> Protobuf<'a> {
         let mut known = heads.known.read();
         let mut wire = Wire::new(bytes);
         while !self.is_full() {
-            if self.into.has_much_new() {
+            if self.into.should_flush_heads() {
                 drop(known);
-                self.into.remember();
+                self.into.flush_heads();
                 known = heads.known.read();
             }
             let begin = wire.at;
             match wire.next() {
                 Ok(None) => break,
-                Ok(Some((field, Plain::Bytes(part)))) => match (self.writing, field) {
-                    (Writing::Prometheus, 1) => self.samples(&known, part),
-                    // What metrics mean.
-                    (Writing::Prometheus, _) => {}
+                Ok(Some((field, Plain::Bytes(part)))) => match (self.wire_format, field) {
+                    (WireFormat::Prometheus, 1) => self.samples(&known, part),
+                    // Metric metadata is ignored.
+                    (WireFormat::Prometheus, _) => {}
                     (_, 1) => self.point(&known, part),
                     (_, 2) => self.series(&known, part),
                     _ => {}
@@ -134,18 +138,20 @@ impl<'a> Protobuf<'a> {
                         true => {
                             "this looks like JSON: name its content type, application/json".into()
                         }
-                        false => format!("{broken}: nothing behind this place could be read"),
+                        false => format!("{broken}: nothing after this position could be read"),
                     };
                     let index = Some(self.points + self.series);
-                    self.into.report.mistake(|| Mistake { index, ..Mistake::new(reason) });
-                    (self.is_lost, wire.at) = (true, bytes.len());
+                    self.into
+                        .report
+                        .point_error(|| PointError { index, ..PointError::new(reason) });
+                    (self.has_failed, wire.at) = (true, bytes.len());
                     break;
                 }
             }
             RwLockReadGuard::bump(&mut known);
         }
         drop(known);
-        self.into.remember();
+        self.into.flush_heads();
         wire.at
     }
 
@@ -161,37 +167,37 @@ impl<'a> Protobuf<'a> {
         (self.into.batch, self.into.report)
     }
 
-    fn point(&mut self, known: &Known, message: &[u8]) {
+    fn point(&mut self, known: &HeadCache, message: &[u8]) {
         if let Err(wrong) = point::read(&mut self.into, known, &mut self.ordered, message) {
             let index = Some(self.points);
-            self.into.report.mistake(|| Mistake { index, ..wrong.into() });
+            self.into.report.point_error(|| PointError { index, ..wrong.into() });
         }
         self.points += 1;
     }
 
-    fn series(&mut self, known: &Known, message: &[u8]) {
+    fn series(&mut self, known: &HeadCache, message: &[u8]) {
         let (index, report) = (self.series, series::read(&mut self.into, known, message));
         if let Err((wrong, rows)) = report {
             let place = format!("series[{index}].{}", wrong.member);
             let member = Some(place.trim_end_matches('.').to_owned());
-            self.into.report.mistake(|| Mistake { member, ..Mistake::new(wrong.reason) });
+            self.into.report.point_error(|| PointError { member, ..PointError::new(wrong.reason) });
             self.into.report.refused += rows.max(1) - 1;
         }
         self.series += 1;
     }
 
-    /// The samples of a series of Prometheus.
-    fn samples(&mut self, known: &Known, message: &[u8]) {
+    /// The samples of a Prometheus series.
+    fn samples(&mut self, known: &HeadCache, message: &[u8]) {
         if let Err((wrong, samples)) = write::read(&mut self.into, known, message) {
             let index = Some(self.series);
-            self.into.report.mistake(|| Mistake { index, ..wrong.into() });
+            self.into.report.point_error(|| PointError { index, ..wrong.into() });
             self.into.report.refused += samples.max(1) - 1;
         }
         self.series += 1;
     }
 }
 
-/// A text, which `member` is called.
+/// Decodes a string; `member` names it in errors.
 fn text<'b>(value: Plain<'b>, member: &str) -> Result<&'b str, Wrong> {
     let Plain::Bytes(bytes) = value else { return Err(Wrong::kind(member)) };
     std::str::from_utf8(bytes).map_err(|_| Wrong::new(member, "expected UTF-8"))
@@ -206,8 +212,7 @@ pub fn measurement(bytes: &[u8]) -> Result<&str, Wrong> {
     }
 }
 
-/// Tags, from the entries of a map one behind the other, each with its key. The last one of a name
-/// counts.
+/// Decodes tags from consecutive map entries, each with its key. The last entry of a name wins.
 fn tags(entries: &[u8]) -> Result<Vec<(&str, &str)>, Wrong> {
     let (mut tags, mut wire) = (Vec::with_capacity(16), Wire::new(entries));
     while let Some((_, entry)) = wire.next()? {
@@ -223,14 +228,14 @@ fn tags(entries: &[u8]) -> Result<Vec<(&str, &str)>, Wrong> {
         check(name).map_err(|why| Wrong::name("tags", name, why))?;
         tags.push((name, tag));
     }
-    // Of each name the last one stays.
+    // Keep the last entry of each name.
     tags.reverse();
     tags.sort_by_key(|(name, _)| *name);
     tags.dedup_by_key(|(name, _)| *name);
     Ok(tags)
 }
 
-/// A number that counts as a value.
+/// A float as a value, unless it is NaN or infinite.
 fn finite(number: f64) -> Option<Value<'static>> {
     number.is_finite().then_some(Value::Float(number))
 }

@@ -1,4 +1,4 @@
-//! One row.
+//! Decodes a `Point`: one row.
 
 use std::borrow::Cow;
 
@@ -6,33 +6,32 @@ use tidewire_table::{MAX_TAGS, Value};
 
 use super::wire::{Broken, Value as Plain, Wire, put_bytes};
 use super::{Wrong, finite, measurement, tags, text};
-use crate::heads::Known;
-use crate::intake::{Intake, Row, check};
+use crate::heads::HeadCache;
+use crate::row_builder::{Row, RowBuilder, check};
 
-/// What stands before the parts of a point: their numbers, and that bytes follow.
+/// Protobuf keys (field number and wire type) of the parts of a point.
 const MEASUREMENT: u8 = 1 << 3 | 2;
 const TAG: u8 = 2 << 3 | 2;
 const FIELD: u8 = 3 << 3 | 2;
 
-/// The same before the time, before the name and the value of an entry, and before a floating point number in it.
+/// Keys of the time, of the name and the value of a map entry, and of a float in that value.
 const TIME: u8 = 4 << 3 | 1;
 const NAME: u8 = 1 << 3 | 2;
 const VALUE: u8 = 2 << 3 | 2;
 const DOUBLE: u8 = 1 << 3 | 1;
 
-/// Where values go.
 struct Values<'i> {
     row: Row<'i>,
     count: usize,
-    /// Numbers that are none.
+    /// Values that are NaN or infinite.
     left_out: usize,
 }
 
-/// Takes in a point. Most programs write its fields in the order of their numbers; those of others are
-/// put in `ordered` first.
+/// Adds a point. Most encoders write fields in the order of their numbers; other points are first reordered into
+/// `ordered`.
 pub fn read(
-    into: &mut Intake<'_>,
-    known: &Known,
+    into: &mut RowBuilder<'_>,
+    known: &HeadCache,
     ordered: &mut Vec<u8>,
     message: &[u8],
 ) -> Result<(), Wrong> {
@@ -47,7 +46,9 @@ pub fn read(
     let form = into.form(&message[..wire.at], || {
         measurement(name).map_err(|why| wrong = Some(why)).ok().map(Cow::Borrowed)
     });
-    let Some(form) = form else { return Err(wrong.unwrap_or_else(|| Wrong::kind("measurement"))) };
+    let Some(form) = form else {
+        return Err(wrong.unwrap_or_else(|| Wrong::kind("measurement")));
+    };
     let is_head = |at: usize| matches!(message.get(at), Some(&(MEASUREMENT | TAG)));
     let (expected, tags) = match into.expect(known, form, &message[wire.at..]) {
         Some((series, len)) if !is_head(wire.at + len) => {
@@ -98,8 +99,8 @@ pub fn read(
 
 /// The series of these tags.
 pub fn series(
-    into: &mut Intake<'_>,
-    known: &Known,
+    into: &mut RowBuilder<'_>,
+    known: &HeadCache,
     form: usize,
     entries: &[u8],
 ) -> Result<u32, Wrong> {
@@ -108,7 +109,7 @@ pub fn series(
     {
         return Ok(series);
     }
-    // Programs in Go write maps in another order each time.
+    // Go encodes maps in a different order each time.
     let ordered = in_order(entries).filter(|ordered| ordered != entries);
     if let Some(series) = ordered.as_ref().and_then(|tags| into.find(known, form, tags)) {
         return Ok(series);
@@ -125,7 +126,7 @@ pub fn series(
     Ok(series)
 }
 
-/// The same tags in the order of their names. `None` if a name comes twice, or is written in an odd way.
+/// The same tags sorted by name. `None` if a name is duplicated or encoded unusually.
 fn in_order(entries: &[u8]) -> Option<Vec<u8>> {
     let (mut tags, mut wire) = (Vec::with_capacity(16), Wire::new(entries));
     while wire.at < entries.len() {
@@ -144,7 +145,7 @@ fn in_order(entries: &[u8]) -> Option<Vec<u8>> {
     is_once.then(|| tags.iter().flat_map(|(_, tag)| *tag).copied().collect())
 }
 
-/// The name that an entry of a map begins with, with its length, if that is short.
+/// The name that a map entry begins with, including its length, if that is short.
 #[inline]
 fn name(entry: &[u8]) -> Option<&[u8]> {
     match entry {
@@ -153,12 +154,12 @@ fn name(entry: &[u8]) -> Option<&[u8]> {
     }
 }
 
-/// Reads fields and time, which comes back. `None` if measurement or tags are among them.
+/// Reads the fields, and returns the time. `None` if measurement or tags are among them.
 #[inline]
 fn rest(values: &mut Values<'_>, mut wire: Wire<'_>) -> Result<Option<Option<i64>>, Wrong> {
     let mut time = None;
     loop {
-        // Most often they are short, and stand in this order.
+        // Usually they are short, and in this order.
         while let Some([FIELD, len @ ..0x80]) = wire.bytes[wire.at..].first_chunk() {
             let start = wire.at + 2;
             let end = start + usize::from(*len);
@@ -185,7 +186,7 @@ fn rest(values: &mut Values<'_>, mut wire: Wire<'_>) -> Result<Option<Option<i64
 }
 
 impl Values<'_> {
-    /// Takes in an entry of the map of fields.
+    /// Adds an entry of the map of fields.
     #[inline]
     fn take(&mut self, entry: &[u8]) -> Result<(), Wrong> {
         let mut wire = Wire::new(entry);
@@ -194,7 +195,7 @@ impl Values<'_> {
             row.find(name).map(|place| (place, name.len()))
         };
         if let Some((place, len)) = self.row.expect(entry).or_else(|| find(&mut self.row)) {
-            // Its name is known, and the value most often the only thing behind it.
+            // Its name is predicted, and usually only the value follows.
             if let [VALUE, 9, DOUBLE, value @ ..] = &entry[len..]
                 && let Ok(value) = <[u8; 8]>::try_from(value)
                 && self.row.is_new(place)
@@ -225,7 +226,7 @@ impl Values<'_> {
                 _ => {}
             }
         }
-        // As the quick way meets it.
+        // The written form that the fast path compares.
         let mut written = Vec::new();
         put_bytes(&mut written, 1, name);
         let mut wrong = None;
@@ -241,7 +242,7 @@ impl Values<'_> {
         }
     }
 
-    /// Gives a field its value, in place of one that it may have.
+    /// Sets a field, replacing an earlier value.
     #[inline]
     fn put(&mut self, place: usize, message: &[u8]) -> Result<(), Wrong> {
         let mut value = None;
@@ -281,8 +282,8 @@ impl Values<'_> {
 /// Reads a point again with its measurement and tags at the beginning.
 #[cold]
 fn sort(
-    into: &mut Intake<'_>,
-    known: &Known,
+    into: &mut RowBuilder<'_>,
+    known: &HeadCache,
     ordered: &mut Vec<u8>,
     message: &[u8],
 ) -> Result<(), Wrong> {

@@ -1,4 +1,4 @@
-//! Many rows with the same tags, column by column.
+//! Decodes a `Series`: many rows with the same tags, column by column.
 
 use std::borrow::Cow;
 
@@ -6,10 +6,10 @@ use tidewire_table::{Kind, Value};
 
 use super::wire::{Value as Plain, Wire, put_bytes, put_varint};
 use super::{Wrong, finite, measurement, point, text};
-use crate::heads::Known;
-use crate::intake::{Intake, MOST_CELLS, check};
+use crate::heads::HeadCache;
+use crate::row_builder::{MAX_BATCH_CELLS, RowBuilder, check};
 
-/// Numbers one behind the other, packed together or not.
+/// Encoded numbers, from packed or unpacked repeated fields.
 type Numbers<'b> = Cow<'b, [u8]>;
 
 #[derive(Debug, Default)]
@@ -22,18 +22,22 @@ struct Column<'b> {
     rows: Numbers<'b>,
 }
 
-/// Values on their way into rows.
+/// Iterates over a column's values.
 struct Source<'b> {
     kind: Kind,
     numbers: Wire<'b>,
     texts: std::slice::Iter<'b, &'b str>,
-    /// The next row that has a value, and those behind it.
+    /// The next row that has a value, and the rows after it.
     next: u64,
     rows: Option<Wire<'b>>,
 }
 
-/// Takes in all rows of a series. An error comes with how many there are.
-pub fn read(into: &mut Intake<'_>, known: &Known, message: &[u8]) -> Result<(), (Wrong, u64)> {
+/// Adds all rows of a series. An error includes their number.
+pub fn read(
+    into: &mut RowBuilder<'_>,
+    known: &HeadCache,
+    message: &[u8],
+) -> Result<(), (Wrong, u64)> {
     let (mut name, mut tags) = (&b""[..], Vec::new());
     let (mut times, mut columns) = (Numbers::default(), Vec::new());
     let mut parts = || {
@@ -59,8 +63,8 @@ pub fn read(into: &mut Intake<'_>, known: &Known, message: &[u8]) -> Result<(), 
 }
 
 fn put(
-    into: &mut Intake<'_>,
-    known: &Known,
+    into: &mut RowBuilder<'_>,
+    known: &HeadCache,
     name: &[u8],
     tags: &[u8],
     times: &[u8],
@@ -75,7 +79,7 @@ fn put(
     if sources.is_empty() && rows > 0 {
         return Err(Wrong::new("columns", "expected at least one column with values"));
     }
-    if sources.len() as i64 * rows as i64 > MOST_CELLS {
+    if sources.len() as i64 * rows as i64 > MAX_BATCH_CELLS {
         return Err(Wrong::new(
             "",
             "there are too many rows and columns to be stored together: send less at once",
@@ -96,7 +100,7 @@ fn put(
         let field = row.field(&written, || Some(Cow::Borrowed(column.name)));
         let field = field.ok_or_else(|| Wrong::kind("columns"))?;
         if !row.is_new(field) {
-            return Err(Wrong::new(format!("columns.{}", column.name), "this name comes twice"));
+            return Err(Wrong::new(format!("columns.{}", column.name), "this name occurs twice"));
         }
         places.push(field);
     }
@@ -128,7 +132,7 @@ fn put(
     into.report.left_out += empty;
     if old > 0 {
         into.report.refused += old - 1;
-        into.report.mistake(|| Wrong::old().into());
+        into.report.point_error(|| Wrong::old().into());
     }
     Ok(())
 }
@@ -208,7 +212,7 @@ impl<'b> Column<'b> {
 }
 
 impl Source<'_> {
-    /// The value of a row. They are asked for one after the other.
+    /// The value of a row. Rows must be requested in order.
     #[inline]
     fn value(&mut self, row: u64) -> Option<Value<'_>> {
         if let Some(rows) = &mut self.rows {
@@ -231,7 +235,7 @@ impl Source<'_> {
     }
 }
 
-/// Adds numbers of eight bytes.
+/// Appends fixed64 values.
 fn add_fixed<'b>(to: &mut Numbers<'b>, value: Plain<'b>, member: &str) -> Result<(), Wrong> {
     match value {
         Plain::Fixed64(number) => to.to_mut().extend_from_slice(&number.to_le_bytes()),
@@ -241,7 +245,7 @@ fn add_fixed<'b>(to: &mut Numbers<'b>, value: Plain<'b>, member: &str) -> Result
     Ok(())
 }
 
-/// Adds numbers in groups of seven bits.
+/// Appends varints.
 fn add_varints<'b>(to: &mut Numbers<'b>, value: Plain<'b>, member: &str) -> Result<(), Wrong> {
     match value {
         Plain::Varint(number) => put_varint(to.to_mut(), number),
@@ -265,7 +269,7 @@ fn join<'b>(to: &mut Numbers<'b>, packed: &'b [u8]) {
     }
 }
 
-/// How many numbers in groups of seven bits these are.
+/// Counts varints.
 fn count(numbers: &[u8]) -> usize {
     numbers.iter().filter(|byte| **byte < 0x80).count()
 }

@@ -1,12 +1,10 @@
-//! Messages of Protocol Buffers as bytes: numbered fields, one behind the other.
+//! The Protocol Buffers wire format.
 
 use std::fmt;
 
-/// Messages are no longer than that.
-const LONGEST: u64 = i32::MAX as u64;
+const MAX_MESSAGE_BYTES: u64 = i32::MAX as u64;
 
-/// Groups in groups that are followed.
-const DEEPEST: usize = 100;
+const MAX_GROUP_DEPTH: usize = 100;
 
 /// The fields of a message.
 #[derive(Clone, Copy, Debug)]
@@ -15,32 +13,32 @@ pub struct Wire<'b> {
     pub at: usize,
 }
 
-/// What a field holds, as far as the bytes tell.
+/// A field's value, by wire type.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Value<'b> {
     Varint(u64),
     Fixed64(u64),
     Fixed32(u32),
-    /// A text, a message, or numbers packed together.
+    /// A string, a message, or packed numbers.
     Bytes(&'b [u8]),
-    /// An old way to write messages, which nobody reads.
+    /// A deprecated group, which is skipped.
     Group,
 }
 
-/// Why bytes are no message.
+/// Why bytes are not a valid message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Broken {
-    /// The message must have so many bytes.
+    /// The message needs at least this many bytes.
     Short(usize),
-    /// No field begins like this.
-    Wrong,
+    /// An invalid key.
+    Invalid,
 }
 
 impl fmt::Display for Broken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Short(_) => "the message ends in the middle of a field",
-            Self::Wrong => "this is no message of Protocol Buffers",
+            Self::Invalid => "this is not a Protocol Buffers message",
         })
     }
 }
@@ -58,19 +56,18 @@ impl<'b> Wire<'b> {
         }
         let key = self.varint()?;
         let field = u32::try_from(key >> 3).ok().filter(|field| (1..1 << 29).contains(field));
-        let field = field.ok_or(Broken::Wrong)?;
+        let field = field.ok_or(Broken::Invalid)?;
         let value = match key & 7 {
             0 => Value::Varint(self.varint()?),
             1 => Value::Fixed64(u64::from_le_bytes(self.fixed()?)),
             2 => Value::Bytes(self.delimited()?),
             5 => Value::Fixed32(u32::from_le_bytes(self.fixed()?)),
             3 => self.group(field).map(|()| Value::Group)?,
-            _ => return Err(Broken::Wrong),
+            _ => return Err(Broken::Invalid),
         };
         Ok(Some((field, value)))
     }
 
-    /// A number of up to 64 bits in groups of seven.
     #[inline]
     pub fn varint(&mut self) -> Result<u64, Broken> {
         let Some(first) = self.bytes.get(self.at) else { return Err(Broken::Short(self.at + 1)) };
@@ -91,7 +88,7 @@ impl<'b> Wire<'b> {
             }
         }
         let is_short = self.bytes.len() - self.at < 10;
-        Err(if is_short { Broken::Short(self.bytes.len() + 1) } else { Broken::Wrong })
+        Err(if is_short { Broken::Short(self.bytes.len() + 1) } else { Broken::Invalid })
     }
 
     #[inline]
@@ -101,12 +98,12 @@ impl<'b> Wire<'b> {
         Ok(*bytes)
     }
 
-    /// Bytes behind their length.
+    /// A length-delimited value.
     #[inline]
     pub fn delimited(&mut self) -> Result<&'b [u8], Broken> {
         let len = self.varint()?;
-        if len > LONGEST {
-            return Err(Broken::Wrong);
+        if len > MAX_MESSAGE_BYTES {
+            return Err(Broken::Invalid);
         }
         let end = self.at + len as usize;
         let bytes = self.bytes.get(self.at..end).ok_or(Broken::Short(end))?;
@@ -114,27 +111,26 @@ impl<'b> Wire<'b> {
         Ok(bytes)
     }
 
-    /// Passes over the fields of a group up to its end.
+    /// Skips the fields of a group.
     fn group(&mut self, field: u32) -> Result<(), Broken> {
         let mut open = vec![field];
         while let Some(last) = open.last() {
             let key = self.varint()?;
-            let field = u32::try_from(key >> 3).map_err(|_| Broken::Wrong)?;
+            let field = u32::try_from(key >> 3).map_err(|_| Broken::Invalid)?;
             match key & 7 {
                 0 => drop(self.varint()?),
                 1 => drop(self.fixed::<8>()?),
                 2 => drop(self.delimited()?),
                 5 => drop(self.fixed::<4>()?),
-                3 if open.len() < DEEPEST => open.push(field),
+                3 if open.len() < MAX_GROUP_DEPTH => open.push(field),
                 4 if field == *last => drop(open.pop()),
-                _ => return Err(Broken::Wrong),
+                _ => return Err(Broken::Invalid),
             }
         }
         Ok(())
     }
 }
 
-/// Writes a number in groups of seven bits.
 pub fn put_varint(out: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
@@ -143,7 +139,7 @@ pub fn put_varint(out: &mut Vec<u8>, mut number: u64) {
     out.push(number as u8);
 }
 
-/// Writes a field that is a text or a message.
+/// Writes a length-delimited field.
 pub fn put_bytes(out: &mut Vec<u8>, field: u32, bytes: &[u8]) {
     put_varint(out, u64::from(field << 3 | 2));
     put_varint(out, bytes.len() as u64);
@@ -169,7 +165,7 @@ mod tests {
         let most = [[0x08].as_slice(), &[0xff; 9], &[0x01]].concat();
         assert_eq!(all(&most), Ok(vec![(1, Value::Varint(u64::MAX))]));
         assert_eq!(all(&[0x0d, 1, 0, 0, 0]), Ok(vec![(1, Value::Fixed32(1))]));
-        // A group with a group and a text in it.
+        // A group that contains a group and a string.
         let group = [0x0b, 0x13, 0x08, 0x05, 0x14, 0x1a, 0x01, b'x', 0x0c, 0x10, 0x07];
         assert_eq!(all(&group), Ok(vec![(1, Value::Group), (2, Value::Varint(7))]));
     }
@@ -181,8 +177,8 @@ mod tests {
         assert_eq!(all(&[0x08, 0x80]), Err(Broken::Short(3)));
         assert_eq!(all(&[0x09, 0]), Err(Broken::Short(9)));
         for wrong in [&[0x00, 0x00][..], &[0x0f], &[0x0c], &[0x0b, 0x14], &[0xff; 11]] {
-            assert_eq!(all(wrong), Err(Broken::Wrong), "{wrong:x?}");
+            assert_eq!(all(wrong), Err(Broken::Invalid), "{wrong:x?}");
         }
-        assert_eq!(all(b"\x12\xff\xff\xff\xff\xff\x01"), Err(Broken::Wrong));
+        assert_eq!(all(b"\x12\xff\xff\xff\xff\xff\x01"), Err(Broken::Invalid));
     }
 }

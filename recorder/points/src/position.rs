@@ -1,22 +1,22 @@
-//! Texts that come in pieces: where they have been read to, and when it is worth reading on.
+//! Helpers for text that arrives in chunks: the current position, and when to retry an incomplete point.
 
-/// A place in a text.
+/// A position in a text.
 #[derive(Clone, Copy, Debug)]
-pub struct Place {
+pub struct Position {
     /// From 1.
     pub line: u64,
     /// In characters, from 1.
     pub column: u64,
 }
 
-impl Default for Place {
+impl Default for Position {
     fn default() -> Self {
         Self { line: 1, column: 1 }
     }
 }
 
-impl Place {
-    /// The place behind a text that begins here.
+impl Position {
+    /// The position after a text that begins here.
     pub fn behind(self, text: &[u8]) -> Self {
         let (before, last) = match memchr::memrchr(b'\n', text) {
             Some(feed) => text.split_at(feed + 1),
@@ -30,34 +30,34 @@ impl Place {
     }
 }
 
-/// How many characters a text has: bytes that go on with one do not count.
+/// Counts characters: UTF-8 continuation bytes are skipped.
 fn characters(text: &[u8]) -> u64 {
-    // So few at once that a byte can count them, which is what makes this quick.
+    // In runs short enough for a byte to count them, which vectorises well.
     let count = |few: &[u8]| few.iter().map(|byte| u8::from(*byte as i8 >= -0x40)).sum::<u8>();
     text.chunks(192).map(|few| u64::from(count(few))).sum()
 }
 
-/// What waits for its end comes again with each piece, and is read again from its beginning. So that
-/// this takes work in proportion to the text, it does not happen each time.
+/// An incomplete point is passed again with each chunk, and parsed from its start. Retries are rationed so that the
+/// total work stays linear.
 #[derive(Debug, Default)]
-pub struct Waiting {
+pub struct RetryBudget {
     bytes: usize,
-    /// Bytes that were read in vain.
-    looked: usize,
+    /// Bytes that were parsed in vain.
+    scanned: usize,
 }
 
-impl Waiting {
-    /// Whether to read `bytes`, which begin with those that wait. `end` is what those lack, at least.
-    pub fn is_worth_it(&self, bytes: &[u8], end: u8, last: bool) -> bool {
+impl RetryBudget {
+    /// Whether to parse `bytes`, which begin with the incomplete point. `end` is a byte that it needs at least.
+    pub fn should_retry(&self, bytes: &[u8], end: u8, last: bool) -> bool {
         let new = bytes.get(self.bytes..).unwrap_or(bytes);
         self.bytes == 0
             || last
-            || self.looked <= 8 * bytes.len() && memchr::memchr(end, new).is_some()
+            || self.scanned <= 8 * bytes.len() && memchr::memchr(end, new).is_some()
     }
 
-    /// So many bytes wait, and were read in vain.
+    /// Records a failed attempt on this many bytes.
     pub fn wait(&mut self, bytes: usize) {
-        *self = Self { bytes, looked: self.looked + bytes };
+        *self = Self { bytes, scanned: self.scanned + bytes };
     }
 
     pub fn forget(&mut self) {
@@ -71,7 +71,7 @@ mod tests {
 
     #[test]
     fn places_are_counted_in_lines_and_characters() {
-        let place = Place::default().behind("a\r\nbé\n東京".as_bytes());
+        let place = Position::default().behind("a\r\nbé\n東京".as_bytes());
         assert_eq!((place.line, place.column), (3, 3));
         let place = place.behind(b"xy");
         assert_eq!((place.line, place.column), (3, 5));
@@ -79,14 +79,14 @@ mod tests {
 
     #[test]
     fn long_waits_cost_little() {
-        let (mut waiting, mut looked) = (Waiting::default(), 0);
+        let (mut waiting, mut scanned) = (RetryBudget::default(), 0);
         let text = "}".repeat(100_000);
         for end in 1..text.len() {
-            if waiting.is_worth_it(&text.as_bytes()[..end], b'}', false) {
+            if waiting.should_retry(&text.as_bytes()[..end], b'}', false) {
                 waiting.wait(end);
-                looked += end;
+                scanned += end;
             }
         }
-        assert!(looked < 10 * text.len(), "{looked}");
+        assert!(scanned < 10 * text.len(), "{scanned}");
     }
 }

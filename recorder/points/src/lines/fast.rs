@@ -1,25 +1,30 @@
-//! The quick way: lines that look like those before them, straight from bytes into columns.
+//! The fast path: lines that look like earlier ones, straight from bytes into columns.
 
 use tidewire_table::{Kind, Rows, Value};
 
 use super::Lines;
-use super::careful::MAX_COLUMNS;
-use super::form::Form;
 use super::head::{self, Head};
-use crate::heads::{Known, New};
+use super::shape::Shape;
+use super::slow::MAX_COLUMNS;
+use crate::heads::{HeadCache, NewHead};
 use crate::number;
 
 /// The series of a line.
 enum Series<'l> {
-    Known(u32),
-    /// Nobody has asked for it yet.
-    New(Head<'l>),
+    HeadCache(u32),
+    /// Not resolved yet.
+    Unknown(Head<'l>),
 }
 
 impl Lines<'_> {
-    /// Reads a line that begins at `start` and returns where the next one does. `None` if anything
-    /// about it is unusual: then nothing of it was taken.
-    pub(super) fn quick(&mut self, known: &Known, bytes: &[u8], start: usize) -> Option<usize> {
+    /// Reads the line that begins at `start` and returns the offset of the next. `None` if it needs the slow path;
+    /// nothing is added then.
+    pub(super) fn fast_line(
+        &mut self,
+        known: &HeadCache,
+        bytes: &[u8],
+        start: usize,
+    ) -> Option<usize> {
         self.begun.clear();
         self.run = 0..0;
         let line = &bytes[start..];
@@ -36,12 +41,12 @@ impl Lines<'_> {
                 if self.latest.0 != head.table {
                     self.latest = (head.table, *self.tables.get(&head.table)?);
                 }
-                (head.len(), head.tags, Series::Known(head.series))
+                (head.len(), head.tags, Series::HeadCache(head.series))
             }
             Err(text) => {
                 let head = Head::read(text)?;
                 self.latest = *self.names.get(head.measurement)?;
-                (text.len(), head.tags.len() as u32, Series::New(head))
+                (text.len(), head.tags.len() as u32, Series::Unknown(head))
             }
         };
         let form = &mut self.forms[self.latest.1];
@@ -85,26 +90,26 @@ impl Lines<'_> {
             return None;
         }
         let series = match series {
-            Series::Known(series) => series,
-            Series::New(head) => {
+            Series::HeadCache(series) => series,
+            Series::Unknown(head) => {
                 if !rows.table().takes(head.tags.iter().map(|(name, _)| *name)) {
                     return None;
                 }
                 let series = rows.series(head.tags.iter().copied());
                 let text = start..start + len;
-                self.new.push(New { text, table: self.latest.0, series, tags });
+                self.new.push(NewHead { text, table: self.latest.0, series, tags });
                 series
             }
         };
         rows.end(series, time);
         form.rows += 1;
-        self.room -= form.fields.len() as i64;
+        self.cells_left -= form.fields.len() as i64;
         Some(next)
     }
 }
 
-impl Form {
-    /// The place of the field that begins at `at`: most often the one that followed last time.
+impl Shape {
+    /// The index of the field that begins at `at`: usually the predicted one.
     #[inline]
     fn field(&self, bytes: &[u8], at: usize, expected: usize) -> Option<usize> {
         let rest = bytes.get(at..)?;
@@ -127,7 +132,7 @@ impl Form {
     }
 }
 
-/// Reads a value of a kind into a column, and returns the place behind it and the byte there.
+/// Reads a value of a type into a column, and returns the offset after it and the byte there.
 #[inline]
 fn value(
     bytes: &[u8],

@@ -1,36 +1,35 @@
-//! The careful way: the parser that knows all rules and tells where a line is wrong. Everything
-//! that is used of it stands here.
+//! The slow path: the complete parser, which also locates errors. This module is the only user of `tidewire_line`'s
+//! parser.
 
 pub use tidewire_line::{FieldValue, Line, MAX_COLUMNS};
 use tidewire_line::{Found, Search, parse};
 
-/// A line without its end, and what it says, or what is wrong with it.
+/// A line without its terminator, and its parse result.
 pub type Read<'b> = (&'b [u8], Result<Option<Line<'b>>, String>);
 
-/// Reads lines one by one. The beginning of a line waits for its end, and comes again with what
-/// follows it: what was looked at already is passed over then. So a text takes work in proportion to
-/// its length, whatever stands in it and however it is cut.
+/// Reads lines one by one. An incomplete line is passed again with the bytes that follow, and what was already scanned
+/// is skipped. So the work is linear in the length of the text, whatever its content and its chunk boundaries.
 #[derive(Debug, Default)]
-pub struct Careful {
-    /// Bytes that wait.
+pub struct SlowParser {
+    /// The length of the incomplete line.
     waiting: usize,
-    /// The first line feed among them, which a string may hold.
+    /// Its first line feed, which may be inside a string.
     feed: Option<usize>,
-    /// How far the end was looked for behind it.
+    /// How far the end was searched for after that.
     search: Search,
-    /// How many bytes were looked at: one counts each time.
-    pub looked: usize,
+    /// Bytes scanned so far, counting repeats.
+    pub scanned: usize,
 }
 
-impl Careful {
-    /// Whether more lines may be whole than before. `bytes` begin with those that wait.
-    pub fn is_worth_it(&mut self, bytes: &[u8], last: bool) -> bool {
+impl SlowParser {
+    /// Whether another line may be complete now. `bytes` begin with the incomplete line.
+    pub fn should_retry(&mut self, bytes: &[u8], last: bool) -> bool {
         if self.waiting > bytes.len() {
             self.forget();
         }
         let new = &bytes[self.waiting..];
         let is_worth_it = last || self.waiting == 0 || {
-            self.looked += new.len();
+            self.scanned += new.len();
             memchr::memchr(b'\n', new).is_some()
         };
         self.waiting = if is_worth_it { 0 } else { bytes.len() };
@@ -42,7 +41,7 @@ impl Careful {
         self.feed.is_some()
     }
 
-    /// Reads the line which `bytes` begin with; `None` if its end is still to come.
+    /// Reads the line that `bytes` begin with; `None` if it is incomplete.
     pub fn read<'b>(&mut self, bytes: &'b [u8], last: bool) -> Option<Read<'b>> {
         let mut first = None;
         let feed = match self.feed {
@@ -67,7 +66,7 @@ impl Careful {
         // There may be line feeds in a string.
         let before = self.search.looked();
         let found = self.search.line(bytes, usize::MAX, last);
-        self.looked += self.search.looked() - before;
+        self.scanned += self.search.looked() - before;
         let end = match found {
             Found::Whole(end) => end,
             Found::Open | Found::Long if last => bytes.len(),
@@ -83,7 +82,7 @@ impl Careful {
     }
 
     fn parse<'b>(&mut self, line: &'b [u8]) -> Result<Option<Line<'b>>, String> {
-        self.looked += 2 * line.len();
+        self.scanned += 2 * line.len();
         let text = std::str::from_utf8(line).map_err(|error| {
             let before = String::from_utf8_lossy(&line[..error.valid_up_to()]);
             format!("column {}: expected UTF-8", before.chars().count() + 1)

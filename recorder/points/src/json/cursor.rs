@@ -1,5 +1,5 @@
-//! A place in a text of JSON, and what stands there. It is looked at only as far as it must be: `None`
-//! says that the text ends, or is no JSON, or nothing that a point needs.
+//! A cursor in JSON text that validates no more than it must. `None` means that the text ends, is malformed, or has
+//! something that no point needs.
 
 use std::borrow::Cow;
 
@@ -10,7 +10,7 @@ pub struct Text<'t> {
 }
 
 impl<'t> Text<'t> {
-    /// Passes over white space and returns the byte behind it.
+    /// Skips white space and returns the next byte.
     #[inline(always)]
     pub fn peek(&mut self) -> Option<u8> {
         match *self.bytes.get(self.at)? {
@@ -28,25 +28,24 @@ impl<'t> Text<'t> {
         }
     }
 
-    /// Passes over a byte, which must be the next one behind white space.
+    /// Consumes a byte, which must be the next one after white space.
     #[inline(always)]
     pub fn eat(&mut self, byte: u8) -> Option<()> {
         (self.peek()? == byte).then(|| self.at += 1)
     }
 
-    /// Passes over a word, which must come next.
+    /// Consumes a word, which must come next.
     #[inline(always)]
     pub fn eat_word<const N: usize>(&mut self, word: &[u8; N]) -> Option<()> {
         (self.rest().first_chunk() == Some(word)).then(|| self.at += N)
     }
 
-    /// What is left.
     #[inline(always)]
     pub fn rest(&self) -> &'t [u8] {
         &self.bytes[self.at..]
     }
 
-    /// Passes over a string and returns it as it is written, with its quotes.
+    /// Consumes a string and returns it as it is written, with its quotes.
     #[inline]
     pub fn string(&mut self) -> Option<&'t [u8]> {
         let start = self.at;
@@ -66,7 +65,7 @@ impl<'t> Text<'t> {
         Some(&self.bytes[start..=end])
     }
 
-    /// Passes over a word or a number.
+    /// Skips a word or a number.
     fn word(&mut self) -> Option<()> {
         let is_end = |byte: &u8| matches!(byte, b',' | b'}' | b']' | b':' | ..=b' ');
         let len = self.rest().iter().position(is_end).filter(|len| *len > 0)?;
@@ -74,7 +73,7 @@ impl<'t> Text<'t> {
         Some(())
     }
 
-    /// Passes over any value and returns it as it is written. It may still be no JSON.
+    /// Skips any value and returns it as it is written. It may still be malformed.
     pub fn skip(&mut self) -> Option<&'t [u8]> {
         self.peek()?;
         let (start, mut depth) = (self.at, 0);
@@ -92,8 +91,7 @@ impl<'t> Text<'t> {
         }
     }
 
-    /// Passes over the members of an object until `find` has found something; it gets their names and
-    /// the text at their values.
+    /// Visits the members of an object, with a cursor at each value, until `find` returns something.
     pub fn members<T>(mut self, mut find: impl FnMut(&'t [u8], Self) -> Option<T>) -> Option<T> {
         self.eat(b'{')?;
         loop {
@@ -110,7 +108,7 @@ impl<'t> Text<'t> {
     }
 }
 
-/// What a string means that is written so, quotes included.
+/// Unescapes a string that includes its quotes.
 #[inline]
 pub fn plain(written: &[u8]) -> Option<Cow<'_, str>> {
     let inner = &written[1..written.len() - 1];

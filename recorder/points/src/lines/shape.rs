@@ -1,4 +1,4 @@
-//! What the lines of one measurement look like.
+//! The fields that the lines of one measurement have.
 
 use hashbrown::HashMap;
 use tidewire_table::Kind;
@@ -7,11 +7,10 @@ use crate::name::Name;
 
 /// The fields of one table in a batch, in the order in which lines had them.
 #[derive(Debug)]
-pub struct Form {
-    /// The place of its rows in the batch.
+pub struct Shape {
+    /// The index of its rows in the batch.
     pub place: usize,
     pub fields: Vec<Field>,
-    /// How many rows there are.
     pub rows: i64,
     names: HashMap<Box<[u8]>, usize>,
 }
@@ -19,24 +18,24 @@ pub struct Form {
 #[derive(Debug)]
 pub struct Field {
     pub name: Name,
-    /// The place of its column in the rows.
+    /// The index of its column in the rows.
     pub column: usize,
     pub kind: Kind,
     /// The last line that had it.
     pub line: u64,
 }
 
-impl Form {
+impl Shape {
     pub fn new(place: usize) -> Self {
         Self { place, fields: Vec::new(), rows: 0, names: HashMap::new() }
     }
 
-    /// The place of a field by its name as it is written, with the `=`.
+    /// The index of a field by its written name, including the `=`.
     pub fn find(&self, name: &[u8]) -> Option<usize> {
         self.names.get(name).copied()
     }
 
-    /// Lines have this field from now on. A column of the same name and another kind stays.
+    /// Adds a field. A column of the same name and another type stays.
     pub fn add(&mut self, name: Box<[u8]>, column: usize, kind: Kind) {
         let next = self.fields.len();
         if let Some(known) = self.names.insert(name.clone(), next)

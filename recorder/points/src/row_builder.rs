@@ -1,78 +1,76 @@
-//! Where points of all formats but lines become rows.
+//! Builds rows from the points of all formats except line protocol.
 //!
-//! A format says how names are written, this knows which measurement, field and series they stand for.
-//! Points that look like those before them cost no search and no allocation.
+//! A format's parser supplies names as they are written; this module resolves them to tables, columns and series. A
+//! point that looks like the previous ones costs no lookup and no allocation.
 
 use std::borrow::Cow;
 
 use hashbrown::HashMap;
 use tidewire_table::{Batch, Kind, Rows, TIME, Value};
 
-use crate::clock::Clock;
-use crate::heads::{Known, New, Writing};
+use crate::heads::{HeadCache, NewHead, WireFormat};
 use crate::name::Name;
 use crate::number::Literal;
+use crate::timestamp::Clock;
 use crate::{Heads, Report, Target};
 
-/// Cells that a batch may have: rows of a table times its columns, whether they have values or not.
-pub const MOST_CELLS: i64 = 8 << 20;
+/// Rows of a table times its columns, including nulls.
+pub const MAX_BATCH_CELLS: i64 = 8 << 20;
 
-/// New heads that are remembered together.
-const NEW: usize = 256;
+const NEW_HEADS_PER_FLUSH: usize = 256;
 
-/// Whole numbers up to this one are floating point numbers, too.
-pub const EXACT: u64 = 1 << 53;
+/// Integers up to this one are exactly representable as floats.
+pub const MAX_EXACT_INTEGER: u64 = 1 << 53;
 
 /// No column.
 const NONE: usize = usize::MAX;
 
 #[derive(Debug)]
-pub struct Intake<'a> {
+pub struct RowBuilder<'a> {
     pub heads: &'a Heads,
     pub target: Target<'a>,
-    /// The number of the way of writing, database and policy in the heads.
+    /// The namespace in the series cache.
     space: u32,
     pub batch: Batch,
-    forms: Vec<Form>,
-    /// The places of forms by their measurement as it is written.
+    forms: Vec<Shape>,
+    /// Indices into `forms`, by the measurement as it is written.
     names: HashMap<Box<[u8]>, usize>,
-    /// The form of the point before.
+    /// The shape of the previous point.
     pub latest: Option<usize>,
-    /// The place in the heads of the point before.
+    /// The cache index of the previous point's head.
     head: usize,
-    /// Heads that were not known, and their text.
-    new: Vec<New>,
-    /// The same heads with their tags in order, if they had another one.
-    ordered: Vec<New>,
+    /// Heads that are not cached yet; their bytes are in `text`.
+    new: Vec<NewHead>,
+    /// The same heads with their tags sorted, if they were not.
+    ordered: Vec<NewHead>,
     text: Vec<u8>,
-    /// The head that is looked for.
+    /// Scratch space for the head that is looked up.
     key: Vec<u8>,
-    /// Columns that the point has given values to.
+    /// Columns that the current point has set.
     given: Vec<usize>,
-    /// Values for columns that are still to be made, if the point is taken in.
-    waiting: Vec<(usize, Owned)>,
+    /// Values for columns that are created only if the point is accepted.
+    waiting: Vec<(usize, OwnedValue)>,
     /// The number of the point, from 1.
     point: u64,
-    /// The place of the field that comes next if the point is like the one before.
+    /// The predicted index of the next field.
     next: usize,
-    /// Cells that the batch still takes.
-    room: i64,
+    cells_left: i64,
     pub clock: Clock,
     pub report: Report,
 }
 
-/// What the points of one measurement look like.
+/// The fields that the points of one measurement have.
 #[derive(Debug)]
-struct Form {
+struct Shape {
     measurement: Box<[u8]>,
-    /// The place of its rows in the batch.
+    /// The index of its rows in the batch.
     place: usize,
-    /// The table's number.
+    /// The table's ID.
     table: u32,
     /// The series without tags.
     bare: Option<u32>,
     fields: Vec<Field>,
-    /// The places of fields as they are written, and behind a NUL by their name.
+    /// Indices of fields by their written form, and, prefixed with NUL, by their name.
     names: HashMap<Box<[u8]>, usize>,
     rows: i64,
     columns: i64,
@@ -82,9 +80,9 @@ struct Form {
 struct Field {
     written: Name,
     name: Box<str>,
-    /// What the field held first of all.
+    /// The field's first type.
     first: Option<Kind>,
-    /// The places of its columns in the rows, by kind.
+    /// The indices of its columns, by type.
     columns: [usize; 5],
     /// The last point that had it.
     point: u64,
@@ -92,35 +90,40 @@ struct Field {
 
 /// A value that waits for its column.
 #[derive(Debug)]
-enum Owned {
+enum OwnedValue {
     Text(String),
     Other(Value<'static>),
 }
 
-/// Why a name is none.
+/// Why a name is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NoName {
-    /// It is empty or has a NUL.
+pub enum NameError {
+    /// It is empty or contains NUL.
     Empty,
-    /// It is that of the time.
+    /// It is `time`.
     Time,
 }
 
 /// Whether a tag or a field may have this name.
-pub fn check(name: &str) -> Result<(), NoName> {
+pub fn check(name: &str) -> Result<(), NameError> {
     match name {
-        TIME => Err(NoName::Time),
-        name if name.is_empty() || name.contains('\0') => Err(NoName::Empty),
+        TIME => Err(NameError::Time),
+        name if name.is_empty() || name.contains('\0') => Err(NameError::Empty),
         _ => Ok(()),
     }
 }
 
-impl<'a> Intake<'a> {
-    pub fn new(heads: &'a Heads, writing: Writing, batch: Batch, target: Target<'a>) -> Self {
+impl<'a> RowBuilder<'a> {
+    pub fn new(
+        heads: &'a Heads,
+        wire_format: WireFormat,
+        batch: Batch,
+        target: Target<'a>,
+    ) -> Self {
         Self {
             heads,
             target,
-            space: heads.space(writing, target.database, target.policy),
+            space: heads.space(wire_format, target.database, target.policy),
             batch,
             forms: Vec::new(),
             names: HashMap::new(),
@@ -134,7 +137,7 @@ impl<'a> Intake<'a> {
             waiting: Vec::new(),
             point: 0,
             next: 0,
-            room: MOST_CELLS,
+            cells_left: MAX_BATCH_CELLS,
             clock: Clock::default(),
             report: Report::default(),
         }
@@ -143,19 +146,19 @@ impl<'a> Intake<'a> {
     /// Whether the batch must be taken before more points are read.
     #[inline]
     pub fn is_full(&self) -> bool {
-        self.room < 0
+        self.cells_left < 0
     }
 
-    /// Gives the rows so far, and goes on with an empty batch.
+    /// Returns the rows so far, and continues with an empty batch.
     pub fn take(&mut self, next: Batch) -> Batch {
         self.forms.clear();
         self.names.clear();
         self.given.clear();
-        (self.latest, self.room) = (None, MOST_CELLS);
+        (self.latest, self.cells_left) = (None, MAX_BATCH_CELLS);
         std::mem::replace(&mut self.batch, next)
     }
 
-    /// The time of a point that has none. Points of one time and series would be one.
+    /// The timestamp for a point without one. Each differs, since points of equal time and series would be merged.
     #[inline]
     pub fn now(&self) -> i64 {
         self.target.now.saturating_add(self.report.taken as i64)
@@ -166,7 +169,7 @@ impl<'a> Intake<'a> {
         self.target.now = now.saturating_sub(self.report.taken as i64);
     }
 
-    /// Begins a point, or the same one again.
+    /// Begins a point, or restarts the current one.
     #[inline]
     pub fn begin(&mut self) {
         (self.point, self.next) = (self.point + 1, 0);
@@ -174,21 +177,21 @@ impl<'a> Intake<'a> {
         self.waiting.clear();
     }
 
-    /// Takes back the values of a point that is refused.
+    /// Rolls back the values of a rejected point.
     pub fn undo(&mut self, form: usize) {
         let rows = self.batch.at(self.forms[form].place);
         self.given.drain(..).for_each(|column| rows.unset(column));
         self.waiting.clear();
     }
 
-    /// The form of a measurement that is written so. `name` says what that means, if it may be a name.
+    /// The shape of a measurement by its written form. `name` decodes and validates it on a miss.
     #[inline]
     pub fn form<'n>(
         &mut self,
         written: &[u8],
         name: impl FnOnce() -> Option<Cow<'n, str>>,
     ) -> Option<usize> {
-        // Most often it is that of the point before, or the one that followed it last time.
+        // Usually it is that of the previous point, or the one that followed it last time.
         let latest = self.latest.unwrap_or(0);
         for guess in [latest, latest + 1] {
             if self.forms.get(guess).is_some_and(|form| *form.measurement == *written) {
@@ -206,7 +209,7 @@ impl<'a> Intake<'a> {
 
     fn add_form(&mut self, written: &[u8], name: &str) -> usize {
         let place = self.batch.place(&self.target.table(name));
-        self.forms.push(Form {
+        self.forms.push(Shape {
             measurement: written.into(),
             place,
             table: self.batch.at(place).table().id,
@@ -220,7 +223,7 @@ impl<'a> Intake<'a> {
         self.forms.len() - 1
     }
 
-    /// The values of the point, in the rows of its measurement.
+    /// The current point's row.
     #[inline]
     pub fn row(&mut self, form: usize) -> Row<'_> {
         let form = &mut self.forms[form];
@@ -231,15 +234,15 @@ impl<'a> Intake<'a> {
             waiting: &mut self.waiting,
             point: self.point,
             next: &mut self.next,
-            room: &mut self.room,
+            cells_left: &mut self.cells_left,
         }
     }
 
-    /// The series of a point if its tags, which `rest` begins with, are those that followed the head
-    /// of the point before last time, and their length.
+    /// The fast path: if `rest` begins with the tags that followed the previous head last time, returns their series
+    /// and their length.
     #[inline]
-    pub fn expect(&mut self, known: &Known, form: usize, rest: &[u8]) -> Option<(u32, usize)> {
-        let Form { measurement, table, .. } = &self.forms[form];
+    pub fn expect(&mut self, known: &HeadCache, form: usize, rest: &[u8]) -> Option<(u32, usize)> {
+        let Shape { measurement, table, .. } = &self.forms[form];
         let (head, len) = known.expect_parts(self.head + 1, self.space, measurement, rest)?;
         (head.table == *table).then(|| {
             self.head += 1;
@@ -247,9 +250,9 @@ impl<'a> Intake<'a> {
         })
     }
 
-    /// The series of a point with these tags as they are written, if it is known.
-    pub fn find(&mut self, known: &Known, form: usize, tags: &[u8]) -> Option<u32> {
-        let Form { measurement, table, .. } = &self.forms[form];
+    /// Looks up the series of these written tags in the cache.
+    pub fn find(&mut self, known: &HeadCache, form: usize, tags: &[u8]) -> Option<u32> {
+        let Shape { measurement, table, .. } = &self.forms[form];
         self.key.clear();
         self.key.extend_from_slice(measurement);
         self.key.extend_from_slice(tags);
@@ -260,10 +263,10 @@ impl<'a> Intake<'a> {
         })
     }
 
-    /// The series of a point with these tags as they are written. `read` says what they mean.
+    /// Resolves the series of these written tags. `read` parses them.
     pub fn series<'t, T: AsRef<str> + 't>(
         &mut self,
-        known: &Known,
+        known: &HeadCache,
         form: usize,
         tags: &[u8],
         read: impl FnOnce() -> Option<Vec<(T, T)>>,
@@ -276,7 +279,7 @@ impl<'a> Intake<'a> {
         if let Some(series) = self.find(known, form, tags) {
             return Some(series);
         }
-        let Form { place, table, bare, .. } = &mut self.forms[form];
+        let Shape { place, table, bare, .. } = &mut self.forms[form];
         let tags_read = if tags.is_empty() { Vec::new() } else { read()? };
         let rows = self.batch.at(*place);
         if !rows.table().takes(tags_read.iter().map(|(name, _)| name.as_ref())) {
@@ -290,28 +293,28 @@ impl<'a> Intake<'a> {
         let start = self.text.len();
         self.text.extend_from_slice(&self.key);
         let text = start..self.text.len();
-        self.new.push(New { text, table: *table, series, tags: tags_read.len() as u32 });
+        self.new.push(NewHead { text, table: *table, series, tags: tags_read.len() as u32 });
         Some(series)
     }
 
-    /// Says that these tags are those of a series as well. The next points do not follow upon this head.
+    /// Caches another spelling of a series' tags. It is not used to predict the next point.
     pub fn add_ordered(&mut self, form: usize, tags: &[u8], series: u32) {
-        let Form { measurement, table, .. } = &self.forms[form];
+        let Shape { measurement, table, .. } = &self.forms[form];
         let start = self.text.len();
         self.text.extend_from_slice(measurement);
         self.text.extend_from_slice(tags);
         let text = start..self.text.len();
-        self.ordered.push(New { text, table: *table, series, tags: 0 });
+        self.ordered.push(NewHead { text, table: *table, series, tags: 0 });
     }
 
-    /// Whether [`Self::remember`] should come before the next point.
+    /// Whether [`Self::flush_heads`] should be called before the next point.
     #[inline]
-    pub fn has_much_new(&self) -> bool {
-        self.new.len() >= NEW
+    pub fn should_flush_heads(&self) -> bool {
+        self.new.len() >= NEW_HEADS_PER_FLUSH
     }
 
-    /// Remembers new heads. Nobody may hold on to the known ones meanwhile.
-    pub fn remember(&mut self) {
+    /// Adds the new heads to the cache. The caller must not hold the cache's read lock.
+    pub fn flush_heads(&mut self) {
         if !self.new.is_empty() {
             let new = self.new.drain(..).chain(self.ordered.drain(..));
             self.heads.add(self.space, &self.text, new);
@@ -328,55 +331,54 @@ impl<'a> Intake<'a> {
         let form = &mut self.forms[form];
         self.batch.at(form.place).end(series, time);
         form.rows += 1;
-        self.room -= form.columns.max(1);
+        self.cells_left -= form.columns.max(1);
         self.report.taken += 1;
     }
 
-    /// Makes the columns that the point is the first to have.
+    /// Creates the columns that this point is the first to have.
     #[cold]
     fn settle(&mut self, form: usize) {
         let waiting = std::mem::take(&mut self.waiting);
         let mut row = self.row(form);
         for (field, value) in waiting {
             let value = match &value {
-                Owned::Text(text) => Value::Text(text),
-                Owned::Other(value) => *value,
+                OwnedValue::Text(text) => Value::Text(text),
+                OwnedValue::Other(value) => *value,
             };
             let column = row.column(field, value.kind());
             row.rows.set(column, value);
         }
     }
 
-    /// Counts rows that were added to those of a form without this.
+    /// Counts rows that were added directly to those of a shape.
     pub fn count_rows(&mut self, form: usize, rows: u64) {
         let form = &mut self.forms[form];
         form.rows += rows as i64;
-        self.room -= form.columns.max(1) * rows as i64;
+        self.cells_left -= form.columns.max(1) * rows as i64;
         self.report.taken += rows;
     }
 
-    /// Counts a row that was added to the batch without this.
+    /// Counts a row that was added directly to the batch.
     pub fn count(&mut self, cells: usize) {
-        self.room -= cells as i64;
+        self.cells_left -= cells as i64;
         self.report.taken += 1;
     }
 }
 
-/// The values of a point on their way into columns.
+/// Writes the values of one point into columns.
 #[derive(Debug)]
 pub struct Row<'i> {
     pub rows: &'i mut Rows,
-    form: &'i mut Form,
+    form: &'i mut Shape,
     given: &'i mut Vec<usize>,
-    waiting: &'i mut Vec<(usize, Owned)>,
+    waiting: &'i mut Vec<(usize, OwnedValue)>,
     point: u64,
     next: &'i mut usize,
-    room: &'i mut i64,
+    cells_left: &'i mut i64,
 }
 
 impl Row<'_> {
-    /// The field that `rest` begins with, if it is the one that followed last time, and the length of
-    /// its name as it is written.
+    /// The predicted field and the length of its written name, if `rest` begins with it.
     #[inline]
     pub fn expect(&mut self, rest: &[u8]) -> Option<(usize, usize)> {
         let place = *self.next;
@@ -387,14 +389,14 @@ impl Row<'_> {
         })
     }
 
-    /// The field that is written so, if a point had it.
+    /// Looks up a field by its written form.
     pub fn find(&mut self, written: &[u8]) -> Option<usize> {
         let place = *self.form.names.get(written)?;
         *self.next = place + 1;
         Some(place)
     }
 
-    /// The field that is written so. `name` says what that means, if it may be a name.
+    /// Resolves a field by its written form. `name` decodes and validates it on a miss.
     pub fn field<'n>(
         &mut self,
         written: &[u8],
@@ -408,8 +410,8 @@ impl Row<'_> {
     }
 
     fn add_field(&mut self, written: &[u8], name: Cow<'_, str>) -> usize {
-        let Form { fields, names, .. } = &mut *self.form;
-        // It may be written in several ways.
+        let Shape { fields, names, .. } = &mut *self.form;
+        // One name can have several written forms.
         let plain = [b"\0", name.as_bytes()].concat();
         let place = *names.entry(plain.into()).or_insert_with(|| {
             fields.push(Field {
@@ -425,25 +427,23 @@ impl Row<'_> {
         place
     }
 
-    /// What a field is called.
     pub fn name(&self, field: usize) -> &str {
         &self.form.fields[field].name
     }
 
-    /// Whether the point has not had this field before.
+    /// Whether the current point has not set this field yet.
     #[inline]
     pub fn is_new(&mut self, field: usize) -> bool {
         std::mem::replace(&mut self.form.fields[field].point, self.point) != self.point
     }
 
-    /// Takes back what a field was given.
+    /// Unsets a field.
     pub fn clear(&mut self, field: usize) {
         self.waiting.retain(|(of, _)| *of != field);
         let columns = self.form.fields[field].columns;
         columns.iter().filter(|at| **at != NONE).for_each(|column| self.rows.unset(*column));
     }
 
-    /// Gives a field a value.
     #[inline(always)]
     pub fn set(&mut self, field: usize, value: Value<'_>) {
         match self.form.fields[field].columns[value.kind() as usize] {
@@ -455,20 +455,20 @@ impl Row<'_> {
         }
     }
 
-    /// A point that is refused leaves no columns behind.
+    /// Defers a value, so that a rejected point leaves no columns behind.
     #[cold]
     fn wait(&mut self, field: usize, value: Value<'_>) {
         let value = match value {
-            Value::Text(text) => Owned::Text(text.to_owned()),
-            Value::Float(value) => Owned::Other(Value::Float(value)),
-            Value::Integer(value) => Owned::Other(Value::Integer(value)),
-            Value::Unsigned(value) => Owned::Other(Value::Unsigned(value)),
-            Value::Boolean(value) => Owned::Other(Value::Boolean(value)),
+            Value::Text(text) => OwnedValue::Text(text.to_owned()),
+            Value::Float(value) => OwnedValue::Other(Value::Float(value)),
+            Value::Integer(value) => OwnedValue::Other(Value::Integer(value)),
+            Value::Unsigned(value) => OwnedValue::Other(Value::Unsigned(value)),
+            Value::Boolean(value) => OwnedValue::Other(Value::Boolean(value)),
         };
         self.waiting.push((field, value));
     }
 
-    /// The place in the rows of a field's column, which is made if it is not there.
+    /// The index of a field's column, which is created if necessary.
     #[inline]
     pub fn column(&mut self, field: usize, kind: Kind) -> usize {
         match self.form.fields[field].columns[kind as usize] {
@@ -477,11 +477,11 @@ impl Row<'_> {
         }
     }
 
-    /// Gives a field a number in the kind that suits it.
+    /// Sets a field to a number, coerced to the field's type.
     #[inline(always)]
     pub fn set_number(&mut self, field: usize, number: Literal) {
         let first = self.form.fields[field].first;
-        self.set(field, suit(number, || first));
+        self.set(field, coerce(number, || first));
     }
 
     #[cold]
@@ -491,17 +491,17 @@ impl Row<'_> {
         let column = rows.column(&field.name, kind);
         field.columns[kind as usize] = column;
         field.first = rows.table().schema.read().kind(&field.name);
-        // Its rows before this one have no value.
-        *self.room -= form.rows;
+        // The earlier rows get nulls in the new column.
+        *self.cells_left -= form.rows;
         form.columns += 1;
         column
     }
 }
 
-/// A number in the kind that suits its field, which held the `first` kind first of all. A whole number
-/// stays one if the field has whole numbers already, or if a floating point number cannot hold it.
+/// Coerces a number for a field whose first type is `first`. An integer stays one if the field holds integers already,
+/// or if a float cannot represent it.
 #[inline(always)]
-pub fn suit(number: Literal, first: impl FnOnce() -> Option<Kind>) -> Value<'static> {
+pub fn coerce(number: Literal, first: impl FnOnce() -> Option<Kind>) -> Value<'static> {
     let (signed, size) = match number {
         Literal::Float(number) => return Value::Float(number),
         Literal::Whole(number) => (i64::try_from(number).ok(), number),
@@ -512,7 +512,7 @@ pub fn suit(number: Literal, first: impl FnOnce() -> Option<Kind>) -> Value<'sta
         (Some(Kind::Unsigned), _) if !matches!(number, Literal::Negative(_)) => {
             Value::Unsigned(size)
         }
-        (_, Some(number)) if size <= EXACT => Value::Float(number as f64),
+        (_, Some(number)) if size <= MAX_EXACT_INTEGER => Value::Float(number as f64),
         (_, Some(number)) => Value::Integer(number),
         (_, None) => Value::Unsigned(size),
     }

@@ -1,4 +1,4 @@
-//! Any row, and what is wrong with it.
+//! The slow path: parses any row, and explains its errors.
 
 use tidewire_csv::Cell;
 use tidewire_table::{MAX_TAGS, Value};
@@ -6,22 +6,21 @@ use tidewire_table::{MAX_TAGS, Value};
 use super::cells::{self, End};
 use super::layout::{Layout, Role};
 use super::options::as_parameters;
-use super::{Csv, quick};
-use crate::Mistake;
+use super::{Csv, fast};
+use crate::PointError;
 use crate::number::{self, Literal};
 use crate::protobuf::wire::put_varint;
 use crate::report::TOO_OLD;
 
-/// A quote that is open for longer is none.
-const LONGEST: usize = 1 << 20;
+/// A quote that stays open for longer counts as never closed.
+const MAX_QUOTED_BYTES: usize = 1 << 20;
 
-/// Lines below a table that are remembered.
-const BELOW: usize = 10;
+/// Errors that are kept for lines below the table.
+const MAX_TRAILING_ERRORS: usize = 10;
 
 impl Csv<'_> {
-    /// Reads the row that `bytes` begin with and returns its length with the line feed; `None` if its end
-    /// is still to come.
-    pub(super) fn read_careful(
+    /// Reads the row that `bytes` begin with and returns its length with the line feed; `None` if it is incomplete.
+    pub(super) fn read_slow(
         &mut self,
         layout: &mut Layout,
         form: usize,
@@ -29,9 +28,9 @@ impl Csv<'_> {
         last: bool,
     ) -> Option<usize> {
         let feed = memchr::memchr(b'\n', bytes);
-        // However many quotes are never closed, looking for their ends takes work in proportion.
+        // However many quotes are never closed, the search for their ends takes linear time.
         let found = match feed {
-            Some(feed) if self.looked > 8 * bytes.len() => {
+            Some(feed) if self.scanned > 8 * bytes.len() => {
                 cells::end(&bytes[..=feed], layout.separator)
             }
             _ => cells::end(bytes, layout.separator),
@@ -39,8 +38,8 @@ impl Csv<'_> {
         let (end, is_open) = match found {
             End::Feed(feed) => (feed, false),
             End::Open if last => (bytes.len(), false),
-            End::Quoted if last || bytes.len() > LONGEST => {
-                self.looked += bytes.len();
+            End::Quoted if last || bytes.len() > MAX_QUOTED_BYTES => {
+                self.scanned += bytes.len();
                 (feed.unwrap_or(bytes.len()), true)
             }
             End::Open | End::Quoted => {
@@ -55,10 +54,10 @@ impl Csv<'_> {
             self.refuse(row, 0, None, what.into());
         } else if let Err((at, member, reason, is_below)) = self.put(layout, form, row) {
             if is_below {
-                self.below.1 += 1;
-                if self.below.0.len() < BELOW {
-                    let mistake = self.mistake(row, at, member, reason);
-                    self.below.0.push(mistake);
+                self.trailing_errors.1 += 1;
+                if self.trailing_errors.0.len() < MAX_TRAILING_ERRORS {
+                    let point_error = self.point_error(row, at, member, reason);
+                    self.trailing_errors.0.push(point_error);
                 }
             } else {
                 self.refuse(row, at, member, reason);
@@ -69,22 +68,28 @@ impl Csv<'_> {
     }
 
     fn refuse(&mut self, row: &[u8], at: usize, member: Option<String>, reason: String) {
-        if self.below.1 > 0 {
+        if self.trailing_errors.1 > 0 {
             self.refuse_below();
         }
-        let mistake = self.mistake(row, at, member, reason);
-        self.into.report.mistake(|| mistake);
+        let point_error = self.point_error(row, at, member, reason);
+        self.into.report.point_error(|| point_error);
     }
 
-    /// What is wrong at a place of a row.
-    fn mistake(&self, row: &[u8], at: usize, member: Option<String>, reason: String) -> Mistake {
-        let place = crate::place::Place { line: self.line, column: 1 }.behind(&row[..at]);
+    /// The error at an offset in a row.
+    fn point_error(
+        &self,
+        row: &[u8],
+        at: usize,
+        member: Option<String>,
+        reason: String,
+    ) -> PointError {
+        let place = crate::position::Position { line: self.line, column: 1 }.behind(&row[..at]);
         let (line, column) = (Some(place.line), Some(place.column));
-        Mistake { line, column, member, ..Mistake::new(as_parameters(&reason)) }
+        PointError { line, column, member, ..PointError::new(as_parameters(&reason)) }
     }
 
-    /// Takes in a row, unless it is none. An error has the place, the column, what is wrong, and whether
-    /// that matters only if rows follow.
+    /// Adds a row, if it is valid. An error has the offset, the column, the reason, and whether it matters only if
+    /// further rows follow.
     fn put(
         &mut self,
         layout: &mut Layout,
@@ -136,7 +141,7 @@ impl Csv<'_> {
         }
         let known = into.heads.known.read();
         let time = read.time_ns;
-        let taken = quick::put(into, &known, layout, form, &self.key, time, values);
+        let taken = fast::put(into, &known, layout, form, &self.key, time, values);
         drop(known);
         if taken.is_none() {
             into.undo(form);
@@ -146,14 +151,14 @@ impl Csv<'_> {
             };
             return Err((place(cell), None, reason, false));
         }
-        if self.below.1 > 0 {
+        if self.trailing_errors.1 > 0 {
             self.refuse_below();
         }
         Ok(())
     }
 }
 
-/// A number as it is written, if it is whole: a double may be another one.
+/// Parses an integer exactly: a float may have rounded it.
 fn exact(number: f64, text: &str) -> Literal {
     let written = format!("{text},");
     match number::json(written.as_bytes(), 0) {

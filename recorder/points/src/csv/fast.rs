@@ -1,21 +1,20 @@
-//! The quick way: rows without anything unusual in quotes, with numbers and times as machines write them. It gives up at
-//! anything else.
+//! The fast path: rows with simple quoting, and plain numbers and timestamps. It gives up at anything else.
 
 use tidewire_csv::{Kind, Times};
 use tidewire_table::Value;
 
 use super::layout::{Layout, Role};
-use crate::clock::Clock;
-use crate::heads::Known;
-use crate::intake::{Intake, Row};
+use crate::heads::HeadCache;
 use crate::number::{self, Literal};
 use crate::protobuf::wire::{Wire, put_varint};
+use crate::row_builder::{Row, RowBuilder};
+use crate::timestamp::Clock;
 
-/// Takes in the row that begins at `start` and returns where the next one does. `None` if anything about
-/// it is unusual: then nothing of it was taken.
+/// Adds the row that begins at `start` and returns the offset of the next. `None` if it needs the slow path; nothing is
+/// added then.
 pub fn read(
-    into: &mut Intake<'_>,
-    known: &Known,
+    into: &mut RowBuilder<'_>,
+    known: &HeadCache,
     layout: &Layout,
     form: usize,
     key: &mut Vec<u8>,
@@ -36,10 +35,10 @@ pub fn read(
     taken
 }
 
-/// Adds a row whose values are there, if it has some. The tags stand in `key`.
+/// Ends a row whose values are set, if it has any. Its tags are in `key`.
 pub fn put(
-    into: &mut Intake<'_>,
-    known: &Known,
+    into: &mut RowBuilder<'_>,
+    known: &HeadCache,
     layout: &Layout,
     form: usize,
     key: &[u8],
@@ -65,7 +64,7 @@ pub fn put(
     Some(())
 }
 
-/// Reads the cells of a row: where the next row begins, the time, and how many values there are.
+/// Reads the cells of a row. Returns the offset of the next row, the time, and the number of values.
 #[inline]
 fn cells(
     row: &mut Row<'_>,
@@ -131,8 +130,7 @@ fn cells(
     Some((next, time?, values))
 }
 
-/// What a cell holds, without blanks around it, and the place behind the cell. `None` if its quotes hold a
-/// quote or a line feed.
+/// A cell's trimmed content, and the offset after the cell. `None` if its quotes hold a quote or a line feed.
 #[inline]
 fn cell(bytes: &[u8], at: usize, separator: u8) -> Option<(&[u8], usize)> {
     let rest = bytes.get(at..)?;
@@ -146,7 +144,7 @@ fn cell(bytes: &[u8], at: usize, separator: u8) -> Option<(&[u8], usize)> {
     (rest[len] != b'"').then(|| (rest[..len].trim_ascii(), at + len))
 }
 
-/// A number, or none, and the place behind the cell.
+/// A number or null, and the offset after the cell.
 #[inline]
 fn number(bytes: &[u8], mut at: usize, separator: u8) -> Option<(Option<Literal>, usize)> {
     let is_end = |byte: u8| byte == separator || matches!(byte, b'\n' | b'\r');

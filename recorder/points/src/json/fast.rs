@@ -1,33 +1,34 @@
-//! The quick way: points straight from the text into columns. It gives up at anything that is wrong,
-//! and `point` tells what.
+//! The fast path: points straight from the text into columns. It gives up at any error, which `point` then explains.
 
 use tidewire_table::Value;
 
-use super::text::{Text, plain};
+use super::cursor::{Text, plain};
 use super::time;
-use crate::clock::Clock;
-use crate::heads::Known;
-use crate::intake::{Intake, Row, check};
+use crate::heads::HeadCache;
 use crate::number;
+use crate::row_builder::{Row, RowBuilder, check};
+use crate::timestamp::Clock;
 
-/// What the point's tags are.
 enum Tags<'t> {
     /// As they are written.
     Written(&'t [u8]),
     Series(u32),
 }
 
-/// Why a point was not taken in.
+/// Why a point was not added.
 enum Stop {
-    Unusual,
-    /// Its values went to the rows of another measurement, whose name comes behind them. By now the
-    /// right one is expected.
-    Elsewhere,
+    SlowPath,
+    /// Its values preceded its measurement, and went to the rows of another one. The right one is predicted now.
+    WrongMeasurement,
 }
 
-/// Takes in the point that begins at `start` and returns where it ends. `None` if anything about it is
-/// unusual: then nothing of it was taken.
-pub fn read(into: &mut Intake<'_>, known: &Known, bytes: &[u8], start: usize) -> Option<usize> {
+/// Adds the point that begins at `start` and returns its end. `None` if it needs the slow path; nothing is added then.
+pub fn read(
+    into: &mut RowBuilder<'_>,
+    known: &HeadCache,
+    bytes: &[u8],
+    start: usize,
+) -> Option<usize> {
     let mut attempt = || {
         let mut form = None;
         into.begin();
@@ -39,33 +40,33 @@ pub fn read(into: &mut Intake<'_>, known: &Known, bytes: &[u8], start: usize) ->
     };
     match attempt() {
         Ok(end) => Some(end),
-        Err(Stop::Unusual) => None,
-        Err(Stop::Elsewhere) => attempt().ok(),
+        Err(Stop::SlowPath) => None,
+        Err(Stop::WrongMeasurement) => attempt().ok(),
     }
 }
 
-/// `form` is that of the rows which have the point's values.
+/// `form` is the shape whose rows hold the point's values.
 fn point(
-    into: &mut Intake<'_>,
-    known: &Known,
+    into: &mut RowBuilder<'_>,
+    known: &HeadCache,
     mut text: Text<'_>,
     form: &mut Option<usize>,
 ) -> Result<usize, Stop> {
     let begin = text;
     let (mut seen, mut values, mut time) = (0u8, 0, None);
     let (mut measurement, mut tags) = (None, Tags::Written(b""));
-    text.eat(b'{').ok_or(Stop::Unusual)?;
+    text.eat(b'{').ok_or(Stop::SlowPath)?;
     loop {
-        let (member, name) = member(&mut text).ok_or(Stop::Unusual)?;
+        let (member, name) = member(&mut text).ok_or(Stop::SlowPath)?;
         if seen & member as u8 != 0 {
-            return Err(Stop::Unusual);
+            return Err(Stop::SlowPath);
         }
         seen |= member as u8;
         let read = match member {
             Member::Measurement => {
-                let found = self::measurement(into, &mut text).ok_or(Stop::Unusual)?;
+                let found = self::measurement(into, &mut text).ok_or(Stop::SlowPath)?;
                 if form.is_some_and(|form| form != found) {
-                    return Err(Stop::Elsewhere);
+                    return Err(Stop::WrongMeasurement);
                 }
                 (measurement, *form) = (Some(found), Some(found));
                 Some(())
@@ -80,12 +81,12 @@ fn point(
                 }
             }
             Member::Fields | Member::Value => {
-                // Some programs sort the members by name: most often it is the measurement of before.
+                // Some clients sort the members by name. Usually the measurement is that of the previous point.
                 let expected = form.or(into.latest).or_else(|| {
                     let is_it = |name: &[u8], at| (name == b"\"measurement\"").then_some(at);
                     measurement_at(into, begin.members(is_it)?)
                 });
-                let place = *form.insert(expected.ok_or(Stop::Unusual)?);
+                let place = *form.insert(expected.ok_or(Stop::SlowPath)?);
                 let mut row = into.row(place);
                 let read = match member {
                     Member::Fields => fields(&mut row, &mut text),
@@ -95,23 +96,23 @@ fn point(
             }
             Member::Timestamp => timestamp(&mut into.clock, &mut text).map(|given| time = given),
         };
-        read.ok_or(Stop::Unusual)?;
+        read.ok_or(Stop::SlowPath)?;
         match text.peek() {
             Some(b',') => text.at += 1,
             Some(b'}') => break,
-            _ => return Err(Stop::Unusual),
+            _ => return Err(Stop::SlowPath),
         }
     }
-    let form = measurement.filter(|_| values > 0).ok_or(Stop::Unusual)?;
+    let form = measurement.filter(|_| values > 0).ok_or(Stop::SlowPath)?;
     let time = time.unwrap_or_else(|| into.now());
     if time < into.target.since {
-        return Err(Stop::Unusual);
+        return Err(Stop::SlowPath);
     }
     let series = match tags {
         Tags::Series(series) => series,
         Tags::Written(written) => {
             let read = || super::point::tags_of(written);
-            into.series(known, form, written, read).ok_or(Stop::Unusual)?
+            into.series(known, form, written, read).ok_or(Stop::SlowPath)?
         }
     };
     into.end(form, series, time);
@@ -128,7 +129,7 @@ enum Member {
     Timestamp = 16,
 }
 
-/// Passes over the name of a member and the colon behind it. Comes with the place of the name.
+/// Skips a member's name and the colon after it. Also returns the position of the name.
 #[inline(always)]
 fn member<'t>(text: &mut Text<'t>) -> Option<(Member, Text<'t>)> {
     text.peek()?;
@@ -148,12 +149,12 @@ fn member<'t>(text: &mut Text<'t>) -> Option<(Member, Text<'t>)> {
 }
 
 #[inline]
-fn measurement(into: &mut Intake<'_>, text: &mut Text<'_>) -> Option<usize> {
+fn measurement(into: &mut RowBuilder<'_>, text: &mut Text<'_>) -> Option<usize> {
     let written = text.string()?;
     into.form(written, || plain(written).filter(|name| !name.is_empty() && !name.contains('\0')))
 }
 
-fn measurement_at(into: &mut Intake<'_>, mut text: Text<'_>) -> Option<usize> {
+fn measurement_at(into: &mut RowBuilder<'_>, mut text: Text<'_>) -> Option<usize> {
     measurement(into, &mut text)
 }
 
@@ -192,7 +193,7 @@ fn fields(row: &mut Row<'_>, text: &mut Text<'_>) -> Option<usize> {
     Some(count)
 }
 
-/// Reads the value of the field whose name stands at `name`.
+/// Reads the value of the field whose name is at `name`.
 #[inline]
 fn field(row: &mut Row<'_>, text: &mut Text<'_>, name: &Text<'_>) -> Option<usize> {
     let place = match row.expect(name.rest()) {
@@ -205,7 +206,7 @@ fn field(row: &mut Row<'_>, text: &mut Text<'_>, name: &Text<'_>) -> Option<usiz
     value(row, text, place)
 }
 
-/// Gives a field the value that follows, and returns whether it is one.
+/// Sets a field to the value that follows, and returns 0 if it is null.
 #[inline(always)]
 fn value(row: &mut Row<'_>, text: &mut Text<'_>, place: usize) -> Option<usize> {
     if !row.is_new(place) {
@@ -235,7 +236,7 @@ fn null(text: &mut Text<'_>) -> Option<()> {
     text.eat_word(b"null")
 }
 
-/// A time in nanoseconds since 1970, or `None` for null.
+/// A time in nanoseconds since the Unix epoch, or `None` for null.
 #[inline]
 fn timestamp(clock: &mut Clock, text: &mut Text<'_>) -> Option<Option<i64>> {
     match text.peek()? {

@@ -1,13 +1,13 @@
-//! Times as machines write them: `2026-05-01T12:00:00.25Z`, `2026-05-01 14:00:00+02:00`.
+//! A fast parser for ISO 8601 timestamps: `2026-05-01T12:00:00.25Z`, `2026-05-01 14:00:00+02:00`.
 
 use jiff::civil::Date;
 
 const SECOND: i64 = 1_000_000_000;
 
-/// Reads times, most of which are of the same day as the one before.
+/// Caches the date, since most timestamps are of the same day as the previous one.
 #[derive(Debug)]
 pub struct Clock {
-    /// A day as it is written, and when it begins, in seconds since 1970.
+    /// A date as text, and its start in seconds since the Unix epoch.
     day: ([u8; 10], i64),
 }
 
@@ -18,8 +18,8 @@ impl Default for Clock {
 }
 
 impl Clock {
-    /// Nanoseconds since 1970, and whether the text names its zone: if not, they are of UTC. `None` if
-    /// this is no time, or written in another way.
+    /// Nanoseconds since the Unix epoch, and whether the text has a zone; without one it is read as UTC. `None` if the
+    /// text is not a timestamp in this format.
     pub fn read(&mut self, text: &[u8]) -> Option<(i64, bool)> {
         let (day, time) = text.split_first_chunk::<10>()?;
         let begin = self.begin(day)?;
@@ -57,7 +57,7 @@ impl Clock {
         Some((time, !zone.is_empty()))
     }
 
-    /// When a day begins, in seconds since 1970.
+    /// The start of a day, in seconds since the Unix epoch.
     #[inline]
     fn begin(&mut self, day: &[u8; 10]) -> Option<i64> {
         if self.day.0 != *day {
@@ -71,12 +71,12 @@ impl Clock {
     }
 }
 
-/// A number of two digits.
+/// Parses two digits.
 #[inline]
-fn two([tens, ones]: [u8; 2], most: i64) -> Option<i64> {
+fn two([tens, ones]: [u8; 2], max: i64) -> Option<i64> {
     let (tens, ones) = (tens.wrapping_sub(b'0'), ones.wrapping_sub(b'0'));
     let number = 10 * i64::from(tens) + i64::from(ones);
-    (tens < 10 && ones < 10 && number <= most).then_some(number)
+    (tens < 10 && ones < 10 && number <= max).then_some(number)
 }
 
 #[cfg(test)]
