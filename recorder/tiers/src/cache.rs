@@ -1,4 +1,4 @@
-//! Files of blocks that were made of objects, so that the next question need not fetch them again.
+//! A disk cache of block files rebuilt from objects, so that the next query need not fetch them again.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -10,14 +10,14 @@ use tidewire_table::part::ReadAt;
 
 use crate::manifest::FOLDER;
 
-/// Bytes that they take together. What was used last stays.
-const ROOM: u64 = 2 << 30;
+/// Beyond it, the least recently used files are evicted.
+const MAX_CACHE_BYTES: u64 = 2 << 30;
 
-/// The folder of these files in a recording.
+/// The cache folder in a recording.
 #[derive(Clone, Debug)]
 pub struct Cache(PathBuf);
 
-/// A file that there was no room for.
+/// A file that could not be written to the cache.
 #[derive(Debug)]
 pub struct Memory(pub Vec<u8>);
 
@@ -39,15 +39,14 @@ impl Cache {
         Self(recording.join(FOLDER).join("cache"))
     }
 
-    /// A file that was made before.
     pub fn get(&self, name: &str) -> Option<Arc<dyn ReadAt>> {
         let file = File::open(self.0.join(name)).ok()?;
-        // On a disk that cannot be written, all stay.
+        // On a read-only disk nothing is evicted anyway.
         let _ = file.set_modified(SystemTime::now());
         Some(Arc::new(file))
     }
 
-    /// Keeps a file. Where nothing can be written, it stays in memory for as long as it is used.
+    /// Caches a file. If it cannot be written, it stays in memory for as long as it is used.
     pub fn put(&self, name: &str, bytes: Vec<u8>) -> Arc<dyn ReadAt> {
         match self.write(name, &bytes) {
             Ok(file) => Arc::new(file),
@@ -60,12 +59,12 @@ impl Cache {
 
     fn write(&self, name: &str, bytes: &[u8]) -> io::Result<File> {
         fs::create_dir_all(&self.0)?;
-        self.make_room(bytes.len() as u64)?;
+        self.evict(bytes.len() as u64)?;
         // Another process may fetch the same at the same time.
         let temporary = self.0.join(format!("{name}.{}.tmp", std::process::id()));
         let mut file = File::create(&temporary)?;
         let path = self.0.join(name);
-        // IMPORTANT: a crash must not leave a name with half a file.
+        // IMPORTANT: a crash must not leave a partial file under the final name.
         let written = file.write_all(bytes).and_then(|()| file.sync_data());
         if let Err(error) = written.and_then(|()| fs::rename(&temporary, &path)) {
             let _ = fs::remove_file(&temporary);
@@ -74,8 +73,8 @@ impl Cache {
         File::open(path)
     }
 
-    /// Removes what was not used for longest. Who reads it has it open.
-    fn make_room(&self, bytes: u64) -> io::Result<()> {
+    /// Evicts the least recently used files. Their current readers have them open.
+    fn evict(&self, bytes: u64) -> io::Result<()> {
         let mut files = Vec::new();
         for file in fs::read_dir(&self.0)? {
             let file = file?;
@@ -86,7 +85,7 @@ impl Cache {
         files.sort();
         let mut taken = bytes + files.iter().map(|(_, bytes, _)| bytes).sum::<u64>();
         for (_, bytes, path) in files {
-            if taken <= ROOM {
+            if taken <= MAX_CACHE_BYTES {
                 break;
             }
             let _ = fs::remove_file(path);

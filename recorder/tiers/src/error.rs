@@ -1,4 +1,4 @@
-//! What can go wrong.
+//! Errors of tiered storage.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -6,19 +6,19 @@ use std::path::{Path, PathBuf};
 use tidewire_store::StoreError;
 use tidewire_table::TableError;
 
-/// Why something stays where it is, or cannot be fetched.
+/// Why data cannot be moved or fetched.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TierError {
-    /// Nobody can keep objects there.
-    #[error("`{address}` is no place for objects: {what}")]
+    /// The address is not that of a supported object store.
+    #[error("`{address}` is not an object store: {what}")]
     Address {
         /// What was given, without a password.
         address: String,
         /// What is wrong with it.
         what: String,
     },
-    /// The environment says nobody who may use the bucket.
+    /// The environment has no credentials for the bucket.
     #[error(
         "{address} needs credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_SKIP_SIGNATURE=true for a bucket that is open to all"
     )]
@@ -33,10 +33,10 @@ pub enum TierError {
         doing: &'static str,
         /// Its address.
         object: String,
-        /// Why not.
+        /// The reason.
         what: String,
     },
-    /// An object does not have what was written.
+    /// An object differs from what was written.
     #[error("{object} is damaged: {what}; restore it from a copy")]
     Damaged {
         /// Its address.
@@ -44,13 +44,13 @@ pub enum TierError {
         /// What is wrong.
         what: String,
     },
-    /// What was written does not give the same rows or samples again. They stay in the recording.
-    #[error("{object} does not give back what was written: everything stays in the recording")]
+    /// An object does not read back as the same rows or samples. They stay in the recording.
+    #[error("{object} does not read back as it was written: everything stays in the recording")]
     Differs {
         /// Its address.
         object: String,
     },
-    /// A volume's files do not become its own.
+    /// Some files still straddle the boundary of the volume.
     #[error(
         "some files stay half in the volume up to {until}: look for damage with `tidewire verify`"
     )]
@@ -62,31 +62,32 @@ pub enum TierError {
     #[error(transparent)]
     Rows(#[from] TableError),
     /// Rows or samples cannot be written as Parquet.
-    #[error("Parquet refuses: {0}")]
+    #[error("Parquet error: {0}")]
     Parquet(String),
-    /// The recording refuses.
+    /// An error of the store.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// A file of the recording beside its blocks.
+    /// An I/O error on one of the tier's own files in the recording.
     #[error("cannot {doing} {path}: {source}")]
     Io {
         /// What was tried.
         doing: &'static str,
         /// The file.
         path: PathBuf,
-        /// Why not.
+        /// The underlying error.
         source: io::Error,
     },
-    /// Somebody has ended it in the middle. It goes on when it is started again.
-    #[error("it was ended; it goes on when it is started again")]
+    /// The move was cancelled. It resumes when it is started again.
+    #[error("it was cancelled; it resumes when it is started again")]
     Ended,
 }
 
 impl TierError {
-    /// Whether an object is certain to be missing or damaged. After other errors it may be whole: archived, or out of reach.
+    /// Whether an object is certain to be missing or damaged. After other errors it may be intact: archived, or
+    /// unreachable.
     pub fn is_loss(&self) -> bool {
         match self {
-            Self::Object { what, .. } => what == crate::place::NOT_THERE,
+            Self::Object { what, .. } => what == crate::storage::NOT_FOUND,
             other => matches!(other, Self::Damaged { .. }),
         }
     }

@@ -1,14 +1,14 @@
-//! Old rows and samples of a recording as Parquet in an object store: a folder or a bucket.
+//! Tiered storage: old rows and samples of a recording as Parquet in an object store, which is a folder or a bucket.
 //!
-//! A recording has [volumes](tidewire_store::volumes). [`send`] writes one as objects, reads them back, compares, and only then
-//! gives the volume away. `lend` and `far` are for readers: an object becomes a file of blocks again when a question
-//! needs it, and stays in a cache for the next one. [`Moving`] does all that while the recording grows. Start at `send.rs`;
-//! `form` says what objects look like, and `docs/tiers.md` what people are told.
+//! A recording has [volumes](tidewire_store::volumes). [`offload`] writes one as objects, reads them back, compares,
+//! and only then deletes the local files. [`Mover`] does that in the background. For readers, `reader` and `fetch` rebuild
+//! a block file from an object when a query needs it, and cache it. Start at `offload.rs`; `format` defines the objects'
+//! format, and the user manual is `docs/tiers.md`.
 //!
 //! ```
 //! use std::sync::Arc;
 //! use tidewire_store::{Kind, Store, StoreReader, TableName, Value};
-//! use tidewire_tiers::{Place, install, send};
+//! use tidewire_tiers::{ObjectStorage, install, offload};
 //!
 //! install(); // once in a process: from now on every reader finds what was moved
 //! let dir = tempfile::tempdir()?;
@@ -21,8 +21,8 @@
 //! store.write(batch)?;
 //! store.flush()?;
 //!
-//! let archive = Place::open(&dir.path().join("archive").display().to_string())?;
-//! let moved = send(&store, &archive, i64::MAX, &|| false, &mut |_| {})?;
+//! let archive = ObjectStorage::open(&dir.path().join("archive").display().to_string())?;
+//! let moved = offload(&store, &archive, i64::MAX, &|| false, &mut |_| {})?;
 //! assert_eq!((moved.rows, moved.objects), (1, 1));
 //! store.close()?;
 //!
@@ -33,29 +33,32 @@
 //! ```
 
 mod cache;
-mod columns;
+mod deprecated;
 mod error;
-mod far;
-mod form;
+mod fetch;
+mod format;
 mod heads;
-mod home;
-mod keep;
-mod lend;
-mod load;
+mod intent_log;
 pub mod manifest;
-mod notes;
+mod mover;
+mod offload;
 mod owner;
-mod place;
+mod reader;
+mod recall;
 mod remove;
-mod send;
+mod schema_object;
+mod storage;
+mod upload;
 mod verify;
 
+#[allow(deprecated)]
+pub use deprecated::*;
 pub use error::TierError;
-pub use home::bring_back;
-pub use keep::{Moving, Wanted, expire};
-pub use lend::{install, lender};
 pub use manifest::{Manifest, Object};
+pub use mover::{Mover, TieringPolicy, expire};
+pub use offload::{Moved, offload};
 pub use owner::adopt;
-pub use place::Place;
-pub use send::{Moved, send};
-pub use verify::{Wrong, give_up, verify};
+pub use reader::{install, remote_volumes};
+pub use recall::recall;
+pub use storage::ObjectStorage;
+pub use verify::{FailedObject, abandon_lost, verify};

@@ -1,4 +1,4 @@
-//! What a volume has become: its objects, and what is in each.
+//! The manifest of a moved volume: its objects, and what is in each.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -15,18 +15,18 @@ use crate::heads::Head;
 /// Folder inside a recording.
 pub const FOLDER: &str = "tiers";
 
-/// The objects of a volume. The recording has it, and it is the last of them.
+/// The objects of a volume. It is stored in the recording, and as the volume's last object.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Manifest {
     /// Version of this file and of the objects: 1.
     pub format: u32,
-    /// Where they are.
+    /// The address of the object store.
     pub place: String,
     /// The volume's number in the recording.
     pub volume: u64,
-    /// The last journal seq in it.
+    /// The last journal sequence number in it.
     pub seq: u64,
-    /// What this is called there.
+    /// The manifest's own object name.
     pub name: String,
     /// The recording's file with the heads of the objects.
     pub heads: String,
@@ -41,7 +41,7 @@ pub struct Object {
     pub name: String,
     /// CRC-32 of its bytes.
     pub crc: u32,
-    /// What its file of blocks says of itself.
+    /// The position of its head in the heads file.
     pub head: Head,
     /// What is in it.
     #[serde(flatten)]
@@ -49,7 +49,7 @@ pub struct Object {
 }
 
 impl Object {
-    /// Whose rows or samples it has.
+    /// The name of its table or topic.
     pub fn title(&self) -> String {
         match (self.item.topics.first(), self.item.tables.first()) {
             (Some((_, topic)), _) => topic.name.clone(),
@@ -60,12 +60,12 @@ impl Object {
 }
 
 impl Manifest {
-    /// Where a recording has that of a volume.
+    /// The path of a volume's manifest in a recording.
     pub fn path(dir: &Path, volume: u64) -> PathBuf {
         dir.join(FOLDER).join(format!("{volume}.json"))
     }
 
-    /// That of a volume of a recording, if it has one.
+    /// Reads a volume's manifest, if it has one.
     pub fn read(dir: &Path, volume: u64) -> Result<Option<Self>, TierError> {
         let path = Self::path(dir, volume);
         let bytes = match fs::read(&path) {
@@ -82,7 +82,7 @@ impl Manifest {
         }
     }
 
-    /// All of a recording, the oldest first.
+    /// All manifests of a recording, oldest first.
     pub fn all(dir: &Path) -> Result<Vec<Self>, TierError> {
         let mut volumes = numbers(dir, "json")?;
         volumes.sort_unstable();
@@ -98,7 +98,7 @@ impl Manifest {
         written.map_err(TierError::io("write", &path))
     }
 
-    /// Removes that of a volume from a recording.
+    /// Removes a volume's manifest from a recording.
     pub fn remove(dir: &Path, volume: u64) -> Result<(), TierError> {
         let path = Self::path(dir, volume);
         match fs::remove_file(&path) {
@@ -109,7 +109,7 @@ impl Manifest {
         }
     }
 
-    /// As it is written.
+    /// The serialised manifest.
     pub fn bytes(&self) -> Vec<u8> {
         json::encode(self)
     }
@@ -126,7 +126,7 @@ impl Manifest {
     }
 }
 
-/// Numbers of volumes that have a file with some ending.
+/// The numbers of the volumes that have a file with this extension.
 pub fn numbers(dir: &Path, ending: &str) -> Result<Vec<u64>, TierError> {
     let folder = dir.join(FOLDER);
     let files = match fs::read_dir(&folder) {

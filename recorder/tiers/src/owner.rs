@@ -1,6 +1,7 @@
 //! Which objects a recording may delete: those that this very folder has written.
 //!
-//! A copy of the folder names the same objects. It is told apart by the folder's inode and time of birth, which no copy keeps.
+//! A copy of the folder references the same objects. It is detected by the folder's inode and birth time, which no copy
+//! keeps.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -13,12 +14,12 @@ use serde::{Deserialize, Serialize};
 use tidewire_store::files::{OsFiles, make_root, replace};
 use tidewire_store::json;
 
+use crate::intent_log::IntentLog;
 use crate::manifest::{FOLDER, Manifest};
-use crate::notes::Notes;
-use crate::{Place, TierError};
+use crate::{ObjectStorage, TierError};
 
-/// A folder that is born this much later than its recording began is a copy, in ns.
-const MAX_BIRTH_DELAY: i64 = 1_000_000_000;
+/// A folder created this much later than its recording began is a copy.
+const MAX_BIRTH_DELAY_NS: i64 = 1_000_000_000;
 
 #[derive(Default, Serialize, Deserialize)]
 pub struct Owner {
@@ -43,7 +44,7 @@ impl Owner {
             // An earlier release has moved its objects, if there are any.
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 let created = tidewire_store::Manifest::read(dir)?.created_ns;
-                own.born_ns.is_some_and(|born| born > created.saturating_add(MAX_BIRTH_DELAY))
+                own.born_ns.is_some_and(|born| born > created.saturating_add(MAX_BIRTH_DELAY_NS))
             }
             Err(error) => return Err(TierError::io("read", &path)(error)),
         };
@@ -53,9 +54,12 @@ impl Owner {
                     manifest.objects.iter().map(|object| &object.name).chain([&manifest.name]);
                 own.foreign.extend(names.map(|name| stem(name).to_owned()));
             }
-            for volume in Notes::volumes(dir)? {
+            for volume in IntentLog::volumes(dir)? {
                 own.foreign.extend(
-                    Notes::of(dir, volume).read()?.iter().map(|(_, name)| stem(name).to_owned()),
+                    IntentLog::of(dir, volume)
+                        .read()?
+                        .iter()
+                        .map(|(_, name)| stem(name).to_owned()),
                 );
             }
         }
@@ -75,7 +79,7 @@ impl Owner {
     }
 
     /// Deletes an object, unless it is another folder's.
-    pub fn remove(&self, place: &Place, name: &str) -> Result<(), TierError> {
+    pub fn remove(&self, place: &ObjectStorage, name: &str) -> Result<(), TierError> {
         if self.foreign.contains(stem(name)) { Ok(()) } else { place.remove(name) }
     }
 
@@ -100,7 +104,7 @@ impl Owner {
 /// their rows are deleted or expire.
 ///
 /// # Errors
-/// It is no recording, or the disk refuses.
+/// The folder is not a recording, or writing to the disk fails.
 pub fn adopt(dir: &Path) -> Result<(), TierError> {
     tidewire_store::Manifest::read(dir)?;
     Owner::identity(dir)?.write(dir)

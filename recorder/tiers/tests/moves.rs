@@ -15,7 +15,7 @@ use rand::{Rng, SeedableRng};
 use tidewire_idl::{InstanceState, Sample};
 use tidewire_store::tables::{Keep, Rule};
 use tidewire_store::{Store, StoreReader, TableName, TopicMeta, Value, Want};
-use tidewire_tiers::{Manifest, Place, bring_back, expire, install, send};
+use tidewire_tiers::{Manifest, ObjectStorage, expire, install, offload, recall};
 
 /// Samples by topic, point, time and number.
 type Heard = BTreeMap<(String, String, i64, u64), Sample>;
@@ -80,7 +80,7 @@ fn whatever_is_moved_is_read_as_before() {
     let mut rng = StdRng::seed_from_u64(5);
     let dir = tempfile::tempdir().unwrap();
     let (run, archive) = (dir.path().join("run"), dir.path().join("archive"));
-    let place = Place::open(archive.to_str().unwrap()).unwrap();
+    let place = ObjectStorage::open(archive.to_str().unwrap()).unwrap();
     let open = || Store::open(&run, fast()).unwrap();
     let (mut store, mut rows, mut samples) = (open(), Model::new(), Heard::new());
     let (mut now, mut moved) = (0, 0);
@@ -90,11 +90,11 @@ fn whatever_is_moved_is_read_as_before() {
                 store.seal().unwrap();
                 store.flush().unwrap();
                 let until = rng.random_range(0..=now + 1) * HOUR;
-                moved += send(&store, &place, until, &|| false, &mut |_| {}).unwrap().objects;
+                moved += offload(&store, &place, until, &|| false, &mut |_| {}).unwrap().objects;
                 "a move"
             }
             3 if round % 3 == 0 => {
-                bring_back(&store, &mut |_| {}).unwrap();
+                recall(&store, &mut |_| {}).unwrap();
                 assert_eq!(files(&archive), 0, "nothing is left behind");
                 "a way back"
             }
@@ -156,7 +156,7 @@ fn whatever_is_moved_is_read_as_before() {
         check(&store, &rows, &samples, &format!("round {round}: {what}"));
     }
     assert!(moved > 30, "too little happened: {moved}");
-    bring_back(&store, &mut |_| {}).unwrap();
+    recall(&store, &mut |_| {}).unwrap();
     check(&store, &rows, &samples, "at the end");
     assert_eq!((files(&archive), Manifest::all(&run).unwrap().len()), (0, 0));
 }
@@ -220,8 +220,8 @@ fn every_kind_of_value_comes_back_bit_for_bit() {
     store.flush().unwrap();
     let reader = || StoreReader::open(&run).unwrap();
     let before = told(&reader(), &table);
-    let place = Place::open(archive.to_str().unwrap()).unwrap();
-    let moved = send(&store, &place, i64::MAX, &|| false, &mut |_| {}).unwrap();
+    let place = ObjectStorage::open(archive.to_str().unwrap()).unwrap();
+    let moved = offload(&store, &place, i64::MAX, &|| false, &mut |_| {}).unwrap();
     // No volume goes to the end of time.
     assert_eq!(moved.rows, 6);
     assert_eq!(told(&reader(), &table), before);
@@ -241,7 +241,7 @@ fn every_kind_of_value_comes_back_bit_for_bit() {
 fn the_last_sample_of_a_latched_topic_outlives_its_retention() {
     install();
     let dir = tempfile::tempdir().unwrap();
-    let place = Place::open(dir.path().join("archive").to_str().unwrap()).unwrap();
+    let place = ObjectStorage::open(dir.path().join("archive").to_str().unwrap()).unwrap();
     let store = Store::open(dir.path().join("run"), fast()).unwrap();
     let qos = serde_json::json!({ "durability": "transient_local" });
     let latched = TopicMeta { qos, ..TopicMeta::raw("map", "T") };
@@ -254,7 +254,7 @@ fn the_last_sample_of_a_latched_topic_outlives_its_retention() {
             store.append(topic, &sample(point, hour * HOUR, hour as u64, b"data")).unwrap();
         }
         store.seal().unwrap();
-        send(&store, &place, (hour + 500) * HOUR, &|| false, &mut |_| {}).unwrap();
+        offload(&store, &place, (hour + 500) * HOUR, &|| false, &mut |_| {}).unwrap();
     }
     let rule = Rule { tables: "*".into(), age: std::time::Duration::from_secs(60) };
     store.keep(Keep { rules: vec![rule], ..Keep::default() });

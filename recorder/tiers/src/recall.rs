@@ -1,19 +1,20 @@
-//! Bringing back into a recording what it has moved.
+//! Recalls moved data from the object store into the recording.
 
 use std::sync::Arc;
 
 use tidewire_store::Store;
 
 use crate::TierError;
-use crate::lend::Tiers;
-use crate::load::date;
-use crate::send::{Moved, discard, sweep};
+use crate::offload::{Moved, discard, sweep};
+use crate::reader::Tiers;
+use crate::upload::date;
 
-/// Brings everything back that a recording has moved, the newest first, and then removes the objects. `told` hears of each volume.
+/// Brings back everything that a recording has moved, newest first, and then removes the objects. `progress` is called
+/// after each volume.
 ///
 /// # Errors
-/// The place does not answer, or the disk refuses. What is not back by then stays where it is.
-pub fn bring_back(store: &Store, told: &mut dyn FnMut(&Moved)) -> Result<Moved, TierError> {
+/// The object store is unreachable, or writing to the disk fails. What is not back by then stays where it is.
+pub fn recall(store: &Store, progress: &mut dyn FnMut(&Moved)) -> Result<Moved, TierError> {
     sweep(store)?;
     let (tiers, mut moved): (Arc<Tiers>, _) = (Tiers::of(store.dir()), Moved::default());
     for own in store.volumes().into_iter().rev() {
@@ -34,7 +35,7 @@ pub fn bring_back(store: &Store, told: &mut dyn FnMut(&Moved)) -> Result<Moved, 
         moved.rows += content.rows;
         moved.samples += content.samples;
         moved.day = date(content.first);
-        told(&moved);
+        progress(&moved);
     }
     Ok(moved)
 }

@@ -1,4 +1,4 @@
-//! Objects as files of blocks, each fetched when a question first needs it.
+//! Presents objects as block files, each fetched when a query first needs it.
 
 use std::collections::HashMap;
 use std::io;
@@ -11,41 +11,41 @@ use parking_lot::Mutex;
 use tidewire_store::volumes::{ReadAt, SamplePacker};
 
 use crate::cache::Cache;
-use crate::form::{rows, samples};
+use crate::format::{rows, samples};
 use crate::heads::{self, Heads};
 use crate::manifest::{Manifest, Object};
-use crate::{Place, TierError};
+use crate::{ObjectStorage, TierError};
 
-/// Where objects come from, and where they are kept for the next question.
+/// The object stores of a recording, and its cache.
 #[derive(Debug)]
-pub struct Reach {
+pub struct Fetcher {
     dir: PathBuf,
     cache: Cache,
-    /// Counts how often heads did not fit.
+    /// Counts how often cached heads did not match their object.
     pub stale: AtomicU64,
-    places: Mutex<HashMap<String, Arc<Place>>>,
+    places: Mutex<HashMap<String, Arc<ObjectStorage>>>,
 }
 
-impl Reach {
+impl Fetcher {
     pub fn of(recording: &Path) -> Self {
         let (dir, cache) = (recording.to_owned(), Cache::of(recording));
         Self { dir, cache, stale: AtomicU64::new(0), places: Mutex::default() }
     }
 
-    /// The place with an address, opened once.
-    pub fn place(&self, address: &str) -> Result<Arc<Place>, TierError> {
+    /// The object store at an address, opened once.
+    pub fn place(&self, address: &str) -> Result<Arc<ObjectStorage>, TierError> {
         if let Some(place) = self.places.lock().get(address) {
             return Ok(place.clone());
         }
-        let place = Arc::new(Place::open(address)?);
+        let place = Arc::new(ObjectStorage::open(address)?);
         Ok(self.places.lock().entry(address.to_owned()).or_insert(place).clone())
     }
 }
 
-/// An object that is read as a file of blocks.
+/// An object that is read as a block file.
 #[derive(Debug)]
-pub struct Far {
-    reach: Arc<Reach>,
+pub struct RemoteObject {
+    fetcher: Arc<Fetcher>,
     place: String,
     seq: u64,
     object: Object,
@@ -53,19 +53,19 @@ pub struct Far {
     file: Mutex<Option<Arc<dyn ReadAt>>>,
 }
 
-impl Far {
+impl RemoteObject {
     pub fn new(
-        reach: Arc<Reach>,
+        fetcher: Arc<Fetcher>,
         manifest: &Manifest,
         object: &Object,
         heads: Option<Arc<Heads>>,
     ) -> Self {
         let (place, seq) = (manifest.place.clone(), manifest.seq);
         let heads = heads.filter(|_| object.head.size > 0);
-        Self { reach, place, seq, object: object.clone(), heads, file: Mutex::default() }
+        Self { fetcher, place, seq, object: object.clone(), heads, file: Mutex::default() }
     }
 
-    /// The file, once it is here. Others who want it wait.
+    /// Fetches the file on first use. Concurrent callers wait.
     pub fn file(&self) -> Result<Arc<dyn ReadAt>, TierError> {
         let mut file = self.file.lock();
         if let Some(file) = &*file {
@@ -73,18 +73,18 @@ impl Far {
         }
         let stem = Path::new(&self.object.name).file_stem().unwrap_or_default().to_string_lossy();
         let ending = if self.object.item.samples { "tws" } else { "twp" };
-        let (cache, name) = (&self.reach.cache, format!("{stem}.{ending}"));
-        let made = match cache.get(&name) {
+        let (cache, name) = (&self.fetcher.cache, format!("{stem}.{ending}"));
+        let encoded = match cache.get(&name) {
             Some(known) => known,
             None => cache.put(&name, self.fetch()?),
         };
         if let Some(heads) = &self.heads {
             let (length, seal) =
-                heads::seal(&*made).map_err(|error| self.damaged(error.to_string()))?;
+                heads::seal(&*encoded).map_err(|error| self.damaged(error.to_string()))?;
             if !heads.fits(&self.object.head, length, seal) {
-                Heads::forget(&self.reach.dir);
-                self.reach.stale.fetch_add(1, Ordering::AcqRel);
-                let what = "another release of Tidewire has moved it, and this one has to look into it anew; ask again";
+                Heads::forget(&self.fetcher.dir);
+                self.fetcher.stale.fetch_add(1, Ordering::AcqRel);
+                let what = "another release of Tidewire has moved it, and this one has to index it again; retry the query";
                 return Err(TierError::Object {
                     doing: "read",
                     object: self.address(),
@@ -92,7 +92,7 @@ impl Far {
                 });
             }
         }
-        Ok(file.insert(made).clone())
+        Ok(file.insert(encoded).clone())
     }
 
     fn address(&self) -> String {
@@ -104,14 +104,14 @@ impl Far {
     }
 
     fn fetch(&self) -> Result<Vec<u8>, TierError> {
-        let place = self.reach.place(&self.place)?;
+        let place = self.fetcher.place(&self.place)?;
         let bytes = self.object.fetch(&place)?;
         tracing::info!("fetched {}, {} bytes", place.of(&self.object.name), bytes.len());
         self.object.blocks(bytes, self.seq).map_err(|what| self.damaged(what))
     }
 }
 
-/// What cannot be fetched is no damage: a question fails, and is worth another attempt.
+/// A failed fetch is not damage: the query fails, and can be retried.
 fn failed(error: TierError) -> io::Error {
     match error {
         TierError::Damaged { .. } => io::Error::other(error),
@@ -119,7 +119,7 @@ fn failed(error: TierError) -> io::Error {
     }
 }
 
-impl ReadAt for Far {
+impl ReadAt for RemoteObject {
     fn size(&self) -> io::Result<u64> {
         if self.heads.is_some() {
             return Ok(self.object.head.length);
@@ -138,28 +138,28 @@ impl ReadAt for Far {
 }
 
 impl Object {
-    /// Its bytes, as they were written.
-    pub fn fetch(&self, place: &Place) -> Result<Bytes, TierError> {
+    /// Downloads the object, and verifies its length and checksum.
+    pub fn fetch(&self, place: &ObjectStorage) -> Result<Bytes, TierError> {
         let bytes = place.get(&self.name)?;
         let what = match (bytes.len() as u64, crc32fast::hash(&bytes)) {
-            (length, _) if length != self.item.bytes => "its length is another one",
-            (_, crc) if crc != self.crc => "its checksum is another one",
+            (length, _) if length != self.item.bytes => "its length differs",
+            (_, crc) if crc != self.crc => "its checksum differs",
             _ => return Ok(bytes),
         };
         Err(TierError::Damaged { object: place.of(&self.name), what: what.to_owned() })
     }
 
-    /// The file of blocks that it stands for, made of its bytes.
+    /// Rebuilds the block file from the object's bytes.
     pub fn blocks(&self, bytes: Bytes, seq: u64) -> Result<Vec<u8>, String> {
         if let Some(table) = self.item.tables.first() {
-            let made = rows::unpack(bytes, &table.clone().into(), seq);
-            return made.map_err(|error| error.to_string());
+            let encoded = rows::decode(bytes, &table.clone().into(), seq);
+            return encoded.map_err(|error| error.to_string());
         }
-        let mut packer = None;
-        let read = samples::unpack(bytes, &mut |meta, sample| {
-            packer.get_or_insert_with(|| SamplePacker::new(meta, seq)).push(&sample);
+        let mut encoder = None;
+        let read = samples::decode(bytes, &mut |meta, sample| {
+            encoder.get_or_insert_with(|| SamplePacker::new(meta, seq)).push(&sample);
         });
         let meta = read.map_err(|error| error.to_string())?;
-        Ok(packer.unwrap_or_else(|| SamplePacker::new(&meta, seq)).finish())
+        Ok(encoder.unwrap_or_else(|| SamplePacker::new(&meta, seq)).finish())
     }
 }

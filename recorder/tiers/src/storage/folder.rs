@@ -19,14 +19,14 @@ impl Folder {
         let path = self.0.join(name);
         let folder = path.parent().unwrap_or(&self.0);
         make_root(&OsFiles, folder).map_err(text)?;
-        // Two that write one object share its temporary file. Some network file systems have no such lock.
+        // Two writers of one object share its temporary file. Some network file systems have no such lock.
         let _lock = fs::File::open(folder).inspect(|folder| _ = folder.lock());
         replace(&OsFiles, &path, bytes).map_err(text)
     }
 
     pub fn get(&self, name: &str) -> Result<Bytes, String> {
         fs::read(self.0.join(name)).map(Bytes::from).map_err(|error| match error.kind() {
-            ErrorKind::NotFound => super::NOT_THERE.to_owned(),
+            ErrorKind::NotFound => super::NOT_FOUND.to_owned(),
             _ => text(error),
         })
     }
@@ -43,10 +43,10 @@ impl Folder {
         files.map(object).collect::<Result<_, _>>().map_err(text)
     }
 
-    /// Takes folders along that are empty then.
+    /// Also removes folders that become empty.
     pub fn remove(&self, name: &str) -> Result<(), String> {
         let path = self.0.join(name);
-        // Whoever was killed while it wrote has left the other one.
+        // A writer that was killed leaves the temporary file.
         for file in [&path, &path.with_extension("tmp")] {
             match fs::remove_file(file) {
                 Err(error) if error.kind() == ErrorKind::NotFound => {}

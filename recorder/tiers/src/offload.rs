@@ -1,4 +1,4 @@
-//! Moving what is old from a recording to an object store.
+//! Moves old data from a recording to an object store.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -8,22 +8,22 @@ use tidewire_store::Store;
 use tidewire_store::volumes::Present;
 use tidewire_table::Layer;
 
-use crate::form::{rows, samples};
+use crate::format::{rows, samples};
 use crate::heads::Heads;
-use crate::lend::Tiers;
-use crate::load::{DAY, Load, date, folder};
+use crate::intent_log::IntentLog;
 use crate::manifest::{Manifest, numbers};
-use crate::notes::Notes;
 use crate::owner::Owner;
-use crate::{Place, TierError, columns};
+use crate::reader::Tiers;
+use crate::upload::{DAY, Upload, date, folder};
+use crate::{ObjectStorage, TierError, schema_object};
 
-/// Bytes of a recording that move together: what is lost of an interrupted move is at most about that.
-const ENOUGH: u64 = 256 << 20;
+/// An interrupted move has to repeat at most about this much.
+const TARGET_VOLUME_BYTES: u64 = 256 << 20;
 
-/// How long files may take to have nothing else than their volume.
-const PATIENCE: Duration = Duration::from_secs(600);
+/// How long compaction may take to split the files at the volume's boundary.
+const SPLIT_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// What was moved, and how far it is.
+/// The progress of a move.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Moved {
     /// Rows of tables.
@@ -38,29 +38,29 @@ pub struct Moved {
     pub day: String,
 }
 
-/// A move that goes on until there is nothing left to move, or somebody ends it.
-pub struct Sender<'a> {
+/// A move that runs until nothing is left, or until it is cancelled.
+pub struct Offloader<'a> {
     store: &'a Store,
-    place: &'a Place,
-    ended: &'a dyn Fn() -> bool,
-    told: &'a mut dyn FnMut(&Moved),
+    place: &'a ObjectStorage,
+    is_cancelled: &'a dyn Fn() -> bool,
+    progress: &'a mut dyn FnMut(&Moved),
     moved: Moved,
 }
 
-/// Moves everything before a time (ns since the Unix epoch) that is still in a recording. `told` hears of each object; once `ended`
-/// says so, it stops. A move that was interrupted goes on.
+/// Moves everything before a time (ns since the Unix epoch) that is still in a recording. `progress` is called after each
+/// object; the move stops once `is_cancelled` returns true. An interrupted move is resumed.
 ///
 /// # Errors
-/// The place or the disk refuses. What was not moved stays in the recording.
-pub fn send(
+/// The object store or the disk fails. What was not moved stays in the recording.
+pub fn offload(
     store: &Store,
-    place: &Place,
+    place: &ObjectStorage,
     until: i64,
-    ended: &dyn Fn() -> bool,
-    told: &mut dyn FnMut(&Moved),
+    is_cancelled: &dyn Fn() -> bool,
+    progress: &mut dyn FnMut(&Moved),
 ) -> Result<Moved, TierError> {
     sweep(store)?;
-    let mut sender = Sender { store, place, ended, told, moved: Moved::default() };
+    let mut sender = Offloader { store, place, is_cancelled, progress, moved: Moved::default() };
     loop {
         let own = store.volumes().into_iter().find(|own| own.volume.away.is_none());
         match own.filter(|own| own.volume.until <= until) {
@@ -71,12 +71,14 @@ pub fn send(
     }
 }
 
-/// Puts some of what is old into a volume. `false` if there is nothing.
+/// Assigns some old data to a new volume. `false` if there is none.
 fn begin(store: &Store, until: i64) -> Result<bool, TierError> {
     let last = store.volumes().last().map(|last| (last.volume.id, last.volume.until));
     let (id, from) = last.unwrap_or((0, i64::MIN));
     let day_after = |time: i64| time.saturating_add(DAY - 1).div_euclid(DAY).saturating_mul(DAY);
-    let end = store.next_volume(until, ENOUGH).map_or(until, |end| day_after(end).min(until));
+    let end = store
+        .next_volume(until, TARGET_VOLUME_BYTES)
+        .map_or(until, |end| day_after(end).min(until));
     if end <= from || !store.has_before(end) {
         return Ok(false);
     }
@@ -92,9 +94,9 @@ pub fn sweep(store: &Store) -> Result<(), TierError> {
         all.iter().filter(|own| own.volume.away.is_some()).map(|own| own.volume.id).collect()
     };
     let _replacing = tiers.replacing.lock();
-    for volume in Notes::volumes(store.dir())? {
+    for volume in IntentLog::volumes(store.dir())? {
         let manifest = Manifest::read(store.dir(), volume)?.filter(|_| away.contains(&volume));
-        Notes::of(store.dir(), volume).settle(&tiers, manifest.as_ref());
+        IntentLog::of(store.dir(), volume).clean_up(&tiers, manifest.as_ref());
         Heads::remove(store.dir(), volume, manifest.as_ref().map(|own| &*own.heads));
     }
     for volume in numbers(store.dir(), "json")?.into_iter().filter(|own| !away.contains(own)) {
@@ -105,7 +107,7 @@ pub fn sweep(store: &Store) -> Result<(), TierError> {
     Ok(())
 }
 
-/// Removes the objects of a volume that is here.
+/// Deletes the objects of a volume that is local.
 pub fn discard(tiers: &Tiers, volume: u64) -> Result<(), TierError> {
     let mut place = None;
     if let Some(manifest) = Manifest::read(&tiers.dir, volume)? {
@@ -115,44 +117,44 @@ pub fn discard(tiers: &Tiers, volume: u64) -> Result<(), TierError> {
     }
     Heads::remove(&tiers.dir, volume, None);
     Manifest::remove(&tiers.dir, volume)?;
-    place.map_or(Ok(()), |place| columns::prune(&tiers.dir, &place))
+    place.map_or(Ok(()), |place| schema_object::prune(&tiers.dir, &place))
 }
 
-impl Sender<'_> {
-    fn go_on(&self) -> Result<(), TierError> {
-        if (self.ended)() { Err(TierError::Ended) } else { Ok(()) }
+impl Offloader<'_> {
+    fn resume(&self) -> Result<(), TierError> {
+        if (self.is_cancelled)() { Err(TierError::Ended) } else { Ok(()) }
     }
 
     fn volume(&mut self, id: u64) -> Result<(), TierError> {
         let (tiers, before) = (Tiers::of(self.store.dir()), self.moved.clone());
         loop {
             let present = self.open(id)?;
-            let mut load = Load::new(&tiers.dir, self.place, id, present.volume.seq)?;
-            self.rows(&present, &mut load)?;
-            self.samples(&present, &mut load)?;
-            let manifest = load.end(&tiers.dir)?;
-            // IMPORTANT: from here on readers ask for the objects.
+            let mut upload = Upload::new(&tiers.dir, self.place, id, present.volume.seq)?;
+            self.rows(&present, &mut upload)?;
+            self.samples(&present, &mut upload)?;
+            let manifest = upload.end(&tiers.dir)?;
+            // IMPORTANT: from here on readers use the objects.
             let is_away = self.store.give_away_as(&present, manifest.content())?;
-            Notes::of(&tiers.dir, id).settle(&tiers, Some(&manifest).filter(|_| is_away));
+            IntentLog::of(&tiers.dir, id).clean_up(&tiers, Some(&manifest).filter(|_| is_away));
             if is_away {
                 return Ok(());
             }
-            // Somebody has removed rows meanwhile, or joined files.
+            // A delete or a compaction has changed the volume meanwhile.
             Heads::remove(&tiers.dir, id, None);
             Manifest::remove(&tiers.dir, id)?;
             self.moved = before.clone();
         }
     }
 
-    /// Waits until a volume has files of its own.
+    /// Waits until the volume shares no file with other data.
     fn open(&self, id: u64) -> Result<Present, TierError> {
         let since = Instant::now();
         loop {
-            self.go_on()?;
+            self.resume()?;
             if let Some(present) = self.store.open_volume(id)? {
                 return Ok(present);
             }
-            if since.elapsed() > PATIENCE {
+            if since.elapsed() > SPLIT_TIMEOUT {
                 let volumes = self.store.volumes();
                 let own = volumes.iter().find(|own| own.volume.id == id);
                 return Err(TierError::Unready {
@@ -163,15 +165,15 @@ impl Sender<'_> {
         }
     }
 
-    fn rows(&mut self, present: &Present, load: &mut Load<'_>) -> Result<(), TierError> {
+    fn rows(&mut self, present: &Present, upload: &mut Upload<'_>) -> Result<(), TierError> {
         for (table, layers) in &present.tables {
-            let shape = rows::Shape::new(table, layers);
+            let layout = rows::Layout::new(table, layers);
             let folder = folder(&self.store.catalog().title(&table.name));
             for day in days_of(layers)? {
-                self.go_on()?;
-                rows::pack(&shape, table, layers, &times(day), None, &mut |made| {
-                    load.rows(&table.name, &folder, made)?;
-                    self.tell(load);
+                self.resume()?;
+                rows::encode(&layout, table, layers, &times(day), None, &mut |encoded| {
+                    upload.rows(&table.name, &folder, encoded)?;
+                    self.report(upload);
                     Ok::<(), TierError>(())
                 })?;
             }
@@ -179,13 +181,13 @@ impl Sender<'_> {
         Ok(())
     }
 
-    fn samples(&mut self, present: &Present, load: &mut Load<'_>) -> Result<(), TierError> {
+    fn samples(&mut self, present: &Present, upload: &mut Upload<'_>) -> Result<(), TierError> {
         for topic in &present.topics {
             for day in present.windows(topic, DAY)? {
-                self.go_on()?;
-                samples::pack(present, topic, &times(day), &mut |made| {
-                    load.samples(&topic.meta, made)?;
-                    self.tell(load);
+                self.resume()?;
+                samples::encode(present, topic, &times(day), &mut |encoded| {
+                    upload.samples(&topic.meta, encoded)?;
+                    self.report(upload);
                     Ok::<(), TierError>(())
                 })?;
             }
@@ -193,25 +195,25 @@ impl Sender<'_> {
         Ok(())
     }
 
-    fn tell(&mut self, load: &Load<'_>) {
-        let Some(object) = load.objects.last() else { return };
+    fn report(&mut self, upload: &Upload<'_>) {
+        let Some(object) = upload.objects.last() else { return };
         let (item, moved) = (&object.item, &mut self.moved);
         *(if item.samples { &mut moved.samples } else { &mut moved.rows }) += item.rows;
         moved.objects += 1;
         moved.bytes += item.bytes;
         moved.day = date(item.first);
-        (self.told)(moved);
+        (self.progress)(moved);
     }
 }
 
-/// The times of a day by its number.
+/// The time range of a day, by its number since the Unix epoch.
 fn times(day: i64) -> RangeInclusive<i64> {
     let start = i128::from(day) * i128::from(DAY);
     let time = |time: i128| time.clamp(i64::MIN.into(), i64::MAX.into()) as i64;
     time(start)..=time(start + i128::from(DAY) - 1)
 }
 
-/// Numbers of the days that some rows are of.
+/// The numbers of the days on which some layers have rows.
 fn days_of(layers: &[Layer]) -> Result<BTreeSet<i64>, TierError> {
     let mut days = BTreeSet::new();
     for layer in layers {

@@ -1,4 +1,4 @@
-//! Objects in a bucket of S3, or of whoever speaks like it.
+//! Objects in a bucket of S3 or a compatible store.
 
 use std::cell::RefCell;
 use std::future::Future;
@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 use tokio::runtime::{Builder, Runtime};
 use url::Url;
 
-use super::NOT_THERE;
+use super::NOT_FOUND;
 use crate::TierError;
 
 /// How long the store may be silent.
@@ -30,7 +30,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// The progress of an upload cannot be seen. It may take as long as at this rate, in bytes a second.
 const MIN_UPLOAD_RATE: u64 = 8 << 10;
 
-/// How often a thread that waits looks whether it should still do so.
+/// How often a waiting thread checks for cancellation.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 thread_local! {
@@ -128,8 +128,8 @@ impl Bucket {
         }
         let (store, path) = (self.store.clone(), self.path(name)?);
         match wait(async move { within(STALL_TIMEOUT, store.delete(&path)).await }) {
-            Err(what) if what == NOT_THERE => self.delete_object(name),
-            Err(what) if what != SILENT && self.delete_object(name).is_ok() => {
+            Err(what) if what == NOT_FOUND => self.delete_object(name),
+            Err(what) if what != NO_RESPONSE && self.delete_object(name).is_ok() => {
                 self.deletes_singly.store(true, Ordering::Relaxed);
                 Ok(())
             }
@@ -142,7 +142,7 @@ impl Bucket {
             (self.store.clone(), self.path(name)?, self.signing_region.clone());
         let client = self.client.0.lock().clone().ok_or("there is no connection")?;
         wait(async move {
-            // The library tells the URL of an object only with a signature in its query.
+            // The library exposes the URL of an object only as a presigned one.
             let mut url =
                 within(STALL_TIMEOUT, store.signed_url(Method::DELETE, &path, STALL_TIMEOUT))
                     .await?;
@@ -155,7 +155,8 @@ impl Bucket {
                 AwsAuthorizer::new(&credential, "s3", &region).authorize(&mut request, None);
             }
             let sent = client.execute(request);
-            let response = tokio::time::timeout(STALL_TIMEOUT, sent).await.map_err(|_| SILENT)?;
+            let response =
+                tokio::time::timeout(STALL_TIMEOUT, sent).await.map_err(|_| NO_RESPONSE)?;
             match response.map_err(|_| "the store cannot be reached")?.status() {
                 status if status.is_success() || status == StatusCode::NOT_FOUND => Ok(()),
                 status => Err(format!("the store answers {status}")),
@@ -164,16 +165,16 @@ impl Bucket {
     }
 }
 
-const SILENT: &str = "the store does not answer";
+const NO_RESPONSE: &str = "the store does not answer";
 
 async fn within<T>(
     time: Duration,
     work: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, String> {
-    tokio::time::timeout(time, work).await.map_err(|_| SILENT)?.map_err(|error| text(&error))
+    tokio::time::timeout(time, work).await.map_err(|_| NO_RESPONSE)?.map_err(|error| text(&error))
 }
 
-/// What the environment says, if it says who asks. Else the library would look for a server of credentials in the network.
+/// Requires credentials in the environment. Otherwise the library would look for a credentials server in the network.
 fn allowed(builder: AmazonS3Builder, address: &str) -> Result<AmazonS3Builder, TierError> {
     use AmazonS3ConfigKey as Key;
     let has = |key: Key| builder.get_config_value(&key).is_some_and(|value| !value.is_empty());
@@ -184,26 +185,26 @@ fn allowed(builder: AmazonS3Builder, address: &str) -> Result<AmazonS3Builder, T
     let endpoint = endpoint.or_else(|| builder.get_config_value(&Key::Endpoint));
     let endpoint = endpoint.map(|url| Url::parse(&url)).transpose().map_err(|error| {
         let what =
-            format!("AWS_ENDPOINT_URL is no address such as https://s3.example.com: {error}");
+            format!("AWS_ENDPOINT_URL is not an address such as https://s3.example.com: {error}");
         TierError::Address { address: address.to_owned(), what }
     })?;
     let builder = match (has_key || has_role, is_open) {
         (true, _) => builder,
-        // IMPORTANT: nobody signs anything with it, and nobody is asked for another one.
+        // IMPORTANT: these dummy keys sign nothing, and keep the library from looking for others.
         (false, true) => builder.with_access_key_id("nobody").with_secret_access_key("nobody"),
         (false, false) => return Err(TierError::Credentials { address: address.to_owned() }),
     };
-    // Elsewhere AWS_ALLOW_HTTP has to say so.
-    let is_here = endpoint.is_some_and(|url| match url.host() {
+    // Other hosts need AWS_ALLOW_HTTP.
+    let is_loopback = endpoint.is_some_and(|url| match url.host() {
         Some(url::Host::Ipv4(ip)) => ip.is_loopback(),
         Some(url::Host::Ipv6(ip)) => ip.is_loopback(),
         Some(url::Host::Domain(name)) => name == "localhost",
         None => false,
     });
-    Ok(if is_here { builder.with_allow_http(true) } else { builder })
+    Ok(if is_loopback { builder.with_allow_http(true) } else { builder })
 }
 
-/// Who asks may be on a thread that must not wait for futures.
+/// The caller may be on a thread that must not block on a future.
 fn wait<T: Send + 'static>(
     work: impl Future<Output = Result<T, String>> + Send + 'static,
 ) -> Result<T, String> {
@@ -212,13 +213,13 @@ fn wait<T: Send + 'static>(
         Builder::new_multi_thread().worker_threads(2).thread_name("tiers").enable_all().build().ok()
     };
     let runtime = RUNTIME.get_or_init(start).as_ref().ok_or("the system has no threads left")?;
-    let (tell, told) = sync_channel(1);
+    let (sender, progress) = sync_channel(1);
     let task = runtime.spawn(async move {
-        // Nobody waits any more if the process ends.
-        let _ = tell.send(work.await);
+        // The receiver is gone if the process is ending.
+        let _ = sender.send(work.await);
     });
     while !CANCELLED.with_borrow(|flag| flag.load(Ordering::Relaxed)) {
-        match told.recv_timeout(POLL_INTERVAL) {
+        match progress.recv_timeout(POLL_INTERVAL) {
             Ok(done) => return done,
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => break,
@@ -237,7 +238,7 @@ fn text(error: &Error) -> String {
         _ if error.to_string().contains("InvalidObjectState") => {
             return "the store has archived it: restore it there first".to_owned();
         }
-        Error::NotFound { .. } => return NOT_THERE.to_owned(),
+        Error::NotFound { .. } => return NOT_FOUND.to_owned(),
         Error::Unauthenticated { .. } => {
             return "the store does not know these credentials".to_owned();
         }
@@ -265,7 +266,7 @@ mod tests {
     #[test]
     fn nobody_looks_for_credentials_in_the_network() {
         use AmazonS3ConfigKey as Key;
-        // What the library would take for a reason to ask a server of credentials.
+        // Settings that would make the library contact a credentials server.
         for settings in [
             &[][..],
             &[(Key::ContainerCredentialsRelativeUri, "/role")],

@@ -1,4 +1,4 @@
-//! Where objects are kept: a folder or a bucket.
+//! The object store: a folder or a bucket.
 
 mod bucket;
 mod folder;
@@ -14,8 +14,8 @@ use folder::Folder;
 
 pub(crate) use bucket::cancel_on;
 
-/// The reason of an error if the place says that it has no such object.
-pub(crate) const NOT_THERE: &str = "it is not there";
+/// The reason in the error for a missing object.
+pub(crate) const NOT_FOUND: &str = "it is not there";
 
 /// A folder or a bucket for objects.
 ///
@@ -30,7 +30,7 @@ pub(crate) const NOT_THERE: &str = "it is not there";
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Debug)]
-pub struct Place {
+pub struct ObjectStorage {
     address: String,
     kind: Kind,
 }
@@ -41,12 +41,13 @@ enum Kind {
     Bucket(Bucket),
 }
 
-impl Place {
-    /// Opens `s3://bucket/prefix`, `file:///folder` or a folder by its path. Credentials and endpoint of a bucket come from the usual
-    /// environment variables, such as `AWS_ACCESS_KEY_ID` and `AWS_ENDPOINT_URL`. Nobody is asked yet.
+impl ObjectStorage {
+    /// Opens `s3://bucket/prefix`, `file:///folder` or a folder by its path. Credentials and endpoint of a bucket come
+    /// from the usual environment variables, such as `AWS_ACCESS_KEY_ID` and `AWS_ENDPOINT_URL`. No request is sent
+    /// yet.
     ///
     /// # Errors
-    /// It is something else, or the environment has no credentials.
+    /// The address is of another kind, or the environment has no credentials.
     pub fn open(address: &str) -> Result<Self, TierError> {
         let wrong = |address: &str, what: &str| TierError::Address {
             address: address.to_owned(),
@@ -68,7 +69,7 @@ impl Place {
         };
         let url = Url::parse(address).map_err(|error| wrong(scheme, &error.to_string()))?;
         if !url.username().is_empty() || url.password().is_some() {
-            // IMPORTANT: it would stand in files, lists of processes and logs.
+            // IMPORTANT: they would appear in files, process lists and logs.
             let what =
                 "credentials do not belong there: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
             return Err(wrong(&format!("{scheme}://…"), what));
@@ -87,7 +88,7 @@ impl Place {
                 let bucket = Bucket::open(bucket, prefix, &address)?;
                 Ok(Self { address, kind: Kind::Bucket(bucket) })
             }
-            other => Err(wrong(address, &format!("nobody knows `{other}` here"))),
+            other => Err(wrong(address, &format!("the scheme `{other}` is not supported"))),
         }
     }
 
@@ -95,7 +96,7 @@ impl Place {
         Self { address: path.display().to_string(), kind: Kind::Folder(Folder(path)) }
     }
 
-    /// What it is called in files and messages.
+    /// Its address, as used in files and messages.
     pub fn address(&self) -> &str {
         &self.address
     }
@@ -105,10 +106,10 @@ impl Place {
         format!("{}/{name}", self.address)
     }
 
-    /// Writes an object. It is safe when this returns.
+    /// Writes an object. It is durable when this returns.
     ///
     /// # Errors
-    /// The disk or the store refuses, or does not answer.
+    /// The disk or the store fails, or does not respond.
     pub fn put(&self, name: &str, bytes: Bytes) -> Result<(), TierError> {
         let put = match &self.kind {
             Kind::Folder(folder) => folder.put(name, &bytes),
@@ -120,7 +121,7 @@ impl Place {
     /// Reads an object.
     ///
     /// # Errors
-    /// It is not there, or the store does not answer.
+    /// The object does not exist, or the store does not respond.
     pub fn get(&self, name: &str) -> Result<Bytes, TierError> {
         let got = match &self.kind {
             Kind::Folder(folder) => folder.get(name),
@@ -132,7 +133,7 @@ impl Place {
     /// The objects in a folder that has no subfolders: their names in it, and their lengths.
     ///
     /// # Errors
-    /// The disk or the store refuses, or does not answer.
+    /// The disk or the store fails, or does not respond.
     pub fn list(&self, folder: &str) -> Result<Vec<(String, u64)>, TierError> {
         let listed = match &self.kind {
             Kind::Folder(place) => place.list(folder),
@@ -141,10 +142,10 @@ impl Place {
         listed.map_err(self.failed("list", folder))
     }
 
-    /// Removes an object. It is no error if it is not there.
+    /// Removes an object. A missing object is not an error.
     ///
     /// # Errors
-    /// The disk or the store refuses, or does not answer.
+    /// The disk or the store fails, or does not respond.
     pub fn remove(&self, name: &str) -> Result<(), TierError> {
         let removed = match &self.kind {
             Kind::Folder(folder) => folder.remove(name),
@@ -171,11 +172,11 @@ mod tests {
             ("s3://", "no bucket"),
             ("s3://key:secret@bucket/x", "credentials do not belong there"),
         ] {
-            let error = Place::open(address).unwrap_err().to_string();
+            let error = ObjectStorage::open(address).unwrap_err().to_string();
             assert!(error.contains(words) && error.contains("s3://bucket/prefix"), "{error}");
             assert!(!error.contains("secret@"), "{error}");
         }
-        let place = Place::open("file:///mnt/archive").unwrap();
+        let place = ObjectStorage::open("file:///mnt/archive").unwrap();
         assert_eq!(place.of("a"), "/mnt/archive/a");
     }
 }

@@ -1,4 +1,5 @@
-//! Samples of a topic as Parquet: a column for each field of its type, and what gives each sample back byte for byte.
+//! Samples of a topic as Parquet: a column for each field of its type, and those needed to restore each sample byte for
+//! byte.
 
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;
@@ -22,35 +23,33 @@ use tidewire_idl::{Guid, InstanceState, KeyHash, Sample, SampleInfo};
 use tidewire_store::volumes::{Heard, Present, Topic};
 use tidewire_store::{StoreError, TopicMeta};
 
-use super::payload::{Cell, Steps};
-use super::{Draft, MOST, Names, begin, dictionary, instant, open};
+use super::payload::{Cell, PayloadEncoder};
+use super::{MAX_OBJECT_ROWS, Names, ParquetWriter, begin, dictionary, open, timestamp_type};
 
-/// Where an object says whose samples it has.
-const TOPIC: &str = "tidewire:topic";
-/// Bytes of Parquet after which another object begins.
-const FULL: usize = 64 << 20;
+/// The metadata key for the topic.
+const TOPIC_KEY: &str = "tidewire:topic";
+const MAX_OBJECT_BYTES: usize = 64 << 20;
 
 /// Columns that every topic has beside the time, the point and its fields.
-const OWN: [&str; 7] = ["_received", "_writer", "_sequence", "_key", "_state", "_head", "_payload"];
+const INFO_COLUMNS: [&str; 7] =
+    ["_received", "_writer", "_sequence", "_key", "_state", "_head", "_payload"];
 
-/// Samples as they leave.
-pub struct Made {
+/// Samples encoded as an object.
+pub struct Encoded {
     /// The object.
     pub bytes: Bytes,
     /// The first and the last source time.
     pub times: (i64, i64),
-    /// What it has from each point.
+    /// A summary for each collection point.
     pub series: Vec<Heard>,
-    /// Tells its samples from others.
-    pub sum: Sum,
+    pub sum: Fingerprint,
 }
 
-/// A sum over samples in their order.
+/// A checksum over samples in their order.
 #[derive(Clone, Debug, Default)]
-pub struct Sum(u64, Hasher);
+pub struct Fingerprint(u64, Hasher);
 
-impl Sum {
-    /// Adds the next one.
+impl Fingerprint {
     pub fn add(&mut self, Sample { info, payload }: &Sample) {
         let (count, sum) = (&mut self.0, &mut self.1);
         *count += 1;
@@ -68,13 +67,12 @@ impl Sum {
         sum.update(payload);
     }
 
-    /// Whether both have got the same.
-    pub fn is(&self, other: &Self) -> bool {
+    pub fn matches(&self, other: &Self) -> bool {
         (self.0, self.1.clone().finalize()) == (other.0, other.1.clone().finalize())
     }
 }
 
-/// Why samples cannot leave.
+/// Why samples cannot be encoded.
 #[derive(Debug, thiserror::Error)]
 pub enum SamplesError {
     #[error(transparent)]
@@ -84,30 +82,30 @@ pub enum SamplesError {
 }
 
 /// How a topic's samples become columns, and the other way round.
-struct Shape {
+struct Layout {
     schema: SchemaRef,
     columns: Columns,
-    steps: Option<Steps>,
+    steps: Option<PayloadEncoder>,
 }
 
-/// The key member `point` is what the column of points says already.
+/// The key member `point` duplicates the column of collection points.
 fn is_point(column: &Column) -> bool {
     column.name == "point" && column.key && column.ty == ColumnType::Text
 }
 
-impl Shape {
+impl Layout {
     fn new(meta: &TopicMeta) -> Option<Self> {
         let descriptor = meta.descriptor.as_ref()?;
         let columns = Columns::new(descriptor);
         let schema = schema(columns.columns());
-        Some(Self { schema, columns, steps: Steps::new(descriptor) })
+        Some(Self { schema, columns, steps: PayloadEncoder::new(descriptor) })
     }
 }
 
 fn schema(columns: &[Column]) -> SchemaRef {
-    let mut names = Names::new(["point"].into_iter().chain(OWN));
+    let mut names = Names::new(["point"].into_iter().chain(INFO_COLUMNS));
     let mut fields =
-        vec![Field::new("time", instant(), false), Field::new("point", dictionary(), false)];
+        vec![Field::new("time", timestamp_type(), false), Field::new("point", dictionary(), false)];
     for column in columns.iter().filter(|column| !is_point(column)) {
         let ty = match column.ty {
             ColumnType::Bool => DataType::Boolean,
@@ -122,7 +120,7 @@ fn schema(columns: &[Column]) -> SchemaRef {
     }
     let id = DataType::FixedSizeBinary(16);
     let own = [
-        instant(),
+        timestamp_type(),
         id.clone(),
         DataType::UInt64,
         id,
@@ -130,20 +128,20 @@ fn schema(columns: &[Column]) -> SchemaRef {
         DataType::UInt32,
         DataType::Binary,
     ];
-    fields.extend(OWN.iter().zip(own).map(|(name, ty)| Field::new(*name, ty, true)));
+    fields.extend(INFO_COLUMNS.iter().zip(own).map(|(name, ty)| Field::new(*name, ty, true)));
     Arc::new(Schema::new(fields))
 }
 
-/// Makes objects of a topic's samples in a range of source times, less some. `take` may end it.
-pub fn pack<E: From<SamplesError>>(
+/// Encodes a topic's samples in a range of source times as objects, leaving out some. `take` may abort it.
+pub fn encode<E: From<SamplesError>>(
     volume: &Present,
     topic: &Topic,
     times: &RangeInclusive<i64>,
-    take: &mut dyn FnMut(Made) -> Result<(), E>,
+    take: &mut dyn FnMut(Encoded) -> Result<(), E>,
 ) -> Result<(), E> {
-    let mut packer = Packer::new(&topic.meta);
+    let mut encoder = Encoder::new(&topic.meta);
     let mut failed = None;
-    let each = &mut |samples: Vec<Sample>| match packer.add(&samples, take) {
+    let each = &mut |samples: Vec<Sample>| match encoder.add(&samples, take) {
         Ok(()) => ControlFlow::Continue(()),
         Err(error) => {
             failed = Some(error);
@@ -152,65 +150,71 @@ pub fn pack<E: From<SamplesError>>(
     };
     volume.samples(topic, times, each).map_err(SamplesError::from)?;
     failed.map_or(Ok(()), Err)?;
-    packer.end(take)
+    encoder.end(take)
 }
 
-/// Makes objects of samples, one after the other.
-pub struct Packer {
+/// Encodes samples as a sequence of objects.
+pub struct Encoder {
     meta: TopicMeta,
-    shape: Option<Shape>,
-    open: Option<Open>,
+    layout: Option<Layout>,
+    open: Option<OpenObject>,
 }
 
-/// An object that grows.
-struct Open {
-    draft: Draft,
+/// An object that is being written.
+struct OpenObject {
+    writer: ParquetWriter,
     times: (i64, i64),
     series: Vec<Heard>,
-    sum: Sum,
+    sum: Fingerprint,
 }
 
-impl Packer {
-    /// For samples of one topic.
+impl Encoder {
     pub fn new(meta: &TopicMeta) -> Self {
-        Self { meta: meta.clone(), shape: Shape::new(meta), open: None }
+        Self { meta: meta.clone(), layout: Layout::new(meta), open: None }
     }
 
-    /// Adds samples, and gives away an object if it is full.
+    /// Adds samples, and emits the object if it is full.
     pub fn add<E: From<SamplesError>>(
         &mut self,
         samples: &[Sample],
-        take: &mut dyn FnMut(Made) -> Result<(), E>,
+        take: &mut dyn FnMut(Encoded) -> Result<(), E>,
     ) -> Result<(), E> {
         let wrong = |error: ParquetError| E::from(SamplesError::from(error));
         if self.open.is_none() {
-            let own = self.shape.as_ref().map(|shape| shape.schema.clone());
+            let own = self.layout.as_ref().map(|layout| layout.schema.clone());
             let note = serde_json::to_string(&self.meta).expect("plain data with string keys");
-            let note = KeyValue::new(TOPIC.to_owned(), note);
-            let draft = begin(&own.unwrap_or_else(|| schema(&[])), Some(note)).map_err(wrong)?;
+            let note = KeyValue::new(TOPIC_KEY.to_owned(), note);
+            let writer = begin(&own.unwrap_or_else(|| schema(&[])), Some(note)).map_err(wrong)?;
             let times = (i64::MAX, i64::MIN);
-            self.open = Some(Open { draft, times, series: Vec::new(), sum: Sum::default() });
+            self.open =
+                Some(OpenObject { writer, times, series: Vec::new(), sum: Fingerprint::default() });
         }
         let Some(open) = &mut self.open else { return Ok(()) };
         samples.iter().for_each(|sample| open.note(sample));
-        let batch = batch(self.shape.as_ref(), samples).map_err(wrong)?;
-        open.draft.write(&batch).map_err(wrong)?;
-        let bytes = open.draft.bytes_written() + open.draft.in_progress_size();
-        if open.sum.0 >= MOST || bytes >= FULL { self.end(take) } else { Ok(()) }
+        let batch = batch(self.layout.as_ref(), samples).map_err(wrong)?;
+        open.writer.write(&batch).map_err(wrong)?;
+        let bytes = open.writer.bytes_written() + open.writer.in_progress_size();
+        if open.sum.0 >= MAX_OBJECT_ROWS || bytes >= MAX_OBJECT_BYTES {
+            self.end(take)
+        } else {
+            Ok(())
+        }
     }
 
-    /// Gives away what is left.
+    /// Emits the last object.
     pub fn end<E: From<SamplesError>>(
         &mut self,
-        take: &mut dyn FnMut(Made) -> Result<(), E>,
+        take: &mut dyn FnMut(Encoded) -> Result<(), E>,
     ) -> Result<(), E> {
-        let Some(Open { draft, times, series, sum }) = self.open.take() else { return Ok(()) };
-        let bytes = draft.into_inner().map_err(|error| E::from(SamplesError::from(error)))?;
-        take(Made { bytes: bytes.into(), times, series, sum })
+        let Some(OpenObject { writer, times, series, sum }) = self.open.take() else {
+            return Ok(());
+        };
+        let bytes = writer.into_inner().map_err(|error| E::from(SamplesError::from(error)))?;
+        take(Encoded { bytes: bytes.into(), times, series, sum })
     }
 }
 
-impl Open {
+impl OpenObject {
     fn note(&mut self, sample: &Sample) {
         let (info, time) = (&sample.info, sample.info.source_time);
         self.sum.add(sample);
@@ -314,8 +318,8 @@ impl Values {
     }
 }
 
-fn batch(shape: Option<&Shape>, samples: &[Sample]) -> Result<RecordBatch, ParquetError> {
-    let columns = shape.map(|shape| shape.columns.columns()).unwrap_or_default();
+fn batch(layout: Option<&Layout>, samples: &[Sample]) -> Result<RecordBatch, ParquetError> {
+    let columns = layout.map(|layout| layout.columns.columns()).unwrap_or_default();
     let mut values: Vec<Values> = columns.iter().map(|column| Values::new(column.ty)).collect();
     let mut row = Row(vec![Cell::Null; columns.len()]);
     let mut time = TimestampNanosecondBuilder::new().with_timezone("UTC");
@@ -335,12 +339,12 @@ fn batch(shape: Option<&Shape>, samples: &[Sample]) -> Result<RecordBatch, Parqu
         sequence.append_value(info.sequence);
         key.append_value(info.key.0).map_err(ParquetError::from)?;
         state.append_value(info.state as u8);
-        // Of an instance's end only the key is there.
+        // A dispose or unregister has only the key.
         let read = info.state == InstanceState::Alive
-            && shape.is_some_and(|shape| shape.columns.read(payload, &mut row).is_ok());
+            && layout.is_some_and(|layout| layout.columns.read(payload, &mut row).is_ok());
         values.iter_mut().zip(&row.0).for_each(|(to, cell)| to.push(read.then_some(cell)));
         again.clear();
-        let steps = shape.and_then(|shape| shape.steps.as_ref()).filter(|_| read);
+        let steps = layout.and_then(|layout| layout.steps.as_ref()).filter(|_| read);
         let start = payload.first_chunk::<4>();
         let same = steps.zip(start).is_some_and(|(steps, start)| {
             set_point(columns, &mut row.0, &info.point);
@@ -362,7 +366,7 @@ fn batch(shape: Option<&Shape>, samples: &[Sample]) -> Result<RecordBatch, Parqu
         Arc::new(rest.finish()),
     ];
     arrays.extend(own);
-    let schema = shape.map_or_else(|| schema(&[]), |shape| shape.schema.clone());
+    let schema = layout.map_or_else(|| schema(&[]), |layout| layout.schema.clone());
     Ok(RecordBatch::try_new(schema, arrays)?)
 }
 
@@ -373,19 +377,20 @@ fn set_point(columns: &[Column], cells: &mut [Cell], point: &str) {
     }
 }
 
-/// Hands over the samples of an object, and tells their topic.
-pub fn unpack(
+/// Decodes the samples of an object, and returns their topic.
+pub fn decode(
     object: Bytes,
     take: &mut dyn FnMut(&TopicMeta, Sample),
 ) -> Result<TopicMeta, ParquetError> {
     let wrong = |what: &str| ParquetError::General(what.to_owned());
-    let (batches, notes) = open(object)?;
-    let note = notes.iter().find(|note| note.key == TOPIC).and_then(|note| note.value.as_deref());
+    let (batches, intent_log) = open(object)?;
+    let note =
+        intent_log.iter().find(|note| note.key == TOPIC_KEY).and_then(|note| note.value.as_deref());
     let meta = note.and_then(|note| serde_json::from_str::<TopicMeta>(note).ok());
-    let meta = meta.ok_or_else(|| wrong("it does not say whose samples these are"))?;
-    let shape = Shape::new(&meta);
-    let columns = shape.as_ref().map(|shape| shape.columns.columns()).unwrap_or_default();
-    let steps = shape.as_ref().and_then(|shape| shape.steps.as_ref());
+    let meta = meta.ok_or_else(|| wrong("it names no topic"))?;
+    let layout = Layout::new(&meta);
+    let columns = layout.as_ref().map(|layout| layout.columns.columns()).unwrap_or_default();
+    let steps = layout.as_ref().and_then(|layout| layout.steps.as_ref());
     let expected = schema(columns);
     let mut cells = vec![Cell::Null; columns.len()];
     let mut last: Arc<str> = "".into();
@@ -398,7 +403,7 @@ pub fn unpack(
             return Err(wrong("it has other columns than its topic"));
         }
         let column = |at: usize| batch.column(at);
-        let own = |at: usize| batch.column(batch.num_columns() - OWN.len() + at);
+        let own = |at: usize| batch.column(batch.num_columns() - INFO_COLUMNS.len() + at);
         let time = column(0).as_primitive::<TimestampNanosecondType>();
         let points = column(1).as_dictionary::<Int32Type>();
         let names = points.values().as_string::<i32>();
@@ -422,8 +427,8 @@ pub fn unpack(
                     set_point(columns, &mut cells, point);
                     let mut out = Vec::new();
                     let head = head.value(row).to_be_bytes();
-                    let made = steps.and_then(|steps| steps.write(head, &cells, &mut out));
-                    made.ok_or_else(|| wrong("a sample lacks its payload"))?;
+                    let encoded = steps.and_then(|steps| steps.write(head, &cells, &mut out));
+                    encoded.ok_or_else(|| wrong("a sample lacks its payload"))?;
                     out.into()
                 }
             };

@@ -1,4 +1,4 @@
-//! Which objects may be there without anybody who wants them: a crash must leave none behind.
+//! An intent log of objects that may be orphaned, so that a crash leaves none behind.
 
 use std::fs::{self, OpenOptions};
 use std::io::{ErrorKind, Write};
@@ -6,32 +6,31 @@ use std::path::{Path, PathBuf};
 
 use tidewire_store::files::{OsFiles, make_root};
 
-use crate::lend::Tiers;
 use crate::manifest::{FOLDER, Manifest, numbers};
 use crate::owner::Owner;
-use crate::{Place, TierError};
+use crate::reader::Tiers;
+use crate::{ObjectStorage, TierError};
 
-/// How a file of notes ends.
-const ENDING: &str = "notes";
+const EXTENSION: &str = "notes";
 
-/// Names of a volume's objects that are about to come or to go, each with its place.
+/// The names of a volume's objects that are about to be created or deleted, each with its object store.
 #[derive(Debug)]
-pub struct Notes(PathBuf);
+pub struct IntentLog(PathBuf);
 
-impl Notes {
+impl IntentLog {
     pub fn of(dir: &Path, volume: u64) -> Self {
-        Self(dir.join(FOLDER).join(format!("{volume}.{ENDING}")))
+        Self(dir.join(FOLDER).join(format!("{volume}.{EXTENSION}")))
     }
 
-    /// Volumes that have some.
+    /// The volumes that have a log.
     pub fn volumes(dir: &Path) -> Result<Vec<u64>, TierError> {
-        numbers(dir, ENDING)
+        numbers(dir, EXTENSION)
     }
 
-    /// Adds names, on disk when this returns.
+    /// Appends names, and syncs them.
     pub fn add<'a>(
         &self,
-        place: &Place,
+        place: &ObjectStorage,
         names: impl IntoIterator<Item = &'a str>,
     ) -> Result<(), TierError> {
         let mut lines = String::new();
@@ -51,7 +50,7 @@ impl Notes {
         written.map_err(TierError::io("write", &self.0))
     }
 
-    /// Places and names. What was cut at the end of the file was never used.
+    /// Addresses and names. A torn entry at the end was never acted on.
     pub fn read(&self) -> Result<Vec<(String, String)>, TierError> {
         match fs::read_to_string(&self.0) {
             Ok(text) => {
@@ -62,8 +61,8 @@ impl Notes {
         }
     }
 
-    /// Removes the objects that are noted, but for those that the volume still has. What cannot be removed now is tried again.
-    pub fn settle(&self, tiers: &Tiers, kept: Option<&Manifest>) {
+    /// Deletes the logged objects, except those that the volume still has. Failed deletions are retried later.
+    pub fn clean_up(&self, tiers: &Tiers, kept: Option<&Manifest>) {
         if let Err(error) = self.remove(tiers, kept) {
             tracing::warn!("{error}; it is tried again later");
         }

@@ -1,4 +1,4 @@
-//! Payloads out of their fields: what can be made again need not be kept beside them.
+//! Re-encodes payloads from their fields, so that most need not be stored beside them.
 
 use tidewire_idl::cdr::{Encoding, Representation, Writer};
 use tidewire_idl::{Definition, Extensibility, Primitive, TypeDescriptor, TypeRef};
@@ -18,7 +18,7 @@ pub enum Cell {
 }
 
 impl Cell {
-    /// Makes it a text, in the room that it has.
+    /// Sets a string, reusing the allocation.
     pub fn set_text(&mut self, text: &str) {
         match self {
             Self::Text(own) => {
@@ -41,15 +41,15 @@ impl Cell {
     }
 }
 
-/// How payloads of a type are written from the values of its columns, one after the other.
+/// The steps that encode a payload from the values of its columns.
 #[derive(Debug)]
-pub struct Steps(Vec<Step>);
+pub struct PayloadEncoder(Vec<Step>);
 
 #[derive(Clone, Debug)]
 enum Step {
     Number(Primitive),
     Text,
-    /// So many bytes, or a sequence of them.
+    /// A byte array of this length, or a sequence of bytes.
     Octets(Option<usize>),
     Enum {
         bits: u16,
@@ -58,19 +58,19 @@ enum Step {
 }
 
 /// Deeper types are recursive.
-const DEEPEST: usize = 32;
+const MAX_DEPTH: usize = 32;
 /// Longer arrays are one column.
-const SPREAD: u64 = 16;
+const MAX_FLATTENED_ARRAY_LEN: u64 = 16;
 
-impl Steps {
-    /// `None` if some columns do not tell all that a payload has.
+impl PayloadEncoder {
+    /// `None` if the columns do not determine the payload.
     pub fn new(descriptor: &TypeDescriptor) -> Option<Self> {
         let mut steps = Vec::new();
         add(descriptor, &TypeRef::Named(descriptor.name.clone()), 0, &mut steps)?;
         Some(Self(steps))
     }
 
-    /// Appends the payload with this header. `None` if there is none with these values.
+    /// Appends the payload with this encapsulation header. `None` if the values cannot be encoded.
     pub fn write(&self, head: [u8; 4], cells: &[Cell], out: &mut Vec<u8>) -> Option<()> {
         let (encoding, padding) = Encoding::of(&head).ok()?;
         if encoding.representation != Representation::Xcdr1 || cells.len() != self.0.len() {
@@ -113,7 +113,7 @@ impl Steps {
 fn add(types: &TypeDescriptor, ty: &TypeRef, depth: usize, steps: &mut Vec<Step>) -> Option<()> {
     let is_octet =
         |ty: &TypeRef| matches!(ty, TypeRef::Primitive(Primitive::U8 | Primitive::Octet));
-    if depth > DEEPEST {
+    if depth > MAX_DEPTH {
         return None;
     }
     match ty {
@@ -128,7 +128,7 @@ fn add(types: &TypeDescriptor, ty: &TypeRef, depth: usize, steps: &mut Vec<Step>
                 TypeRef::Primitive(Primitive::Bool | Primitive::Char | Primitive::WChar) => {
                     return None;
                 }
-                TypeRef::Primitive(number) if count <= SPREAD => {
+                TypeRef::Primitive(number) if count <= MAX_FLATTENED_ARRAY_LEN => {
                     steps.extend(std::iter::repeat_n(Step::Number(*number), count as usize));
                 }
                 _ => return None,

@@ -1,4 +1,4 @@
-//! Moving in the background, while a recording is written.
+//! Background tiering and expiry while a recording is written.
 
 use std::cell::LazyCell;
 use std::collections::HashSet;
@@ -12,64 +12,62 @@ use tidewire_store::rollups::Expiring;
 use tidewire_store::volumes::Volume;
 use tidewire_store::{Store, StoreReader, TableName};
 
-use crate::lend::Tiers;
-use crate::load::DAY;
 use crate::manifest::{Manifest, Object};
-use crate::send::{send, sweep};
-use crate::{Place, TierError, remove};
+use crate::offload::{offload, sweep};
+use crate::reader::Tiers;
+use crate::upload::DAY;
+use crate::{ObjectStorage, TierError, remove};
 
-/// How often it looks for what is old.
-const PAUSE: Duration = Duration::from_secs(60);
+const SCAN_INTERVAL: Duration = Duration::from_secs(60);
 
-/// How soon it looks for the first time.
-const FIRST: Duration = Duration::from_millis(100);
+const FIRST_SCAN_DELAY: Duration = Duration::from_millis(100);
 
-/// Where old rows and samples go, and when.
+/// Where old rows and samples are moved, and when.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wanted {
-    /// A folder or a bucket, as [`Place::open`] takes it.
+pub struct TieringPolicy {
+    /// A folder or a bucket, as [`ObjectStorage::open`] takes it.
     pub to: String,
-    /// What is older goes.
+    /// Data older than this is moved.
     pub after: Duration,
 }
 
-/// Moves what is old, and removes what is older than it is kept, until this is dropped.
+/// A background thread that moves old data and expires objects, until this is dropped.
 #[derive(Debug)]
-pub struct Moving {
-    /// Set, and then dropped, to end it.
+pub struct Mover {
+    /// To stop the thread, this is set and `stop` is dropped.
     ended: Arc<AtomicBool>,
     stop: Option<Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Moving {
-    /// Begins. Without `wanted` nothing is moved, and what was moved before still gets old.
+impl Mover {
+    /// Starts the thread. Without `tiering` nothing is moved, but objects moved earlier still expire.
     ///
     /// # Errors
-    /// There is no such place, or the system has no threads left.
-    pub fn start(store: Arc<Store>, wanted: Option<Wanted>) -> Result<Self, TierError> {
-        let place = wanted.as_ref().map(|wanted| Place::open(&wanted.to)).transpose()?;
-        let after = wanted.map_or(Duration::MAX, |wanted| wanted.after);
-        let pause = PAUSE.min(after / 8).max(FIRST);
+    /// The object store's address is invalid, or the thread cannot be spawned.
+    pub fn start(store: Arc<Store>, tiering: Option<TieringPolicy>) -> Result<Self, TierError> {
+        let place = tiering.as_ref().map(|tiering| ObjectStorage::open(&tiering.to)).transpose()?;
+        let after = tiering.map_or(Duration::MAX, |tiering| tiering.after);
+        let pause = SCAN_INTERVAL.min(after / 8).max(FIRST_SCAN_DELAY);
         let (stop, stopped) = channel();
         let ended = Arc::new(AtomicBool::new(false));
         let is_ended = ended.clone();
         let run = move || {
-            crate::place::cancel_on(is_ended.clone());
-            let (mut told, mut wait) = (String::new(), FIRST);
+            crate::storage::cancel_on(is_ended.clone());
+            let (mut progress, mut wait) = (String::new(), FIRST_SCAN_DELAY);
             while stopped.recv_timeout(wait) == Err(RecvTimeoutError::Timeout) {
                 wait = pause;
                 let turn =
-                    turn(&store, place.as_ref(), after, &|| is_ended.load(Ordering::Relaxed));
+                    run_once(&store, place.as_ref(), after, &|| is_ended.load(Ordering::Relaxed));
                 let why = match turn {
                     Ok(()) | Err(TierError::Ended) => String::new(),
                     Err(_) if is_ended.load(Ordering::Relaxed) => String::new(),
                     Err(error) => error.to_string(),
                 };
-                if why != told && !why.is_empty() {
+                if why != progress && !why.is_empty() {
                     tracing::warn!("old rows and samples stay here for now: {why}");
                 }
-                told = why;
+                progress = why;
             }
         };
         let thread = std::thread::Builder::new().name("tiers".into()).spawn(run);
@@ -79,18 +77,18 @@ impl Moving {
     }
 }
 
-impl Drop for Moving {
+impl Drop for Mover {
     fn drop(&mut self) {
         self.ended.store(true, Ordering::Relaxed);
         drop(self.stop.take());
-        // It only ends early by a panic, which was told.
+        // It only ends early by a panic, which is already logged.
         self.thread.take().map(JoinHandle::join);
     }
 }
 
-fn turn(
+fn run_once(
     store: &Store,
-    place: Option<&Place>,
+    place: Option<&ObjectStorage>,
     after: Duration,
     ended: &dyn Fn() -> bool,
 ) -> Result<(), TierError> {
@@ -98,13 +96,13 @@ fn turn(
     let Some(place) = place else { return sweep(store) };
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let until = nanoseconds(now).saturating_sub(nanoseconds(after));
-    // Whole days become few large objects. Who wants it sooner has smaller ones.
+    // Whole days give few large objects. A shorter `after` gives smaller ones.
     let step = [DAY, DAY / 24]
         .into_iter()
         .find(|step| nanoseconds(after) >= 2 * step)
         .unwrap_or(1_000_000_000);
     let moved =
-        send(store, place, until.div_euclid(step).saturating_mul(step), ended, &mut |_| {})?;
+        offload(store, place, until.div_euclid(step).saturating_mul(step), ended, &mut |_| {})?;
     if moved.objects > 0 {
         let (rows, samples, to) = (moved.rows, moved.samples, place.address());
         tracing::info!("{rows} rows and {samples} samples are in {to} now");
@@ -126,10 +124,11 @@ fn has_last_sample(object: &Object, reader: Option<&StoreReader>) -> bool {
     object.item.series.iter().any(|series| has_later(&series.point, series.last).is_none())
 }
 
-/// Removes the objects of which everything is older than it is kept, and rolled up. Those with the last sample of a latched topic stay.
+/// Removes the objects whose data is all past its retention, and rolled up. Those with the last sample of a latched
+/// topic stay.
 ///
 /// # Errors
-/// The place does not answer, or the disk refuses.
+/// The object store is unreachable, or writing to the disk fails.
 pub fn expire(store: &Store) -> Result<(), TierError> {
     let volumes = store.volumes().into_iter().map(|own| own.volume);
     let away =
@@ -138,7 +137,7 @@ pub fn expire(store: &Store) -> Result<(), TierError> {
     let latched: HashSet<&str> =
         topics.iter().filter(|it| it.is_latched()).map(|it| &*it.name).collect();
     for Volume { id, seq, .. } in away {
-        // A recorder of a cluster has none.
+        // A recorder of a cluster has no manifest.
         let Some(manifest) = Manifest::read(store.dir(), id)? else { continue };
         let old = |object: &Object| {
             let (table, is_topic, before) =

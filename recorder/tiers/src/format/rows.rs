@@ -20,22 +20,21 @@ use tidewire_table::{
     Batch, Cells, Kind, Layer, Registry, Run, Table, TableError, TableName, Value, Values,
 };
 
-use super::sum::Sum;
-use super::{Draft, MOST, Names, begin, dictionary, instant, name, open};
+use super::fingerprint::Fingerprint;
+use super::{MAX_OBJECT_ROWS, Names, ParquetWriter, begin, dictionary, name, open, timestamp_type};
 
 const ALL: RangeInclusive<i64> = i64::MIN..=i64::MAX;
 
-/// Rows as they leave.
-pub struct Made {
+/// Rows encoded as an object.
+pub struct Encoded {
     /// The object.
     pub bytes: Bytes,
     /// The first and the last time.
     pub times: (i64, i64),
-    /// Tells its rows from others.
-    pub sum: Sum,
+    pub sum: Fingerprint,
 }
 
-/// Why rows cannot leave.
+/// Why rows cannot be encoded.
 #[derive(Debug, thiserror::Error)]
 pub enum RowsError {
     #[error(transparent)]
@@ -45,15 +44,15 @@ pub enum RowsError {
 }
 
 /// The columns of a table's objects.
-pub struct Shape {
+pub struct Layout {
     schema: SchemaRef,
-    /// Numbers of the tags, which come after the time.
+    /// Indices of the tags, which come after the time.
     tags: Vec<usize>,
-    /// Numbers of the columns after them.
+    /// Indices of the columns after them.
     columns: Vec<u32>,
 }
 
-impl Shape {
+impl Layout {
     /// For the rows that some layers of a table have.
     pub fn new(table: &Table, layers: &[Layer]) -> Self {
         let mut columns: Vec<u32> = Vec::new();
@@ -66,7 +65,7 @@ impl Shape {
         columns.sort_unstable();
         columns.dedup();
         let mut names = Names::new([]);
-        let mut fields = vec![Field::new("time", instant(), false)];
+        let mut fields = vec![Field::new("time", timestamp_type(), false)];
         let series = table.series.read();
         fields.extend(series.tags().map(|tag| names.field(tag, "tag", dictionary())));
         let schema = table.schema.read();
@@ -135,16 +134,16 @@ fn array(cells: &Cells, rows: &[Range<usize>]) -> ArrayRef {
     }
 }
 
-/// Makes objects of the rows that some layers have together in a range of time, one after the other. `take` may end it.
-pub fn pack<E: From<RowsError>>(
-    shape: &Shape,
+/// Encodes the merged rows of some layers in a time range as objects, one after the other. `take` may abort it.
+pub fn encode<E: From<RowsError>>(
+    layout: &Layout,
     table: &Arc<Table>,
     layers: &[Layer],
     times: &RangeInclusive<i64>,
     without: Option<&Without<'_>>,
-    take: &mut dyn FnMut(Made) -> Result<(), E>,
+    take: &mut dyn FnMut(Encoded) -> Result<(), E>,
 ) -> Result<(), E> {
-    let mut open: Option<Open> = None;
+    let mut open: Option<OpenObject> = None;
     let mut failed = None;
     let mut each = |run: Run| -> Result<(), E> {
         if run.is_empty() {
@@ -152,10 +151,10 @@ pub fn pack<E: From<RowsError>>(
         }
         let own = match &mut open {
             Some(own) => own,
-            None => open.insert(Open::new(shape)?),
+            None => open.insert(OpenObject::new(layout)?),
         };
-        own.add(shape, table, &run)?;
-        match own.sum.rows() >= MOST {
+        own.add(layout, table, &run)?;
+        match own.sum.rows() >= MAX_OBJECT_ROWS {
             true => open.take().map_or(Ok(()), |own| take(own.end()?)),
             false => Ok(()),
         }
@@ -174,35 +173,35 @@ pub fn pack<E: From<RowsError>>(
     }
 }
 
-/// An object that grows.
-struct Open {
-    draft: Draft,
+/// An object that is being written.
+struct OpenObject {
+    writer: ParquetWriter,
     times: (i64, i64),
-    sum: Sum,
+    sum: Fingerprint,
 }
 
-impl Open {
-    fn new(shape: &Shape) -> Result<Self, RowsError> {
-        let draft = begin(&shape.schema, None)?;
-        Ok(Self { draft, times: (i64::MAX, i64::MIN), sum: Sum::default() })
+impl OpenObject {
+    fn new(layout: &Layout) -> Result<Self, RowsError> {
+        let writer = begin(&layout.schema, None)?;
+        Ok(Self { writer, times: (i64::MAX, i64::MIN), sum: Fingerprint::default() })
     }
 
-    fn add(&mut self, shape: &Shape, table: &Table, run: &Run) -> Result<(), RowsError> {
+    fn add(&mut self, layout: &Layout, table: &Table, run: &Run) -> Result<(), RowsError> {
         self.sum.add(table, run);
         if let Some((first, last)) = run.times() {
             self.times = (self.times.0.min(first), self.times.1.max(last));
         }
-        Ok(self.draft.write(&shape.batch(table, run)?)?)
+        Ok(self.writer.write(&layout.batch(table, run)?)?)
     }
 
-    fn end(self) -> Result<Made, RowsError> {
-        let bytes = self.draft.into_inner()?.into();
-        Ok(Made { bytes, times: self.times, sum: self.sum })
+    fn end(self) -> Result<Encoded, RowsError> {
+        let bytes = self.writer.into_inner()?.into();
+        Ok(Encoded { bytes, times: self.times, sum: self.sum })
     }
 }
 
-/// Makes a file of blocks of an object again.
-pub fn unpack(object: Bytes, table: &TableName, seq: u64) -> Result<Vec<u8>, ParquetError> {
+/// Rebuilds a block file from an object.
+pub fn decode(object: Bytes, table: &TableName, seq: u64) -> Result<Vec<u8>, ParquetError> {
     let registry = Arc::new(Registry::default());
     let mut writer = PartWriter::new(seq, Vec::new());
     for batch in open(object)?.0 {
@@ -219,12 +218,12 @@ fn put(all: &mut Batch, table: &TableName, batch: &RecordBatch) -> Result<(), Pa
     let wrong = |what: &str| ParquetError::General(what.to_owned());
     let (rows, schema) = (all.rows(table), batch.schema());
     let times = batch.column(0).as_primitive_opt::<TimestampNanosecondType>();
-    let times = times.ok_or_else(|| wrong("its first column is no time"))?;
+    let times = times.ok_or_else(|| wrong("its first column is not a timestamp"))?;
     let (mut tags, mut columns) = (Vec::new(), Vec::new());
     for (field, array) in schema.fields().iter().zip(batch.columns()).skip(1) {
         if let Some(tag) = array.as_dictionary_opt::<Int32Type>() {
             let values = tag.values().as_string_opt::<i32>();
-            let values = values.ok_or_else(|| wrong("a tag has no texts"))?;
+            let values = values.ok_or_else(|| wrong("a tag column is not a string column"))?;
             tags.push((name(field), tag.keys(), values));
             continue;
         }
@@ -275,16 +274,16 @@ fn put(all: &mut Batch, table: &TableName, batch: &RecordBatch) -> Result<(), Pa
     Ok(())
 }
 
-/// The rows of a file of blocks, as readers get them.
+/// The rows of a block file, as readers get them.
 pub fn opened(file: Arc<dyn ReadAt>) -> Result<Vec<(Arc<Table>, Layer)>, TableError> {
     let (registry, cache) = (Registry::default(), Arc::new(Cache::new(32 << 20)));
     let part = Part::read(Path::new("object"), file, 1, &registry, cache)?;
     Ok(part.tables().iter().map(|own| (own.table().clone(), Layer::Part(own.clone()))).collect())
 }
 
-/// Tells the rows of a file of blocks from others.
-pub fn sum(file: Arc<dyn ReadAt>) -> Result<Sum, TableError> {
-    let mut sum = Sum::default();
+/// The fingerprint of the rows in a block file.
+pub fn sum(file: Arc<dyn ReadAt>) -> Result<Fingerprint, TableError> {
+    let mut sum = Fingerprint::default();
     for (table, layer) in opened(file)? {
         hand_over(&table, vec![layer], &ALL, None, &mut |run| {
             sum.add(&table, &run);

@@ -1,4 +1,4 @@
-//! An object without rows that has all columns of a table.
+//! The schema object: an object without rows that has all columns of a table.
 //!
 //! pyarrow and DuckDB take the schema of a folder from its first file, and leave out columns that came later. So once the objects of
 //! a table differ in their columns, this one comes first. The recording has a copy: `tiers/table=NAME.columns`.
@@ -17,24 +17,29 @@ use tidewire_store::files::{OsFiles, replace};
 
 use crate::manifest::{FOLDER, Manifest};
 use crate::owner::Owner;
-use crate::{Place, TierError};
+use crate::{ObjectStorage, TierError};
 
-const ENDING: &str = ".columns";
+const SUFFIX: &str = ".columns";
 
 fn name(folder: &str) -> String {
     format!("{folder}/date=1677-01-01/columns.parquet")
 }
 
 fn path(dir: &Path, folder: &str) -> PathBuf {
-    dir.join(FOLDER).join(format!("{folder}{ENDING}"))
+    dir.join(FOLDER).join(format!("{folder}{SUFFIX}"))
 }
 
 fn fields(parquet: Bytes) -> Result<Fields, ParquetError> {
     Ok(ParquetRecordBatchReaderBuilder::try_new(parquet)?.schema().fields().clone())
 }
 
-/// Takes note of the columns of a new object in the folder of its table.
-pub fn add(dir: &Path, place: &Place, folder: &str, object: Bytes) -> Result<(), TierError> {
+/// Merges the columns of a new object into the schema object of its table.
+pub fn add(
+    dir: &Path,
+    place: &ObjectStorage,
+    folder: &str,
+    object: Bytes,
+) -> Result<(), TierError> {
     let failed = |error: ParquetError| TierError::Parquet(error.to_string());
     let (new, path) = (fields(object).map_err(failed)?, path(dir, folder));
     let noted = fs::read(&path).ok().and_then(|bytes| fields(bytes.into()).ok());
@@ -58,21 +63,25 @@ pub fn add(dir: &Path, place: &Place, folder: &str, object: Bytes) -> Result<(),
 }
 
 /// The columns that readers have seen so far.
-fn first_object(dir: &Path, place: &Place, folder: &str) -> Result<Option<Fields>, TierError> {
+fn first_object(
+    dir: &Path,
+    place: &ObjectStorage,
+    folder: &str,
+) -> Result<Option<Fields>, TierError> {
     let (all, prefix) = (Manifest::all(dir)?, format!("{folder}/"));
     let objects = all.iter().filter(|it| it.place == place.address()).flat_map(|it| &it.objects);
     let first = objects.filter(|it| it.name.starts_with(&prefix)).min_by_key(|it| &it.name);
     Ok(first.and_then(|object| fields(object.fetch(place).ok()?).ok()))
 }
 
-/// Removes those of tables that have no other object.
-pub fn prune(dir: &Path, place: &Place) -> Result<(), TierError> {
+/// Removes the schema objects of tables that have no other object.
+pub fn prune(dir: &Path, place: &ObjectStorage) -> Result<(), TierError> {
     let all = Manifest::all(dir)?;
     let used: BTreeSet<&str> =
         all.iter().flat_map(|it| &it.objects).filter_map(|it| it.name.split('/').next()).collect();
     for file in fs::read_dir(dir.join(FOLDER)).into_iter().flatten().flatten() {
         let file_name = file.file_name().to_string_lossy().into_owned();
-        let Some(folder) = file_name.strip_suffix(ENDING).filter(|it| !used.contains(it)) else {
+        let Some(folder) = file_name.strip_suffix(SUFFIX).filter(|it| !used.contains(it)) else {
             continue;
         };
         if Owner::of(dir)?.owns_all() {

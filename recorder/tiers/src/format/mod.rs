@@ -1,9 +1,9 @@
-//! What objects look like: Parquet that other programs read without us, and that gives back every row and every byte.
+//! The format of objects: plain Parquet that other programs can read, and that restores every row and every byte.
 
+mod fingerprint;
 mod payload;
 pub mod rows;
 pub mod samples;
-mod sum;
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -18,25 +18,21 @@ use parquet::file::metadata::KeyValue;
 use parquet::file::properties::WriterProperties;
 use parquet::schema::types::ColumnPath;
 
-/// Rows that are compressed together.
-const GROUP: usize = 256 << 10;
-/// Rows that are read together.
-const READ: usize = 64 << 10;
-/// Rows after which another object begins.
-pub const MOST: u64 = 2 << 20;
+const ROW_GROUP_ROWS: usize = 256 << 10;
+const READ_BATCH_ROWS: usize = 64 << 10;
+pub const MAX_OBJECT_ROWS: u64 = 2 << 20;
 
-/// What a column is called here, where its name in the object is another one.
-const NAME: &str = "tidewire:name";
+/// The metadata key for a column's original name, where the object uses another one.
+const NAME_KEY: &str = "tidewire:name";
 
-/// Parquet that grows.
-pub type Draft = ArrowWriter<Vec<u8>>;
+pub type ParquetWriter = ArrowWriter<Vec<u8>>;
 
-fn begin(schema: &SchemaRef, note: Option<KeyValue>) -> Result<Draft, ParquetError> {
-    // Times follow each other closely, so their differences are small.
+fn begin(schema: &SchemaRef, note: Option<KeyValue>) -> Result<ParquetWriter, ParquetError> {
+    // Timestamps are close together, so their deltas are small.
     let time = ColumnPath::from("time");
     let properties = WriterProperties::builder()
         .set_compression(Compression::ZSTD(Default::default()))
-        .set_max_row_group_row_count(Some(GROUP))
+        .set_max_row_group_row_count(Some(ROW_GROUP_ROWS))
         .set_column_dictionary_enabled(time.clone(), false)
         .set_column_encoding(time, Encoding::DELTA_BINARY_PACKED)
         .set_created_by("tidewire".to_owned())
@@ -46,14 +42,14 @@ fn begin(schema: &SchemaRef, note: Option<KeyValue>) -> Result<Draft, ParquetErr
 }
 
 fn open(bytes: Bytes) -> Result<(ParquetRecordBatchReader, Vec<KeyValue>), ParquetError> {
-    let builder = ParquetRecordBatchReaderBuilder::try_new(bytes)?.with_batch_size(READ);
-    let notes = builder.metadata().file_metadata().key_value_metadata();
-    let notes = notes.cloned().unwrap_or_default();
-    Ok((builder.build()?, notes))
+    let builder = ParquetRecordBatchReaderBuilder::try_new(bytes)?.with_batch_size(READ_BATCH_ROWS);
+    let intent_log = builder.metadata().file_metadata().key_value_metadata();
+    let intent_log = intent_log.cloned().unwrap_or_default();
+    Ok((builder.build()?, intent_log))
 }
 
 /// Time columns are UTC, in ns.
-fn instant() -> DataType {
+fn timestamp_type() -> DataType {
     DataType::Timestamp(TimeUnit::Nanosecond, Some("UTC".into()))
 }
 
@@ -61,16 +57,16 @@ fn dictionary() -> DataType {
     DataType::Dictionary(DataType::Int32.into(), DataType::Utf8.into())
 }
 
-/// Names of columns, each given once.
+/// Assigns unique column names.
 struct Names(HashSet<String>);
 
 impl Names {
-    /// The folders of an object are columns, too, for whoever reads all of them.
+    /// Readers of the whole data set also see the partition folders as columns.
     fn new<'a>(taken: impl IntoIterator<Item = &'a str>) -> Self {
         Self(["time", "table", "date"].into_iter().chain(taken).map(str::to_owned).collect())
     }
 
-    /// A field with a free name: its own one if it can be.
+    /// A field with a unique name: its own if that is free.
     fn field(&mut self, name: &str, kind: &str, ty: DataType) -> Field {
         let mut free = name.to_owned();
         if self.0.contains(name) {
@@ -82,12 +78,12 @@ impl Names {
         let field = Field::new(&free, ty, true);
         match free == name {
             true => field,
-            false => field.with_metadata([(NAME.to_owned(), name.to_owned())].into()),
+            false => field.with_metadata([(NAME_KEY.to_owned(), name.to_owned())].into()),
         }
     }
 }
 
-/// What a column of an object is called here.
+/// The original name of an object's column.
 fn name(field: &Arc<Field>) -> &str {
-    field.metadata().get(NAME).map_or(field.name(), String::as_str)
+    field.metadata().get(NAME_KEY).map_or(field.name(), String::as_str)
 }

@@ -1,18 +1,18 @@
-//! What tells rows from others, however they were handed over.
+//! A fingerprint of rows that does not depend on how they are batched.
 
 use std::collections::BTreeMap;
 
 use crc32fast::Hasher;
 use tidewire_table::{Run, Table, Value};
 
-/// Sums of each column's values with their series and times.
+/// Checksums of each column's values with their series and times.
 #[derive(Clone, Debug, Default)]
-pub struct Sum {
+pub struct Fingerprint {
     rows: (u64, Hasher),
     columns: BTreeMap<(String, u8), (u64, Hasher)>,
 }
 
-impl Sum {
+impl Fingerprint {
     /// Adds the rows that come next in the order of the series.
     pub fn add(&mut self, table: &Table, run: &Run) {
         let series = table.series.read();
@@ -67,14 +67,13 @@ impl Sum {
         self.rows.0
     }
 
-    /// Whether both have got the same.
-    pub fn is(&self, other: &Self) -> bool {
-        let told = |(count, sum): &(u64, Hasher)| (*count, sum.clone().finalize());
+    pub fn matches(&self, other: &Self) -> bool {
+        let progress = |(count, sum): &(u64, Hasher)| (*count, sum.clone().finalize());
         let columns = |sum: &Self| -> Vec<_> {
             let some = sum.columns.iter().filter(|(_, own)| own.0 > 0);
-            some.map(|(key, own)| (key.clone(), told(own))).collect()
+            some.map(|(key, own)| (key.clone(), progress(own))).collect()
         };
-        told(&self.rows) == told(&other.rows) && columns(self) == columns(other)
+        progress(&self.rows) == progress(&other.rows) && columns(self) == columns(other)
     }
 }
 

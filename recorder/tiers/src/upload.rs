@@ -1,4 +1,4 @@
-//! Objects on their way out: named, written, read back and compared.
+//! Uploads the objects of a volume, and verifies each by reading it back.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,23 +10,23 @@ use tidewire_store::volumes::{Item, TopicName};
 use tidewire_store::{PartitionBy, TableName, TopicMeta};
 
 use crate::cache::Memory;
-use crate::form::{rows, samples};
+use crate::format::{rows, samples};
 use crate::heads::{self, Head, Heads};
+use crate::intent_log::IntentLog;
 use crate::manifest::{Manifest, Object};
-use crate::notes::Notes;
 use crate::owner::Owner;
-use crate::{Place, TierError, columns};
+use crate::{ObjectStorage, TierError, schema_object};
 
-/// A day in ns: no object has rows of two.
+/// A day in ns. No object spans two days.
 pub const DAY: i64 = 86_400_000_000_000;
 
 /// Objects of one volume that are being written.
 #[derive(Debug)]
-pub struct Load<'a> {
+pub struct Upload<'a> {
     dir: &'a Path,
-    place: &'a Place,
-    notes: Notes,
-    /// Begins their names. Each attempt has another one, so that nothing is ever written over.
+    place: &'a ObjectStorage,
+    intent_log: IntentLog,
+    /// The prefix of their names. Each attempt has a new one, so that nothing is ever overwritten.
     stem: String,
     volume: u64,
     seq: u64,
@@ -35,13 +35,28 @@ pub struct Load<'a> {
     written: u64,
 }
 
-impl<'a> Load<'a> {
-    pub fn new(dir: &'a Path, place: &'a Place, volume: u64, seq: u64) -> Result<Self, TierError> {
-        // A copy has to know that it is one before it has objects of its own.
+impl<'a> Upload<'a> {
+    pub fn new(
+        dir: &'a Path,
+        place: &'a ObjectStorage,
+        volume: u64,
+        seq: u64,
+    ) -> Result<Self, TierError> {
+        // A copied recording must detect that it is a copy before it has objects of its own.
         Owner::of(dir)?;
         let stem = format!("{volume}-{:08x}", random::<u32>());
-        let (notes, objects) = (Notes::of(dir, volume), Vec::new());
-        Ok(Self { dir, place, notes, stem, volume, seq, objects, heads: Vec::new(), written: 0 })
+        let (intent_log, objects) = (IntentLog::of(dir, volume), Vec::new());
+        Ok(Self {
+            dir,
+            place,
+            intent_log,
+            stem,
+            volume,
+            seq,
+            objects,
+            heads: Vec::new(),
+            written: 0,
+        })
     }
 
     /// Writes rows of a table into its folder.
@@ -49,30 +64,34 @@ impl<'a> Load<'a> {
         &mut self,
         table: &TableName,
         folder: &str,
-        made: rows::Made,
+        encoded: rows::Encoded,
     ) -> Result<(), TierError> {
-        let rows::Made { bytes, times: (first, last), sum } = made;
+        let rows::Encoded { bytes, times: (first, last), sum } = encoded;
         let item =
             Item { first, last, rows: sum.rows(), tables: vec![table.into()], ..self.item(&bytes) };
         self.put(folder, item, bytes, |_, blocks| {
             let own = rows::sum(Arc::new(Memory(blocks)));
-            Ok(own.map_err(|error| error.to_string())?.is(&sum))
+            Ok(own.map_err(|error| error.to_string())?.matches(&sum))
         })
     }
 
     /// Writes samples of a topic.
-    pub fn samples(&mut self, topic: &TopicMeta, made: samples::Made) -> Result<(), TierError> {
-        let samples::Made { bytes, times: (first, last), series, sum } = made;
+    pub fn samples(
+        &mut self,
+        topic: &TopicMeta,
+        encoded: samples::Encoded,
+    ) -> Result<(), TierError> {
+        let samples::Encoded { bytes, times: (first, last), series, sum } = encoded;
         let rows = series.iter().map(|own| own.samples).sum();
         let topics = vec![(0, TopicName::of(topic))];
         let item = Item { samples: true, first, last, rows, topics, series, ..self.item(&bytes) };
         self.put(&folder(&topic.name), item, bytes, |back, _| {
-            let mut own = samples::Sum::default();
-            let read = samples::unpack(back, &mut |_, sample| {
+            let mut own = samples::Fingerprint::default();
+            let read = samples::decode(back, &mut |_, sample| {
                 own.add(&sample);
             });
             read.map_err(|error| error.to_string())?;
-            Ok(own.is(&sum))
+            Ok(own.matches(&sum))
         })
     }
 
@@ -80,7 +99,7 @@ impl<'a> Load<'a> {
         Item { number: self.written, bytes: bytes.len() as u64, ..Item::default() }
     }
 
-    /// Writes an object, and looks whether it gives back what it should.
+    /// Writes an object, and verifies that it reads back as the same data.
     fn put(
         &mut self,
         folder: &str,
@@ -91,8 +110,8 @@ impl<'a> Load<'a> {
         let name =
             format!("{folder}/date={}/{}-{}.parquet", date(item.first), self.stem, self.written);
         self.written += 1;
-        // IMPORTANT: first, so that a crash leaves no object that nobody knows of.
-        self.notes.add(self.place, [&*name])?;
+        // IMPORTANT: logged first, so that a crash leaves no orphaned object.
+        self.intent_log.add(self.place, [&*name])?;
         let mut object = Object { name, crc: crc32fast::hash(&bytes), head: Head::default(), item };
         self.place.put(&object.name, bytes)?;
         let back = object.fetch(self.place)?;
@@ -104,12 +123,12 @@ impl<'a> Load<'a> {
         if !is_same(back.clone(), blocks).map_err(damaged)? {
             return Err(TierError::Differs { object: address });
         }
-        columns::add(self.dir, self.place, folder, back)?;
+        schema_object::add(self.dir, self.place, folder, back)?;
         self.objects.push(object);
         Ok(())
     }
 
-    /// Takes an object over that was there before.
+    /// Carries over an existing object.
     pub fn keep(&mut self, object: &Object, heads: Option<&Heads>) {
         let known = heads.and_then(|heads| heads.read(&object.head).ok()).unwrap_or_default();
         let head = Head { at: self.heads.len() as u64, size: known.len() as u64, ..object.head };
@@ -117,14 +136,14 @@ impl<'a> Load<'a> {
         self.objects.push(Object { head, ..object.clone() });
     }
 
-    /// Writes last which objects there are, there and then in the recording.
+    /// Commits by writing the manifest: to the object store, and then to the recording.
     pub fn end(self, dir: &Path) -> Result<Manifest, TierError> {
         let name = format!("_tidewire/{}.json", self.stem);
         let heads = format!("{}.heads", self.stem);
         let place = self.place.address().to_owned();
         let (volume, seq, objects) = (self.volume, self.seq, self.objects);
         let manifest = Manifest { format: 1, place, volume, seq, name, heads, objects };
-        self.notes.add(self.place, [&*manifest.name])?;
+        self.intent_log.add(self.place, [&*manifest.name])?;
         self.place.put(&manifest.name, manifest.bytes().into())?;
         Heads::write(dir, &manifest.heads, &self.heads)?;
         manifest.write(dir)?;
@@ -133,7 +152,7 @@ impl<'a> Load<'a> {
     }
 }
 
-/// The folder of a table or topic, by what people call it.
+/// The folder of a table or topic, from its display name.
 pub fn folder(title: &str) -> String {
     format!("table={}", PartitionBy::Point.name(title))
 }
