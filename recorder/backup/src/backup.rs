@@ -13,16 +13,16 @@ use crate::manifest::{CHUNK_BYTES, FORMAT, File, Volume};
 use crate::repository::{CHUNKS, digest};
 use crate::{Backup, BackupError, Progress, Repository};
 
-/// The checkpoint holds open the files that are not copied yet. Copying goes on before it until they are this few.
+/// The checkpoint holds open the files that are not copied yet. Copying continues before it until they are this few.
 const MAX_OPEN_FILES: usize = 32;
 
-/// The same if the recording grows faster than it is copied.
+/// The limit on those rounds, in case the recording grows faster than it is copied.
 const MAX_ROUNDS: usize = 8;
 
-/// A backup that was made.
+/// The result of a backup.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-pub struct Made {
+pub struct BackupReport {
     /// The backup.
     pub backup: Backup,
     /// Bytes that the repository did not have before.
@@ -38,7 +38,7 @@ struct Upload<'a> {
     verified: HashSet<String>,
     /// Immutable files that are in the repository, by name and version.
     known: HashMap<(String, String), File>,
-    /// Files of blocks that are done, by name, with their damage.
+    /// Block files that are copied, by name, with their damage.
     copied: HashMap<String, (File, Vec<String>)>,
     new_bytes: u64,
     progress: Progress,
@@ -46,17 +46,17 @@ struct Upload<'a> {
 }
 
 impl Repository {
-    /// Backs up everything that the recording in a folder has acknowledged so far. It takes no lock and writes nothing there, apart
-    /// from a tier's cache. `lender` has the volumes that other recorders of a cluster keep.
+    /// Backs up everything that the recording in a folder has acknowledged so far. It takes no lock and writes nothing
+    /// there, apart from a tier's cache. `remote_volumes` supplies the volumes that other recorders of a cluster keep.
     ///
     /// # Errors
     /// The recording or the repository cannot be used. What was copied is used by the next attempt.
     pub fn back_up(
         &self,
         dir: &Path,
-        lender: Option<&dyn Lend>,
+        remote_volumes: Option<&dyn Lend>,
         progress: &mut dyn FnMut(Progress),
-    ) -> Result<Made, BackupError> {
+    ) -> Result<BackupReport, BackupError> {
         let id = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%S%.3fZ").to_string();
         let source = std::path::absolute(dir).map_err(BackupError::io(dir))?;
         data_files(dir)?;
@@ -65,7 +65,7 @@ impl Repository {
             if resolved(place).starts_with(resolved(&source)) {
                 return Err(BackupError::Inside(self.address().to_owned()));
             }
-            // It will have every row, and the hashes of the tokens.
+            // Private, since it will hold every row and the hashes of the tokens.
             let mut folder = fs::DirBuilder::new();
             folder.recursive(true).mode(0o700).create(place).map_err(BackupError::io(place))?;
         }
@@ -94,10 +94,11 @@ impl Repository {
         for open in checkpoint.files {
             files.push(upload.file(open.name, String::new(), &open.file, open.len)?);
         }
-        let tiers = tidewire_tiers::lender(dir);
+        let tiers = tidewire_tiers::remote_volumes(dir);
         let away =
             checkpoint.away.iter().filter(|it| it.away.is_some_and(|it| it.rows + it.samples > 0));
-        let volumes = away.map(|volume| upload.volume(volume.id, lender.or(tiers.as_deref())));
+        let volumes =
+            away.map(|volume| upload.volume(volume.id, remote_volumes.or(tiers.as_deref())));
         let volumes = volumes.collect::<Result<_, _>>()?;
         let backup = Backup {
             format: FORMAT,
@@ -108,7 +109,7 @@ impl Repository {
             volumes,
         };
         self.commit(&backup)?;
-        Ok(Made { backup, new_bytes: upload.new_bytes })
+        Ok(BackupReport { backup, new_bytes: upload.new_bytes })
     }
 }
 
@@ -163,7 +164,7 @@ impl<'a> Upload<'a> {
         (self.report)(self.progress);
     }
 
-    /// Copies the files of blocks that there are now, and returns how many were new.
+    /// Copies the current block files, and returns how many were new.
     fn data_files(&mut self) -> Result<usize, BackupError> {
         let mut new = data_files(self.dir)?;
         new.retain(|file| !self.copied.contains_key(&file.name));
@@ -196,9 +197,13 @@ impl<'a> Upload<'a> {
         Ok(())
     }
 
-    fn volume(&mut self, id: u64, lender: Option<&dyn Lend>) -> Result<Volume, BackupError> {
-        let loans =
-            lender.map_or_else(|| Err("nothing says where it is".to_owned()), |it| it.borrow(id));
+    fn volume(
+        &mut self,
+        id: u64,
+        remote_volumes: Option<&dyn Lend>,
+    ) -> Result<Volume, BackupError> {
+        let loans = remote_volumes
+            .map_or_else(|| Err("its location is unknown".to_owned()), |it| it.borrow(id));
         let loans = loans.map_err(|what| BackupError::Volume { volume: id, what })?;
         let mut files = Vec::new();
         for (number, loan) in loans.iter().enumerate() {

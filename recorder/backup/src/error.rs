@@ -1,4 +1,4 @@
-//! What can go wrong.
+//! Errors of backup and restore.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ pub enum BackupError {
     Io {
         /// The file.
         path: PathBuf,
-        /// Why not.
+        /// The underlying error.
         source: io::Error,
     },
     /// An object of the repository is not as it was written.
@@ -39,7 +39,7 @@ pub enum BackupError {
     Volume {
         /// Its number.
         volume: u64,
-        /// Why not.
+        /// The reason.
         what: String,
     },
     /// There is no such backup.

@@ -24,12 +24,15 @@
 //! ```
 
 mod backup;
+mod deprecated;
 mod error;
 mod manifest;
 mod repository;
 mod restore;
 
-pub use backup::Made;
+pub use backup::BackupReport;
+#[allow(deprecated)]
+pub use deprecated::*;
 pub use error::BackupError;
 pub use manifest::Backup;
 pub use repository::{Progress, Repository};

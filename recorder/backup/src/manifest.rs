@@ -1,4 +1,4 @@
-//! What one backup consists of.
+//! The manifest of a backup.
 
 use serde::{Deserialize, Serialize};
 use tidewire_store::volumes::Item;
@@ -35,7 +35,7 @@ pub struct File {
     /// Its path inside the recording.
     pub name: String,
     pub bytes: u64,
-    /// What tells an immutable file from others of its name, so that the next backup need not read it. Empty for other files.
+    /// Identifies the version of an immutable file, so that the next backup need not read it. Empty for other files.
     pub version: String,
     /// The SHA-256 of each chunk, in hexadecimal.
     pub chunks: Vec<String>,

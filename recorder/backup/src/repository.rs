@@ -1,8 +1,8 @@
-//! The place that holds backups.
+//! The repository that holds backups.
 
 use sha2::{Digest, Sha256};
 use tidewire_store::json;
-use tidewire_tiers::Place;
+use tidewire_tiers::ObjectStorage;
 
 use crate::manifest::FORMAT;
 use crate::{Backup, BackupError};
@@ -13,10 +13,10 @@ pub const CHUNKS: &str = "chunks";
 /// A folder or a bucket with backups.
 #[derive(Debug)]
 pub struct Repository {
-    pub(crate) place: Place,
+    pub(crate) place: ObjectStorage,
 }
 
-/// How far a backup or a restore has come.
+/// The progress of a backup or a restore.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     /// Bytes that are done.
@@ -35,7 +35,7 @@ impl Repository {
     /// # Errors
     /// The address is neither, or there are no credentials.
     pub fn open(address: &str) -> Result<Self, BackupError> {
-        Ok(Self { place: Place::open(address)? })
+        Ok(Self { place: ObjectStorage::open(address)? })
     }
 
     /// Its address.
@@ -46,7 +46,7 @@ impl Repository {
     /// The names of its backups, the oldest first.
     ///
     /// # Errors
-    /// The place cannot be read.
+    /// The repository cannot be read.
     pub fn ids(&self) -> Result<Vec<String>, BackupError> {
         let objects = self.place.list(BACKUPS)?;
         let mut ids: Vec<_> = objects
@@ -98,7 +98,7 @@ impl Repository {
         self.chunk(name).map(drop)
     }
 
-    /// A chunk, if it is what its name says.
+    /// Reads a chunk, and verifies its SHA-256 against its name.
     pub(crate) fn chunk(&self, name: &str) -> Result<impl AsRef<[u8]> + use<>, BackupError> {
         let object = format!("{CHUNKS}/{name}");
         let bytes = self.place.get(&object)?;

@@ -14,7 +14,7 @@ use tidewire_store::{Problem, Store, StoreOptions};
 use crate::manifest::File;
 use crate::{Backup, BackupError, Progress, Repository};
 
-/// The recording is put together in this subfolder, so that half of one is never taken for a recording.
+/// The recording is assembled in this subfolder, so that a partial one is never mistaken for a recording.
 const STAGING: &str = ".restoring";
 
 impl Repository {
@@ -37,7 +37,7 @@ impl Repository {
     /// Returns what [`verify`](tidewire_store::verify) finds in it.
     ///
     /// # Errors
-    /// The folder is not empty, the disk refuses, or a chunk is missing or damaged. It can be started again.
+    /// The folder is not empty, writing to the disk fails, or a chunk is missing or damaged. It can be started again.
     pub fn restore(
         &self,
         backup: &Backup,
@@ -69,7 +69,7 @@ impl Repository {
         for file in &backup.files {
             self.write(file, dir, &mut progress, report)?;
         }
-        // It takes the journal into files.
+        // Opening the store flushes the journal into files.
         let store = Store::open(dir, StoreOptions::default())?;
         for volume in &backup.volumes {
             let mut loans = Vec::new();
@@ -84,7 +84,7 @@ impl Repository {
             remove(&dir.join("volumes"))?;
         }
         store.close()?;
-        // All volumes are here. Their numbers were entries of the old cluster's log.
+        // All volumes are local now. Their numbers were entries of the old cluster's log.
         remove(&dir.join("volumes.json"))
     }
 
@@ -96,7 +96,7 @@ impl Repository {
         report: &mut dyn FnMut(Progress),
     ) -> Result<(), BackupError> {
         if !Path::new(&file.name).components().all(|part| matches!(part, Component::Normal(_))) {
-            let what = format!("{:?} is no file of a recording", file.name);
+            let what = format!("{:?} is not a file of a recording", file.name);
             return Err(BackupError::Damaged { object: self.address().to_owned(), what });
         }
         let path = dir.join(&file.name);
