@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{AtFlags, CWD, Mode, OFlags, linkat, open};
 use tempfile::{Builder, TempPath};
 
-/// A file that has its name once it is whole. Until then it has none, so that nothing is left of it if the program ends before.
+/// A file that gets its name atomically when it is complete. Until then it is anonymous, so a crash leaves nothing
+/// behind.
 ///
 /// ```
 /// use std::io::Write;
@@ -25,43 +26,43 @@ use tempfile::{Builder, TempPath};
 pub struct Draft {
     path: PathBuf,
     file: File,
-    place: Place,
+    backing: Backing,
 }
 
 #[derive(Debug)]
-enum Place {
-    /// It is a pipe or a device: what is written has gone.
-    Own,
-    Nameless,
-    /// The file system knows no files without names.
+enum Backing {
+    /// A pipe or a device, which is written directly.
+    Direct,
+    Anonymous,
+    /// The fallback where the file system has no anonymous files.
     Hidden(TempPath),
 }
 
-/// What hidden files are called at first.
-const PREFIX: &str = ".export-";
+const HIDDEN_PREFIX: &str = ".export-";
 
 impl Draft {
-    /// Begins a file, with the rights that new files have, or those of the one whose place it takes.
+    /// Begins a file, with default permissions or those of the file that it replaces.
     ///
     /// # Errors
-    /// No file can be made there.
+    /// The file cannot be created.
     pub fn new(path: &Path) -> io::Result<Self> {
-        let draft = |file, place| Self { path: path.to_owned(), file, place };
+        let draft = |file, backing| Self { path: path.to_owned(), file, backing };
         let there = fs::metadata(path).ok();
         if there.as_ref().is_some_and(|there| !there.is_file()) {
-            return Ok(draft(OpenOptions::new().write(true).open(path)?, Place::Own));
+            return Ok(draft(OpenOptions::new().write(true).open(path)?, Backing::Direct));
         }
         let dir = folder(path);
         let flags = OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC;
         let draft = match open(dir, flags, Mode::from_raw_mode(0o666)) {
             Ok(file) if Path::new("/proc/self/fd").exists() => {
-                draft(File::from(file), Place::Nameless)
+                draft(File::from(file), Backing::Anonymous)
             }
             _ => {
                 let rights = std::os::unix::fs::PermissionsExt::from_mode(0o666);
-                let file = Builder::new().prefix(PREFIX).permissions(rights).tempfile_in(dir)?;
+                let file =
+                    Builder::new().prefix(HIDDEN_PREFIX).permissions(rights).tempfile_in(dir)?;
                 let (file, hidden) = file.into_parts();
-                draft(file, Place::Hidden(hidden))
+                draft(file, Backing::Hidden(hidden))
             }
         };
         if let Some(there) = there {
@@ -75,19 +76,19 @@ impl Draft {
         &self.file
     }
 
-    /// Has the disk keep it, and gives it its name.
+    /// Syncs the file, and gives it its name.
     ///
     /// # Errors
-    /// The disk refuses.
+    /// An I/O error.
     pub fn finish(self) -> io::Result<()> {
-        let Self { path, file, place } = self;
-        match place {
-            Place::Own => return Ok(()),
-            Place::Hidden(hidden) => {
+        let Self { path, file, backing } = self;
+        match backing {
+            Backing::Direct => return Ok(()),
+            Backing::Hidden(hidden) => {
                 file.sync_all()?;
                 return Ok(hidden.persist(path)?);
             }
-            Place::Nameless => file.sync_all()?,
+            Backing::Anonymous => file.sync_all()?,
         }
         let own = format!("/proc/self/fd/{}", file.as_raw_fd());
         let link = |to: &Path| linkat(CWD, &*own, CWD, to, AtFlags::SYMLINK_FOLLOW);
@@ -95,8 +96,9 @@ impl Draft {
             Err(rustix::io::Errno::EXIST) => {}
             linked => return Ok(linked?),
         }
-        // The name is taken, and only a file with a name can take its place.
-        let hidden = Builder::new().prefix(PREFIX).make_in(folder(&path), |to| Ok(link(to)?))?;
+        // The name exists, and only a named file can replace it atomically.
+        let hidden =
+            Builder::new().prefix(HIDDEN_PREFIX).make_in(folder(&path), |to| Ok(link(to)?))?;
         Ok(hidden.into_temp_path().persist(path)?)
     }
 }

@@ -1,4 +1,4 @@
-//! What others have written into a recording: each kind of file has a room of its own.
+//! Imports files of messages into a recording.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use tidewire_store::Store;
 
 use crate::{FilesError, messages};
 
-/// How files are taken in.
+/// Options of an import.
 #[derive(Clone, Debug, Default)]
 pub struct Import {
     /// Collection point of messages that name none; `None`: the name of the file or folder.
@@ -16,16 +16,16 @@ pub struct Import {
     pub types: Option<TypeRegistry>,
 }
 
-/// What came out of a file.
+/// The result of an import.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Imported {
     /// Messages that are new in the recording.
     pub messages: u64,
-    /// Those that it had from this file already.
+    /// Those that an earlier import of this file had added.
     pub known: u64,
     /// The topics, as the recording calls them.
     pub topics: Vec<TopicCount>,
-    /// What stays in the file.
+    /// What was not imported.
     pub left_out: Vec<LeftOut>,
 }
 
@@ -42,10 +42,10 @@ pub struct TopicCount {
     pub opaque: Option<String>,
 }
 
-/// Messages that a recording cannot have, or a rest that cannot be read.
+/// Messages that a recording cannot hold, or a rest of the file that cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeftOut {
-    /// The topic; empty: of none.
+    /// The topic; empty if it concerns no particular one.
     pub topic: String,
     /// How many.
     pub messages: u64,
@@ -61,22 +61,22 @@ pub fn import(
     path: &Path,
     store: &Store,
     point: Option<&str>,
-    told: &mut dyn FnMut(u64),
+    progress: &mut dyn FnMut(u64),
 ) -> Result<Imported, FilesError> {
-    import_with(path, store, &Import { point: point.map(Into::into), types: None }, told)
+    import_with(path, store, &Import { point: point.map(Into::into), types: None }, progress)
 }
 
-/// Takes all messages of an MCAP file, of a file of a ROS 2 bag, or of all files in a bag's folder into a recording. Those that it has
-/// from there already do not come again, so that an import that was interrupted goes on. `told` hears from time to time how many
-/// messages were read.
+/// Imports all messages of an MCAP file, of a file of a ROS 2 bag, or of all files in a bag's folder. Messages that
+/// were imported before are skipped, so an interrupted import resumes. `progress` periodically receives the number of
+/// messages read.
 ///
 /// # Errors
-/// A file cannot be read or is of no kind that can, or the recording refuses.
+/// A file cannot be read or has an unsupported format, or the store fails.
 pub fn import_with(
     path: &Path,
     store: &Store,
     how: &Import,
-    told: &mut dyn FnMut(u64),
+    progress: &mut dyn FnMut(u64),
 ) -> Result<Imported, FilesError> {
-    messages::import(path, store, how, told)
+    messages::import(path, store, how, progress)
 }

@@ -1,6 +1,7 @@
-//! Recordings from and to the files of others.
+//! Import and export: MCAP, ROS 2 bags, CSV, Parquet, Arrow, JSON, line protocol, MDF 4 and Rerun.
 //!
-//! [`import`] takes a file into a recording, [`export`] writes topics of one. `messages` knows files of messages. It needs no bus.
+//! [`import`] adds a file of messages to a recording, and [`export`] writes topics to one. [`rows`] imports tabular
+//! files.
 //!
 //! ```
 //! use tidewire_files::{Export, export, import};
@@ -33,40 +34,43 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod deprecated;
 mod draft;
-mod harm;
 mod import;
 mod messages;
+mod panic;
 pub mod rows;
 
+#[allow(deprecated)]
+pub use deprecated::*;
 pub use draft::Draft;
-pub use harm::unharmed;
 pub use import::{Import, Imported, LeftOut, TopicCount, import, import_with};
 pub use messages::{Export, Exported, export, export_bag, is_bag};
+pub use panic::catch_panic;
 
 use std::path::{Path, PathBuf};
 
 use tidewire_store::StoreError;
 
-/// Why a file cannot be taken in or written.
+/// Why a file cannot be imported or exported.
 #[derive(Debug, thiserror::Error)]
 pub enum FilesError {
-    /// The disk refuses.
+    /// An I/O error.
     #[error("cannot {doing} {path}")]
     Io {
-        /// What was to be done.
+        /// The operation that failed.
         doing: &'static str,
         /// The file.
         path: PathBuf,
         /// The reason.
         source: std::io::Error,
     },
-    /// It is no file of a kind that can be read.
+    /// The file's format is not supported.
     #[error("{path}: {what}")]
     Unknown {
         /// The file.
         path: PathBuf,
-        /// What it is, and what helps.
+        /// What it is, and a remedy.
         what: String,
     },
     /// MCAP cannot be written.
@@ -77,7 +81,7 @@ pub enum FilesError {
         /// The reason.
         source: mcap::McapError,
     },
-    /// It is no bag of ROS 2, or it is damaged.
+    /// It is not a ROS 2 bag, or it is damaged.
     #[error("cannot read {path} as a bag of ROS 2")]
     Sqlite {
         /// The file.
@@ -85,7 +89,7 @@ pub enum FilesError {
         /// The reason.
         source: rusqlite::Error,
     },
-    /// The recording refuses.
+    /// An error of the store.
     #[error(transparent)]
     Store(#[from] StoreError),
 }

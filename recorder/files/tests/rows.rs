@@ -93,7 +93,7 @@ fn what_a_file_does_not_tell_is_asked_for() {
         ("a.csv", "x,v\n1,1\n2,2\n", "no column holds a time"),
         ("a.jsonl", "{\"id\": \"a\", \"data\": [1]}\n", "no column holds a time"),
         ("a.jsonl", "[1, 2]\n", "no line of it is an object"),
-        ("a.bin", "\0\0\0\0", "no table"),
+        ("a.bin", "\0\0\0\0", "not a table"),
     ] {
         let error = text(name, content, &none).unwrap_err().to_string();
         assert!(error.contains(told), "{error}");
@@ -242,7 +242,7 @@ fn a_file_does_not_come_twice_in_two_ways() {
     take(&path, &store, &both).unwrap();
     assert_eq!(rows(&store, "plant").len(), 2);
     let error = take(&path, &store, &Options { tags: Vec::new(), ..both }).unwrap_err().to_string();
-    assert!(error.contains("say `--tag site`"), "{error}");
+    assert!(error.contains("add `--tag site`"), "{error}");
 }
 
 #[test]

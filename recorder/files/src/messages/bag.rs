@@ -7,13 +7,12 @@ use tidewire_yaml::{Content, Node, Source, Value, read};
 
 use crate::{FilesError, LeftOut};
 
-/// Ends of the files that have messages.
-const ENDS: [&str; 4] = [".mcap", ".mcap.zstd", ".db3", ".db3.zstd"];
+const EXTENSIONS: [&str; 4] = [".mcap", ".mcap.zstd", ".db3", ".db3.zstd"];
 
-/// What there is to read.
+/// The files to read.
 pub struct Bag {
     pub files: Vec<PathBuf>,
-    /// Those that the bag should have, and has not.
+    /// Files that the bag's metadata lists, but that are missing.
     pub missing: Vec<LeftOut>,
 }
 
@@ -27,7 +26,7 @@ pub fn find(path: &Path) -> Result<Bag, FilesError> {
     for entry in entries {
         files.push(entry.map_err(FilesError::io("list", path))?.path());
     }
-    files.retain(|file| ENDS.iter().any(|end| name(file).ends_with(end)) && file.is_file());
+    files.retain(|file| EXTENSIONS.iter().any(|end| name(file).ends_with(end)) && file.is_file());
     let there: BTreeSet<String> = files.iter().map(|file| name(file)).collect();
     // A recorder that dies while it compresses a file leaves both.
     files.retain(|file| !name(file).strip_suffix(".zstd").is_some_and(|own| there.contains(own)));
@@ -54,7 +53,6 @@ pub fn is_bag(path: &Path) -> bool {
     path.is_dir() && find(path).is_ok()
 }
 
-/// A file's name.
 pub fn name(file: &Path) -> String {
     file.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
@@ -66,8 +64,8 @@ fn order(name: &str) -> (String, u64, String) {
     (text.to_owned(), stem[text.len()..].parse().unwrap_or_default(), name.to_owned())
 }
 
-/// The files that a bag's metadata lists; none if it has no readable metadata, which nothing else depends on. Older ones put the folder
-/// in front.
+/// The files that a bag's metadata lists; none if it has no readable metadata, which nothing else depends on. Older
+/// bags prefix the folder.
 fn named(metadata: &Path) -> Vec<String> {
     let Ok(source) = Source::read(metadata) else { return Vec::new() };
     let Ok(root) = read(&source, Content::Settings("")) else { return Vec::new() };

@@ -1,6 +1,7 @@
-//! The chunks of an MCAP file, decompressed on all processors.
+//! The fast path for MCAP: decompresses chunks in parallel.
 //!
-//! This knows files as they should be. At the first thing that is not so it leaves the rest to somebody who can tell what is wrong.
+//! It handles only well-formed files. At the first irregularity it leaves the rest to the `mcap` crate, which can
+//! explain errors.
 
 use std::collections::HashSet;
 use std::fs::File;
@@ -18,13 +19,13 @@ use mcap::{Channel, MAGIC};
 use super::ZSTD;
 
 /// Opcode and length of a record.
-const HEAD: usize = 9;
-/// Bytes of a message before its data: its channel, sequence, and times.
-const MESSAGE: usize = 22;
-/// The largest chunk, and what it may hold: some of them are in memory at a time.
-const MOST: u64 = 64 << 20;
-/// More processors do not help.
-const CORES: usize = 8;
+const RECORD_HEADER_BYTES: usize = 9;
+/// The channel, sequence and times before a message's data.
+const MESSAGE_HEADER_BYTES: usize = 22;
+/// Both compressed and decompressed: several chunks are in memory at a time.
+const MAX_CHUNK_BYTES: u64 = 64 << 20;
+/// More threads do not help.
+const MAX_THREADS: usize = 8;
 
 /// A message of a chunk.
 pub struct Message {
@@ -32,43 +33,42 @@ pub struct Message {
     /// ns since the Unix epoch.
     pub log_time: u64,
     pub publish_time: u64,
-    /// Lies in the chunk's `plain`.
+    /// A slice of the chunk's `plain`.
     pub data: Bytes,
 }
 
-/// What a chunk has.
 pub struct Chunk {
-    /// As the file has it, if that is zstd.
+    /// The compressed bytes, if they are zstd.
     pub packed: Option<Bytes>,
     pub plain: Bytes,
     pub messages: Vec<Message>,
-    /// Whether its checksum is right, if it has one.
+    /// Whether its checksum matches, if it has one.
     pub is_sound: bool,
 }
 
-/// Where somebody else has to go on.
+/// Where the fallback reader has to continue.
 pub struct Rest {
     /// Offset of the first record that was not read.
     pub offset: u64,
-    /// The beginning of a file that has all schemas and channels so far.
+    /// A synthetic file beginning with all schemas and channels so far.
     pub before: Vec<u8>,
-    /// What else the file had so far, such as attachments.
+    /// Other records so far, such as attachments.
     pub beside: Vec<String>,
 }
 
-/// Something of the file, in its order.
+/// One record of the file.
 enum Item {
     /// A schema or a channel.
     Record(u8, Vec<u8>),
-    Chunk(Receiver<Option<Packed>>),
-    /// No message, but something that a recording has no place for.
-    Beside(String),
-    /// Whatever else: from here on somebody else reads.
+    Chunk(Receiver<Option<RawChunk>>),
+    /// A record that a recording cannot hold.
+    Unsupported(String),
+    /// Anything else: the fallback reader continues from here.
     Other,
 }
 
-/// A chunk before its records are looked at.
-struct Packed {
+/// A chunk before its records are parsed.
+struct RawChunk {
     packed: Option<Bytes>,
     plain: Bytes,
     is_sound: bool,
@@ -76,12 +76,12 @@ struct Packed {
 
 struct Task {
     body: Vec<u8>,
-    done: Sender<Option<Packed>>,
+    done: Sender<Option<RawChunk>>,
 }
 
-/// Hands over chunk after chunk.
+/// Passes the chunks to `take`, in order.
 pub fn read<E>(file: &File, mut take: impl FnMut(Chunk) -> Result<(), E>) -> Result<Rest, E> {
-    let cores = thread::available_parallelism().map_or(1, |cores| cores.get()).min(CORES);
+    let cores = thread::available_parallelism().map_or(1, |cores| cores.get()).min(MAX_THREADS);
     let (tasks, waiting) = bounded::<Task>(cores);
     let (items, order) = bounded(cores + 1);
     thread::scope(|scope| {
@@ -89,20 +89,20 @@ pub fn read<E>(file: &File, mut take: impl FnMut(Chunk) -> Result<(), E>) -> Res
             let waiting = waiting.clone();
             scope.spawn(move || {
                 for Task { body, done } in waiting {
-                    // Nobody waits for it if an earlier one was not as it should be.
-                    let _ = done.send(unpack(body));
+                    // The receiver is gone if an earlier chunk was irregular.
+                    let _ = done.send(decompress(body));
                 }
             });
         }
         drop(waiting);
         scope.spawn(move || walk(file, &tasks, &items));
-        let (channels, said) = (ChannelAccumulator::default(), HashSet::new());
-        let mut known = Known { channels, before: MAGIC.to_vec(), said };
+        let (channels, seen) = (ChannelAccumulator::default(), HashSet::new());
+        let mut known = Definitions { channels, before: MAGIC.to_vec(), seen };
         let (mut last, mut beside) = (MAGIC.len() as u64, Vec::new());
         for (offset, item) in order {
             last = offset;
             let chunk = match item {
-                Item::Beside(what) => {
+                Item::Unsupported(what) => {
                     beside.push(what);
                     continue;
                 }
@@ -117,7 +117,7 @@ pub fn read<E>(file: &File, mut take: impl FnMut(Chunk) -> Result<(), E>) -> Res
     })
 }
 
-/// Reads the file's records until there is one that has to be looked at, or nobody wants them any more.
+/// Reads the file's records until one needs the fallback reader, or the receiver is gone.
 fn walk(file: &File, tasks: &Sender<Task>, items: &Sender<(u64, Item)>) {
     let mut offset = MAGIC.len() as u64;
     loop {
@@ -134,13 +134,13 @@ fn walk(file: &File, tasks: &Sender<Task>, items: &Sender<(u64, Item)>) {
 
 /// The record at an offset, and where the next one begins.
 fn record(file: &File, offset: u64, tasks: &Sender<Task>) -> io::Result<(Item, u64)> {
-    let mut head = [0; HEAD];
+    let mut head = [0; RECORD_HEADER_BYTES];
     file.read_exact_at(&mut head, offset)?;
     let [op, length @ ..] = head;
-    let (start, length) = (offset + HEAD as u64, u64::from_le_bytes(length));
+    let (start, length) = (offset + RECORD_HEADER_BYTES as u64, u64::from_le_bytes(length));
     let next = start.checked_add(length).ok_or(io::ErrorKind::InvalidData)?;
     let body = || {
-        if length > MOST {
+        if length > MAX_CHUNK_BYTES {
             return Err(io::Error::from(io::ErrorKind::FileTooLarge));
         }
         let mut body = vec![0; length as usize];
@@ -152,16 +152,16 @@ fn record(file: &File, offset: u64, tasks: &Sender<Task>) -> io::Result<(Item, u
         op::SCHEMA | op::CHANNEL => Item::Record(op, body()?),
         // Attachments may be large: their names come first, after two times.
         op::ATTACHMENT => named(file, start + 16)?.map_or(Item::Record(op, Vec::new()), |name| {
-            Item::Beside(format!("the attachment `{name}`"))
+            Item::Unsupported(format!("the attachment `{name}`"))
         }),
         op::METADATA => match named(file, start)? {
-            // It says what the messages say themselves.
-            Some(name) if name != "rosbag2" => Item::Beside(format!("the metadata `{name}`")),
+            // rosbag2's metadata only repeats what the messages say.
+            Some(name) if name != "rosbag2" => Item::Unsupported(format!("the metadata `{name}`")),
             _ => Item::Record(op, Vec::new()),
         },
         op::CHUNK => {
             let (done, packed) = bounded(1);
-            // If they are gone, nobody wants what comes.
+            // If the workers are gone, reading has stopped.
             let _ = tasks.send(Task { body: body()?, done });
             Item::Chunk(packed)
         }
@@ -170,7 +170,7 @@ fn record(file: &File, offset: u64, tasks: &Sender<Task>) -> io::Result<(Item, u
     Ok((item, next))
 }
 
-/// A text of a record, if it is one.
+/// The string at an offset, if it is valid.
 fn named(file: &File, offset: u64) -> io::Result<Option<String>> {
     let mut length = [0; 4];
     file.read_exact_at(&mut length, offset)?;
@@ -179,8 +179,8 @@ fn named(file: &File, offset: u64) -> io::Result<Option<String>> {
     Ok(String::from_utf8(text).ok())
 }
 
-/// `None` if it is not as it should be, or of a kind that is not known here.
-fn unpack(body: Vec<u8>) -> Option<Packed> {
+/// `None` if the chunk is irregular, or its compression is unknown.
+fn decompress(body: Vec<u8>) -> Option<RawChunk> {
     let Record::Chunk { header, data } = parse_record(op::CHUNK, &body).ok()? else { return None };
     let start = data.as_ptr() as usize - body.as_ptr() as usize;
     let range = start..start + data.len();
@@ -191,30 +191,30 @@ fn unpack(body: Vec<u8>) -> Option<Packed> {
     };
     match &*header.compression {
         "" if size == packed.len() => {
-            Some(Packed { is_sound: is_sound(&packed), packed: None, plain: packed })
+            Some(RawChunk { is_sound: is_sound(&packed), packed: None, plain: packed })
         }
-        "zstd" if header.uncompressed_size <= MOST && packed.starts_with(&ZSTD) => {
+        "zstd" if header.uncompressed_size <= MAX_CHUNK_BYTES && packed.starts_with(&ZSTD) => {
             let plain = zstd::bulk::decompress(&packed, size).ok().filter(|it| it.len() == size)?;
-            Some(Packed { is_sound: is_sound(&plain), packed: Some(packed), plain: plain.into() })
+            Some(RawChunk { is_sound: is_sound(&plain), packed: Some(packed), plain: plain.into() })
         }
-        "lz4" if header.uncompressed_size <= MOST => {
+        "lz4" if header.uncompressed_size <= MAX_CHUNK_BYTES => {
             let mut plain = vec![0; size];
             lz4_flex::frame::FrameDecoder::new(&packed[..]).read_exact(&mut plain).ok()?;
-            Some(Packed { is_sound: is_sound(&plain), packed: None, plain: plain.into() })
+            Some(RawChunk { is_sound: is_sound(&plain), packed: None, plain: plain.into() })
         }
         _ => None,
     }
 }
 
-/// What the file has said so far.
-struct Known {
+/// The schemas and channels so far.
+struct Definitions {
     channels: ChannelAccumulator<'static>,
-    /// The same as records, for somebody who goes on.
+    /// The same as records, for the fallback reader.
     before: Vec<u8>,
-    said: HashSet<(u8, u8, u8)>,
+    seen: HashSet<(u8, u8, u8)>,
 }
 
-impl Known {
+impl Definitions {
     fn add(&mut self, op: u8, body: &[u8]) -> Option<()> {
         match parse_record(op, body).ok()? {
             Record::Schema { header, data } => {
@@ -223,9 +223,9 @@ impl Known {
             Record::Channel(channel) => self.channels.add_channel(channel).ok()?,
             _ => return None,
         }
-        // Some writers say it again in each chunk. Both begin with their number.
+        // Some writers repeat it in each chunk. Both kinds of record begin with their ID.
         let [low, high, ..] = *body else { return None };
-        if self.said.insert((op, low, high)) {
+        if self.seen.insert((op, low, high)) {
             self.before.push(op);
             self.before.extend_from_slice(&(body.len() as u64).to_le_bytes());
             self.before.extend_from_slice(body);
@@ -233,12 +233,12 @@ impl Known {
         Some(())
     }
 
-    /// All messages of a chunk, or `None` if something is wrong with one of its records.
-    fn messages(&mut self, Packed { packed, plain, is_sound }: Packed) -> Option<Chunk> {
+    /// All messages of a chunk, or `None` if one of its records is malformed.
+    fn messages(&mut self, RawChunk { packed, plain, is_sound }: RawChunk) -> Option<Chunk> {
         let known = self.before.len();
         let messages = self.records(&plain);
         if messages.is_none() {
-            // Somebody else reads this chunk from its beginning.
+            // The fallback reader reads this chunk from its beginning.
             self.before.truncate(known);
         }
         Some(Chunk { packed, messages: messages?, plain, is_sound })
@@ -247,21 +247,21 @@ impl Known {
     fn records(&mut self, plain: &Bytes) -> Option<Vec<Message>> {
         let (mut messages, mut at) = (Vec::new(), 0);
         while at < plain.len() {
-            let (head, rest) = plain[at..].split_first_chunk::<HEAD>()?;
+            let (head, rest) = plain[at..].split_first_chunk::<RECORD_HEADER_BYTES>()?;
             let [op, length @ ..] = *head;
             let length = usize::try_from(u64::from_le_bytes(length)).ok()?;
             let body = rest.get(..length)?;
-            at += HEAD;
+            at += RECORD_HEADER_BYTES;
             match op {
                 op::MESSAGE => {
-                    let (head, _) = body.split_first_chunk::<MESSAGE>()?;
+                    let (head, _) = body.split_first_chunk::<MESSAGE_HEADER_BYTES>()?;
                     let time = |at: usize| {
                         let mut time = [0; 8];
                         time.copy_from_slice(&head[at..at + 8]);
                         u64::from_le_bytes(time)
                     };
                     let channel = self.channels.get(u16::from_le_bytes([head[0], head[1]]))?;
-                    let data = plain.slice(at + MESSAGE..at + length);
+                    let data = plain.slice(at + MESSAGE_HEADER_BYTES..at + length);
                     let (log_time, publish_time) = (time(6), time(14));
                     messages.push(Message { channel, log_time, publish_time, data });
                 }

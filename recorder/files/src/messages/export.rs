@@ -1,4 +1,4 @@
-//! Topics of a recording into an MCAP file.
+//! Exports topics of a recording to an MCAP file.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -18,19 +18,19 @@ use tidewire_types::ros::type_hash;
 use super::metadata::Metadata;
 use crate::{Draft, FilesError, LeftOut};
 
-/// Metadata of a channel: what the recording calls its topic, type and collection point.
+/// Keys of channel metadata: the recording's topic, type and collection point.
 pub const TOPIC: &str = "dds_topic";
 pub const TYPE: &str = "dds_type";
 pub const POINT: &str = "point";
 
-/// The same and the column of a ROS 2 bag: the QoS of a topic's publishers.
+/// The metadata key, and the column of a ROS 2 bag, for the QoS of a topic's publishers.
 pub const QOS: &str = "offered_qos_profiles";
 
 /// The hash of a ROS 2 type.
 pub const HASH: &str = "topic_type_hash";
 
-/// Messages between two words of progress.
-const TELL: u64 = 10_000;
+/// In messages.
+const PROGRESS_INTERVAL: u64 = 10_000;
 
 /// What to write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -40,7 +40,7 @@ pub struct Export {
     /// The first time in the reader's [order](StoreReader::set_order), in ns since the Unix epoch. Latched topics of ROS 2 begin with their
     /// last samples before it.
     pub start: Option<i64>,
-    /// The first one that is no longer wanted.
+    /// The exclusive end.
     pub end: Option<i64>,
 }
 
@@ -49,22 +49,22 @@ pub struct Export {
 pub struct Exported {
     /// Messages in the file.
     pub messages: u64,
-    /// What the file cannot have.
+    /// What the file cannot hold.
     pub left_out: Vec<LeftOut>,
 }
 
-/// Writes topics of a recording in order of time. The file has its name once it is whole. `told` hears from time to time how many
-/// messages were written.
+/// Writes topics of a recording in time order. The file gets its name when it is complete. `progress` periodically receives
+/// the number of messages written.
 ///
 /// # Errors
-/// A topic is not there, the recording cannot be read, or the disk refuses.
+/// A topic does not exist, the recording cannot be read, or writing fails.
 pub fn export(
     reader: &StoreReader,
     path: &Path,
     what: &Export,
-    told: &mut dyn FnMut(u64),
+    progress: &mut dyn FnMut(u64),
 ) -> Result<Exported, FilesError> {
-    write(reader, path, &chosen(reader, what), what, told).map(|(written, _)| written)
+    write(reader, path, &chosen(reader, what), what, progress).map(|(written, _)| written)
 }
 
 /// The same as a bag of ROS 2: a folder with one MCAP file and `metadata.yaml`. Topics that are not of ROS 2 are left out.
@@ -75,7 +75,7 @@ pub fn export_bag(
     reader: &StoreReader,
     dir: &Path,
     what: &Export,
-    told: &mut dyn FnMut(u64),
+    progress: &mut dyn FnMut(u64),
 ) -> Result<Exported, FilesError> {
     let (mut topics, mut others) = (chosen(reader, what), reader.topics());
     others.retain(|it| !it.meta.is_ros() && topics.contains(&it.meta.name));
@@ -91,7 +91,7 @@ pub fn export_bag(
     std::fs::create_dir_all(dir).map_err(FilesError::io("create", dir))?;
     let name =
         format!("{}_0.mcap", dir.file_name().map_or("bag".into(), |name| name.to_string_lossy()));
-    let (mut written, metadata) = write(reader, &dir.join(&name), &topics, what, told)?;
+    let (mut written, metadata) = write(reader, &dir.join(&name), &topics, what, progress)?;
     let path = dir.join("metadata.yaml");
     std::fs::write(&path, metadata.to_yaml(&name)).map_err(FilesError::io("write", &path))?;
     let why = "a bag has topics of ROS 2 alone";
@@ -121,7 +121,7 @@ fn write(
     path: &Path,
     topics: &[String],
     what: &Export,
-    told: &mut dyn FnMut(u64),
+    progress: &mut dyn FnMut(u64),
 ) -> Result<(Exported, Metadata), FilesError> {
     let all = reader.topics();
     let metas = topics.iter().map(|name| all.iter().find(|topic| topic.meta.name == *name));
@@ -173,8 +173,8 @@ fn write(
         writer.write_to_known_channel(&head, &sample.payload).map_err(failed)?;
         metadata.count(at, log_time);
         written.messages += 1;
-        if written.messages % TELL == 0 {
-            told(written.messages);
+        if written.messages % PROGRESS_INTERVAL == 0 {
+            progress(written.messages);
         }
     }
     writer.finish().map_err(failed)?;
@@ -183,11 +183,11 @@ fn write(
     let left = left.into_iter();
     written.left_out =
         left.map(|((topic, why), messages)| LeftOut { topic, messages, why: why.into() }).collect();
-    told(written.messages);
+    progress(written.messages);
     Ok((written, metadata))
 }
 
-/// What the latched topics of ROS 2 have at the start, as if it was received then.
+/// The state of the latched ROS 2 topics at the start, as if it was received then.
 fn latched(
     reader: &StoreReader,
     metas: &[Option<Arc<TopicMeta>>],

@@ -1,4 +1,4 @@
-//! What tells an MCAP file from others, wherever it lies, whatever it is called, and also when it has grown since.
+//! Identifies an MCAP file by its content, whatever its path, and also after it has grown.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
@@ -9,19 +9,19 @@ use mcap::MAGIC;
 use mcap::records::op;
 use sha2::{Digest, Sha256};
 
-use super::known::short;
+use super::existing::short;
 use crate::FilesError;
 
-/// Bytes at either end of a file that tell it from others.
-const ENDS: u64 = 1 << 20;
+const HASHED_END_BYTES: u64 = 1 << 20;
 
-/// The list, inside a recording, of files that came before they were whole: in each line a length, and what they were known by.
-const LIST: &str = "unfinished.txt";
+/// A file in the recording that lists files imported while unfinished: each line has a length and an identity.
+const UNFINISHED_LIST: &str = "unfinished.txt";
 
-/// What a file is known by in a recording. One that has no end yet keeps that when it comes again with more.
+/// A file's identity in a recording. An unfinished file keeps it when it is imported again with more data.
 pub fn identity(path: &Path, file: &File, recording: &Path) -> Result<[u8; 12], FilesError> {
     let unread = || FilesError::io("read", path);
-    let (length, list) = (file.metadata().map_err(unread())?.len(), recording.join(LIST));
+    let (length, list) =
+        (file.metadata().map_err(unread())?.len(), recording.join(UNFINISHED_LIST));
     let earlier = match fs::read_to_string(&list) {
         Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
         text => text.map_err(FilesError::io("read", &list))?,
@@ -37,7 +37,7 @@ pub fn identity(path: &Path, file: &File, recording: &Path) -> Result<[u8; 12], 
     let Some(stable) = unfinished(file, length) else { return sum(file, length).map_err(unread()) };
     let own = sum(file, stable).map_err(unread())?;
     let note = |mut list: File| {
-        // Behind a line that was cut off begins another one.
+        // A new line first, in case the previous one was torn.
         list.write_all(format!("\n{}\n", entry(stable, own)).as_bytes())?;
         list.sync_all()
     };
@@ -53,15 +53,15 @@ fn entry(length: u64, own: [u8; 12]) -> String {
 /// Of the file's first `length` bytes.
 fn sum(file: &File, length: u64) -> io::Result<[u8; 12]> {
     let mut sum = Sha256::new_with_prefix(length.to_le_bytes());
-    let mut bytes = vec![0; length.min(ENDS) as usize];
-    for start in [0, length.saturating_sub(ENDS)] {
+    let mut bytes = vec![0; length.min(HASHED_END_BYTES) as usize];
+    for start in [0, length.saturating_sub(HASHED_END_BYTES)] {
         file.read_exact_at(&mut bytes, start)?;
         sum.update(&bytes);
     }
     Ok(short(sum))
 }
 
-/// How many bytes of a file without an end stay as they are: a writer may go back to the record that it is at.
+/// The stable prefix of an unfinished file: its writer may still rewrite the current record.
 fn unfinished(file: &File, length: u64) -> Option<u64> {
     let is_magic = |at: u64| {
         let mut bytes = [0; MAGIC.len()];
@@ -70,7 +70,7 @@ fn unfinished(file: &File, length: u64) -> Option<u64> {
     if !is_magic(0) || is_magic(length - MAGIC.len() as u64) && length > MAGIC.len() as u64 {
         return None;
     }
-    // A program that copies may have made room for all of it first.
+    // A copy tool may have preallocated the whole file.
     let length = before_zeros(file, length).ok()?;
     let (mut at, mut stable, mut head) = (MAGIC.len() as u64, None, [0; 9]);
     while file.read_exact_at(&mut head, at).is_ok() {
@@ -78,9 +78,9 @@ fn unfinished(file: &File, length: u64) -> Option<u64> {
         let own = u64::from_le_bytes(own);
         at = at.saturating_add(own).saturating_add(head.len() as u64);
         if own == 0 || at > length {
-            // The first chunk, whose head has its times: it has its real length.
-            let is_told = kind == op::CHUNK && own < 1 << 32 && at - own + 64 <= length;
-            return stable.or(is_told.then_some(length));
+            // The first chunk, whose header has its times, is final once it has its real length.
+            let has_length = kind == op::CHUNK && own < 1 << 32 && at - own + 64 <= length;
+            return stable.or(has_length.then_some(length));
         }
         stable = if matches!(kind, op::CHUNK | op::MESSAGE) { Some(at) } else { stable };
     }

@@ -11,26 +11,25 @@ use tidewire_idl::{
     Codec, Definition, Encoding, Member, Primitive, TypeDescriptor, TypeHandle, TypeRef, Value,
 };
 
-use super::form::scoped;
+use super::conversion::scoped;
 use super::schema::Schema;
 
-/// Objects in objects that a type can have: what lies deeper is text.
-const DEPTH: usize = 24;
+/// Objects that are nested deeper become strings.
+const MAX_DEPTH: usize = 24;
 
-/// Writes messages of one type anew.
+/// Transcodes messages of one type.
 pub struct Reader {
     pub ty: TypeHandle,
     codec: Codec,
     shape: Shape,
 }
 
-/// What a value is.
 enum Shape {
     Bool,
-    Whole,
+    Integer,
     Number,
     Text,
-    /// Text in Base64.
+    /// A Base64 string.
     Bytes,
     List(Box<Shape>),
     Object(Vec<(String, Shape)>),
@@ -42,7 +41,7 @@ impl Reader {
     /// Reads a JSON schema.
     pub fn new(schema: Schema<'_>) -> Result<Self, String> {
         let text: Json = serde_json::from_slice(schema.data)
-            .map_err(|error| format!("its schema is no JSON: {error}"))?;
+            .map_err(|error| format!("its schema is not JSON: {error}"))?;
         let (name, mut types) = (scoped(schema.name), BTreeMap::new());
         let (shape, _) = shape(&text, &name, 0, &mut types);
         let Shape::Object(_) = shape else {
@@ -55,14 +54,14 @@ impl Reader {
 
     /// A message as a payload.
     pub fn payload(&self, data: &[u8]) -> Result<Bytes, String> {
-        let json: Json = serde_json::from_slice(data).map_err(|_| "it is no JSON".to_owned())?;
+        let json: Json = serde_json::from_slice(data).map_err(|_| "it is not JSON".to_owned())?;
         let value = value(&self.shape, &json).ok_or("it does not fit its schema")?;
         let payload = self.codec.encode(&value, Encoding::XCDR2);
         payload.map(Into::into).map_err(|error| error.to_string())
     }
 }
 
-/// What a schema describes, under a name of its own if it is an object.
+/// The type that a schema describes; an object gets its own name.
 fn shape(
     schema: &Json,
     name: &str,
@@ -73,17 +72,17 @@ fn shape(
     let sequence = |element| TypeRef::Sequence { element: Box::new(element), bound: None };
     match schema["type"].as_str() {
         Some("boolean") => (Shape::Bool, TypeRef::Primitive(Primitive::Bool)),
-        Some("integer") => (Shape::Whole, TypeRef::Primitive(Primitive::I64)),
+        Some("integer") => (Shape::Integer, TypeRef::Primitive(Primitive::I64)),
         Some("number") => (Shape::Number, TypeRef::Primitive(Primitive::F64)),
         Some("string") if schema["contentEncoding"] == "base64" => {
             (Shape::Bytes, sequence(TypeRef::Primitive(Primitive::U8)))
         }
         Some("string") => (Shape::Text, text),
-        Some("array") if schema["items"].is_object() && depth < DEPTH => {
+        Some("array") if schema["items"].is_object() && depth < MAX_DEPTH => {
             let (item, ty) = shape(&schema["items"], name, depth + 1, types);
             (Shape::List(Box::new(item)), sequence(ty))
         }
-        Some("object") if depth < DEPTH => {
+        Some("object") if depth < MAX_DEPTH => {
             let Some(properties) = schema["properties"].as_object().filter(|it| !it.is_empty())
             else {
                 return (Shape::Any, text);
@@ -105,12 +104,12 @@ fn shape(
     }
 }
 
-/// `None` for a value of another kind than the schema says.
+/// `None` for a value of another type than the schema specifies.
 fn value(shape: &Shape, json: &Json) -> Option<Value> {
     Some(match shape {
         Shape::Bool => Value::Bool(json.as_bool()?),
-        // 7.0 is a whole number as well.
-        Shape::Whole => Value::I64(match json.as_i64() {
+        // 7.0 is an integer, too.
+        Shape::Integer => Value::I64(match json.as_i64() {
             Some(whole) => whole,
             None => json.as_f64().filter(|it| it.fract() == 0.0 && it.abs() < 1e15)? as i64,
         }),

@@ -13,35 +13,36 @@ use super::ZSTD;
 use super::chunks::{self, Chunk};
 use super::export::QOS;
 use super::identity::identity;
-use super::intake::{About, Intake, Messages};
+use super::importer::{ChannelInfo, Importer, Messages};
 use super::schema::Schema;
 use crate::FilesError;
 
-/// A record may be longer than its file once it is decompressed. One beyond this, and longer than the file, has a damaged length.
-const RECORD: u64 = 512 << 20;
+/// A record may be longer than its file once it is decompressed. One that exceeds both this and the file has a damaged
+/// length.
+const MAX_RECORD_BYTES: u64 = 512 << 20;
 
 /// Reads a file that begins with `head`, which may be compressed as a whole.
-pub fn read(path: &Path, head: &[u8], intake: &mut Intake<'_>) -> Result<(), FilesError> {
+pub fn read(path: &Path, head: &[u8], importer: &mut Importer<'_>) -> Result<(), FilesError> {
     let mut file = File::open(path).map_err(FilesError::io("open", path))?;
     let length = file.metadata().map_err(FilesError::io("read", path))?.len();
     let is_packed = head.starts_with(&ZSTD);
     if !is_packed && !head.starts_with(mcap::MAGIC) {
-        let what = "this is no MCAP file, and no .db3 file of a ROS 2 bag".to_owned();
+        let what = "this is neither an MCAP file nor a .db3 file of a ROS 2 bag".to_owned();
         return Err(FilesError::Unknown { path: path.to_owned(), what });
     }
-    let own = identity(path, &file, intake.recording())?;
-    let mut messages = intake.file(own, path);
+    let own = identity(path, &file, importer.recording())?;
+    let mut messages = importer.file(own, path);
     let source: Box<dyn Read> = if is_packed {
         Box::new(zstd::Decoder::new(file).map_err(FilesError::io("read", path))?)
     } else {
         let rest = chunks::read(&file, |chunk| take(chunk, &mut messages))?;
         for what in rest.beside {
-            messages.lacks(format!("{what} is not taken in: a recording has no place for it"));
+            messages.lacks(format!("{what} is not imported: a recording has no place for it"));
         }
         file.seek(SeekFrom::Start(rest.offset)).map_err(FilesError::io("read", path))?;
         Box::new(Cursor::new(rest.before).chain(file))
     };
-    let longest = usize::try_from(length.max(RECORD)).unwrap_or(usize::MAX);
+    let longest = usize::try_from(length.max(MAX_RECORD_BYTES)).unwrap_or(usize::MAX);
     let options = LinearReaderOptions::default()
         .with_record_length_limit(longest)
         .with_validate_chunk_crcs(true);
@@ -62,7 +63,7 @@ pub fn read(path: &Path, head: &[u8], intake: &mut Intake<'_>) -> Result<(), Fil
     Ok(())
 }
 
-/// Takes what a chunk has. Large payloads stay compressed as they are.
+/// Imports a chunk's messages. Large payloads stay compressed as they are.
 fn take(chunk: Chunk, messages: &mut Messages<'_, '_>) -> Result<(), FilesError> {
     if !chunk.is_sound
         && let (Some(first), Some(last)) = (chunk.messages.first(), chunk.messages.last())
@@ -85,14 +86,14 @@ fn take(chunk: Chunk, messages: &mut Messages<'_, '_>) -> Result<(), FilesError>
     Ok(messages.load().leave()?)
 }
 
-/// When a message was written and received.
+/// A message's source and reception times.
 fn times(publish: u64, log: u64) -> Option<(i64, i64)> {
     i64::try_from(publish).ok().zip(log.try_into().ok())
 }
 
-fn about<'a>(channel: &'a Channel<'_>) -> About<'a> {
+fn about<'a>(channel: &'a Channel<'_>) -> ChannelInfo<'a> {
     let schema = channel.schema.as_ref();
-    About {
+    ChannelInfo {
         topic: &channel.topic,
         type_name: schema.map_or("", |schema| &schema.name),
         encoding: &channel.message_encoding,

@@ -9,7 +9,7 @@ use tidewire_store::TopicMeta;
 
 use super::export::hash_of;
 
-/// What an MCAP file has.
+/// The summary of an MCAP file.
 pub struct Metadata {
     /// With the number of their messages.
     topics: Vec<(Option<Arc<TopicMeta>>, u64)>,

@@ -12,16 +12,15 @@ use tidewire_idl::{
     Codec, Definition, Encoding, Member, Primitive, TypeDescriptor, TypeHandle, TypeRef, Value,
 };
 
-use super::form::scoped;
+use super::conversion::scoped;
 use super::schema::Schema;
 
-/// Messages in messages that a type can have.
-const DEPTH: usize = 24;
+const MAX_DEPTH: usize = 24;
 
 /// A member that a struct without any gets, as in ROS 2.
-const EMPTY: &str = "structure_needs_at_least_one_member";
+const PLACEHOLDER_MEMBER: &str = "structure_needs_at_least_one_member";
 
-/// Writes messages of one type anew.
+/// Transcodes messages of one type.
 pub struct Translator {
     pub ty: TypeHandle,
     message: MessageDescriptor,
@@ -31,36 +30,36 @@ pub struct Translator {
 }
 
 impl Translator {
-    /// Reads a schema, a `FileDescriptorSet`, and says which fields the type cannot have.
+    /// Reads a schema, a `FileDescriptorSet`. Also returns the fields that the type cannot represent.
     pub fn new(schema: Schema<'_>) -> Result<(Self, Vec<String>), String> {
         let pool =
-            crate::unharmed(|| DescriptorPool::decode(schema.data).map_err(|it| it.to_string()));
+            crate::catch_panic(|| DescriptorPool::decode(schema.data).map_err(|it| it.to_string()));
         let pool = pool.unwrap_or_else(|| Err("it is damaged".to_owned()));
         let pool = pool.map_err(|error| format!("its schema cannot be read: {error}"))?;
         let message = pool.get_message_by_name(schema.name);
         let message =
             message.ok_or_else(|| format!("its schema does not define `{}`", schema.name))?;
-        let mut maker = Maker::default();
-        let name = maker.message(&message);
-        let is_optional = maker.types.values().any(|it| match it {
+        let mut builder = TypeBuilder::default();
+        let name = builder.message(&message);
+        let is_optional = builder.types.values().any(|it| match it {
             Definition::Struct { members, .. } => members.iter().any(|member| member.optional),
             _ => false,
         });
-        let ty = TypeDescriptor { name, types: maker.types, inexact: BTreeSet::new() };
+        let ty = TypeDescriptor { name, types: builder.types, inexact: BTreeSet::new() };
         let codec = Codec::new(&ty).map_err(|error| error.to_string())?;
-        // It says with one byte that a member is absent, the older one with twelve.
+        // XCDR2 encodes an absent member in one byte, XCDR1 in twelve.
         let encoding = if is_optional { Encoding::XCDR2 } else { Encoding::default() };
-        let lacks = maker.left.iter().map(|field| {
+        let lacks = builder.left.iter().map(|field| {
             format!("its field `{field}` is left out: it nests without end, or too deeply")
         });
         let lacks = lacks.collect();
-        Ok((Self { ty: Arc::new(ty), message, codec, encoding, left: maker.left }, lacks))
+        Ok((Self { ty: Arc::new(ty), message, codec, encoding, left: builder.left }, lacks))
     }
 
     /// A message as a payload.
     pub fn payload(&self, data: Bytes) -> Result<Bytes, String> {
         let message = DynamicMessage::decode(self.message.clone(), data)
-            .map_err(|_| format!("it is no `{}`", self.message.full_name()))?;
+            .map_err(|_| format!("it is not a `{}`", self.message.full_name()))?;
         let payload = self.codec.encode(&self.value(&message), self.encoding);
         payload.map(Into::into).map_err(|error| error.to_string())
     }
@@ -117,22 +116,21 @@ fn order(key: &MapKey) -> (i128, &str) {
     }
 }
 
-/// Whether the absence of a field says something. One message in another always may be absent: then it has the defaults of its fields, as in
-/// the programs that Protobuf makes.
+/// Whether a field has explicit presence. A nested message may always be absent: it then has the defaults of its
+/// fields, as in generated Protobuf code.
 fn is_optional(field: &FieldDescriptor) -> bool {
     field.containing_oneof().is_some()
 }
 
-/// Puts types together.
 #[derive(Default)]
-struct Maker {
+struct TypeBuilder {
     types: BTreeMap<String, Definition>,
     open: Vec<String>,
-    /// Fields of messages that hold themselves, or lie too deep.
+    /// Fields of recursive messages, or of those nested too deeply.
     left: BTreeSet<String>,
 }
 
-impl Maker {
+impl TypeBuilder {
     fn message(&mut self, message: &MessageDescriptor) -> String {
         let name = scoped(message.full_name());
         if self.types.contains_key(&name) {
@@ -151,7 +149,7 @@ impl Maker {
             }
         }
         if members.is_empty() {
-            members.push(Member::new(0, EMPTY, TypeRef::Primitive(Primitive::U8)));
+            members.push(Member::new(0, PLACEHOLDER_MEMBER, TypeRef::Primitive(Primitive::U8)));
         }
         self.open.pop();
         self.types.insert(name.clone(), Definition::structure(members));
@@ -175,7 +173,7 @@ impl Maker {
             Kind::Enum(kind) => TypeRef::Named(self.enumeration(&kind)),
             Kind::Message(message) => {
                 let is_open = self.open.contains(&scoped(message.full_name()));
-                if is_open || self.open.len() >= DEPTH {
+                if is_open || self.open.len() >= MAX_DEPTH {
                     return None;
                 }
                 TypeRef::Named(self.message(&message))

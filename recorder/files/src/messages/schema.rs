@@ -1,4 +1,4 @@
-//! Types from the schemas that stand in files.
+//! Builds types from the schemas embedded in files.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +8,6 @@ use tidewire_idl::{TypeHandle, TypeRegistry};
 /// What every event of a service has, though its schema does not define it.
 const EVENT_INFO: &str = "service_msgs::msg::dds_::ServiceEventInfo_";
 
-/// What a file says of a type.
 #[derive(Clone, Copy)]
 pub struct Schema<'a> {
     /// As its writer calls it.
@@ -21,7 +20,7 @@ pub struct Schema<'a> {
 /// The type that a schema describes, under its DDS name.
 ///
 /// # Errors
-/// Why it is not known, in words.
+/// Why the type is unknown, as a message.
 pub fn find(schema: Schema<'_>, dds_name: &str) -> Result<TypeHandle, String> {
     let text = std::str::from_utf8(schema.data).map_err(|_| "its schema is not UTF-8")?;
     let dir = tempfile::tempdir().map_err(|error| format!("its schema: {error}"))?;
@@ -44,7 +43,7 @@ pub fn find(schema: Schema<'_>, dds_name: &str) -> Result<TypeHandle, String> {
         types.may_be_replaced();
     }
     let loaded = types.load(dir.path()).map_err(|error| error.to_string())?;
-    // Where it stood for a moment helps nobody.
+    // The temporary path would only confuse the user.
     let own = format!("{}/", dir.path().display());
     let unusable = loaded.unusable.first().map(|error| error.brief().replace(&own, ""));
     types.get(dds_name).ok_or_else(|| {
@@ -52,7 +51,7 @@ pub fn find(schema: Schema<'_>, dds_name: &str) -> Result<TypeHandle, String> {
     })
 }
 
-/// The definitions of a schema, each with its name: the first one may come without.
+/// The definitions of a schema, each with its name: the first may have none.
 fn split(text: &str, first: &str, mark: &str) -> Vec<(String, String)> {
     let mut parts = vec![(first.to_owned(), String::new())];
     for line in text.lines() {
@@ -64,7 +63,7 @@ fn split(text: &str, first: &str, mark: &str) -> Vec<(String, String)> {
             text.push('\n');
         }
     }
-    // What stood in front of a name of its own.
+    // What preceded a definition with an explicit name.
     let has_name = parts.iter().skip(1).any(|(name, _)| name == first);
     if has_name && parts[0].1.trim().is_empty() {
         parts.remove(0);
@@ -72,18 +71,18 @@ fn split(text: &str, first: &str, mark: &str) -> Vec<(String, String)> {
     parts
 }
 
-/// Puts a definition where its package has it.
+/// Writes a definition to its path in its package.
 fn write(dir: &Path, name: &str, end: &str, text: &str) -> std::io::Result<()> {
     let plain =
         |part: &str| !part.is_empty() && part.chars().all(|c| c.is_alphanumeric() || c == '_');
     let parts: Vec<&str> = name.split('/').collect();
     let (Some(package), Some(own)) = (parts.first(), parts.last()) else { return Ok(()) };
     if !parts.iter().copied().all(plain) {
-        let what = format!("`{name}` is no name of a type");
+        let what = format!("`{name}` is not a type name");
         return Err(std::io::Error::new(std::io::ErrorKind::InvalidData, what));
     }
     let kind = if parts.len() == 3 { parts[1] } else { "msg" };
-    // What tells of a service's calls comes with the text of the service.
+    // A service's event type is defined by the text of the service.
     let service =
         own.strip_suffix("_Event").filter(|_| text.lines().any(|line| line.trim_end() == "---"));
     let (own, end) = service.map_or((*own, end), |service| (service, "srv"));

@@ -1,7 +1,7 @@
 //! The messages of a ROS 2 bag in an SQLite file.
 //!
-//! Nothing is written beside the file, not even by SQLite: it is opened as one that nobody changes. What SQLite would have to put in order
-//! first is copied.
+//! Nothing is written beside the file, not even by SQLite: it is opened as immutable. A file that needs recovery is
+//! copied first.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -11,19 +11,18 @@ use rusqlite::{Connection, OpenFlags, OptionalExtension, Row};
 use sha2::{Digest, Sha256};
 use tempfile::TempDir;
 
-use super::intake::{About, Intake};
-use super::known::short;
+use super::existing::short;
+use super::importer::{ChannelInfo, Importer};
 use super::schema::Schema;
 use crate::FilesError;
 
 /// First bytes of a file.
 pub const MAGIC: &[u8] = b"SQLite format 3\0";
 
-/// Files beside one in which SQLite keeps what is not in it yet, or must not be.
-const BESIDE: [&str; 2] = ["-wal", "-journal"];
+/// Files in which SQLite keeps changes that are still to be applied or rolled back.
+const SIDECAR_SUFFIXES: [&str; 2] = ["-wal", "-journal"];
 
-/// What a copy is called, in a folder of its own.
-const COPY: &str = "bag.db3";
+const COPY_NAME: &str = "bag.db3";
 
 /// A topic of the file.
 struct Topic {
@@ -31,7 +30,7 @@ struct Topic {
     name: String,
     type_name: String,
     encoding: String,
-    /// Of its publishers; nothing in the first bags.
+    /// Of its publishers; empty in early bags.
     qos: String,
 }
 
@@ -43,16 +42,16 @@ struct Definition {
 }
 
 /// Reads a file, which may be compressed as a whole.
-pub fn read(path: &Path, compressed: bool, intake: &mut Intake<'_>) -> Result<(), FilesError> {
+pub fn read(path: &Path, compressed: bool, importer: &mut Importer<'_>) -> Result<(), FilesError> {
     let failed = |source| FilesError::Sqlite { path: path.to_owned(), source };
     let copy = copy(path, compressed)?;
     let db = match &copy {
-        Some(dir) => Connection::open(dir.path().join(COPY)),
+        Some(dir) => Connection::open(dir.path().join(COPY_NAME)),
         None => open(path),
     };
     let db = db.map_err(failed)?;
     let (topics, definitions) = (topics(&db).map_err(failed)?, definitions(&db).map_err(failed)?);
-    let mut messages = intake.file(identity(&db, &topics).map_err(failed)?, path);
+    let mut messages = importer.file(identity(&db, &topics).map_err(failed)?, path);
     let query = "SELECT topic_id, timestamp, data FROM messages ORDER BY id";
     let mut query = db.prepare(query).map_err(failed)?;
     let mut rows = query.query([]).map_err(failed)?;
@@ -79,7 +78,7 @@ pub fn read(path: &Path, compressed: bool, intake: &mut Intake<'_>) -> Result<()
                 encoding: &it.encoding,
                 data: it.text.as_bytes(),
             });
-            About {
+            ChannelInfo {
                 topic: &topic.name,
                 type_name: &topic.type_name,
                 encoding: &topic.encoding,
@@ -131,7 +130,7 @@ fn definitions(db: &Connection) -> rusqlite::Result<Vec<Definition>> {
     all.collect()
 }
 
-/// What tells a file from others by what it holds: SQLite may put the same into other bytes.
+/// Identifies a file by its logical content: SQLite may store the same content as different bytes.
 fn identity(db: &Connection, topics: &HashMap<i64, Topic>) -> rusqlite::Result<[u8; 12]> {
     let mut sum = Sha256::new();
     let mut topics: Vec<_> = topics.iter().map(|(id, it)| (id, &it.name, &it.type_name)).collect();
@@ -148,7 +147,7 @@ fn identity(db: &Connection, topics: &HashMap<i64, Topic>) -> rusqlite::Result<[
     Ok(short(sum))
 }
 
-/// A file that SQLite has to put in order before it is read, or that is compressed, is copied. The copy goes with its folder.
+/// Copies a file that needs recovery or is compressed. The copy is deleted with its folder.
 fn copy(path: &Path, compressed: bool) -> Result<Option<TempDir>, FilesError> {
     let beside = |path: &Path, end: &str| {
         let mut name = path.as_os_str().to_owned();
@@ -156,12 +155,12 @@ fn copy(path: &Path, compressed: bool) -> Result<Option<TempDir>, FilesError> {
         PathBuf::from(name)
     };
     let has = |end: &&str| beside(path, end).metadata().is_ok_and(|about| about.len() > 0);
-    let unfinished: Vec<&str> = BESIDE.into_iter().filter(has).collect();
+    let unfinished: Vec<&str> = SIDECAR_SUFFIXES.into_iter().filter(has).collect();
     if unfinished.is_empty() && !compressed {
         return Ok(None);
     }
     let dir = tempfile::tempdir().map_err(FilesError::io("make a folder for a copy of", path))?;
-    let copy = dir.path().join(COPY);
+    let copy = dir.path().join(COPY_NAME);
     if compressed {
         let from = File::open(path).map_err(FilesError::io("open", path))?;
         let to = File::create(&copy).map_err(FilesError::io("decompress", path))?;
@@ -184,9 +183,9 @@ fn copy(path: &Path, compressed: bool) -> Result<Option<TempDir>, FilesError> {
     Ok(Some(dir))
 }
 
-/// Opens a file as one that nobody changes.
+/// Opens a file as immutable.
 fn open(file: &Path) -> rusqlite::Result<Connection> {
-    // As SQLite wants names in addresses (sqlite.org/uri.html).
+    // Escaped as SQLite requires for URIs (sqlite.org/uri.html).
     let spell = |byte: &u8| match byte {
         b'/' | b'-' | b'_' | b'.' | b'0'..=b'9' | b'A'..=b'Z' | b'a'..=b'z' => {
             char::from(*byte).into()

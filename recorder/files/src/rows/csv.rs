@@ -1,4 +1,4 @@
-//! Tables in text, read as `tidewire-csv` tells how.
+//! CSV files, read as `tidewire-csv` detects them.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
@@ -7,17 +7,17 @@ use std::path::Path;
 use tidewire_csv::{Cell, Column as Source, Line, Reading, Whole};
 use tidewire_store::Value;
 
-use super::error::Halt;
+use super::error::Abort;
 use super::sink::{Column, Sink};
-use super::{Options, RowsError, written};
+use super::{Options, RowsError, common};
 
-pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), Halt> {
+pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), Abort> {
     let mut reading = Reading::open(path, &options.reading)?;
     let mut tags = Vec::new();
     for name in &options.tags {
         tags.push(reading.column(name).ok_or_else(|| {
             let names = reading.columns().iter().map(|column| column.name.as_str());
-            written::no_column(path, "tag", name, names)
+            common::no_column(path, "tag", name, names)
         })?);
     }
     let is_point = |name: &str| name.trim().eq_ignore_ascii_case("point");
@@ -25,11 +25,11 @@ pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), H
     tags.iter().for_each(|column| reading.take_as_text(*column));
     let names = reading.names().into_iter().enumerate();
     let columns: Vec<Column> = names
-        .map(|(at, name)| Column { name: written::name(name, at), is_tag: tags.contains(&at) })
+        .map(|(at, name)| Column { name: common::name(name, at), is_tag: tags.contains(&at) })
         .collect();
     sink.check_tags(&columns)?;
     sink.about.facts.extend(reading.facts().iter().cloned());
-    sink.about.facts.push(written::tags(&columns));
+    sink.about.facts.push(common::tags(&columns));
     sink.about.notes.extend(reading.guesses().iter().cloned());
 
     let sources = reading.columns().to_vec();
@@ -52,7 +52,7 @@ pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), H
     Ok(())
 }
 
-/// A number as the column has them all.
+/// A number in the type of its column.
 fn number(number: f64, column: &Source, cells: &[&str]) -> Value<'static> {
     let text = || cells.get(column.place()).map_or("", |cell| cell.trim());
     let whole = match column.whole {
@@ -69,11 +69,11 @@ fn is_open(path: &Path) -> std::io::Result<bool> {
     file.read_exact(&mut first)?;
     file.seek(SeekFrom::End(-2))?;
     file.read_exact(&mut last)?;
-    // Of a compressed file the last bytes say nothing. In UTF-16 a line end has two.
+    // The last bytes of a compressed file mean nothing. In UTF-16 a line end has two.
     Ok(first != [0x1f, 0x8b] && !matches!(last, [_, b'\n' | b'\r'] | [b'\n', 0]))
 }
 
-/// A text that a spreadsheet would take for a formula has an apostrophe in front, which is not part of it.
+/// Removes the apostrophe that protects a string from being read as a formula by a spreadsheet.
 fn no_formula(text: &str) -> &str {
     text.strip_prefix('\'').filter(|text| text.starts_with(['=', '+', '-', '@'])).unwrap_or(text)
 }

@@ -1,35 +1,35 @@
-//! Why a table cannot be taken in.
+//! Errors in importing tabular files.
 
 use std::path::{Path, PathBuf};
 
 use tidewire_csv::CsvError;
 use tidewire_store::StoreError;
 
-/// Why a file's rows cannot be taken in.
+/// Why a file's rows cannot be imported.
 #[derive(Debug, thiserror::Error)]
 pub enum RowsError {
-    /// The disk refuses.
+    /// An I/O error.
     #[error("cannot {doing} {}: {source}", path.display())]
     Io {
-        /// What was to be done.
+        /// The operation that failed.
         doing: &'static str,
         /// The file.
         path: PathBuf,
         /// The reason.
         source: std::io::Error,
     },
-    /// It is no table, or one that an option must explain.
+    /// It is not a table, or needs an option to be read.
     #[error("{}: {what}", path.display())]
     File {
         /// The file.
         path: PathBuf,
-        /// What is wrong, and what helps.
+        /// The problem and a remedy.
         what: String,
     },
-    /// Its text is no table, or allows two readings.
+    /// Its text is not a table, or is ambiguous.
     #[error(transparent)]
     Text(#[from] CsvError),
-    /// The recording refuses.
+    /// An error of the store.
     #[error(transparent)]
     Store(#[from] StoreError),
 }
@@ -46,13 +46,13 @@ impl RowsError {
 
 /// Why reading a file stops.
 #[derive(Debug)]
-pub(super) enum Halt {
-    /// Time goes back in a series: all times must be remembered.
+pub(super) enum Abort {
+    /// Time goes backwards in a series: the import must restart and track all times.
     Back,
     Failed(RowsError),
 }
 
-impl<E: Into<RowsError>> From<E> for Halt {
+impl<E: Into<RowsError>> From<E> for Abort {
     fn from(error: E) -> Self {
         Self::Failed(error.into())
     }

@@ -1,4 +1,4 @@
-//! What a file is, by what it holds.
+//! Detects a file's format from its content.
 
 use std::fs::File;
 use std::io::Read;
@@ -9,13 +9,12 @@ use tidewire_text::{Stream, unpack};
 
 use super::RowsError;
 
-/// Bytes that a file is told by.
-const HEAD: u64 = 64 << 10;
+const DETECTION_BYTES: u64 = 64 << 10;
 
-/// Lines that must be line protocol.
-const LINES: usize = 3;
+/// This many lines must parse as line protocol.
+const DETECTION_LINES: usize = 3;
 
-/// A kind of file with tables.
+/// A tabular file format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Kind {
@@ -40,7 +39,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// What people call it.
+    /// Its display name.
     pub fn name(self) -> &'static str {
         match self {
             Self::Csv => "CSV",
@@ -55,7 +54,7 @@ impl Kind {
         }
     }
 
-    /// What a file is; `None` if it is none of these.
+    /// Detects a file's format; `None` if it is none of these.
     ///
     /// # Errors
     /// It cannot be read.
@@ -69,18 +68,23 @@ impl Kind {
             let what = "this can be read only once, as a pipe can: write it to a file first";
             return Err(RowsError::file(path, what));
         }
-        file.by_ref().take(HEAD).read_to_end(&mut head).map_err(RowsError::io("read", path))?;
+        file.by_ref()
+            .take(DETECTION_BYTES)
+            .read_to_end(&mut head)
+            .map_err(RowsError::io("read", path))?;
         if head.starts_with(b"PK\x03\x04") || head.starts_with(b"\xd0\xcf\x11\xe0") {
             return Err(RowsError::file(path, no_text(&head).unwrap_or_default()));
         }
         if head.starts_with(b"\x1f\x8b") {
             let whole = std::mem::take(&mut head);
             let text = unpack(whole.as_slice().chain(file)).map_err(RowsError::io("read", path))?;
-            text.take(HEAD).read_to_end(&mut head).map_err(RowsError::io("read", path))?;
-            // Text can be unpacked while it is read.
+            text.take(DETECTION_BYTES)
+                .read_to_end(&mut head)
+                .map_err(RowsError::io("read", path))?;
+            // Text can be decompressed while it is read.
             return match Self::of_bytes(&head, path) {
                 Some(Self::Parquet | Self::Arrow | Self::ArrowStream | Self::Mdf | Self::Rerun)
-                | None => Err(RowsError::file(path, "the file is compressed: say `gunzip` first")),
+                | None => Err(RowsError::file(path, "the file is compressed: run `gunzip` first")),
                 kind => Ok(kind),
             };
         }
@@ -88,7 +92,7 @@ impl Kind {
     }
 
     fn of_bytes(head: &[u8], path: &Path) -> Option<Self> {
-        let name = ending(path);
+        let name = extension(path);
         match head {
             [b'P', b'A', b'R', b'1', ..] => return Some(Self::Parquet),
             [b'A', b'R', b'R', b'O', b'W', b'1', ..] => return Some(Self::Arrow),
@@ -107,7 +111,7 @@ impl Kind {
             return None;
         }
         let mut text = Vec::new();
-        // What cannot be decoded is told by whoever reads all of it.
+        // Decoding errors are reported when the whole file is read.
         let _ = Stream::new(head, None).map(|mut text_in| text_in.read_to_end(&mut text));
         let text = String::from_utf8_lossy(&text);
         let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
@@ -119,7 +123,7 @@ impl Kind {
             return Some(if is_point { Self::Points } else { Self::Json });
         }
         // The last one may be cut off.
-        let whole = text.lines().count().saturating_sub(1).clamp(1, LINES);
+        let whole = text.lines().count().saturating_sub(1).clamp(1, DETECTION_LINES);
         let is_line = |line: &str| matches!(tidewire_line::parse(line), Ok(Some(_)));
         let lines_of = lines.by_ref().filter(|line| !line.starts_with('#')).take(whole);
         let (mut count, mut all) = (0, true);
@@ -131,8 +135,8 @@ impl Kind {
     }
 }
 
-/// What a file's name ends in, in small letters. That gzip has compressed it says nothing of what it is.
-fn ending(path: &Path) -> String {
+/// A file's extension in lower case, ignoring that of gzip.
+fn extension(path: &Path) -> String {
     let own = |path: &Path| path.extension().unwrap_or_default().to_string_lossy().to_lowercase();
     match &*own(path) {
         "gz" => own(Path::new(path.file_stem().unwrap_or_default())),

@@ -1,8 +1,9 @@
-//! Tables of other people's files into the tables of a recording: CSV, Parquet, Arrow, JSON, line protocol, MDF 4 and Rerun's.
+//! Imports tabular files into the tables of a recording: CSV, Parquet, Arrow, JSON, line protocol, MDF 4 and Rerun's.
 //!
-//! `kind` tells by its content what a file is. `csv`, `json`, `arrow`, `points`, `mdf` and `rerun` read one kind each, `sink` puts
-//! the rows into the store, and `times` gives each a time of its own. So a file that comes again changes nothing. `clash` and `earlier` find
-//! files that would change something: those of another device, and those that are read in another way than before.
+//! `kind` detects the format. `csv`, `json`, `arrow`, `points`, `mdf` and `rerun` read one format each, `sink` writes
+//! the rows to the store, and `times` gives each a unique, reproducible time. So importing a file again changes
+//! nothing. `conflicts` and `import_log` detect imports that would change something: files of another device, and files that
+//! are read differently than before.
 //!
 //! ```
 //! use tidewire_files::rows::{Options, import};
@@ -22,10 +23,11 @@
 //! ```
 
 mod arrow;
-mod clash;
+mod common;
+mod conflicts;
 mod csv;
-mod earlier;
 mod error;
+mod import_log;
 mod json;
 mod kind;
 mod mdf;
@@ -34,7 +36,6 @@ mod rejects;
 mod rerun;
 mod sink;
 mod times;
-mod written;
 
 use std::path::Path;
 
@@ -44,24 +45,24 @@ pub use error::RowsError;
 pub use kind::Kind;
 pub use rejects::{Rejected, Rejects};
 
-use error::Halt;
-use rejects::Refuse;
+use error::Abort;
+use rejects::RejectLog;
 use sink::Sink;
 
-/// What a file does not say itself.
+/// Options of an import.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Options {
     /// The table that its rows go to. Without it, the table has the file's name.
     pub table: Option<String>,
-    /// Columns that tell series apart, beside one that is called `point`.
+    /// Tag columns, beside one that is called `point`.
     pub tags: Vec<String>,
-    /// Values of the file take the place of others that the recording has for the same rows. Otherwise such a file is refused.
+    /// Overwrite different values that the recording has for the same rows. Otherwise such a file is rejected.
     pub replace: bool,
-    /// Where the time is and how it is written; for text files also the rest of it.
+    /// The time column and its format; for text files also the other CSV options.
     pub reading: tidewire_csv::Options,
 }
 
-/// What came out of a file.
+/// The result of an import.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Imported {
     /// Rows that are new in the recording.
@@ -70,13 +71,13 @@ pub struct Imported {
     pub known: u64,
     /// The tables, as the recording calls them.
     pub tables: Vec<TableCount>,
-    /// Rows that are none.
+    /// Invalid rows.
     pub rejected: u64,
     /// The first 10 of them.
     pub rejections: Vec<Rejected>,
-    /// How the file was read: what it is, and how that was told.
+    /// How the file was read: what was detected, and from what.
     pub facts: Vec<(&'static str, String)>,
-    /// What could be meant otherwise, and what is not as in the file.
+    /// Ambiguities, and what differs from the file.
     pub notes: Vec<String>,
 }
 
@@ -89,22 +90,22 @@ pub struct TableCount {
     pub rows: u64,
 }
 
-/// Takes all rows of a file into a recording. `rejects` gets those that are none. `told` hears from time to time how many rows were
-/// read. An import that was interrupted is made whole by another one.
+/// Imports all rows of a file into a recording. `rejects` receives the invalid ones. `progress` periodically receives the
+/// number of rows read. Running it again completes an interrupted import.
 ///
 /// # Errors
-/// The file is no table or allows two readings, or the recording refuses.
+/// The file is not a table or is ambiguous, or the store fails.
 pub fn import(
     path: &Path,
     store: &Store,
     options: &Options,
     rejects: Option<&mut Rejects>,
-    told: &mut dyn FnMut(u64),
+    progress: &mut dyn FnMut(u64),
 ) -> Result<Imported, RowsError> {
     let kind = Kind::of(path)?.ok_or_else(|| {
         RowsError::file(
             path,
-            "this is no table in CSV, Parquet, Arrow, JSON lines, line protocol, MDF 4 or Rerun's format",
+            "this is not a table in CSV, Parquet, Arrow, JSON lines, line protocol, MDF 4 or Rerun's format",
         )
     })?;
     if kind != Kind::Csv && !(options.reading.missing.is_empty() && options.reading.text.is_empty())
@@ -115,7 +116,8 @@ pub fn import(
         Some(table) => table.clone(),
         None => stem(path),
     };
-    let mut sink = Sink::new(path, store, TableName::new(table), Refuse::new(path, rejects), told);
+    let mut sink =
+        Sink::new(path, store, TableName::new(table), RejectLog::new(path, rejects), progress);
     sink.replace = options.replace;
     let read = |sink: &mut Sink<'_>| match kind {
         Kind::Csv => csv::read(path, options, sink),
@@ -126,20 +128,20 @@ pub fn import(
         Kind::Rerun => rerun::read(path, options, sink),
     };
     let mut done = read(&mut sink);
-    if let Err(Halt::Back) = done {
+    if let Err(Abort::Back) = done {
         sink.restart();
         done = read(&mut sink);
     }
     match done {
         Ok(()) => {}
-        Err(Halt::Failed(error)) => return Err(error),
-        Err(Halt::Back) => unreachable!("its times are remembered"),
+        Err(Abort::Failed(error)) => return Err(error),
+        Err(Abort::Back) => unreachable!("its times are remembered"),
     }
     sink.about.facts.insert(0, ("format", kind.name().to_owned()));
     sink.end()
 }
 
-/// A file's name without its ending.
+/// A file's name without its extension.
 fn stem(path: &Path) -> String {
     let stem = path.file_stem().unwrap_or_default();
     let is_packed = path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("gz"));

@@ -1,4 +1,4 @@
-//! Line protocol, and points in JSON: each says which table it is for, and what its tags are.
+//! Line protocol and points in JSON: each point names its table and its tags.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -11,20 +11,18 @@ use tidewire_points::json::time::unit as size;
 use tidewire_points::{Format, Heads, Reader, TOO_OLD, Target};
 use tidewire_text::{Stream, unpack};
 
-use super::error::Halt;
+use super::error::Abort;
 use super::sink::Sink;
 use super::{Kind, Options, RowsError};
 
-/// Bytes that are read together.
-const CHUNK: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 
-/// Lines between two looks at what was wrong: no more of it is kept.
-const LINES: usize = 100;
+/// The reader keeps no more errors than this between two calls.
+const LINES_PER_READ: usize = 100;
 
-/// Rows of a batch.
-const ROWS: usize = 100_000;
+const BATCH_ROWS: usize = 100_000;
 
-/// What times count: as an option has it, for people, and in nanoseconds.
+/// Units of timestamps: the option's value, the display name, and nanoseconds.
 const UNITS: [(&str, &str, i64); 4] = [
     ("s", "seconds", 1_000_000_000),
     ("ms", "milliseconds", 1_000_000),
@@ -32,11 +30,11 @@ const UNITS: [(&str, &str, i64); 4] = [
     ("ns", "nanoseconds", 1),
 ];
 
-/// Points that have no time get one before this, and are refused: the next import would give them another.
-const SINCE: i64 = i64::MIN + 1_000_000_000_000_000;
+/// Points without a time get one before this, and are rejected: the next import would give them another.
+const NO_TIME_LIMIT: i64 = i64::MIN + 1_000_000_000_000_000;
 
-pub fn read(path: &Path, kind: Kind, options: &Options, sink: &mut Sink<'_>) -> Result<(), Halt> {
-    let told = unit(&options.reading.time_format)?;
+pub fn read(path: &Path, kind: Kind, options: &Options, sink: &mut Sink<'_>) -> Result<(), Abort> {
+    let requested = unit(&options.reading.time_format)?;
     if options.table.is_some() || !options.tags.is_empty() {
         let what = format!(
             "{} names its tables and tags itself: `--table` and `--tag` are not for it",
@@ -44,7 +42,7 @@ pub fn read(path: &Path, kind: Kind, options: &Options, sink: &mut Sink<'_>) -> 
         );
         return Err(RowsError::file(path, what).into());
     }
-    // Further lines may change what earlier ones said.
+    // Later lines may overwrite earlier ones.
     sink.may_repeat = true;
     let file = File::open(path).map_err(RowsError::io("open", path))?;
     let encoding = &options.reading.encoding;
@@ -53,29 +51,30 @@ pub fn read(path: &Path, kind: Kind, options: &Options, sink: &mut Sink<'_>) -> 
     let text = Stream::new(unpack(file).map_err(unreadable)?, encoding);
     let mut text = text.map_err(|error| RowsError::file(path, error.to_string()))?;
     let (mut bytes, mut at, mut line, mut rows, mut is_last) = (Vec::new(), 0, 1, 0, false);
-    text.by_ref().take(CHUNK as u64).read_to_end(&mut bytes).map_err(unreadable)?;
+    text.by_ref().take(CHUNK_BYTES as u64).read_to_end(&mut bytes).map_err(unreadable)?;
     let unit = match kind {
-        Kind::Lines if told == 0 => by_size(&bytes, &mut sink.about.notes),
-        _ => told,
+        Kind::Lines if requested == 0 => by_size(&bytes, &mut sink.about.notes),
+        _ => requested,
     };
     let known = UNITS.iter().find(|(_, _, known)| *known == unit);
     let time = known.map_or("in the unit that the size of each tells", |(_, name, _)| *name);
     sink.about.facts.push(("time", format!("{time} since 1970")));
     let format = if kind == Kind::Lines { Format::Lines } else { Format::Json };
-    let target = Target { unit, now: i64::MIN, since: SINCE, ..Target::default() };
+    let target = Target { unit, now: i64::MIN, since: NO_TIME_LIMIT, ..Target::default() };
     let heads = Heads::default();
     let mut reader = Reader::new(&format, &heads, sink.store.batch(), target);
     while !is_last || at < bytes.len() {
         bytes.drain(..at);
         at = 0;
-        let read = text.by_ref().take(CHUNK as u64).read_to_end(&mut bytes).map_err(unreadable)?;
+        let read =
+            text.by_ref().take(CHUNK_BYTES as u64).read_to_end(&mut bytes).map_err(unreadable)?;
         is_last = read == 0;
-        let mut some = LINES;
+        let mut some = LINES_PER_READ;
         while at < bytes.len() {
             let rest = &bytes[at..];
             let end = feeds(rest, some).unwrap_or(rest.len());
             let used = reader.read(&rest[..end], is_last && end == rest.len());
-            for mut mistake in reader.take_mistakes() {
+            for mut mistake in reader.take_errors() {
                 let number = mistake.line.take().unwrap_or(line);
                 let own =
                     rest.split(|byte| *byte == b'\n').nth(number.saturating_sub(line) as usize);
@@ -90,20 +89,20 @@ pub fn read(path: &Path, kind: Kind, options: &Options, sink: &mut Sink<'_>) -> 
                 )?;
             }
             line += rest[..used].iter().filter(|byte| **byte == b'\n').count() as u64;
-            (at, rows) = (at + used, rows + LINES);
-            if reader.is_full() || rows > ROWS {
+            (at, rows) = (at + used, rows + LINES_PER_READ);
+            if reader.is_full() || rows > BATCH_ROWS {
                 sink.write(reader.take(sink.store.batch()))?;
-                sink.tell(line);
+                sink.report(line);
                 rows = 0;
             } else if used == 0 {
-                // A text may go on over many lines.
+                // A string may span many lines.
                 if end == rest.len() {
                     at = if is_last { bytes.len() } else { at };
                     break;
                 }
                 some *= 2;
             } else {
-                some = LINES;
+                some = LINES_PER_READ;
             }
         }
     }
@@ -116,23 +115,23 @@ pub fn read(path: &Path, kind: Kind, options: &Options, sink: &mut Sink<'_>) -> 
     Ok(())
 }
 
-/// The place behind so many line feeds.
+/// The offset after this many line feeds.
 fn feeds(bytes: &[u8], count: usize) -> Option<usize> {
     let mut feeds = bytes.iter().enumerate().filter(|(_, byte)| **byte == b'\n');
     feeds.nth(count - 1).map(|(at, _)| at + 1)
 }
 
-/// What times count, in nanoseconds; 0: their size tells it.
-fn unit(told: &str) -> Result<i64, CsvError> {
-    let known = UNITS.iter().find(|(option, ..)| *option == told).map(|(.., unit)| *unit);
-    known.or(told.is_empty().then_some(0)).ok_or_else(|| CsvError::Option {
+/// The unit of timestamps in nanoseconds; 0 infers it from their magnitude.
+fn unit(requested: &str) -> Result<i64, CsvError> {
+    let known = UNITS.iter().find(|(option, ..)| *option == requested).map(|(.., unit)| *unit);
+    known.or(requested.is_empty().then_some(0)).ok_or_else(|| CsvError::Option {
         option: "time_format",
-        value: told.to_owned(),
+        value: requested.to_owned(),
         remedy: "these times are numbers: give s, ms, us or ns".to_owned(),
     })
 }
 
-/// What the times of all lines count: the file says it, or the largest at its beginning tells it.
+/// One unit for all lines: declared in the file, or inferred from the largest timestamp at its beginning.
 fn by_size(text: &[u8], notes: &mut Vec<String>) -> i64 {
     // InfluxDB's own exports count nanoseconds, too.
     if [NANOSECONDS, "# INFLUXDB EXPORT"].iter().any(|mark| text.starts_with(mark.as_bytes())) {

@@ -1,19 +1,18 @@
-//! Rows that are none, with their lines and the reasons.
+//! Rejected rows, with their lines and the reasons.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use super::RowsError;
 
-/// Rows that are told of one by one.
-const TOLD: usize = 10;
+const MAX_LISTED_REJECTS: usize = 10;
 
-/// A row that stays in its file.
+/// A row that was not imported.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rejected {
-    /// Where it is, from 1: a line of a text, or a row.
+    /// Its line or row number, from 1.
     pub line: u64,
-    /// What is wrong with it.
+    /// The reason.
     pub reason: String,
 }
 
@@ -25,10 +24,10 @@ pub struct Rejects {
 }
 
 impl Rejects {
-    /// Makes the file.
+    /// Creates the file.
     ///
     /// # Errors
-    /// The disk refuses.
+    /// An I/O error.
     pub fn create(path: &Path) -> Result<Self, RowsError> {
         let mut out =
             csv::Writer::from_writer(File::create(path).map_err(RowsError::io("write", path))?);
@@ -43,49 +42,48 @@ impl Rejects {
         written.map_err(|error| RowsError::io("write", &self.path)(error.into()))
     }
 
-    /// Writes what is still in memory.
     pub(super) fn flush(&mut self) -> Result<(), RowsError> {
         self.out.flush().map_err(RowsError::io("write", &self.path))
     }
 }
 
-/// What was rejected of one file.
+/// The rejected rows of one file.
 #[derive(Debug)]
-pub(super) struct Refuse<'a> {
+pub(super) struct RejectLog<'a> {
     path: &'a Path,
     all: Option<&'a mut Rejects>,
     pub count: u64,
-    /// How many are in the file already: reading has begun again.
+    /// How many were already written before the import restarted.
     written: u64,
     /// The first ones.
     pub first: Vec<Rejected>,
 }
 
-impl<'a> Refuse<'a> {
+impl<'a> RejectLog<'a> {
     pub fn new(path: &'a Path, all: Option<&'a mut Rejects>) -> Self {
         Self { path, all, count: 0, written: 0, first: Vec::new() }
     }
 
-    /// Begins again with the same rows.
+    /// Restarts with the same rows.
     pub fn restart(&mut self) {
         (self.written, self.count) = (self.written.max(self.count), 0);
         self.first.clear();
     }
 
-    /// Puts a row aside.
+    /// Rejects a row.
     pub fn put(&mut self, line: u64, reason: String, text: &str) -> Result<(), RowsError> {
         self.count += 1;
         let rejected = Rejected { line, reason };
         if let Some(all) = self.all.as_mut().filter(|_| self.count > self.written) {
             all.put(self.path, &rejected, text)?;
         }
-        if self.first.len() < TOLD {
+        if self.first.len() < MAX_LISTED_REJECTS {
             self.first.push(rejected);
         }
         Ok(())
     }
 
-    /// Writes what is still in memory.
+    /// Flushes the rejects file.
     pub fn end(&mut self) -> Result<(), RowsError> {
         self.all.as_mut().map_or(Ok(()), |all| all.flush())
     }

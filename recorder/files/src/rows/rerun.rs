@@ -20,23 +20,23 @@ use tidewire_store::Value;
 
 use super::arrow::lengths;
 use super::arrow::plain::{Plain, shown};
-use super::error::Halt;
+use super::error::Abort;
 use super::sink::{Column, Sink};
-use super::{Options, RowsError, written};
-use crate::unharmed;
+use super::{Options, RowsError, common};
+use crate::catch_panic;
 
-/// Numbers of a component in one row that get a column each, at most.
-const NUMBERS: usize = 64;
+/// Up to this many numbers of a component in one row get a column each.
+const MAX_COMPONENT_COLUMNS: usize = 64;
 
-/// Bytes that a component may take for each row. Pictures and clouds of points take more.
-const BYTES: usize = 4096;
+/// Per row. Images and point clouds take more.
+const MAX_COMPONENT_BYTES: usize = 4096;
 
 /// The timeline that Rerun adds to all that is logged.
-const LOGGED: &str = "log_time";
+const LOG_TIMELINE: &str = "log_time";
 
-type Flaw = Box<dyn std::error::Error>;
+type FormatError = Box<dyn std::error::Error>;
 
-pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), Halt> {
+pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), Abort> {
     let reading = &options.reading;
     if !options.tags.is_empty() || !reading.zone.is_empty() || !reading.time_format.is_empty() {
         let what = "`--tag`, `--zone` and `--time-format` are not for files of Rerun";
@@ -69,18 +69,18 @@ pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), H
     Ok(())
 }
 
-/// Hands out the chunks of data, not those that lay out a viewer. Says why the rest cannot be read, if so.
+/// Visits the data chunks, but not the viewer's blueprint. Returns why the rest cannot be read, if so.
 fn chunks(
     path: &Path,
-    take: &mut dyn FnMut(&RecordBatch) -> Result<(), Halt>,
-) -> Result<Option<String>, Halt> {
+    take: &mut dyn FnMut(&RecordBatch) -> Result<(), Abort>,
+) -> Result<Option<String>, Abort> {
     let file = File::open(path).map_err(RowsError::io("open", path))?;
     let len = file.metadata().map_err(RowsError::io("read", path))?.len();
     let mut file = Frames { file, at: 0, len };
     loop {
-        let chunk = unharmed(|| file.next()?.map(decode).transpose());
+        let chunk = catch_panic(|| file.next()?.map(decode).transpose());
         match chunk.unwrap_or_else(|| Err("its bytes make no sense".into())) {
-            // What Rerun notes of the recording itself.
+            // Rerun's properties of the recording itself.
             Ok(Some(chunk)) if entity(&chunk).starts_with("/__") => {}
             Ok(Some(chunk)) => take(&chunk)?,
             Ok(None) => return Ok(None),
@@ -89,7 +89,8 @@ fn chunks(
     }
 }
 
-/// The messages of a file. Rerun's own reader asks for as much memory as a damaged length says, and the program would end.
+/// The messages of a file. Rerun's own reader allocates as much as a damaged length says, which would abort the
+/// process.
 struct Frames {
     file: File,
     at: u64,
@@ -97,7 +98,7 @@ struct Frames {
 }
 
 impl Frames {
-    fn bytes(&mut self, len: u64) -> Result<Vec<u8>, Flaw> {
+    fn bytes(&mut self, len: u64) -> Result<Vec<u8>, FormatError> {
         if len > self.len - self.at {
             return Err("it ends within a chunk".into());
         }
@@ -108,7 +109,7 @@ impl Frames {
     }
 
     /// The next chunk of a recording.
-    fn next(&mut self) -> Result<Option<ArrowMsg>, Flaw> {
+    fn next(&mut self) -> Result<Option<ArrowMsg>, FormatError> {
         while self.at < self.len {
             let mut head = self.bytes(StreamHeader::ENCODED_SIZE_BYTES as u64)?;
             // Several recordings may follow each other.
@@ -132,10 +133,10 @@ impl Frames {
     }
 }
 
-/// A chunk as today's Rerun has it. Its lengths are looked at before anybody believes them.
-fn decode(mut chunk: ArrowMsg) -> Result<RecordBatch, Flaw> {
+/// A chunk, migrated to the current Rerun format. Its lengths are validated first.
+fn decode(mut chunk: ArrowMsg) -> Result<RecordBatch, FormatError> {
     if chunk.compression() == Compression::Lz4 {
-        // No byte of LZ4 stands for more.
+        // LZ4 expands a byte to at most 255.
         let size = usize::try_from(chunk.uncompressed_size)?.min(chunk.payload.len() * 255);
         chunk.payload = lz4_flex::block::decompress(&chunk.payload, size)?.into();
         chunk.set_compression(Compression::None);
@@ -144,13 +145,14 @@ fn decode(mut chunk: ArrowMsg) -> Result<RecordBatch, Flaw> {
     Ok(chunk.to_application(())?.batch.clone())
 }
 
-/// The timeline that is asked for; else the program's own with most rows, dates before durations; else Rerun's; else one that counts.
-fn timeline(path: &Path, asked: &[String]) -> Result<String, Halt> {
+/// The requested timeline; else the program's own with most rows, dates before durations; else Rerun's; else a
+/// sequence.
+fn timeline(path: &Path, asked: &[String]) -> Result<String, Abort> {
     let mut all: Vec<(String, u8, usize)> = Vec::new();
     let cut = chunks(path, &mut |chunk| {
         for (field, _) in columns(chunk, "index") {
             let rank = match field.data_type() {
-                DataType::Timestamp(..) if field.name() != LOGGED => 3,
+                DataType::Timestamp(..) if field.name() != LOG_TIMELINE => 3,
                 DataType::Duration(_) => 2,
                 DataType::Timestamp(..) => 1,
                 _ => 0,
@@ -171,7 +173,7 @@ fn timeline(path: &Path, asked: &[String]) -> Result<String, Halt> {
         }
         ([], Some((name, ..))) => Ok(name.clone()),
         ([name], _) if names().any(|there| there == name) => Ok(name.clone()),
-        _ => Err(written::no_column(path, "time", &asked.join(","), names())),
+        _ => Err(common::no_column(path, "time", &asked.join(","), names())),
     }?)
 }
 
@@ -190,7 +192,7 @@ fn columns<'c>(
 
 struct Reader {
     timeline: String,
-    /// Of all chunks so far: a column keeps its place.
+    /// Of all chunks so far: a column keeps its index.
     columns: Vec<Column>,
     rows: u64,
     timeless: usize,
@@ -202,7 +204,7 @@ struct Reader {
 struct Values {
     name: String,
     plain: Plain,
-    /// Where those of each row begin, and where the last ones end; without it each row has one.
+    /// The offsets of each row's values, and the end of the last; without them each row has one.
     bounds: Option<Vec<usize>>,
     /// Whether the numbers are parts of vectors.
     is_vector: bool,
@@ -211,19 +213,19 @@ struct Values {
 }
 
 impl Reader {
-    fn take(&mut self, path: &Path, chunk: &RecordBatch, sink: &mut Sink<'_>) -> Result<(), Halt> {
+    fn take(&mut self, path: &Path, chunk: &RecordBatch, sink: &mut Sink<'_>) -> Result<(), Abort> {
         let wrong =
             |error: ArrowError| RowsError::file(path, format!("it cannot be read: {error}"));
         let (mut times, mut all) = (None, Vec::new());
         for (field, array) in columns(chunk, "index") {
             let counts = cast(array, &DataType::Int64).map_err(wrong)?;
             if *field.name() == self.timeline {
-                // Each step of a timeline that counts is a second.
+                // Each step of a sequence timeline is a second.
                 let unit = if field.data_type().is_integer() { 1_000_000_000 } else { 1 };
                 times = Some((counts, unit));
-            } else if !matches!(&**field.name(), LOGGED | "log_tick") {
+            } else if !matches!(&**field.name(), LOG_TIMELINE | "log_tick") {
                 let (name, plain) =
-                    (written::name(field.name(), 0), Plain::new(&counts).map_err(wrong)?);
+                    (common::name(field.name(), 0), Plain::new(&counts).map_err(wrong)?);
                 all.push(Values {
                     name,
                     plain,
@@ -242,12 +244,13 @@ impl Reader {
             let is_shared =
                 chunk.schema_ref().fields().iter().filter(|it| short(it) == short(field)).count()
                     > 1;
-            let name = written::name(
+            let name = common::name(
                 &if is_shared { whole(field).replace(':', ".") } else { short(field).to_owned() },
                 0,
             );
             let Some(lists) = array.as_list_opt::<i32>() else { continue };
-            let small = |row: usize| (size(&lists.value(row)) <= BYTES).then_some(row as u64);
+            let small =
+                |row: usize| (size(&lists.value(row)) <= MAX_COMPONENT_BYTES).then_some(row as u64);
             let small: UInt64Array = (0..lists.len()).map(small).collect();
             if small.null_count() > 0 {
                 *self.large.entry(format!("`{name}` of {}", entity(chunk))).or_default() +=
@@ -306,19 +309,20 @@ fn short(field: &Field) -> &str {
     whole(field).rsplit(':').next().unwrap_or_default()
 }
 
-/// About how many bytes some values take.
+/// The approximate size of some values.
 fn size(array: &ArrayRef) -> usize {
     match array.data_type() {
         DataType::List(_) => array.as_list::<i32>().iter().flatten().map(|it| size(&it)).sum(),
         DataType::FixedSizeList(..) => size(array.as_fixed_size_list().values()),
         DataType::Struct(_) => array.as_struct().columns().iter().map(size).sum(),
         DataType::Binary => array.as_binary::<i32>().iter().flatten().map(<[u8]>::len).sum(),
-        // A text is for people, however long it is.
+        // Strings are kept, however long they are.
         other => array.len() * other.primitive_width().unwrap_or(8),
     }
 }
 
-/// Each row has a list. Few numbers, alone or in vectors, get a column each; one other value is itself; all else is text.
+/// Each row has a list. A few numbers, alone or in vectors, get a column each; another single value is kept; all else
+/// becomes a string.
 fn values(mut name: String, lists: &ListArray) -> Result<Values, ArrowError> {
     let (inner, width) = match lists.values().as_fixed_size_list_opt() {
         Some(vectors) => (vectors.values(), vectors.value_length() as usize),
@@ -327,7 +331,7 @@ fn values(mut name: String, lists: &ListArray) -> Result<Values, ArrowError> {
     let bounds: Vec<usize> = lists.value_offsets().iter().map(|at| *at as usize * width).collect();
     let most = bounds.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0);
     let is_number = inner.data_type().is_numeric();
-    let (plain, bounds) = if is_number && most <= NUMBERS && (most > 1 || width > 1) {
+    let (plain, bounds) = if is_number && most <= MAX_COMPONENT_COLUMNS && (most > 1 || width > 1) {
         (Plain::new(inner)?, Some(bounds))
     } else if most <= 1 && width == 1 {
         let first = |pair: &[usize]| (pair[1] > pair[0]).then_some(pair[0] as u64);

@@ -1,4 +1,4 @@
-//! Where the rows of a file go: into the tables of a store, some thousand at a time.
+//! Writes the rows of a file to the tables of a store, in batches.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -7,19 +7,18 @@ use std::path::Path;
 
 use tidewire_store::{Batch, Kind, Piece, Store, TableName, TableView, Value, Want};
 
-use super::clash::Clash;
-use super::earlier::Earlier;
-use super::error::Halt;
-use super::rejects::Refuse;
-use super::times::{Misplaced, Times};
+use super::conflicts::Conflicts;
+use super::error::Abort;
+use super::import_log::ImportLog;
+use super::rejects::RejectLog;
+use super::times::{TimeError, Times};
 use super::{Imported, RowsError, TableCount};
 
-/// Cells and bytes of text that are written together.
-const CELLS: usize = 1 << 20;
-const BYTES: usize = 16 << 20;
+const BATCH_CELLS: usize = 1 << 20;
+const BATCH_STRING_BYTES: usize = 16 << 20;
 
-/// Rows between two words of progress.
-const TELL: u64 = 10_000;
+/// In rows.
+const PROGRESS_INTERVAL: u64 = 10_000;
 
 /// A column of a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,48 +30,48 @@ pub struct Column {
 pub struct Sink<'a> {
     path: &'a Path,
     pub store: &'a Store,
-    /// Where rows go that name no table.
+    /// The table of rows that name none.
     pub table: TableName,
     /// The table that the file is named after.
     first: TableName,
     batch: Batch,
-    /// The places of the columns in the batch, by kind.
+    /// The indices of the columns in the batch, by type.
     places: Vec<[Option<usize>; 5]>,
     cells: usize,
     bytes: usize,
     times: Times,
-    tables: BTreeMap<TableName, Part>,
+    tables: BTreeMap<TableName, TableState>,
     rows: u64,
-    /// Values may take the place of others.
+    /// Existing values may be overwritten.
     pub replace: bool,
-    /// Rows further on may be those of before again, with other values.
+    /// Later rows may repeat earlier ones with other values.
     pub may_repeat: bool,
-    /// Times count from a start: the first one is the same whatever they count.
+    /// Times are relative to a start, so the first is the same in any unit.
     pub counts_from_start: bool,
-    earlier: Option<Earlier>,
-    pub refuse: Refuse<'a>,
+    earlier: Option<ImportLog>,
+    pub refuse: RejectLog<'a>,
     pub about: About,
-    told: &'a mut dyn FnMut(u64),
+    progress: &'a mut dyn FnMut(u64),
 }
 
-/// What a file has of a table.
-struct Part {
-    /// What the recording had of it.
+/// The import's state for one table.
+struct TableState {
+    /// The table's contents before the import.
     before: Option<TableView>,
-    /// It has had rows of this very file.
+    /// This file was imported into it before.
     is_known: bool,
     /// Rows of the file were written to it.
     is_written: bool,
     /// The time of the first row.
     first: i64,
     rows: u64,
-    /// Those that it had, and what was different.
+    /// Rows that it already had, and their conflicts.
     known: u64,
-    clash: Clash,
+    conflicts: Conflicts,
     times: RangeInclusive<i64>,
 }
 
-/// What is to be said of a file.
+/// Facts and notes for the report.
 #[derive(Debug, Default)]
 pub struct About {
     pub facts: Vec<(&'static str, String)>,
@@ -80,7 +79,7 @@ pub struct About {
 }
 
 impl About {
-    /// How times are read.
+    /// How times are read. IMPORTANT: the import log stores and compares this text, so those facts keep their wording.
     fn how(&self) -> String {
         let facts = self.facts.iter().filter(|(name, _)| matches!(*name, "time" | "zone"));
         facts.map(|(name, fact)| format!("{name} {fact}")).collect::<Vec<_>>().join(", ")
@@ -92,8 +91,8 @@ impl<'a> Sink<'a> {
         path: &'a Path,
         store: &'a Store,
         table: TableName,
-        refuse: Refuse<'a>,
-        told: &'a mut dyn FnMut(u64),
+        refuse: RejectLog<'a>,
+        progress: &'a mut dyn FnMut(u64),
     ) -> Self {
         Self {
             path,
@@ -113,17 +112,17 @@ impl<'a> Sink<'a> {
             earlier: None,
             refuse,
             about: About::default(),
-            told,
+            progress,
         }
     }
 
-    /// Begins again with the same file, for times in no order.
+    /// Restarts the same file, for unordered times.
     pub fn restart(&mut self) {
         (self.batch, self.times) = (self.store.batch(), Times::new(false));
         (self.cells, self.bytes, self.rows) = (0, 0, 0);
         self.places.clear();
         for part in self.tables.values_mut() {
-            (part.rows, part.known, part.clash) = (0, 0, Clash::default());
+            (part.rows, part.known, part.conflicts) = (0, 0, Conflicts::default());
         }
         self.refuse.restart();
         self.about = About::default();
@@ -134,15 +133,15 @@ impl<'a> Sink<'a> {
         self.first.name.to_string()
     }
 
-    /// Has the next rows go to another table.
-    pub fn turn_to(&mut self, table: TableName) -> Result<(), RowsError> {
+    /// Directs the next rows to another table.
+    pub fn select(&mut self, table: TableName) -> Result<(), RowsError> {
         self.flush()?;
         self.times.forget();
         self.table = table;
         Ok(())
     }
 
-    /// Refuses tags that the table cannot have beside those it has.
+    /// Rejects tags that would exceed the table's limit.
     pub fn check_tags(&mut self, columns: &[Column]) -> Result<(), RowsError> {
         let tags = columns.iter().filter(|column| column.is_tag).map(|column| &*column.name);
         match self.batch.rows(&self.table).table().takes(tags) {
@@ -154,12 +153,13 @@ impl<'a> Sink<'a> {
         }
     }
 
-    /// Has a column hold values of a kind: what comes first there may be of another one.
+    /// Fixes the type of a column: its first value may be of another one.
     pub fn claim(&mut self, column: &Column, kind: Kind) {
         self.batch.rows(&self.table).column(&column.name, kind);
     }
 
-    /// Refuses a column that is a tag and a field in the recording, or the other way round: there would be two of them.
+    /// Rejects a column that is a tag in the file and a field in the recording, or the other way round: there would be
+    /// two of them.
     fn check_roles(&self, columns: &[Column]) -> Result<(), RowsError> {
         let all = i64::MIN..=i64::MAX;
         let tables = self.store.tables();
@@ -174,19 +174,19 @@ impl<'a> Sink<'a> {
         let Some(Column { name, is_tag }) = wrong else { return Ok(()) };
         let (is, was) = if *is_tag { ("a tag", "none") } else { ("no tag", "one") };
         let title = tables.catalog().title(&self.table);
-        let same = if *is_tag { "leave out that `--tag`" } else { &format!("say `--tag {name}`") };
+        let same = if *is_tag { "leave out that `--tag`" } else { &format!("add `--tag {name}`") };
         let what = format!(
-            "`{name}` would be {is}, and in table `{title}` of the recording it is {was}: {same}, or say `--table` for another table. {}",
-            self.anew(&title)
+            "`{name}` would be {is}, and in table `{title}` of the recording it is {was}: {same}, or use `--table` for another table. {}",
+            self.reimport_hint(&title)
         );
         Err(RowsError::file(self.path, what))
     }
 
-    /// How to have the rows of a file in another way.
-    fn anew(&self, title: &str) -> String {
+    /// How to import a file again in another way.
+    fn reimport_hint(&self, title: &str) -> String {
         let dir = self.store.dir().display();
         format!(
-            "To read all of it anew, first say `tidewire delete -d {dir} --table {title} --all`"
+            "To import all of it again, first run `tidewire delete -d {dir} --table {title} --all`"
         )
     }
 
@@ -196,7 +196,7 @@ impl<'a> Sink<'a> {
         time: i64,
         columns: &[Column],
         cells: &[Option<Value<'_>>],
-    ) -> Result<(), Halt> {
+    ) -> Result<(), Abort> {
         if self.places.len() < columns.len() {
             self.check_roles(columns)?;
             self.places.resize(columns.len(), [None; 5]);
@@ -218,8 +218,8 @@ impl<'a> Sink<'a> {
         }
         let series = rows.series(tags.iter().map(|(name, tag)| (*name, &**tag)));
         let time = self.times.place(series, time).map_err(|why| match why {
-            Misplaced::Back => Halt::Back,
-            Misplaced::TooMany => Halt::Failed(RowsError::file(
+            TimeError::Back => Abort::Back,
+            TimeError::TooMany => Abort::Failed(RowsError::file(
                 self.path,
                 "its rows are not in the order of their times, and too many to be put in order: sort it by its time first",
             )),
@@ -227,10 +227,10 @@ impl<'a> Sink<'a> {
         rows.end(series, time);
         self.rows += 1;
         self.cells += cells.len().max(1);
-        if self.rows.is_multiple_of(TELL) {
-            (self.told)(self.rows);
+        if self.rows.is_multiple_of(PROGRESS_INTERVAL) {
+            (self.progress)(self.rows);
         }
-        if self.cells >= CELLS || self.bytes >= BYTES {
+        if self.cells >= BATCH_CELLS || self.bytes >= BATCH_STRING_BYTES {
             self.flush()?;
         }
         Ok(())
@@ -243,7 +243,7 @@ impl<'a> Sink<'a> {
         self.write(batch)
     }
 
-    /// Writes rows of any tables.
+    /// Writes a batch with rows of any tables.
     pub fn write(&mut self, batch: Batch) -> Result<(), RowsError> {
         // Rules may put rows into other tables.
         let (mut batch, mut there) = (self.store.let_in(batch)?, Vec::new());
@@ -252,19 +252,19 @@ impl<'a> Sink<'a> {
             let [Some(first), Some(last)] = [times().min(), times().max()] else { continue };
             let name = &rows.table().name;
             if !self.tables.contains_key(name) {
-                // What is damaged may come again by this import.
+                // This import may restore damaged rows.
                 let all = i64::MIN..=i64::MAX;
                 let before = self.store.tables().view_past_damage(name, &all, &mut |_| {})?;
                 let before = before.filter(|before| !before.is_empty());
                 let own = times().next().unwrap_or(first);
-                let part = Part {
+                let part = TableState {
                     is_known: before.is_some() && self.is_known(name, own)?,
                     before,
                     is_written: false,
                     first: own,
                     rows: 0,
                     known: 0,
-                    clash: Clash::default(),
+                    conflicts: Conflicts::default(),
                     times: first..=last,
                 };
                 self.tables.insert(name.clone(), part);
@@ -273,30 +273,31 @@ impl<'a> Sink<'a> {
             part.rows += rows.places().len() as u64;
             part.times = *part.times.start().min(&first)..=*part.times.end().max(&last);
             let Some(before) = &part.before else { continue };
-            let (known, whole) = part.clash.look(rows, before, &(first..=last));
+            let (known, whole) = part.conflicts.look(rows, before, &(first..=last));
             part.known += known;
-            // Rows that are there are not written again: they may lie in a tier. But they may undo what the file said before.
+            // Existing rows are not written again: they may be in a tier. But they may undo an earlier row of the file.
             match whole == rows.places().len() as u64 && !(self.may_repeat && part.is_written) {
                 true => there.push(name.clone()),
                 false => part.is_written = true,
             }
-            // A file that comes again may have been put right, or it has grown from the middle of its last value.
+            // A file that is imported again may have been corrected, or has grown from the middle of its last value.
             let may_change = self.replace || part.is_known;
-            if let Some(what) = part.clash.first.as_ref().filter(|_| !may_change) {
+            if let Some(what) = part.conflicts.first.as_ref().filter(|_| !may_change) {
                 let title = self.store.tables().catalog().title(name);
                 let what = format!(
-                    "table `{title}` has other values for the same times: {what}. If these are of another device, tell them apart with `--table` or `--tag`; `--replace` puts them in the place of those"
+                    "table `{title}` has other values for the same times: {what}. If these are of another device, distinguish them with `--table` or `--tag`; `--replace` overwrites the existing ones"
                 );
                 return Err(RowsError::file(self.path, what));
             }
         }
         batch.retain(|name| !there.contains(name));
-        // Rows come no faster than the disk takes them.
+        // Backpressure: wait for the disk.
         let seq = self.store.write(batch)?;
         Ok(self.store.wait(seq)?)
     }
 
-    /// Whether a table has rows of this very file. Refuses it if they were read in another way. `first` is the time of its first row now.
+    /// Whether this file was imported into a table before. Rejects it if it was read differently then. `first` is the
+    /// time of its first row now.
     fn is_known(&mut self, name: &TableName, first: i64) -> Result<bool, RowsError> {
         let Some(known) = self.earlier()?.find(name) else { return Ok(false) };
         let (was, is) = (&known.how, self.about.how());
@@ -306,24 +307,24 @@ impl<'a> Sink<'a> {
         let title = self.store.tables().catalog().title(name);
         let what = format!(
             "its rows are in table `{title}` already, read with {was}. With {is} they would be there twice. {}",
-            self.anew(&title)
+            self.reimport_hint(&title)
         );
         Err(RowsError::file(self.path, what))
     }
 
-    fn earlier(&mut self) -> Result<&mut Earlier, RowsError> {
+    fn earlier(&mut self) -> Result<&mut ImportLog, RowsError> {
         Ok(match &mut self.earlier {
             Some(earlier) => earlier,
-            none => none.insert(Earlier::open(self.store.dir(), self.path)?),
+            none => none.insert(ImportLog::open(self.store.dir(), self.path)?),
         })
     }
 
-    /// Says how many rows were read, of a reader that writes its own batches.
-    pub fn tell(&mut self, rows: u64) {
-        (self.told)(rows);
+    /// Reports progress for a reader that writes its own batches.
+    pub fn report(&mut self, rows: u64) {
+        (self.progress)(rows);
     }
 
-    /// Writes the rest, and says what became of the file.
+    /// Writes the rest, and returns the result.
     pub fn end(mut self) -> Result<Imported, RowsError> {
         self.flush()?;
         self.refuse.end()?;
@@ -349,14 +350,14 @@ impl<'a> Sink<'a> {
             let count =
                 |view: &Option<TableView>| view.as_ref().map_or(0, |view| count(view, &part.times));
             let there = count(&part.before);
-            // Lines of line protocol may be one row together.
+            // Several lines of line protocol may form one row.
             let new = count(&after).saturating_sub(there).min(part.rows);
             let known = part.known.min(there);
             all.rows += new;
             all.known += known;
             let title = self.store.tables().catalog().title(&name);
-            all.notes.extend(part.clash.first.filter(|_| !self.may_repeat).map(|first| {
-                let rows = match part.clash.rows {
+            all.notes.extend(part.conflicts.first.filter(|_| !self.may_repeat).map(|first| {
+                let rows = match part.conflicts.rows {
                     1 => "1 row has another value".to_owned(),
                     rows => format!("{rows} rows have other values"),
                 };
@@ -369,7 +370,7 @@ impl<'a> Sink<'a> {
     }
 }
 
-/// The rows of a table in a range of time: of those with series and time in common there is one.
+/// Counts a table's rows in a time range. Rows of equal series and time count once.
 fn count(view: &TableView, times: &RangeInclusive<i64>) -> u64 {
     let (mut rows, series) = (0, view.series_in(times));
     let want = Want { times: times.clone(), ..Want::new(&series, &[]) };

@@ -1,33 +1,34 @@
-//! Rows of one series and one time are one row in a recording. In a file they are several: a lidar has a thousand points at a
-//! time. So each gets a time of its own, a nanosecond after the one before. The same file gives the same times again.
+//! Makes timestamps unique within a series.
+//!
+//! Rows of equal series and time are one row in a recording, but several in a file: a lidar has a thousand points at a
+//! time. So each is moved to a nanosecond after the previous one. The same file always gives the same times.
 
 use std::collections::HashMap;
 
-/// Rows whose times are remembered.
-const MOST: usize = 20_000_000;
+const MAX_TRACKED_ROWS: usize = 20_000_000;
 
 /// The times that the series of a table have so far.
 #[derive(Debug)]
 pub struct Times {
-    /// What the file says of the last row of each series, and where that is.
+    /// For the last row of each series, its time in the file and its assigned time.
     last: HashMap<u32, (i64, i64)>,
-    /// Each time that is taken, and one behind it that may be free; only if they are in no order.
+    /// Each used time, and a later one that may be free; only for unordered times.
     taken: Option<HashMap<(u32, i64), i64>>,
-    /// Rows that are not at the time that the file says.
+    /// Rows whose time was moved.
     pub moved: u64,
 }
 
-/// Why a row has no place.
+/// Why a row cannot get a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Misplaced {
-    /// Time goes back, and the times before are not remembered.
+pub enum TimeError {
+    /// Time goes backwards, and earlier times are not tracked.
     Back,
-    /// There are too many to remember.
+    /// There are too many rows to track.
     TooMany,
 }
 
 impl Times {
-    /// Times that ascend in each series, or not.
+    /// `ascend`: whether times ascend in each series.
     pub fn new(ascend: bool) -> Self {
         Self { last: HashMap::new(), taken: (!ascend).then(HashMap::new), moved: 0 }
     }
@@ -38,11 +39,11 @@ impl Times {
         self.taken.iter_mut().for_each(HashMap::clear);
     }
 
-    /// The time of a row that no other row of its series has.
-    pub fn place(&mut self, series: u32, time: i64) -> Result<i64, Misplaced> {
+    /// Assigns a time that no other row of the series has.
+    pub fn place(&mut self, series: u32, time: i64) -> Result<i64, TimeError> {
         let own = match &mut self.taken {
             None => match self.last.get_mut(&series) {
-                Some((said, _)) if time < *said => return Err(Misplaced::Back),
+                Some((said, _)) if time < *said => return Err(TimeError::Back),
                 Some((said, own)) => {
                     (*said, *own) = (time, time.max(own.saturating_add(1)));
                     *own
@@ -53,8 +54,8 @@ impl Times {
                 }
             },
             Some(taken) => {
-                if taken.len() >= MOST {
-                    return Err(Misplaced::TooMany);
+                if taken.len() >= MAX_TRACKED_ROWS {
+                    return Err(TimeError::TooMany);
                 }
                 let mut own = time;
                 while let Some(next) = taken.get(&(series, own)).filter(|next| **next != own) {
@@ -85,7 +86,7 @@ mod tests {
         assert_eq!(places(false), places(true), "an import begins again without harm");
 
         let mut times = Times::new(true);
-        assert_eq!([times.place(1, 5), times.place(1, 4)], [Ok(5), Err(Misplaced::Back)]);
+        assert_eq!([times.place(1, 5), times.place(1, 4)], [Ok(5), Err(TimeError::Back)]);
         let mut times = Times::new(false);
         assert_eq!([5, 4, 4, 5, 4].map(|time| times.place(1, time).unwrap()), [5, 4, 6, 7, 8]);
         assert_eq!(times.moved, 3);

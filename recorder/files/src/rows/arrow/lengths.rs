@@ -1,16 +1,15 @@
-//! Lengths in Arrow files, looked at before anybody believes them: the reader asks for as much memory as they say, and where
-//! there is not so much, the program ends.
+//! Validates the lengths in Arrow files: the reader allocates as much as they say, and a failed allocation aborts the
+//! process.
 
 use std::io::{Read, Seek, SeekFrom};
 
 use arrow::error::ArrowError;
 use arrow_ipc::Message;
 
-/// Bytes that a part of a file may have once it is decompressed.
-const MOST: u64 = 4 << 30;
+/// After decompression.
+const MAX_BUFFER_BYTES: u64 = 4 << 30;
 
-/// What stands before each message.
-const NEXT: [u8; 4] = [0xff; 4];
+const CONTINUATION_MARKER: [u8; 4] = [0xff; 4];
 
 fn wrong() -> ArrowError {
     ArrowError::ParseError("a length in it is damaged".to_owned())
@@ -30,12 +29,12 @@ pub fn check_file(file: &mut (impl Read + Seek)) -> Result<(), ArrowError> {
         if lengths.into_iter().any(|length| length as u64 > end) {
             return Err(wrong());
         }
-        // As the reader does it, which does not mind a message that runs on into its body.
+        // Like the reader, this tolerates a message that runs on into its body.
         let (at, about, mut bytes) = (lengths[0] as u64, lengths[1] as u64, Vec::new());
         file.seek(SeekFrom::Start(at))?;
         for more in [about, lengths[2] as u64] {
             file.by_ref().take(more).read_to_end(&mut bytes)?;
-            let head = if bytes.starts_with(&NEXT) { 8 } else { 4 };
+            let head = if bytes.starts_with(&CONTINUATION_MARKER) { 8 } else { 4 };
             if let Ok(message) = arrow_ipc::root_as_message(bytes.get(head..).unwrap_or_default()) {
                 check_parts(file, &message, at + about)?;
                 break;
@@ -45,15 +44,15 @@ pub fn check_file(file: &mut (impl Read + Seek)) -> Result<(), ArrowError> {
     Ok(file.rewind()?)
 }
 
-/// Goes through the messages from a place on, and leaves the file at its beginning.
+/// Checks the messages from an offset on, and rewinds the file.
 pub fn check(file: &mut (impl Read + Seek), mut at: u64) -> Result<(), ArrowError> {
     let end = file.seek(SeekFrom::End(0))?;
     let mut word = [0; 8];
     loop {
         file.seek(SeekFrom::Start(at))?;
         let whole = file.read_exact(&mut word).is_ok();
-        // Before Arrow 0.15 the length stood alone.
-        let head = if word[..4] == NEXT { 8 } else { 4 };
+        // Before Arrow 0.15 there was no marker before the length.
+        let head = if word[..4] == CONTINUATION_MARKER { 8 } else { 4 };
         let length = u64::from(u32::from_le_bytes([0, 1, 2, 3].map(|byte| word[head - 4 + byte])));
         if !whole || length == 0 {
             break;
@@ -79,7 +78,7 @@ pub fn check(file: &mut (impl Read + Seek), mut at: u64) -> Result<(), ArrowErro
     Ok(())
 }
 
-/// The compressed parts of a message whose body begins at a place. Each says how long it will be.
+/// Checks the compressed buffers of a message whose body begins at an offset. Each declares its decompressed length.
 fn check_parts(
     file: &mut (impl Read + Seek),
     message: &Message<'_>,
@@ -92,7 +91,8 @@ fn check_parts(
     for part in packed.into_iter().flatten().filter(|part| part.length() > 0) {
         let offset = u64::try_from(part.offset()).map_err(|_| wrong())?;
         file.seek(SeekFrom::Start(at.saturating_add(offset)))?;
-        if file.read_exact(&mut word).is_ok() && i64::from_le_bytes(word) > MOST as i64 {
+        if file.read_exact(&mut word).is_ok() && i64::from_le_bytes(word) > MAX_BUFFER_BYTES as i64
+        {
             return Err(wrong());
         }
     }

@@ -1,4 +1,4 @@
-//! Parquet and Arrow files: columns that know what they hold.
+//! Parquet and Arrow files, whose columns are typed.
 
 pub mod lengths;
 pub mod plain;
@@ -14,28 +14,27 @@ use arrow::error::ArrowError;
 use arrow_ipc::reader::{FileReader, StreamReader};
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 
-use super::error::Halt;
+use super::common;
+use super::error::Abort;
 use super::sink::{Column, Sink};
-use super::written;
 use super::{Kind, Options, RowsError};
-use crate::unharmed;
+use crate::catch_panic;
 use plain::{Plain, columns};
 use time::Times;
 
-/// Rows that are read together.
-const ROWS: usize = 8192;
+const BATCH_ROWS: usize = 8192;
 
-/// What InfluxDB 3 notes of a column, and the value for tags.
-const ROLE: (&str, &str) = ("iox::column::type", "iox::column_type::tag");
+/// The key and value with which InfluxDB 3 marks a tag column.
+const INFLUX_TAG_METADATA: (&str, &str) = ("iox::column::type", "iox::column_type::tag");
 
 type Batches = Box<dyn Iterator<Item = Result<RecordBatch, ArrowError>>>;
 
-pub fn read(path: &Path, kind: Kind, options: &Options, sink: &mut Sink<'_>) -> Result<(), Halt> {
+pub fn read(path: &Path, kind: Kind, options: &Options, sink: &mut Sink<'_>) -> Result<(), Abort> {
     let wrong = |error: &dyn std::fmt::Display| {
         RowsError::file(path, format!("it cannot be read: {error}"))
     };
     let (schema, mut batches) = open(path, kind)?;
-    let mut batches = std::iter::from_fn(|| sane(|| batches.next().transpose()).transpose());
+    let mut batches = std::iter::from_fn(|| guarded(|| batches.next().transpose()).transpose());
     let Some(first) = batches.next() else {
         return Err(RowsError::file(path, "it has no rows").into());
     };
@@ -43,29 +42,34 @@ pub fn read(path: &Path, kind: Kind, options: &Options, sink: &mut Sink<'_>) -> 
     let all = columns(&first).map_err(|error| wrong(&error))?;
     let names: Vec<&str> = all.iter().map(|(name, _)| &**name).collect();
     if let Some(missing) = options.tags.iter().find(|tag| !names.contains(&&***tag)) {
-        return Err(written::no_column(path, "tag", missing, names.into_iter()).into());
+        return Err(common::no_column(path, "tag", missing, names.into_iter()).into());
     }
     let mut times = Times::find(path, &all, &options.reading)?;
     sink.about.facts.extend(times.facts());
     sink.about.notes.extend(times.notes());
     let is_noted = |name: &str| {
         let field = schema.field_with_name(name).ok();
-        field.is_some_and(|field| field.metadata().get(ROLE.0).is_some_and(|role| role == ROLE.1))
+        field.is_some_and(|field| {
+            field
+                .metadata()
+                .get(INFLUX_TAG_METADATA.0)
+                .is_some_and(|role| role == INFLUX_TAG_METADATA.1)
+        })
     };
     let is_tag = |name: &str, array: &ArrayRef| match options.tags.is_empty() {
-        true => Plain::fate(array.data_type()).is_dictionary || is_noted(name),
+        true => Plain::mapping(array.data_type()).is_dictionary || is_noted(name),
         false => options.tags.iter().any(|tag| tag == name),
     };
     let own: Vec<Column> = all
         .iter()
         .enumerate()
         .map(|(at, (name, array))| Column {
-            name: written::name(name, at),
+            name: common::name(name, at),
             is_tag: name.eq_ignore_ascii_case("point") || is_tag(name, array),
         })
         .collect();
     sink.check_tags(&own)?;
-    sink.about.facts.push(written::tags(
+    sink.about.facts.push(common::tags(
         &own.iter()
             .enumerate()
             .filter(|(at, _)| !times.columns().contains(at))
@@ -76,13 +80,13 @@ pub fn read(path: &Path, kind: Kind, options: &Options, sink: &mut Sink<'_>) -> 
         .iter()
         .enumerate()
         .filter(|(at, (_, array))| {
-            !times.columns().contains(at) && Plain::fate(array.data_type()).is_shown
+            !times.columns().contains(at) && Plain::mapping(array.data_type()).is_shown
         })
         .map(|(_, (name, _))| &**name)
         .collect();
     if !texts.is_empty() {
         sink.about.notes.push(format!(
-            "columns that are neither numbers, texts nor true and false come as text: `{}`",
+            "columns that are neither numbers, strings nor booleans come as text: `{}`",
             texts.join("`, `")
         ));
     }
@@ -124,7 +128,7 @@ pub fn read(path: &Path, kind: Kind, options: &Options, sink: &mut Sink<'_>) -> 
 
 fn open(path: &Path, kind: Kind) -> Result<(SchemaRef, Batches), RowsError> {
     let mut file = File::open(path).map_err(RowsError::io("open", path))?;
-    let opened = sane(|| {
+    let opened = guarded(|| {
         match kind {
             Kind::Arrow => lengths::check_file(&mut file)?,
             Kind::ArrowStream => lengths::check(&mut file, 0)?,
@@ -134,7 +138,7 @@ fn open(path: &Path, kind: Kind) -> Result<(SchemaRef, Batches), RowsError> {
             Kind::Parquet => {
                 let builder = ParquetRecordBatchReaderBuilder::try_new(file)?;
                 let schema = builder.schema().clone();
-                (schema, Box::new(builder.with_batch_size(ROWS).build()?) as Batches)
+                (schema, Box::new(builder.with_batch_size(BATCH_ROWS).build()?) as Batches)
             }
             Kind::ArrowStream => {
                 let batches = StreamReader::try_new(BufReader::new(file), None)?;
@@ -147,12 +151,12 @@ fn open(path: &Path, kind: Kind) -> Result<(SchemaRef, Batches), RowsError> {
         })
     });
     opened.map_err(|error| {
-        RowsError::file(path, format!("this is no whole {} file: {error}", kind.name()))
+        RowsError::file(path, format!("this is not a complete {} file: {error}", kind.name()))
     })
 }
 
 /// Arrow's readers panic where a file is damaged.
-fn sane<T>(read: impl FnOnce() -> Result<T, ArrowError>) -> Result<T, ArrowError> {
-    unharmed(read)
+fn guarded<T>(read: impl FnOnce() -> Result<T, ArrowError>) -> Result<T, ArrowError> {
+    catch_panic(read)
         .unwrap_or_else(|| Err(ArrowError::ParseError("its bytes make no sense".to_owned())))
 }

@@ -1,4 +1,4 @@
-//! Columns of any type as those that a table has.
+//! Converts Arrow columns of any type to the types of a table.
 
 use arrow::array::{
     Array, ArrayRef, AsArray, BooleanArray, Float64Array, Int64Array, RecordBatch, StringArray,
@@ -38,12 +38,12 @@ fn add(
     Ok(())
 }
 
-/// What becomes of a type.
+/// How an Arrow type is imported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Fate {
-    /// Few texts for many rows, as tags have them.
+pub struct TypeMapping {
+    /// Few distinct strings for many rows, as in tags.
     pub is_dictionary: bool,
-    /// It comes as people read it.
+    /// It is formatted as a string.
     pub is_shown: bool,
 }
 
@@ -57,12 +57,11 @@ pub enum Plain {
 }
 
 impl Plain {
-    /// What becomes of a column of this type.
-    pub fn fate(ty: &DataType) -> Fate {
+    pub fn mapping(ty: &DataType) -> TypeMapping {
         let is_text =
             |ty: &DataType| matches!(ty, DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View);
         let is_dictionary = matches!(ty, DataType::Dictionary(_, values) if is_text(values));
-        Fate { is_dictionary, is_shown: target(ty).is_none() && *ty != DataType::Null }
+        TypeMapping { is_dictionary, is_shown: target(ty).is_none() && *ty != DataType::Null }
     }
 
     pub fn new(array: &ArrayRef) -> Result<Self, ArrowError> {
@@ -77,7 +76,7 @@ impl Plain {
         })
     }
 
-    /// The value of a row. What is not a number counts as no value.
+    /// The value of a row. NaN counts as null.
     pub fn get(&self, row: usize) -> Option<Value<'_>> {
         Some(match self {
             Self::Float(array) if array.is_valid(row) && !array.value(row).is_nan() => {
@@ -92,7 +91,7 @@ impl Plain {
     }
 }
 
-/// The type of a table that holds all values of another one; `None` if there is none.
+/// The table type that holds all values of an Arrow type; `None` if there is none.
 fn target(ty: &DataType) -> Option<DataType> {
     Some(match ty {
         DataType::Int8 | DataType::Int16 | DataType::Int32 | DataType::Int64 => DataType::Int64,
@@ -113,7 +112,7 @@ fn target(ty: &DataType) -> Option<DataType> {
     })
 }
 
-/// Values as people read them. Bytes that are text are text.
+/// Formats values as strings. Bytes that are valid UTF-8 are kept as they are.
 pub fn shown(array: &ArrayRef) -> Result<StringArray, ArrowError> {
     let bytes = match array.data_type() {
         DataType::Binary

@@ -1,4 +1,4 @@
-//! The time of rows: a column that holds times, or one that is read as text.
+//! The time of rows: a timestamp column, or one that is parsed as text.
 
 use std::path::Path;
 
@@ -10,45 +10,44 @@ use tidewire_csv::{Options, Reading};
 
 use super::plain::shown;
 use crate::rows::RowsError;
-use crate::rows::error::Halt;
+use crate::rows::error::Abort;
 
-/// Rows that tell how times in text are written.
-const SAMPLE: usize = 1000;
+const DETECTION_ROWS: usize = 1000;
 
-/// Names that a column of times has if several hold some.
-const NAMES: [&str; 6] = ["time", "timestamp", "_time", "datetime", "ts", "date"];
+/// Preferred if several columns hold times.
+const TIME_COLUMN_NAMES: [&str; 6] = ["time", "timestamp", "_time", "datetime", "ts", "date"];
 
 const SECOND: i64 = 1_000_000_000;
 
-/// Times before this, the end of 1972, may count something else.
-const EARLY: i64 = 3 * 365 * 86_400 * SECOND;
+/// Times before the end of 1972 may be in another unit.
+const SUSPECT_BEFORE_NS: i64 = 3 * 365 * 86_400 * SECOND;
 
 /// How the time of a row is read.
 pub struct Times {
-    way: Way,
+    source: TimeSource,
     facts: Vec<(&'static str, String)>,
     notes: Vec<String>,
 }
 
-enum Way {
-    /// Counts of so many nanoseconds since 1970.
+enum TimeSource {
+    /// Counts of `unit` nanoseconds since the Unix epoch.
     Counted { column: usize, unit: i64 },
-    /// As in a table of texts.
+    /// Parsed as in CSV.
     Read { reading: Box<Reading>, columns: Vec<usize> },
 }
 
-/// Nanoseconds since 1970, or why there is no time.
+/// Nanoseconds since the Unix epoch, or why there is no time.
 type Instant = Result<i64, String>;
 
 impl Times {
     /// Finds the time among the columns of a batch.
-    pub fn find(path: &Path, all: &[(String, ArrayRef)], options: &Options) -> Result<Self, Halt> {
+    pub fn find(path: &Path, all: &[(String, ArrayRef)], options: &Options) -> Result<Self, Abort> {
         let candidates =
             || all.iter().enumerate().filter(|(_, (_, array))| unit(array.data_type()).is_some());
         let named =
             |wanted: &str| candidates().find(|(_, (name, _))| name.eq_ignore_ascii_case(wanted));
         let found = match &options.time[..] {
-            [] => NAMES.iter().find_map(|name| named(name)).or_else(|| {
+            [] => TIME_COLUMN_NAMES.iter().find_map(|name| named(name)).or_else(|| {
                 // A date alone is the time of a row only if there is nothing better.
                 candidates()
                     .find(|(_, (_, array))| matches!(array.data_type(), DataType::Timestamp(..)))
@@ -61,7 +60,7 @@ impl Times {
                 .filter(|(_, (_, array))| unit(array.data_type()).is_some()),
             _ => None,
         };
-        // The clock of a zone is read as text is.
+        // Local times of a zone are parsed like text.
         let is_local = |array: &ArrayRef| {
             !options.zone.is_empty()
                 && !matches!(array.data_type(), DataType::Timestamp(_, Some(_)))
@@ -70,14 +69,14 @@ impl Times {
             return Self::read_as_text(path, all, options, found.map(|(_, (name, _))| name));
         };
         let own = unit(array.data_type()).unwrap_or(1);
-        let told = match &*options.time_format {
+        let progress = match &*options.time_format {
             "s" => Some(SECOND),
             "ms" => Some(1_000_000),
             "us" => Some(1_000),
             "ns" => Some(1),
             _ => None,
         };
-        let unit = told.unwrap_or(own);
+        let unit = progress.unwrap_or(own);
         let mut notes = Vec::new();
         if options.time.is_empty() && candidates().count() > 1 {
             let others = candidates()
@@ -90,9 +89,9 @@ impl Times {
         }
         let counts = counts(array).map_err(|error| RowsError::file(path, error.to_string()))?;
         let largest = arrow::compute::max(&counts).unwrap_or_default();
-        if told.is_none()
+        if progress.is_none()
             && largest > 0
-            && largest.checked_mul(unit).is_some_and(|last| last < EARLY)
+            && largest.checked_mul(unit).is_some_and(|last| last < SUSPECT_BEFORE_NS)
         {
             // The unit in which the same counts are times of this century.
             let better =
@@ -116,7 +115,7 @@ impl Times {
             }
         };
         let facts = vec![("time", format!("`{name}`")), ("zone", zone.to_owned())];
-        Ok(Self { way: Way::Counted { column, unit }, facts, notes })
+        Ok(Self { source: TimeSource::Counted { column, unit }, facts, notes })
     }
 
     fn read_as_text(
@@ -124,10 +123,11 @@ impl Times {
         all: &[(String, ArrayRef)],
         options: &Options,
         named: Option<&String>,
-    ) -> Result<Self, Halt> {
+    ) -> Result<Self, Abort> {
         let names: Vec<String> = all.iter().map(|(name, _)| name.clone()).collect();
         let wrong = |error: ArrowError| RowsError::file(path, error.to_string());
-        let texts = all.iter().map(|(_, array)| shown(&array.slice(0, array.len().min(SAMPLE))));
+        let texts =
+            all.iter().map(|(_, array)| shown(&array.slice(0, array.len().min(DETECTION_ROWS))));
         let texts = texts.collect::<Result<Vec<_>, _>>().map_err(wrong)?;
         let cell = |column: &StringArray, row: usize| {
             if column.is_valid(row) { column.value(row).to_owned() } else { String::new() }
@@ -148,14 +148,14 @@ impl Times {
         let notes =
             reading.guesses().iter().filter(|note| note.contains("time")).cloned().collect();
         let columns = reading.time_cells();
-        Ok(Self { way: Way::Read { reading: Box::new(reading), columns }, facts, notes })
+        Ok(Self { source: TimeSource::Read { reading: Box::new(reading), columns }, facts, notes })
     }
 
-    /// The places of the columns that hold it.
+    /// The indices of the time columns.
     pub fn columns(&self) -> &[usize] {
-        match &self.way {
-            Way::Counted { column, .. } => std::slice::from_ref(column),
-            Way::Read { columns, .. } => columns,
+        match &self.source {
+            TimeSource::Counted { column, .. } => std::slice::from_ref(column),
+            TimeSource::Read { columns, .. } => columns,
         }
     }
 
@@ -164,7 +164,7 @@ impl Times {
         self.facts.iter().cloned()
     }
 
-    /// What could be meant otherwise.
+    /// Ambiguities.
     pub fn notes(&self) -> impl Iterator<Item = String> {
         self.notes.iter().cloned()
     }
@@ -172,8 +172,8 @@ impl Times {
     /// The times of a batch.
     pub fn read(&mut self, all: &[(String, ArrayRef)]) -> Result<Vec<Instant>, ArrowError> {
         let none = || "no time in this row".to_owned();
-        match &mut self.way {
-            Way::Counted { column, unit } => {
+        match &mut self.source {
+            TimeSource::Counted { column, unit } => {
                 let counts = counts(&all[*column].1)?;
                 let time = |count: Option<i64>| {
                     let far = || "its time is outside the years 1677 to 2262".to_owned();
@@ -181,7 +181,7 @@ impl Times {
                 };
                 Ok(counts.iter().map(time).collect())
             }
-            Way::Read { reading, columns } => {
+            TimeSource::Read { reading, columns } => {
                 let texts = columns.iter().map(|at| Ok((*at, shown(&all[*at].1)?)));
                 let texts = texts.collect::<Result<Vec<(usize, StringArray)>, ArrowError>>()?;
                 let rows = texts.first().map_or(0, |(_, column)| column.len());
@@ -201,7 +201,7 @@ impl Times {
     }
 }
 
-/// What a column of times counts, in nanoseconds.
+/// The unit of a time column, in nanoseconds.
 fn unit(ty: &DataType) -> Option<i64> {
     Some(match ty {
         DataType::Timestamp(TimeUnit::Second, _) => SECOND,

@@ -1,8 +1,7 @@
-//! An object in each line, or a list of objects. The members of objects within them have names such as `engine.speed`; other lists
-//! come as text.
+//! JSON lines, or an array of objects. Nested members have names such as `engine.speed`; nested arrays become strings.
 
-mod each;
 mod number;
+mod stream;
 
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
@@ -11,21 +10,20 @@ use serde_json::Value as Json;
 use tidewire_csv::Reading;
 use tidewire_store::Value;
 
-use each::each;
 use number::Numbers;
+use stream::each;
 
-use super::error::Halt;
+use super::common;
+use super::error::Abort;
 use super::sink::{Column, Sink};
-use super::written;
 use super::{Options, RowsError};
 
-/// Rows that tell where the time is and how it is written.
-const SAMPLE: usize = 1000;
+/// Rows from which the time column and its format are detected.
+const DETECTION_ROWS: usize = 1000;
 
-/// Members that an object may have.
-const MEMBERS: usize = 10_000;
+const MAX_MEMBERS: usize = 10_000;
 
-/// The members that there were so far, and their values in one object.
+/// The members seen so far, and their values in one object.
 #[derive(Default)]
 struct Object {
     names: Vec<String>,
@@ -33,7 +31,7 @@ struct Object {
     cells: Vec<Option<Json>>,
 }
 
-pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), Halt> {
+pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), Abort> {
     let mut object = Object::default();
     let (mut rows, mut has_numbers) = (Vec::new(), HashSet::new());
     each(path, options, &mut |_, _, read| {
@@ -49,7 +47,7 @@ pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), H
                     .collect(),
             );
         }
-        Ok(rows.len() < SAMPLE)
+        Ok(rows.len() < DETECTION_ROWS)
     })?;
     if rows.is_empty() {
         return Err(RowsError::file(path, "no line of it is an object such as `{\"time\": \"2026-05-01T12:00:00Z\", \"level\": 1.5}`").into());
@@ -62,7 +60,7 @@ pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), H
     sink.about.notes.extend(reading.guesses().iter().filter(|it| it.contains("time")).cloned());
     if let Some(missing) = options.tags.iter().find(|tag| !object.places.contains_key(*tag)) {
         let there = object.names.iter().map(String::as_str);
-        return Err(written::no_column(path, "tag", missing, there).into());
+        return Err(common::no_column(path, "tag", missing, there).into());
     }
     let mut numbers = Numbers::new(reading.columns(), &has_numbers);
     let is_tag = |name: &String| options.tags.contains(name) || name.eq_ignore_ascii_case("point");
@@ -84,11 +82,11 @@ pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), H
         let time = match time {
             Ok(time) => time,
             Err(reason) => {
-                return sink.refuse.put(line, reason, text_of).map(|()| true).map_err(Halt::from);
+                return sink.refuse.put(line, reason, text_of).map(|()| true).map_err(Abort::from);
             }
         };
         for (at, name) in object.names.iter().enumerate().skip(columns.len()) {
-            columns.push(Column { name: written::name(name, at), is_tag: is_tag(name) });
+            columns.push(Column { name: common::name(name, at), is_tag: is_tag(name) });
             if let Some(kind) = numbers.kind(at).filter(|_| !is_tag(name)) {
                 sink.claim(&columns[at], kind);
             }
@@ -120,7 +118,7 @@ pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), H
             .collect();
         sink.row(time, &columns, &cells).map(|()| true)
     })?;
-    sink.about.facts.push(written::tags(&columns));
+    sink.about.facts.push(common::tags(&columns));
     sink.about.notes.extend(numbers.notes(&object.names));
     if !lists.is_empty() {
         let lists: Vec<&str> = lists.iter().map(|at| &*object.names[*at]).collect();
@@ -130,7 +128,7 @@ pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), H
 }
 
 impl Object {
-    /// Takes in another object.
+    /// Loads the next object.
     fn fill(&mut self, value: Json) -> Result<(), String> {
         self.cells.iter_mut().for_each(|cell| *cell = None);
         match value {
@@ -148,9 +146,9 @@ impl Object {
             value => {
                 let at = match self.places.get(&name) {
                     Some(at) => *at,
-                    None if self.names.len() >= MEMBERS => {
+                    None if self.names.len() >= MAX_MEMBERS => {
                         return Err(format!(
-                            "with `{name}` there are more than {MEMBERS} different members"
+                            "with `{name}` there are more than {MAX_MEMBERS} different members"
                         ));
                     }
                     None => {
@@ -171,7 +169,7 @@ impl Object {
     }
 }
 
-/// A value as a table in text has it.
+/// A value as a CSV cell.
 fn text(value: &Json) -> String {
     match value {
         Json::Null => String::new(),

@@ -1,4 +1,4 @@
-//! The numbers of a member are of one kind, whatever its first value is.
+//! Gives all numbers of a member one type, whatever its first value is.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -6,18 +6,19 @@ use serde_json::Number;
 use tidewire_csv::{Cell, Column, Kind, Whole};
 use tidewire_store::{Kind as Stored, Value};
 
-/// What the members are that have numbers.
+/// The types of the numeric members.
 pub struct Numbers {
-    /// Those that the first rows tell of.
+    /// Those detected in the first rows.
     columns: BTreeMap<usize, Column>,
-    /// Those that are whole: integers stay exact.
+    /// Those with integers, which stay exact.
     whole: HashMap<usize, Option<Whole>>,
-    /// The first number of a member that a floating point number is not.
+    /// The first number of each member that a float cannot represent.
     changed: BTreeMap<usize, String>,
 }
 
 impl Numbers {
-    /// `columns` are those of the first rows, and `has_numbers` says which had numbers, not only texts such as `00123`.
+    /// `columns` are those of the first rows; `has_numbers` are those that had numbers, not only strings such as
+    /// `00123`.
     pub fn new(columns: &[Column], has_numbers: &HashSet<usize>) -> Self {
         let columns = columns.iter().filter(|column| column.kind == Kind::Number);
         let columns = columns.filter(|it| has_numbers.contains(&it.place()) || it.is_measured());
@@ -27,7 +28,7 @@ impl Numbers {
         Self { columns, whole, changed: BTreeMap::new() }
     }
 
-    /// What a member's numbers are stored as, if the first rows tell that it has some.
+    /// The stored type of a member, if the first rows had numbers for it.
     pub fn kind(&self, at: usize) -> Option<Stored> {
         Some(match self.columns.get(&at)?.whole {
             Some(Whole::Signed) => Stored::Integer,
@@ -36,7 +37,7 @@ impl Numbers {
         })
     }
 
-    /// A number as its member has them all.
+    /// A number in the type of its member.
     pub fn value(&mut self, at: usize, number: &Number) -> Option<Value<'static>> {
         let float = number.as_f64()?;
         let exact = match (number.as_i64(), number.as_u64()) {
@@ -50,14 +51,14 @@ impl Numbers {
             Some(Whole::Unsigned) => number.as_u64().map(Value::Unsigned),
             None => None,
         };
-        // An integer among floating point numbers becomes one, and so do all integers beside one.
+        // An integer among floats becomes a float, and so do all integers beside a float.
         if value.is_none() && (exact.is_some() || whole.is_some()) {
             self.changed.entry(at).or_insert_with(|| number.to_string());
         }
         Some(value.unwrap_or(Value::Float(float)))
     }
 
-    /// A text, which may stand for a number or for none.
+    /// A string, which may stand for a number or for null.
     pub fn text<'t>(&self, at: usize, text: &'t str) -> Option<Value<'t>> {
         match self.columns.get(&at).and_then(|column| column.read(text)) {
             Some(Cell::Number(number)) if number.is_nan() => None,
@@ -66,12 +67,12 @@ impl Numbers {
         }
     }
 
-    /// What is not as in the file.
+    /// What differs from the file.
     pub fn notes(&self, names: &[String]) -> Vec<String> {
         let note = |(at, number): (&usize, &String)| {
             let name = &names[*at];
             format!(
-                "`{name}` has whole numbers of more than 15 digits beside others, such as `{number}`: together they are floating point numbers, which round them. In quotes they stay as they are"
+                "`{name}` has integers of more than 15 digits beside others, such as `{number}`: together they are floating point numbers, which round them. In quotes they stay as they are"
             )
         };
         let measured = self.columns.iter().filter(|(_, column)| column.is_measured());

@@ -1,19 +1,17 @@
-//! A channel: where its value stands in a record, and how it is written there (CN blocks).
+//! A channel: the position of its value in a record, and its encoding (CN blocks).
 
 use std::fmt::Write;
 use std::rc::Rc;
 
-use super::block::{Block, Blocks, Flaw, number};
+use super::block::{Block, Blocks, FormatError, number};
 use super::conversion::{Cell, Conversion, Conversions};
 
-/// Structures within each other, at most.
-const DEPTH: usize = 16;
+const MAX_DEPTH: usize = 16;
 
-/// Elements of an array that get a column each, at most.
-const ELEMENTS: u64 = 1024;
+const MAX_ARRAY_COLUMNS: u64 = 1024;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Form {
+enum DataType {
     Unsigned,
     Integer,
     Float,
@@ -29,29 +27,29 @@ pub enum Place {
     Record,
     /// It is the number of the record.
     Count,
-    /// Elsewhere, behind this link: the record says where.
+    /// In the signal data behind this link, at an offset that the record holds.
     Apart(u64),
-    /// In the record, which has its length in the channel whose block is there.
+    /// In the record, with its length in the channel whose block is at this offset.
     Measured(u64),
 }
 
 #[derive(Clone)]
 pub struct Channel {
-    /// Where its block is.
+    /// The offset of its block.
     pub at: u64,
     pub name: String,
     pub unit: String,
     pub place: Place,
-    /// What it counts, if it is what the group's records are ordered by: 1 is time.
+    /// The sync type of a master channel: 1 is time.
     pub master: Option<u64>,
     pub conversion: Rc<Conversion>,
-    form: Form,
+    data_type: DataType,
     is_big_endian: bool,
     byte: usize,
     bit: usize,
     bits: usize,
     is_never_valid: bool,
-    /// The bit behind the values that says when it has none.
+    /// The position of its invalidation bit.
     invalid: Option<usize>,
 }
 
@@ -67,17 +65,17 @@ pub struct Channels<'a> {
 }
 
 impl Channels<'_> {
-    /// Adds a list of channels. Of a structure come its members, of an array its elements.
-    pub fn add(&mut self, link: u64, depth: usize) -> Result<(), Flaw> {
-        if depth > DEPTH {
-            return Err(Flaw(format!("its structures nest without end at byte {link}")));
+    /// Adds a list of channels: for a structure its members, for an array its elements.
+    pub fn add(&mut self, link: u64, depth: usize) -> Result<(), FormatError> {
+        if depth > MAX_DEPTH {
+            return Err(FormatError(format!("its structures nest without end at byte {link}")));
         }
         for block in self.blocks.list(link, b"CN")? {
             let (name, parts) = (self.blocks.text(block.link(2))?, block.link(1));
             if parts != 0 && self.blocks.head(parts)?.kind == *b"CN" {
                 let first = self.all.len();
                 self.add(parts, depth + 1)?;
-                // Loggers put its name in front themselves.
+                // Loggers already prefix the structure's name.
                 let prefix = format!("{name}.");
                 for member in
                     self.all[first..].iter_mut().filter(|it| !it.name.starts_with(&prefix))
@@ -105,7 +103,7 @@ impl Channels<'_> {
         &mut self,
         block: &Block,
         name: &str,
-    ) -> Result<Result<Channel, &'static str>, Flaw> {
+    ) -> Result<Result<Channel, &'static str>, FormatError> {
         let (role, written, flags) =
             (block.number(0, 1)?, block.number(2, 1)?, block.number(12, 4)?);
         let (bit, bits) = (block.number(3, 1)? as usize, block.number(8, 4)? as usize);
@@ -116,15 +114,15 @@ impl Channels<'_> {
             0 | 2 | 4 => Place::Record,
             _ => return Ok(Err("its kind is newer than MDF 4.2")),
         };
-        let form = match written {
-            _ if place == Place::Count => Form::Unsigned,
-            0 | 1 if (1..=64).contains(&bits) && role != 1 => Form::Unsigned,
-            2 | 3 if (1..=64).contains(&bits) && role != 1 => Form::Integer,
-            4 | 5 if matches!(bits, 16 | 32 | 64) && role != 1 => Form::Float,
-            6 => Form::Latin1,
-            7 => Form::Utf8,
-            8 | 9 => Form::Utf16,
-            0..=3 | 10 | 13 | 14 => Form::Bytes,
+        let data_type = match written {
+            _ if place == Place::Count => DataType::Unsigned,
+            0 | 1 if (1..=64).contains(&bits) && role != 1 => DataType::Unsigned,
+            2 | 3 if (1..=64).contains(&bits) && role != 1 => DataType::Integer,
+            4 | 5 if matches!(bits, 16 | 32 | 64) && role != 1 => DataType::Float,
+            6 => DataType::Latin1,
+            7 => DataType::Utf8,
+            8 | 9 => DataType::Utf16,
+            0..=3 | 10 | 13 | 14 => DataType::Bytes,
             11 | 12 => return Ok(Err("pictures or sound")),
             _ => return Ok(Err("complex numbers, or of an unknown type")),
         };
@@ -137,7 +135,7 @@ impl Channels<'_> {
             place,
             master: matches!(role, 2 | 3).then_some(block.number(1, 1)?),
             conversion,
-            form,
+            data_type,
             is_big_endian: matches!(written, 1 | 3 | 5 | 9),
             byte: block.number(4, 4)? as usize,
             bit,
@@ -149,12 +147,16 @@ impl Channels<'_> {
 }
 
 /// A channel for each element of an array, called `map[2][0]`.
-fn elements(first: &Channel, array: &Block) -> Result<Result<Vec<Channel>, &'static str>, Flaw> {
+fn elements(
+    first: &Channel,
+    array: &Block,
+) -> Result<Result<Vec<Channel>, &'static str>, FormatError> {
     let (flags, step) = (array.number(4, 4)?, array.number(8, 4)? as usize);
     let size = |dimension| array.number(16 + 8 * dimension as usize, 8);
     let sizes = (0..array.number(2, 2)?).map(size).collect::<Result<Vec<_>, _>>()?;
     let count = sizes.iter().try_fold(1_u64, |count, size| count.checked_mul(*size));
-    let Some(count) = count.filter(|count| *count <= ELEMENTS && sizes.len() <= DEPTH) else {
+    let Some(count) = count.filter(|count| *count <= MAX_ARRAY_COLUMNS && sizes.len() <= MAX_DEPTH)
+    else {
         return Ok(Err("an array of more than 1,024 values"));
     };
     if array.number(1, 1)? != 0 || array.link(0) != 0 || flags & 1 != 0 || step == 0 {
@@ -187,7 +189,7 @@ impl Channel {
         self.place == Place::Count || self.bit < 8 && (self.byte + self.len()) as u64 <= record
     }
 
-    /// Whether it has a value in a record that has these bytes behind its values.
+    /// Whether it has a value in a record with these invalidation bytes.
     pub fn is_valid(&self, marks: &[u8]) -> bool {
         let is_set = |bit: usize| marks.get(bit / 8).is_some_and(|byte| byte >> (bit % 8) & 1 != 0);
         !self.is_never_valid && !self.invalid.is_some_and(is_set)
@@ -210,24 +212,24 @@ impl Channel {
             ((all >> self.bit) as u64) << (64 - self.bits)
         };
         let until_zero = || bytes.split(|byte| *byte == 0).next().unwrap_or_default();
-        let text: String = match self.form {
-            Form::Unsigned => return Cell::Unsigned(whole() >> (64 - self.bits)),
-            Form::Integer => return Cell::Integer(whole() as i64 >> (64 - self.bits)),
-            Form::Float => {
+        let text: String = match self.data_type {
+            DataType::Unsigned => return Cell::Unsigned(whole() >> (64 - self.bits)),
+            DataType::Integer => return Cell::Integer(whole() as i64 >> (64 - self.bits)),
+            DataType::Float => {
                 return Cell::Float(match self.bits {
                     16 => half((whole() >> 48) as u16),
                     32 => f32::from_bits((whole() >> 32) as u32).into(),
                     _ => f64::from_bits(whole()),
                 });
             }
-            Form::Latin1 => until_zero().iter().map(|byte| char::from(*byte)).collect(),
-            Form::Utf8 => String::from_utf8_lossy(until_zero()).into_owned(),
-            Form::Utf16 => {
+            DataType::Latin1 => until_zero().iter().map(|byte| char::from(*byte)).collect(),
+            DataType::Utf8 => String::from_utf8_lossy(until_zero()).into_owned(),
+            DataType::Utf16 => {
                 let units = bytes.chunks_exact(2).map(|unit| number(unit) as u16);
                 let units = units.map(|it| if self.is_big_endian { it.swap_bytes() } else { it });
                 String::from_utf16_lossy(&units.take_while(|unit| *unit != 0).collect::<Vec<_>>())
             }
-            Form::Bytes => bytes.iter().fold(String::new(), |mut text, byte| {
+            DataType::Bytes => bytes.iter().fold(String::new(), |mut text, byte| {
                 let _ = write!(text, "{byte:02x}");
                 text
             }),

@@ -1,13 +1,12 @@
-//! From the numbers that a logger stores to what they mean (CC blocks).
+//! Converts raw values to physical values (CC blocks).
 
 use std::collections::HashMap;
 use std::rc::Rc;
 
-use super::block::{Blocks, Flaw};
+use super::block::{Blocks, FormatError};
 use super::formula::Formula;
 
-/// Conversions within each other, at most.
-const DEPTH: usize = 8;
+const MAX_DEPTH: usize = 8;
 
 /// A channel's value in one record.
 #[derive(Clone, Debug, PartialEq)]
@@ -46,19 +45,19 @@ enum Rule {
     },
     Rational([f64; 6]),
     Formula(Formula),
-    /// Pairs of key and value, by their keys.
+    /// Pairs of key and value, sorted by key.
     Table {
         pairs: Vec<[f64; 2]>,
         interpolates: bool,
     },
-    /// Least, greatest and value; and that of all others.
+    /// Minimum, maximum and value of each range; and the default.
     Ranges(Vec<[f64; 3]>, f64),
-    /// A meaning for each key, and one more for all others.
+    /// A meaning for each key, and a default.
     Keys(Vec<f64>, Vec<Meaning>),
     KeyRanges(Vec<[f64; 2]>, Vec<Meaning>),
     TextToNumber(Vec<Meaning>, Vec<f64>),
     TextToText(Vec<Meaning>),
-    /// One that is not applied, and what it is.
+    /// An unsupported conversion, and its description.
     Unknown(String),
 }
 
@@ -72,7 +71,12 @@ pub struct Conversion {
 pub struct Conversions(HashMap<u64, Rc<Conversion>>);
 
 impl Conversions {
-    pub fn get(&mut self, blocks: &Blocks, at: u64, depth: usize) -> Result<Rc<Conversion>, Flaw> {
+    pub fn get(
+        &mut self,
+        blocks: &Blocks,
+        at: u64,
+        depth: usize,
+    ) -> Result<Rc<Conversion>, FormatError> {
         if let Some(known) = self.0.get(&at) {
             return Ok(known.clone());
         }
@@ -83,9 +87,9 @@ impl Conversions {
         Ok(self.0.entry(at).or_insert(Rc::new(own)).clone())
     }
 
-    fn read(&mut self, blocks: &Blocks, at: u64, depth: usize) -> Result<Conversion, Flaw> {
-        let wrong = || Flaw(format!("the conversion at byte {at} makes no sense"));
-        if depth > DEPTH {
+    fn read(&mut self, blocks: &Blocks, at: u64, depth: usize) -> Result<Conversion, FormatError> {
+        let wrong = || FormatError(format!("the conversion at byte {at} makes no sense"));
+        if depth > MAX_DEPTH {
             return Err(wrong());
         }
         let block = blocks.block(at, b"CC")?;
@@ -101,7 +105,7 @@ impl Conversions {
                     link => Meaning::Text(blocks.text(link)?.into()),
                 })
             };
-            (0..count).map(meaning).collect::<Result<Vec<_>, Flaw>>()
+            (0..count).map(meaning).collect::<Result<Vec<_>, FormatError>>()
         };
         let pairs = values.as_chunks::<2>().0.to_vec();
         let rule = match (block.number(0, 1)?, &values[..]) {
@@ -128,12 +132,12 @@ impl Conversions {
 }
 
 impl Conversion {
-    /// What it is, if values stay as they are stored though they should not.
+    /// The description of an unsupported conversion, whose values stay raw.
     pub fn unknown(&self) -> Option<&str> {
         if let Rule::Unknown(what) = &self.rule { Some(what) } else { None }
     }
 
-    /// Whether some numbers become texts and others stay numbers.
+    /// Whether some numbers become strings and others stay numbers.
     pub fn is_mixed(&self) -> bool {
         let (Rule::Keys(_, meanings) | Rule::KeyRanges(_, meanings)) = &self.rule else {
             return false;
@@ -141,14 +145,14 @@ impl Conversion {
         meanings.iter().any(|meaning| matches!(meaning, Meaning::Converted(_)))
     }
 
-    /// Whether numbers become texts.
+    /// Whether numbers become strings.
     pub fn is_naming(&self) -> bool {
         matches!(self.rule, Rule::Keys(..) | Rule::KeyRanges(..))
     }
 
     pub fn apply(&self, cell: Cell) -> Cell {
         let Some(x) = cell.number() else { return self.apply_to_text(cell) };
-        // A range of whole numbers has its upper end, one of fractions has not.
+        // A range of integers includes its upper end; one of floats does not.
         let is_whole = !matches!(cell, Cell::Float(_));
         let within = |least: f64, most: f64| least <= x && (x < most || is_whole && x == most);
         let mean = |meanings: &[Meaning], at: Option<usize>| match at
@@ -193,7 +197,8 @@ impl Conversion {
     }
 }
 
-/// Beyond the ends of the table their values count. Without interpolation that of the nearer key does, of two the lower one.
+/// Beyond the ends of the table their values apply. Without interpolation the nearer key wins, and in a tie the lower
+/// one.
 fn look_up(pairs: &[[f64; 2]], x: f64, interpolates: bool) -> f64 {
     let above = pairs.partition_point(|[key, _]| *key <= x);
     let ([x0, y0], [x1, y1]) = (pairs[above.saturating_sub(1)], pairs[above.min(pairs.len() - 1)]);

@@ -1,4 +1,4 @@
-//! Bytes that lie in many blocks, compressed or not, as if they were one row of bytes.
+//! Presents data in many blocks, compressed or not, as one sequence of bytes.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -6,19 +6,17 @@ use std::io::Read;
 use std::os::unix::fs::FileExt;
 use std::rc::Rc;
 
-use super::block::{Blocks, Flaw, HEAD, number};
+use super::block::{Blocks, FormatError, HEAD, number};
 
-/// Bytes that are read at once.
-const PIECE: u64 = 1 << 20;
+const READ_BYTES: u64 = 1 << 20;
 
-/// Bytes of a compressed block when it is unpacked, at most. The standard allows 4 MiB.
-const UNPACKED: u64 = 256 << 20;
+/// After decompression. The standard allows 4 MiB.
+const MAX_BLOCK_BYTES: u64 = 256 << 20;
 
-/// Bytes that wait in memory while records are sorted.
-const WAITING: usize = 16 << 20;
+const SORT_BUFFER_BYTES: usize = 16 << 20;
 
 #[derive(Clone, Copy)]
-enum Packing {
+enum Compression {
     Plain,
     /// `stride` is the length of the records whose bytes were transposed first, or 0.
     Deflate {
@@ -33,27 +31,27 @@ enum Packing {
 
 #[derive(Clone, Copy)]
 struct Piece {
-    /// Its first byte among all.
+    /// Its offset in the sequence.
     begins: u64,
     len: u64,
-    /// Its place in the file.
+    /// Its offset in the file.
     at: u64,
-    packing: Packing,
+    compression: Compression,
 }
 
-/// The records of a group, or the values of a channel that differ in length.
+/// The records of a group, or the variable-length values of a channel.
 pub struct Data {
     file: Rc<File>,
     pieces: Vec<Piece>,
     /// The piece that was read last.
-    held: (Option<usize>, Vec<u8>),
+    cached: (Option<usize>, Vec<u8>),
     /// Why there are fewer bytes than the file says.
-    pub cut: Option<Flaw>,
+    pub cut: Option<FormatError>,
 }
 
 impl Data {
     fn new(file: Rc<File>) -> Self {
-        Self { file, pieces: Vec::new(), held: (None, Vec::new()), cut: None }
+        Self { file, pieces: Vec::new(), cached: (None, Vec::new()), cut: None }
     }
 
     /// What a link leads to. With `is_open` the last block's length was never written.
@@ -63,7 +61,12 @@ impl Data {
         data
     }
 
-    fn add_all(&mut self, blocks: &Blocks, mut link: u64, is_open: bool) -> Result<(), Flaw> {
+    fn add_all(
+        &mut self,
+        blocks: &Blocks,
+        mut link: u64,
+        is_open: bool,
+    ) -> Result<(), FormatError> {
         if link == 0 {
             return Ok(());
         }
@@ -81,43 +84,47 @@ impl Data {
         all.into_iter().try_for_each(|at| self.add(blocks, at, is_open && Some(at) == last))
     }
 
-    fn add(&mut self, blocks: &Blocks, at: u64, is_open: bool) -> Result<(), Flaw> {
+    fn add(&mut self, blocks: &Blocks, at: u64, is_open: bool) -> Result<(), FormatError> {
         blocks.visit(at)?;
         let head = blocks.head(at)?;
         match &head.kind {
             b"DT" | b"SD" | b"DV" => {
                 let end = if is_open { blocks.next_after(at) } else { at.saturating_add(head.len) };
                 let there = end.min(blocks.len);
-                for from in (at + HEAD..there).step_by(PIECE as usize) {
-                    self.push(from, PIECE.min(there - from), Packing::Plain);
+                for from in (at + HEAD..there).step_by(READ_BYTES as usize) {
+                    self.push(from, READ_BYTES.min(there - from), Compression::Plain);
                 }
                 if there < end {
-                    return Err(Flaw(format!("it ends at byte {there}, within a block")));
+                    return Err(FormatError(format!("it ends at byte {there}, within a block")));
                 }
             }
             b"DZ" => {
                 let own = blocks.bytes(at + HEAD, 24)?;
                 let (len, stored) = (number(&own[8..16]), number(&own[16..]));
                 let stride = if own[2] % 2 == 1 { number(&own[4..8]) as usize } else { 0 };
-                let packing = match own[2] {
-                    0 | 1 => Packing::Deflate { stored, stride },
-                    2 | 3 => Packing::Zstd { stored, stride },
-                    _ => return Err(Flaw(format!("it is compressed with LZ4{CONVERT}"))),
+                let compression = match own[2] {
+                    0 | 1 => Compression::Deflate { stored, stride },
+                    2 | 3 => Compression::Zstd { stored, stride },
+                    _ => {
+                        return Err(FormatError(format!(
+                            "it is compressed with LZ4{CONVERT_HINT}"
+                        )));
+                    }
                 };
-                if len > UNPACKED || stored > blocks.len - (at + HEAD + 24) {
-                    return Err(Flaw(format!("the block at byte {at} is not whole")));
+                if len > MAX_BLOCK_BYTES || stored > blocks.len - (at + HEAD + 24) {
+                    return Err(FormatError(format!("the block at byte {at} is not whole")));
                 }
-                self.push(at + HEAD + 24, len, packing);
+                self.push(at + HEAD + 24, len, compression);
             }
-            b"LD" => return Err(Flaw(format!("it is stored by column{CONVERT}"))),
-            _ => return Err(Flaw(format!("the block at byte {at} has no data"))),
+            b"LD" => return Err(FormatError(format!("it is stored by column{CONVERT_HINT}"))),
+            _ => return Err(FormatError(format!("the block at byte {at} has no data"))),
         }
         Ok(())
     }
 
-    fn push(&mut self, at: u64, len: u64, packing: Packing) {
+    fn push(&mut self, at: u64, len: u64, compression: Compression) {
         if len > 0 {
-            self.pieces.push(Piece { begins: self.len(), len, at, packing });
+            self.pieces.push(Piece { begins: self.len(), len, at, compression });
         }
     }
 
@@ -125,41 +132,42 @@ impl Data {
         self.pieces.last().map_or(0, |piece| piece.begins + piece.len)
     }
 
-    /// Puts `len` bytes from `at` on in the place of what `into` has.
-    pub fn read(&mut self, mut at: u64, len: u64, into: &mut Vec<u8>) -> Result<(), Flaw> {
+    /// Replaces the contents of `into` with `len` bytes from `at` on.
+    pub fn read(&mut self, mut at: u64, len: u64, into: &mut Vec<u8>) -> Result<(), FormatError> {
         into.clear();
-        let end = at.checked_add(len).filter(|end| *end <= self.len() && len <= UNPACKED);
-        let end = end.ok_or_else(|| Flaw("its data end within a record".to_owned()))?;
+        let end = at.checked_add(len).filter(|end| *end <= self.len() && len <= MAX_BLOCK_BYTES);
+        let end = end.ok_or_else(|| FormatError("its data end within a record".to_owned()))?;
         while at < end {
             let index = self.pieces.partition_point(|piece| piece.begins <= at) - 1;
             let piece = self.pieces[index];
-            if self.held.0 != Some(index) {
-                self.held = (Some(index), piece.unpack(&self.file)?);
+            if self.cached.0 != Some(index) {
+                self.cached = (Some(index), piece.decompress(&self.file)?);
             }
             let until = end.min(piece.begins + piece.len);
             into.extend(
-                &self.held.1[(at - piece.begins) as usize..(until - piece.begins) as usize],
+                &self.cached.1[(at - piece.begins) as usize..(until - piece.begins) as usize],
             );
             at = until;
         }
         Ok(())
     }
 
-    /// Parts records that begin with the number of their group, by way of a temporary file. `lengths` has the bytes of each group's
-    /// records; `None` where each says so itself. Afterwards `cut` says why not all were read.
+    /// Separates unsorted records, which begin with their group's ID, through a temporary file. `lengths` has the
+    /// record length of each group; `None` where each record has its own. Afterwards `cut` has the reason if not all
+    /// were read.
     pub fn sort(
         &mut self,
         id_len: u64,
         lengths: &HashMap<u64, Option<u64>>,
-    ) -> Result<HashMap<u64, Self>, Flaw> {
+    ) -> Result<HashMap<u64, Self>, FormatError> {
         let file = Rc::new(tempfile::tempfile()?);
         let mut parts: HashMap<u64, (Self, Vec<u8>)> =
             lengths.keys().map(|id| (*id, (Self::new(file.clone()), Vec::new()))).collect();
         let (mut at, mut waiting, mut written, mut record) = (0, 0, 0, Vec::new());
         loop {
             let next = (at < self.len()).then(|| self.record(at, id_len, lengths, &mut record));
-            let id = next.transpose().unwrap_or_else(|flaw| {
-                self.cut.get_or_insert(flaw);
+            let id = next.transpose().unwrap_or_else(|format_error| {
+                self.cut.get_or_insert(format_error);
                 None
             });
             if let Some((_, bytes)) = id.and_then(|id| parts.get_mut(&id)) {
@@ -167,13 +175,13 @@ impl Data {
                 waiting += record.len();
                 at += id_len + record.len() as u64;
             }
-            if id.is_none() || waiting >= WAITING {
+            if id.is_none() || waiting >= SORT_BUFFER_BYTES {
                 for (data, bytes) in parts.values_mut() {
                     let bytes = std::mem::take(bytes);
                     file.write_all_at(&bytes, written).map_err(|error| {
-                        Flaw(format!("its records cannot be sorted in `TMPDIR`: {error}"))
+                        FormatError(format!("its records cannot be sorted in `TMPDIR`: {error}"))
                     })?;
-                    data.push(written, bytes.len() as u64, Packing::Plain);
+                    data.push(written, bytes.len() as u64, Compression::Plain);
                     written += bytes.len() as u64;
                 }
                 waiting = 0;
@@ -184,18 +192,20 @@ impl Data {
         }
     }
 
-    /// Reads one record without the number of its group, and returns that.
+    /// Reads one record, and returns its group's ID separately.
     fn record(
         &mut self,
         at: u64,
         id_len: u64,
         lengths: &HashMap<u64, Option<u64>>,
         record: &mut Vec<u8>,
-    ) -> Result<u64, Flaw> {
+    ) -> Result<u64, FormatError> {
         self.read(at, id_len, record)?;
         let id = number(record);
         let len = match lengths.get(&id) {
-            None => return Err(Flaw(format!("a record names group {id}, which is not there"))),
+            None => {
+                return Err(FormatError(format!("a record names group {id}, which is not there")));
+            }
             Some(Some(len)) => *len,
             Some(None) => {
                 self.read(at + id_len, 4, record)?;
@@ -207,37 +217,40 @@ impl Data {
     }
 }
 
-/// What helps with files that are written in a way that is not read.
-pub const CONVERT: &str = ": save it as MDF 4.10 first, as asammdf's `convert` does";
+/// The remedy for unsupported variants of the format.
+pub const CONVERT_HINT: &str = ": save it as MDF 4.10 first, as asammdf's `convert` does";
 
 impl Piece {
-    fn unpack(&self, file: &File) -> Result<Vec<u8>, Flaw> {
+    fn decompress(&self, file: &File) -> Result<Vec<u8>, FormatError> {
         let read = |len: u64| {
             let mut bytes = vec![0; len as usize];
             file.read_exact_at(&mut bytes, self.at).map(|()| bytes)
         };
         let mut bytes = Vec::new();
-        let (done, stride) = match self.packing {
-            Packing::Plain => return Ok(read(self.len)?),
-            Packing::Deflate { stored, stride } => {
+        let (done, stride) = match self.compression {
+            Compression::Plain => return Ok(read(self.len)?),
+            Compression::Deflate { stored, stride } => {
                 let packed = read(stored)?;
                 let unpacked = flate2::read::ZlibDecoder::new(&packed[..]);
                 (unpacked.take(self.len + 1).read_to_end(&mut bytes), stride)
             }
-            Packing::Zstd { stored, stride } => {
+            Compression::Zstd { stored, stride } => {
                 let packed = read(stored)?;
                 let unpacked = zstd::Decoder::with_buffer(&packed[..])?;
                 (unpacked.take(self.len + 1).read_to_end(&mut bytes), stride)
             }
         };
         if done.is_err() || bytes.len() as u64 != self.len {
-            return Err(Flaw(format!("the compressed bytes from byte {} on are damaged", self.at)));
+            return Err(FormatError(format!(
+                "the compressed bytes from byte {} on are damaged",
+                self.at
+            )));
         }
         let records = bytes.len().checked_div(stride).unwrap_or(0);
         if records == 0 {
             return Ok(bytes);
         }
-        // What is left behind the last whole record was not transposed.
+        // The bytes after the last whole record were not transposed.
         let mut plain = bytes.clone();
         for (byte, column) in bytes.chunks_exact(records).take(stride).enumerate() {
             column.iter().enumerate().for_each(|(at, value)| plain[at * stride + byte] = *value);

@@ -1,7 +1,7 @@
 //! Formulas of algebraic conversions, such as `2 * sin(X / 100)`.
 
-/// Brackets and signs within each other, at most.
-const DEPTH: usize = 64;
+/// Of nested parentheses and signs.
+const MAX_DEPTH: usize = 64;
 
 /// A step of a calculation on a stack of numbers.
 #[derive(Clone, Copy)]
@@ -15,7 +15,7 @@ enum Step {
 pub struct Formula(Vec<Step>);
 
 impl Formula {
-    /// `None` if it is no formula of one value.
+    /// `None` if it is not a formula of one variable.
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.to_ascii_lowercase().replace("**", "^");
         let mut parser = Parser { rest: &text, steps: Vec::new() };
@@ -86,7 +86,7 @@ impl<'t> Parser<'t> {
     }
 
     fn power(&mut self, depth: usize) -> Option<()> {
-        if depth > DEPTH {
+        if depth > MAX_DEPTH {
             return None;
         }
         if self.takes('-') {
@@ -103,7 +103,7 @@ impl<'t> Parser<'t> {
         Some(())
     }
 
-    /// A number, the value, a function, or something in brackets.
+    /// A number, the variable, a function call, or an expression in parentheses.
     fn single(&mut self, depth: usize) -> Option<()> {
         if self.takes('(') {
             self.sum(depth + 1)?;

@@ -3,16 +3,16 @@
 use std::collections::HashMap;
 use std::rc::Rc;
 
-use super::block::{Block, Blocks, Flaw, number};
+use super::block::{Block, Blocks, FormatError, number};
 use super::channel::{Channel, Channels, Place};
 use super::conversion::{Cell, Conversions};
 use super::data::Data;
 
-/// What a logger that was switched off has left undone.
+/// The finalisation steps that a logger has left undone when it was switched off.
 #[derive(Clone, Copy, Default)]
-pub struct Undone(pub u64);
+pub struct UnfinishedSteps(pub u64);
 
-impl Undone {
+impl UnfinishedSteps {
     fn counts(self) -> bool {
         self.0 & 1 != 0
     }
@@ -26,10 +26,10 @@ impl Undone {
     }
 }
 
-/// Values that differ in length: each has that before it.
+/// Variable-length values, each prefixed with its length.
 struct Values {
     data: Data,
-    /// Where the next one is, if records do not say so.
+    /// The offset of the next one, if records do not hold it.
     next: Option<u64>,
 }
 
@@ -41,8 +41,8 @@ pub struct Group {
     /// Records that can be read.
     pub count: u64,
     /// Why there are fewer than there should be.
-    pub cut: Option<Flaw>,
-    /// Bytes of a record's values, and of all of it.
+    pub cut: Option<FormatError>,
+    /// Bytes of a record's values, and of the whole record.
     values: usize,
     len: u64,
     records: Data,
@@ -51,9 +51,13 @@ pub struct Group {
 }
 
 /// All groups, in the order of the file.
-pub fn groups(blocks: &Blocks, header: &Block, undone: Undone) -> Result<Vec<Group>, Flaw> {
+pub fn groups(
+    blocks: &Blocks,
+    header: &Block,
+    unfinished: UnfinishedSteps,
+) -> Result<Vec<Group>, FormatError> {
     let (file, mut conversions) = (Rc::new(blocks.file.try_clone()?), Conversions::default());
-    // All descriptions first: a block without a length ends where the next one begins.
+    // All metadata first: a block without a length ends where the next one begins.
     let mut described = Vec::new();
     for shared in blocks.list(header.link(0), b"DG")? {
         let mut own = Vec::new();
@@ -68,7 +72,7 @@ pub fn groups(blocks: &Blocks, header: &Block, undone: Undone) -> Result<Vec<Gro
     }
     let mut all = Vec::new();
     for (shared, own) in described {
-        let mut data = Data::find(blocks, &file, shared.link(2), undone.last_length());
+        let mut data = Data::find(blocks, &file, shared.link(2), unfinished.last_length());
         let (mut lengths, mut ids) = (HashMap::new(), HashMap::new());
         for (block, ..) in &own {
             let is_fixed = block.number(16, 2)? & 1 == 0;
@@ -84,7 +88,10 @@ pub fn groups(blocks: &Blocks, header: &Block, undone: Undone) -> Result<Vec<Gro
                 (data.cut.take(), parts)
             }
             _ => {
-                return Err(Flaw(format!("the groups at byte {} cannot be told apart", shared.at)));
+                return Err(FormatError(format!(
+                    "the groups at byte {} cannot be distinguished",
+                    shared.at
+                )));
             }
         };
         for (block, channels, left_out) in own {
@@ -95,19 +102,19 @@ pub fn groups(blocks: &Blocks, header: &Block, undone: Undone) -> Result<Vec<Gro
                 let Place::Apart(link) = channel.place else { continue };
                 apart.entry(link).or_insert_with(|| {
                     match ids.get(&link).and_then(|id| parts.remove(id)) {
-                        Some(data) => Values { data, next: undone.offsets().then_some(0) },
+                        Some(data) => Values { data, next: unfinished.offsets().then_some(0) },
                         None => Values { data: Data::find(blocks, &file, link, false), next: None },
                     }
                 });
             }
             let (there, said) = (records.len().checked_div(len).unwrap_or(0), block.number(8, 8)?);
-            let is_short = len > 0 && there < said && !undone.counts();
-            let short = || Flaw(format!("it has {there} of its {said} records"));
+            let is_short = len > 0 && there < said && !unfinished.counts();
+            let short = || FormatError(format!("it has {there} of its {said} records"));
             all.push(Group {
                 name: blocks.text(block.link(2))?,
                 channels,
                 left_out,
-                count: if undone.counts() { there } else { there.min(said) },
+                count: if unfinished.counts() { there } else { there.min(said) },
                 cut: cut.take().or_else(|| is_short.then(short)),
                 values: block.number(24, 4)? as usize,
                 len,
@@ -121,13 +128,13 @@ pub fn groups(blocks: &Blocks, header: &Block, undone: Undone) -> Result<Vec<Gro
 }
 
 impl Group {
-    /// Goes to a record.
-    pub fn turn_to(&mut self, index: u64) -> Result<(), Flaw> {
+    /// Loads a record.
+    pub fn select(&mut self, index: u64) -> Result<(), FormatError> {
         self.records.read(index * self.len, self.len, &mut self.record)
     }
 
-    /// What a channel has stored in the record that was turned to, which is the one of this number.
-    pub fn stored(&mut self, channel: usize, index: u64) -> Result<Cell, Flaw> {
+    /// A channel's raw value in the loaded record, whose number is `index`.
+    pub fn stored(&mut self, channel: usize, index: u64) -> Result<Cell, FormatError> {
         let (channel, record) = (&self.channels[channel], &self.record);
         let cell = match channel.place {
             Place::Count => Cell::Unsigned(index),

@@ -1,7 +1,8 @@
 //! ASAM MDF 4, as loggers of vehicles and test beds write it: each group of channels becomes a table.
 //!
-//! `block` reads the file's tree and `data` its records, piece by piece, so that its size does not matter. `group` and `channel`
-//! say what stands where in a record, `conversion` what it means. Decision 16 says why no library does this.
+//! `block` reads the file's tree and `data` its records, piece by piece, so that its size does not matter. `group` and
+//! `channel` describe the layout of a record, and `conversion` its physical values. Decision 16 explains why no library
+//! does this.
 
 mod block;
 mod channel;
@@ -18,43 +19,49 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use tidewire_store::{TableName, Value};
 
-use super::error::Halt;
+use super::error::Abort;
 use super::sink::{Column, Sink};
-use super::{Options, RowsError, written};
-use block::{Block, Blocks, Flaw, number};
+use super::{Options, RowsError, common};
+use block::{Block, Blocks, FormatError, number};
 use conversion::Cell;
-use data::CONVERT;
-use group::{Group, Undone};
+use data::CONVERT_HINT;
+use group::{Group, UnfinishedSteps};
 
-/// Ten years, in ns. A measurement that seems to last longer counts something else than seconds.
-const LONGEST: f64 = 10.0 * 365.0 * 86_400.0 * 1e9;
+/// Ten years. The times of a measurement that seems to last longer are not seconds.
+const MAX_DURATION_NS: f64 = 10.0 * 365.0 * 86_400.0 * 1e9;
 
 /// How the time of a record is found.
 #[derive(Clone, Copy)]
 struct Clock {
-    /// The beginning of the measurement, in ns since 1970.
+    /// The start of the measurement, in ns since the Unix epoch.
     start: i64,
-    /// What times count, in ns.
+    /// The unit of times, in ns.
     unit: f64,
 }
 
-pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), Halt> {
-    let wrong = |flaw: Flaw| RowsError::file(path, format!("this MDF file cannot be read: {flaw}"));
+pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), Abort> {
+    let wrong = |format_error: FormatError| {
+        RowsError::file(path, format!("this MDF file cannot be read: {format_error}"))
+    };
     let file = File::open(path).map_err(RowsError::io("open", path))?;
     let blocks = Blocks::new(file).map_err(wrong)?;
     let first = blocks.bytes(0, 64).map_err(wrong)?;
     if number(&first[28..30]) < 400 {
-        return Err(wrong(Flaw(format!("it is older than MDF 4{CONVERT}"))).into());
+        return Err(wrong(FormatError(format!("it is older than MDF 4{CONVERT_HINT}"))).into());
     }
     let is_finished = first.starts_with(b"MDF");
-    let undone = if is_finished { Undone::default() } else { Undone(number(&first[60..62])) };
+    let unfinished = if is_finished {
+        UnfinishedSteps::default()
+    } else {
+        UnfinishedSteps(number(&first[60..62]))
+    };
     let header = blocks.block(64, b"HD").map_err(wrong)?;
     let clock = Clock::of(path, &header, options, sink)?;
     sink.counts_from_start = true;
-    let mut groups = group::groups(&blocks, &header, undone).map_err(wrong)?;
+    let mut groups = group::groups(&blocks, &header, unfinished).map_err(wrong)?;
     let names = || groups.iter().flat_map(|group| &group.channels).map(|it| &*it.name);
     if let Some(missing) = options.tags.iter().find(|tag| !names().any(|name| name == *tag)) {
-        return Err(written::no_column(path, "tag", missing, names()).into());
+        return Err(common::no_column(path, "tag", missing, names()).into());
     }
     groups.iter_mut().try_for_each(|group| clock.check(path, group))?;
     if !is_finished {
@@ -67,15 +74,18 @@ pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), H
     let (stem, is_single, mut taken) = (sink.file_table(), groups.len() == 1, HashMap::new());
     for (at, mut group) in groups.into_iter().enumerate() {
         let own = if group.name.trim().is_empty() { at.to_string() } else { group.name.clone() };
-        let table =
-            if is_single { stem.clone() } else { free(&format!("{stem}_{own}"), &mut taken) };
-        sink.turn_to(TableName::new(&*table))?;
+        let table = if is_single {
+            stem.clone()
+        } else {
+            unique_name(&format!("{stem}_{own}"), &mut taken)
+        };
+        sink.select(TableName::new(&*table))?;
         let rows = rows(&mut group, &table, clock, options, sink)?;
         match group.cut {
             // The last record of a logger that was switched off.
             Some(_) if !is_finished && rows > 0 && rows + 1 >= group.count => {}
-            Some(flaw) => {
-                let reason = format!("`{table}` cannot be read from here on: {flaw}");
+            Some(format_error) => {
+                let reason = format!("`{table}` cannot be read from here on: {format_error}");
                 sink.refuse.put(rows + 1, reason, "")?;
             }
             None => {}
@@ -84,14 +94,14 @@ pub fn read(path: &Path, options: &Options, sink: &mut Sink<'_>) -> Result<(), H
     Ok(())
 }
 
-/// Takes the records of a group, and says how many could be read.
+/// Imports the records of a group, and returns how many could be read.
 fn rows(
     group: &mut Group,
     table: &str,
     clock: Clock,
     options: &Options,
     sink: &mut Sink<'_>,
-) -> Result<u64, Halt> {
+) -> Result<u64, Abort> {
     if group.count == 0 {
         return Ok(0);
     }
@@ -101,23 +111,26 @@ fn rows(
         sink.refuse.put(1, reason, "")?;
         return Ok(group.count);
     };
-    tell(group, table, time, sink);
+    report(group, table, time, sink);
     let (mut columns, mut taken) = (Vec::new(), HashMap::new());
     let own: Vec<usize> = (0..group.channels.len()).filter(|at| *at != time).collect();
     for at in &own {
         let channel = &group.channels[*at];
         let is_tag = options.tags.contains(&channel.name);
-        let name = free(&written::name(&channel.name, *at), &mut taken);
+        let name = unique_name(&common::name(&channel.name, *at), &mut taken);
         columns.push(Column { name: name.clone(), is_tag });
         if channel.conversion.is_mixed() {
-            columns.push(Column { name: free(&format!("{name}_text"), &mut taken), is_tag: false });
+            columns.push(Column {
+                name: unique_name(&format!("{name}_text"), &mut taken),
+                is_tag: false,
+            });
         }
     }
     sink.check_tags(&columns)?;
     let mut cells = Vec::new();
     for index in 0..group.count {
         cells.clear();
-        let read = group.turn_to(index).and_then(|()| {
+        let read = group.select(index).and_then(|()| {
             for at in &own {
                 let (stored, conversion) =
                     (group.stored(*at, index)?, &group.channels[*at].conversion);
@@ -144,8 +157,8 @@ fn rows(
                 let reason = format!("a record of `{table}` has no time between 1677 and 2262");
                 sink.refuse.put(index + 1, reason, "")?;
             }
-            Err(flaw) => {
-                group.cut = Some(flaw);
+            Err(format_error) => {
+                group.cut = Some(format_error);
                 return Ok(index);
             }
         }
@@ -153,8 +166,8 @@ fn rows(
     Ok(group.count)
 }
 
-/// Says what a table does not have of its group.
-fn tell(group: &Group, table: &str, time: usize, sink: &mut Sink<'_>) {
+/// Reports what a table lacks of its group.
+fn report(group: &Group, table: &str, time: usize, sink: &mut Sink<'_>) {
     let notes = &mut sink.about.notes;
     if !group.left_out.is_empty() {
         notes.push(format!("`{table}`: channels that are left out: {}", group.left_out.join(", ")));
@@ -181,7 +194,7 @@ fn time(group: &Group) -> Option<usize> {
 }
 
 /// A name that nothing else has yet: the second `speed` is `speed_2`.
-fn free(name: &str, taken: &mut HashMap<String, usize>) -> String {
+fn unique_name(name: &str, taken: &mut HashMap<String, usize>) -> String {
     let mut count = *taken.entry(name.to_owned()).and_modify(|count| *count += 1).or_insert(1);
     if count == 1 {
         return name.to_owned();
@@ -210,7 +223,7 @@ impl Clock {
         header: &Block,
         options: &Options,
         sink: &mut Sink<'_>,
-    ) -> Result<Self, Halt> {
+    ) -> Result<Self, Abort> {
         let wrong = |what: &dyn std::fmt::Display| RowsError::file(path, what.to_string());
         if !options.reading.time.is_empty() {
             return Err(
@@ -224,7 +237,7 @@ impl Clock {
             "ns" => ("ns", 1.0),
             _ => return Err(wrong(&"for an MDF file `--time-format` is s, ms, us or ns").into()),
         };
-        let read = |at, len| header.number(at, len).map_err(|flaw| wrong(&flaw));
+        let read = |at, len| header.number(at, len).map_err(|format_error| wrong(&format_error));
         let mut start = Timestamp::from_nanosecond(read(0, 8)?.into()).map_err(|it| wrong(&it))?;
         let is_local = read(12, 1)? & 1 != 0;
         let zone = match options.reading.time_zone()? {
@@ -247,38 +260,38 @@ impl Clock {
         Ok(Self { start: start.map_err(|_| wrong(&"it begins after the year 2262"))?, unit })
     }
 
-    /// Refuses times that cannot be what they say.
+    /// Rejects implausible times.
     fn check(self, path: &Path, group: &mut Group) -> Result<(), RowsError> {
         let (Some(time), Some(last)) = (time(group), group.count.checked_sub(1)) else {
             return Ok(());
         };
-        // Times that lie apart would have to be read in their order.
+        // Times in signal data would have to be read in order.
         if matches!(group.channels[time].place, channel::Place::Apart(_)) {
             return Ok(());
         }
         let mut since = |index| {
-            group.turn_to(index).and_then(|()| self.since(group, time, index)).ok().flatten()
+            group.select(index).and_then(|()| self.since(group, time, index)).ok().flatten()
         };
         let lasts =
             since(0).zip(since(last)).map_or(0.0, |(first, last)| (last - first) * self.unit);
-        if lasts <= LONGEST || self.unit != 1e9 {
+        if lasts <= MAX_DURATION_NS || self.unit != 1e9 {
             return Ok(());
         }
         let what = format!(
-            "the measurement would last {:.0} years, so its times are no seconds: say what they count with `--time-format ms`, `us` or `ns`",
-            lasts / LONGEST * 10.0
+            "the measurement would last {:.0} years, so its times are not seconds: give their unit with `--time-format ms`, `us` or `ns`",
+            lasts / MAX_DURATION_NS * 10.0
         );
         Err(RowsError::file(path, what))
     }
 
-    /// What the channel of times says in the record that was turned to.
-    fn since(self, group: &mut Group, time: usize, index: u64) -> Result<Option<f64>, Flaw> {
+    /// The value of the time channel in the loaded record.
+    fn since(self, group: &mut Group, time: usize, index: u64) -> Result<Option<f64>, FormatError> {
         let stored = group.stored(time, index)?;
         Ok(group.channels[time].conversion.apply(stored).number())
     }
 
     fn at(self, since: f64) -> Option<i64> {
-        // Whole units apart: seconds since 1970 have more digits in ns than a double keeps.
+        // Whole units separately: seconds since 1970 have more digits in ns than a double keeps.
         let whole =
             (since.trunc() as i64).checked_mul(self.unit as i64).filter(|_| since.is_finite());
         whole?.checked_add((since.fract() * self.unit).round() as i64)?.checked_add(self.start)

@@ -1,4 +1,4 @@
-//! What a recording had before an import.
+//! The samples that a recording had before an import, for deduplication.
 
 use std::collections::HashMap;
 
@@ -8,22 +8,23 @@ use tidewire_store::{Scan, Store, StoreError, StoreReader};
 
 use crate::FilesError;
 
-/// The part of a writer's GUID that tells the channel of a file: the last byte only says whether its type has a key.
+/// The part of a writer's GUID that identifies the channel of a file: the last byte only says whether its type has a
+/// key.
 type Writer = [u8; 15];
 
 /// The samples of each writer, by topic.
-pub struct Known {
+pub struct ExistingSamples {
     reader: StoreReader,
-    topics: HashMap<String, HashMap<Writer, Numbers>>,
+    topics: HashMap<String, HashMap<Writer, SequenceRuns>>,
 }
 
-impl Known {
+impl ExistingSamples {
     pub fn new(store: &Store) -> Result<Self, FilesError> {
         Ok(Self { reader: StoreReader::open(store.dir())?, topics: HashMap::new() })
     }
 
-    /// What there is of a writer. Reads a topic when it is asked for first.
-    pub fn of(&mut self, topic: &str, writer: Guid) -> Result<Numbers, FilesError> {
+    /// The sequence numbers of a writer. A topic is read on first use.
+    pub fn of(&mut self, topic: &str, writer: Guid) -> Result<SequenceRuns, FilesError> {
         if !self.topics.contains_key(topic) {
             let read = self.read(topic)?;
             self.topics.insert(topic.to_owned(), read);
@@ -32,21 +33,21 @@ impl Known {
         Ok(writers.and_then(|writers| writers.remove(&channel(writer))).unwrap_or_default())
     }
 
-    /// From now on the first samples of a writer are known, up to this one: a bag may have a file twice.
+    /// Marks a writer's samples up to `last` as present: a bag may contain a file twice.
     pub fn add(&mut self, topic: &str, writer: Guid, last: u64) {
         if let Some(writers) = self.topics.get_mut(topic) {
-            writers.insert(channel(writer), Numbers { runs: vec![(1, last)], next: 0 });
+            writers.insert(channel(writer), SequenceRuns { runs: vec![(1, last)], next: 0 });
         }
     }
 
-    fn read(&self, topic: &str) -> Result<HashMap<Writer, Numbers>, FilesError> {
-        let mut writers: HashMap<Writer, Numbers> = HashMap::new();
+    fn read(&self, topic: &str) -> Result<HashMap<Writer, SequenceRuns>, FilesError> {
+        let mut writers: HashMap<Writer, SequenceRuns> = HashMap::new();
         if !self.reader.topics().iter().any(|it| it.meta.name == topic && it.samples > 0) {
             return Ok(writers);
         }
         for chunk in self.reader.scan(&Scan::topic(topic))? {
             let samples = match chunk.and_then(|chunk| chunk.writers()) {
-                // What is damaged comes again.
+                // Damaged samples are imported again.
                 Err(StoreError::Damaged { .. }) => continue,
                 samples => samples?,
             };
@@ -54,20 +55,20 @@ impl Known {
                 writers.entry(channel(writer)).or_default().add(number);
             }
         }
-        writers.values_mut().for_each(Numbers::settle);
+        writers.values_mut().for_each(SequenceRuns::settle);
         Ok(writers)
     }
 }
 
-/// Numbers of samples: the first and the last of those without a gap.
+/// Sequence numbers as inclusive runs without gaps.
 #[derive(Debug, Default)]
-pub struct Numbers {
+pub struct SequenceRuns {
     runs: Vec<(u64, u64)>,
-    /// The first run that is not behind what was asked for.
+    /// The first run that does not end before the last number looked up.
     next: usize,
 }
 
-impl Numbers {
+impl SequenceRuns {
     fn add(&mut self, number: u64) {
         match self.runs.last_mut() {
             Some((_, last)) if last.checked_add(1) == Some(number) => *last = number,
@@ -91,7 +92,7 @@ impl Numbers {
         self.runs = joined;
     }
 
-    /// Whether a number is among them; they are asked for in order.
+    /// Whether it contains a number. Numbers must be looked up in ascending order.
     pub fn has(&mut self, number: u64) -> bool {
         while self.runs.get(self.next).is_some_and(|(_, last)| *last < number) {
             self.next += 1;
@@ -105,7 +106,7 @@ fn channel(writer: Guid) -> Writer {
     own
 }
 
-/// What stands for a file in the GUIDs of its writers.
+/// Truncates a file's hash for the GUIDs of its writers.
 pub fn short(sum: Sha256) -> [u8; 12] {
     let mut own = [0; 12];
     own.copy_from_slice(&sum.finalize()[..12]);
@@ -118,7 +119,7 @@ mod tests {
 
     #[test]
     fn what_is_missing_in_between_is_not_known() {
-        let mut numbers = Numbers::default();
+        let mut numbers = SequenceRuns::default();
         [5, 6, 1, 2, 3, 9, 8, 6].into_iter().for_each(|number| numbers.add(number));
         numbers.settle();
         let known: Vec<u64> = (1..12).filter(|number| numbers.has(*number)).collect();

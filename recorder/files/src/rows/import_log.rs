@@ -1,4 +1,4 @@
-//! How the files were read whose rows a recording has: read in another way, they would give other rows.
+//! The log of imported files and how their times were read: read differently, a file would give other rows.
 
 use std::collections::HashMap;
 use std::fs::{self, File, OpenOptions};
@@ -11,46 +11,46 @@ use tidewire_store::TableName;
 
 use super::RowsError;
 
-/// Name of the list inside a recording.
-const LIST: &str = "imports.jsonl";
+/// Inside a recording.
+const LOG_FILE: &str = "imports.jsonl";
 
-/// Bytes that a file is known by. It may have grown since.
-const HEAD: u64 = 64 << 10;
+/// A file is identified by its beginning, since it may grow.
+const HASHED_BYTES: u64 = 64 << 10;
 
-/// A file with rows of a table, as a line of the list.
+/// One line of the log: a file with rows of a table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// How many of its first bytes are known, and their SHA-256.
+    /// How many of its first bytes are hashed, and their SHA-256.
     bytes: u64,
     sum: String,
     table: String,
-    /// How its times were read, as people were told.
+    /// How its times were read, as reported to the user.
     pub how: String,
-    /// The time that its first row got by that, in ns since 1970.
+    /// The resulting time of its first row, in ns since the Unix epoch.
     pub first: i64,
 }
 
-/// What a recording knows of a file that comes.
+/// The log's entries for the file that is being imported.
 #[derive(Debug)]
-pub struct Earlier {
+pub struct ImportLog {
     list: PathBuf,
     bytes: u64,
     sum: String,
     known: HashMap<String, Entry>,
 }
 
-impl Earlier {
+impl ImportLog {
     pub fn open(recording: &Path, file: &Path) -> Result<Self, RowsError> {
         let mut head = Vec::new();
         let start = File::open(file).map_err(RowsError::io("open", file))?;
-        start.take(HEAD).read_to_end(&mut head).map_err(RowsError::io("read", file))?;
-        let list = recording.join(LIST);
+        start.take(HASHED_BYTES).read_to_end(&mut head).map_err(RowsError::io("read", file))?;
+        let list = recording.join(LOG_FILE);
         let text = match fs::read_to_string(&list) {
             Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
             text => text.map_err(RowsError::io("read", &list))?,
         };
         let (mut sums, mut known) = (HashMap::new(), HashMap::new());
-        // A line that was cut off says nothing.
+        // A torn line is ignored.
         for entry in text.lines().filter_map(|line| serde_json::from_str::<Entry>(line).ok()) {
             let start = usize::try_from(entry.bytes).ok().and_then(|bytes| head.get(..bytes));
             let Some(start) = start.filter(|start| !start.is_empty()) else { continue };
@@ -61,12 +61,12 @@ impl Earlier {
         Ok(Self { list, bytes: head.len() as u64, sum: sum(&head), known })
     }
 
-    /// How the file was read when rows of it came into a table.
+    /// How the file was read when it was imported into a table.
     pub fn find(&self, table: &TableName) -> Option<Entry> {
         self.known.get(&table.to_string()).cloned()
     }
 
-    /// Notes how it was read now.
+    /// Records how it was read now.
     pub fn add(&mut self, table: &TableName, how: &str, first: i64) -> Result<(), RowsError> {
         let (bytes, sum, table) = (self.bytes, self.sum.clone(), table.to_string());
         let entry = Entry { bytes, sum, table, how: how.to_owned(), first };
@@ -76,7 +76,7 @@ impl Earlier {
         let line = serde_json::to_string(&entry)
             .map_err(|error| RowsError::io("write", &self.list)(error.into()))?;
         let list = OpenOptions::new().create(true).append(true).open(&self.list);
-        // Behind a line that was cut off begins another one.
+        // A new line first, in case the previous one was torn.
         let written = list.and_then(|mut list| list.write_all(format!("\n{line}\n").as_bytes()));
         written.map_err(RowsError::io("write", &self.list))?;
         self.known.insert(entry.table.clone(), entry);

@@ -1,11 +1,11 @@
-//! What readers of all kinds of files do alike.
+//! Helpers shared by the readers of all formats.
 
 use std::path::Path;
 
 use super::RowsError;
 use super::sink::Column;
 
-/// What a table calls a column: each row has a time of its own.
+/// A valid column name: `time` is reserved for the timestamp.
 pub fn name(name: &str, at: usize) -> String {
     match name.replace('\0', "") {
         name if name.trim().is_empty() => format!("column {}", at + 1),
@@ -14,7 +14,7 @@ pub fn name(name: &str, at: usize) -> String {
     }
 }
 
-/// Which columns became tags, for people.
+/// Describes which columns became tags.
 pub fn tags(columns: &[Column]) -> (&'static str, String) {
     let tags =
         columns.iter().filter(|column| column.is_tag).map(|column| format!("`{}`", column.name));
@@ -22,7 +22,7 @@ pub fn tags(columns: &[Column]) -> (&'static str, String) {
     ("tags", if tags.is_empty() { "none".to_owned() } else { tags })
 }
 
-/// An option names a column that is not there.
+/// The error for an option that names a missing column.
 pub fn no_column<'n>(
     path: &Path,
     option: &str,

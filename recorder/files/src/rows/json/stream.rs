@@ -1,4 +1,4 @@
-//! One value after the other: from lines, or from a list of all.
+//! Streams JSON values: from lines, or from one array.
 
 use std::fmt;
 use std::fs::File;
@@ -9,17 +9,16 @@ use serde::de::{Deserializer, Error, SeqAccess, Visitor};
 use serde_json::Value as Json;
 use tidewire_text::{Stream, unpack};
 
-use crate::rows::error::Halt;
+use crate::rows::error::Abort;
 use crate::rows::{Options, RowsError};
 
-/// Bytes that a line may have.
-const LONGEST: u64 = 64 << 20;
+const MAX_LINE_BYTES: u64 = 64 << 20;
 
-/// Receives the number of a line or of a member of the list, its text, and what it says. Returns whether more is wanted.
-pub type Take<'a> = dyn FnMut(u64, &str, Result<Json, String>) -> Result<bool, Halt> + 'a;
+/// Receives the number of a line or an array element, its text, and its parse result. Returns whether to continue.
+pub type Visit<'a> = dyn FnMut(u64, &str, Result<Json, String>) -> Result<bool, Abort> + 'a;
 
-/// Reads each value of a file, until `take` wants no more.
-pub fn each(path: &Path, options: &Options, take: &mut Take<'_>) -> Result<(), Halt> {
+/// Reads each value of a file, until `take` returns false.
+pub fn each(path: &Path, options: &Options, take: &mut Visit<'_>) -> Result<(), Abort> {
     let unreadable = |error: std::io::Error| RowsError::file(path, error.to_string());
     let file = File::open(path).and_then(unpack).map_err(RowsError::io("open", path))?;
     let encoding = &options.reading.encoding;
@@ -40,13 +39,13 @@ pub fn each(path: &Path, options: &Options, take: &mut Take<'_>) -> Result<(), H
     }
 }
 
-fn lines(path: &Path, mut lines: impl BufRead, take: &mut Take<'_>) -> Result<(), Halt> {
+fn lines(path: &Path, mut lines: impl BufRead, take: &mut Visit<'_>) -> Result<(), Abort> {
     for line in 1.. {
         let mut text = Vec::new();
-        let read = lines.by_ref().take(LONGEST).read_until(b'\n', &mut text);
+        let read = lines.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut text);
         match read.map_err(|error| RowsError::file(path, error.to_string()))? as u64 {
             0 => break,
-            LONGEST => {
+            MAX_LINE_BYTES => {
                 let what = format!(
                     "line {line} has 64 MiB or more: give each object a line of its own, as `jq -c '.[]'` does"
                 );
@@ -60,7 +59,7 @@ fn lines(path: &Path, mut lines: impl BufRead, take: &mut Take<'_>) -> Result<()
             continue;
         }
         let read = serde_json::from_str(text).map_err(|error| {
-            // There is one line, and its number stands elsewhere.
+            // The parser saw only one line, whose real number is reported separately.
             error.to_string().replace("at line 1 column", "at column")
         });
         if !take(line, text, read)? {
@@ -70,21 +69,21 @@ fn lines(path: &Path, mut lines: impl BufRead, take: &mut Take<'_>) -> Result<()
     Ok(())
 }
 
-/// Hands over the members of a list as they are read.
+/// Visits the elements of an array as they are read.
 struct Members<'a, 't> {
-    take: &'a mut Take<'t>,
+    take: &'a mut Visit<'t>,
     count: u64,
-    /// Why no more is read.
-    end: Option<Result<(), Halt>>,
+    /// Why reading has stopped.
+    end: Option<Result<(), Abort>>,
 }
 
-fn members(text: impl Read, take: &mut Take<'_>) -> Result<(), Halt> {
+fn members(text: impl Read, take: &mut Visit<'_>) -> Result<(), Abort> {
     let mut members = Members { take, count: 0, end: None };
     let read = serde_json::Deserializer::from_reader(text).deserialize_seq(&mut members);
     match (members.end, read) {
         (Some(end), _) => end,
         (None, Ok(())) => Ok(()),
-        // What stands before that is there.
+        // The earlier elements are imported.
         (None, Err(error)) => {
             let why = format!("the list cannot be read from here on: {error}");
             (members.take)(members.count + 1, "", Err(why)).map(|_| ())

@@ -1,4 +1,4 @@
-//! What a recording makes of the messages of a channel: payloads, and the type that describes them.
+//! Converts the messages of a channel to payloads, and finds the type that describes them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,57 +9,59 @@ use tidewire_idl::{
     TypeHandle, TypeRef, TypeRegistry,
 };
 
-use super::intake::About;
+use super::importer::ChannelInfo;
 use super::protobuf::Translator;
 use super::{ZSTD, json, schema};
 
-/// The largest message that a recording takes.
-const MAX: usize = 256 << 20;
+/// The limit of a recording.
+const MAX_MESSAGE_BYTES: usize = 256 << 20;
 
 /// Bytes that a writer may add to a message.
-const PADDING: usize = 8;
+const MAX_PADDING_BYTES: usize = 8;
 
-const UNREAD: &str = "its schema does not fit its messages";
+const SCHEMA_MISMATCH: &str = "its schema does not fit its messages";
 
 /// How messages become payloads.
-pub enum Form {
-    /// They are.
+pub enum Conversion {
+    /// They are CDR already.
     Cdr,
-    /// They come as the one member of a struct.
+    /// They are wrapped as the only member of a struct.
     Bytes,
     Protobuf(Box<Translator>),
     Json(Box<json::Reader>),
 }
 
-/// What is known of a channel's messages.
-pub struct Found {
-    pub form: Form,
-    /// What the recording calls their type.
+/// The type of a channel's messages, and their conversion.
+pub struct ChannelType {
+    pub conversion: Conversion,
+    /// The type name in the recording.
     pub type_name: String,
     pub ty: Option<TypeHandle>,
     /// Why their fields are not known, if so.
     pub opaque: Option<String>,
-    /// Fields that the type cannot have.
+    /// Fields that the type cannot represent.
     pub lacks: Vec<String>,
 }
 
-impl Form {
-    /// Finds it by what the file says, else in `types` if the `first` message is one of that type.
+impl Conversion {
+    /// Finds the type from the file's schema, or else in `types` if the `first` message decodes as that type.
     pub fn find(
-        about: &About<'_>,
+        about: &ChannelInfo<'_>,
         type_name: String,
         types: &TypeRegistry,
         first: &Bytes,
-    ) -> Found {
+    ) -> ChannelType {
         if about.encoding.eq_ignore_ascii_case("cdr") {
             let found = match about.schema.filter(|schema| !schema.data.is_empty()) {
-                Some(schema) => schema::find(schema, &type_name).and_then(|ty| believed(ty, first)),
+                Some(schema) => {
+                    schema::find(schema, &type_name).and_then(|ty| check_coverage(ty, first))
+                }
                 None => Err("the file does not define its type".to_owned()),
             };
             let mut lacks = Vec::new();
             let found = found.or_else(|why| {
                 let ty = known(types, &type_name, first);
-                if ty.is_some() && why.starts_with(UNREAD) {
+                if ty.is_some() && why.starts_with(SCHEMA_MISMATCH) {
                     lacks.push(format!("{why}; the known type of that name is used"));
                 }
                 ty.ok_or(why)
@@ -68,7 +70,7 @@ impl Form {
                 Ok(ty) => (Some(ty), None),
                 Err(why) => (None, Some(why)),
             };
-            return Found { form: Self::Cdr, type_name, ty, opaque, lacks };
+            return ChannelType { conversion: Self::Cdr, type_name, ty, opaque, lacks };
         }
         let made = match (about.encoding, about.schema) {
             ("protobuf", Some(schema)) if schema.encoding == "protobuf" => Translator::new(schema)
@@ -82,9 +84,9 @@ impl Form {
             _ => Ok(None),
         };
         let why = match made {
-            Ok(Some((ty, form, lacks))) => {
-                return Found {
-                    form,
+            Ok(Some((ty, conversion, lacks))) => {
+                return ChannelType {
+                    conversion,
                     type_name: ty.name.clone(),
                     ty: Some(ty),
                     opaque: None,
@@ -101,7 +103,7 @@ impl Form {
         let opaque = Some(format!("{opaque}: `data` has their bytes"));
         let ty = bytes_type(if type_name.is_empty() { about.encoding } else { &type_name });
         let type_name = ty.name.clone();
-        Found { form: Self::Bytes, type_name, ty: Some(ty), opaque, lacks: Vec::new() }
+        ChannelType { conversion: Self::Bytes, type_name, ty: Some(ty), opaque, lacks: Vec::new() }
     }
 
     /// The payload of a message, or why there is none.
@@ -119,26 +121,29 @@ impl Form {
     }
 }
 
-/// A message as its writer wrote it. ROS 2 compresses single messages, which no payload looks like: those begin with 0.
+/// Decompresses a message if necessary. ROS 2 can compress single messages, which no payload looks like: those begin
+/// with 0.
 fn plain(data: Bytes) -> Result<Bytes, String> {
     if !data.starts_with(&ZSTD) {
         return Ok(data);
     }
-    let plain = zstd::bulk::Decompressor::upper_bound(&data).filter(|size| *size <= MAX);
+    let plain =
+        zstd::bulk::Decompressor::upper_bound(&data).filter(|size| *size <= MAX_MESSAGE_BYTES);
     let plain = plain.ok_or_else(|| "it has more than 256 MiB".to_owned())?;
     let plain = zstd::bulk::decompress(&data, plain);
     plain.map(Into::into).map_err(|error| format!("it cannot be decompressed: {error}"))
 }
 
-/// A type that we know by its name, if a message fits it: there may be others of that name.
+/// The known type of this name, if a message decodes as it: other types may have the same name.
 fn known(types: &TypeRegistry, type_name: &str, first: &Bytes) -> Option<TypeHandle> {
     let ty = types.get(type_name)?;
     Codec::new(&ty).ok()?.decode(&plain(first.clone()).ok()?).ok()?;
-    believed(ty, first).ok()
+    check_coverage(ty, first).ok()
 }
 
-/// A definition that leaves most of a message unread is of another type. A mutable one may skip members.
-fn believed(ty: TypeHandle, first: &Bytes) -> Result<TypeHandle, String> {
+/// Rejects a definition that leaves most of a message unread, since it is of another type. A mutable type may skip
+/// members.
+fn check_coverage(ty: TypeHandle, first: &Bytes) -> Result<TypeHandle, String> {
     let is_positional = |it: &Definition| {
         !matches!(it, Definition::Struct { extensibility: Extensibility::Mutable, .. })
     };
@@ -153,14 +158,16 @@ fn believed(ty: TypeHandle, first: &Bytes) -> Result<TypeHandle, String> {
         (payload.get(1)? < &2).then(|| (read.saturating_sub(4), payload.len() - 4))
     };
     match lengths() {
-        Some((read, all)) if all > 2 * read + PADDING && ty.types.values().all(is_positional) => {
-            Err(format!("{UNREAD}: it explains {read} of {all} bytes"))
+        Some((read, all))
+            if all > 2 * read + MAX_PADDING_BYTES && ty.types.values().all(is_positional) =>
+        {
+            Err(format!("{SCHEMA_MISMATCH}: it explains {read} of {all} bytes"))
         }
         _ => Ok(ty),
     }
 }
 
-/// A struct that has bytes alone.
+/// A struct with only a byte sequence.
 fn bytes_type(name: &str) -> TypeHandle {
     let element = Box::new(TypeRef::Primitive(Primitive::U8));
     let data = Member::new(0, "data", TypeRef::Sequence { element, bound: None });
@@ -169,7 +176,7 @@ fn bytes_type(name: &str) -> TypeHandle {
     Arc::new(TypeDescriptor { name, types, inexact: BTreeSet::new() })
 }
 
-/// A name that types can have: `foxglove.Grid` is `foxglove::Grid`.
+/// Converts a name to an IDL type name: `foxglove.Grid` is `foxglove::Grid`.
 pub fn scoped(name: &str) -> String {
     let plain = |char: char| if char.is_ascii_alphanumeric() { char } else { '_' };
     let parts = name.split(['.', '/', ':']).filter(|part| !part.is_empty());

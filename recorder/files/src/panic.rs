@@ -1,22 +1,22 @@
-//! Libraries that panic where a file is damaged.
+//! Guards against libraries that panic on damaged files.
 
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind, set_hook, take_hook};
 use std::sync::Once;
 
 thread_local! {
-    /// Whether a panic is expected here, and nobody need hear of it.
+    /// Whether a panic on this thread is expected, and must not be printed.
     static IS_EXPECTED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Does what may panic where a file is damaged; `None` if it did. Nothing is printed then.
+/// Runs a function that may panic on a damaged file; `None` if it did. The panic is not printed.
 ///
 /// ```
 /// let bytes = vec![1, 2];
 /// assert_eq!(tidewire_files::unharmed(|| bytes[1]), Some(2));
 /// assert_eq!(tidewire_files::unharmed(|| bytes[2]), None);
 /// ```
-pub fn unharmed<T>(read: impl FnOnce() -> T) -> Option<T> {
+pub fn catch_panic<T>(read: impl FnOnce() -> T) -> Option<T> {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let others = take_hook();

@@ -1,4 +1,4 @@
-//! Where messages go: the same for all files that have some.
+//! Writes imported messages to the store, for all file formats.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -11,33 +11,33 @@ use tidewire_qos::{Durability, History, names, ros};
 use tidewire_store::{Load, Store, TopicId, TopicMeta};
 
 use super::bag;
+use super::conversion::Conversion;
+use super::existing::{ExistingSamples, SequenceRuns};
 use super::export::{HASH, POINT, TOPIC, TYPE};
-use super::form::Form;
-use super::known::{Known, Numbers};
 use super::schema::Schema;
 use crate::{FilesError, Import, Imported, LeftOut, TopicCount};
 
 const TRANSFORMS: &str = "tf2_msgs::msg::dds_::TFMessage_";
 
-/// Messages between two words of progress.
-const TELL: u64 = 10_000;
+/// In messages.
+const PROGRESS_INTERVAL: u64 = 10_000;
 
-/// An import under way.
-pub struct Intake<'a> {
+/// An import in progress.
+pub struct Importer<'a> {
     store: &'a Store,
     load: Load<'a>,
-    known: Known,
+    known: ExistingSamples,
     types: TypeRegistry,
-    /// Of messages that say none.
+    /// The default collection point.
     point: Arc<str>,
-    told: &'a mut dyn FnMut(u64),
+    progress: &'a mut dyn FnMut(u64),
     read: u64,
     topics: BTreeMap<String, TopicCount>,
     all: Imported,
 }
 
-/// What a file says of a channel: all messages of one topic, from one writer.
-pub struct About<'a> {
+/// A channel as the file describes it: all messages of one topic, from one writer.
+pub struct ChannelInfo<'a> {
     pub topic: &'a str,
     pub type_name: &'a str,
     /// How its messages are written.
@@ -50,7 +50,7 @@ pub struct About<'a> {
 
 /// The messages of one file.
 pub struct Messages<'i, 'a> {
-    intake: &'i mut Intake<'a>,
+    importer: &'i mut Importer<'a>,
     file: String,
     own: [u8; 12],
     /// Messages of all channels so far.
@@ -58,31 +58,31 @@ pub struct Messages<'i, 'a> {
     channels: Vec<Option<Channel>>,
 }
 
-/// Where the messages of a channel go.
+/// The destination of a channel's messages.
 struct Channel {
     id: TopicId,
-    form: Form,
+    conversion: Conversion,
     key: Option<KeyReader>,
     writer: Guid,
     point: Arc<str>,
-    /// Those that are in the recording.
-    known: Numbers,
+    /// The sequence numbers that are already in the recording.
+    known: SequenceRuns,
     /// The sequence number of its last message.
     read: u64,
-    /// Those that could not be taken, by reason.
+    /// Rejected messages, counted by reason.
     refused: BTreeMap<String, u64>,
     count: TopicCount,
 }
 
-impl<'a> Intake<'a> {
-    /// Begins with a file, or with the folder of a bag.
+impl<'a> Importer<'a> {
+    /// Begins the import of a file, or of the folder of a bag.
     pub fn new(
         path: &Path,
         store: &'a Store,
         how: &Import,
-        told: &'a mut dyn FnMut(u64),
+        progress: &'a mut dyn FnMut(u64),
     ) -> Result<Self, FilesError> {
-        let known = Known::new(store)?;
+        let known = ExistingSamples::new(store)?;
         let types = how.types.clone().unwrap_or_else(tidewire_types::registry);
         // `.` has a name as well.
         let name = match path.file_name() {
@@ -92,7 +92,7 @@ impl<'a> Intake<'a> {
         let stem = name.split('.').next().unwrap_or_default();
         let point = how.point.as_deref().unwrap_or(stem).into();
         let (topics, all, load) = (BTreeMap::new(), Imported::default(), store.load()?);
-        Ok(Self { store, load, known, types, point, told, read: 0, topics, all })
+        Ok(Self { store, load, known, types, point, progress, read: 0, topics, all })
     }
 
     /// The folder of the recording.
@@ -100,13 +100,13 @@ impl<'a> Intake<'a> {
         self.store.dir()
     }
 
-    /// Begins a file; `own` tells it from all others.
+    /// Begins a file; `own` is its identity.
     pub fn file(&mut self, own: [u8; 12], path: &Path) -> Messages<'_, 'a> {
         let file = path.display().to_string();
-        Messages { intake: self, file, own, read: 0, channels: Vec::new() }
+        Messages { importer: self, file, own, read: 0, channels: Vec::new() }
     }
 
-    /// A file cannot be read.
+    /// Reports a file that cannot be read.
     pub fn lacks(&mut self, error: &FilesError) {
         let (mut why, mut cause) = (error.to_string(), error.source());
         while let Some(known) = cause {
@@ -116,10 +116,10 @@ impl<'a> Intake<'a> {
         self.all.left_out.push(LeftOut { topic: String::new(), messages: 0, why });
     }
 
-    /// What came of all files, once it is on disk.
+    /// Syncs the recording, and returns the result for all files.
     pub fn end(mut self) -> Result<Imported, FilesError> {
         self.load.finish()?;
-        (self.told)(self.read);
+        (self.progress)(self.read);
         self.all.topics = self.topics.into_values().collect();
         self.all.left_out.sort_by(|one, other| one.topic.cmp(&other.topic));
         Ok(self.all)
@@ -127,23 +127,23 @@ impl<'a> Intake<'a> {
 }
 
 impl<'a> Messages<'_, 'a> {
-    /// Where messages go.
+    /// The store's bulk loader.
     pub fn load(&mut self) -> &mut Load<'a> {
-        &mut self.intake.load
+        &mut self.importer.load
     }
 
-    /// Takes the next message of a channel: when it was written and received, if that is a time we can hold, and its bytes. `about` is
-    /// asked at the channel's first message.
+    /// Adds the next message of a channel: its publish and log times, if they are representable, and its bytes. `about`
+    /// is called for the channel's first message.
     pub fn take<'c>(
         &mut self,
         number: u16,
         times: Option<(i64, i64)>,
         data: Bytes,
-        about: impl FnOnce() -> About<'c>,
+        about: impl FnOnce() -> ChannelInfo<'c>,
     ) -> Result<(), FilesError> {
-        self.intake.read += 1;
-        if self.intake.read.is_multiple_of(TELL) {
-            (self.intake.told)(self.intake.read);
+        self.importer.read += 1;
+        if self.importer.read.is_multiple_of(PROGRESS_INTERVAL) {
+            (self.importer.progress)(self.importer.read);
         }
         let at = usize::from(number);
         if self.channels.len() <= at {
@@ -151,17 +151,17 @@ impl<'a> Messages<'_, 'a> {
         }
         let channel = match &mut self.channels[at] {
             Some(channel) => channel,
-            free => free.insert(self.intake.channel(number, self.own, &about(), &data)?),
+            free => free.insert(self.importer.channel(number, self.own, &about(), &data)?),
         };
         self.read += 1;
         channel.read = if channel.writer.is_imported() { self.read } else { channel.read + 1 };
         if channel.known.has(channel.read) {
             channel.count.messages += 1;
-            self.intake.all.known += 1;
+            self.importer.all.known += 1;
             return Ok(());
         }
         let payload = match times {
-            Some(_) => channel.form.payload(data),
+            Some(_) => channel.conversion.payload(data),
             None => Err("its time is after the year 2262".to_owned()),
         };
         let (payload, (published, logged)) = match payload {
@@ -174,7 +174,7 @@ impl<'a> Messages<'_, 'a> {
         let key = channel.key.as_ref();
         let point = key.and_then(|key| key.point(&payload).ok().flatten());
         let info = SampleInfo {
-            // Some writers know only when they took it.
+            // Some writers know only the log time.
             source_time: if published == 0 { logged } else { published },
             reception_time: logged,
             writer: channel.writer,
@@ -183,45 +183,45 @@ impl<'a> Messages<'_, 'a> {
             state: InstanceState::Alive,
             point: point.map_or_else(|| channel.point.clone(), Into::into),
         };
-        self.intake.load.append(channel.id, Sample { info, payload })?;
-        self.intake.all.messages += 1;
+        self.importer.load.append(channel.id, Sample { info, payload })?;
+        self.importer.all.messages += 1;
         channel.count.messages += 1;
         Ok(())
     }
 
-    /// Nothing behind this can be read.
+    /// Reports that the rest of the file cannot be read.
     pub fn ends_early(&mut self, error: &dyn std::fmt::Display) {
         self.lacks(format!("it cannot be read from here on: {error}"));
     }
 
-    /// Something of the file is not in the recording, or not as it was.
+    /// Reports something of the file that is missing from the recording, or altered.
     pub fn lacks(&mut self, what: String) {
         let why = format!("{}: {what}", self.file);
-        self.intake.all.left_out.push(LeftOut { topic: String::new(), messages: 0, why });
+        self.importer.all.left_out.push(LeftOut { topic: String::new(), messages: 0, why });
     }
 
-    /// Counts what came.
+    /// Adds the file's counts to the result.
     pub fn end(self) {
         for Channel { count, refused, writer, read, .. } in self.channels.into_iter().flatten() {
-            self.intake.known.add(&count.name, writer, read);
+            self.importer.known.add(&count.name, writer, read);
             let left = refused.into_iter();
             let left = left.map(|(why, messages)| (count.name.clone(), messages, why));
             let left = left.map(|(topic, messages, why)| LeftOut { topic, messages, why });
-            self.intake.all.left_out.extend(left);
-            let all = self.intake.topics.entry(count.name.clone());
+            self.importer.all.left_out.extend(left);
+            let all = self.importer.topics.entry(count.name.clone());
             let all = all.or_insert_with(|| TopicCount { messages: 0, ..count.clone() });
             all.messages += count.messages;
         }
     }
 }
 
-impl Intake<'_> {
-    /// Finds the place of a channel by what the file says of it, and by its first message.
+impl Importer<'_> {
+    /// Registers a channel from its description and its first message.
     fn channel(
         &mut self,
         number: u16,
         own: [u8; 12],
-        about: &About<'_>,
+        about: &ChannelInfo<'_>,
         first: &Bytes,
     ) -> Result<Channel, FilesError> {
         let said = |name: &str| about.metadata.and_then(|metadata| metadata.get(name));
@@ -232,7 +232,7 @@ impl Intake<'_> {
                 None => (about.topic.to_owned(), about.type_name.to_owned()),
             },
         };
-        let found = Form::find(about, type_name, &self.types, first);
+        let found = Conversion::find(about, type_name, &self.types, first);
         let type_name = found.type_name;
         let key = found.ty.as_ref().and_then(|ty| KeyReader::new(ty));
         for why in found.lacks {
@@ -271,7 +271,7 @@ impl Intake<'_> {
         }
         Ok(Channel {
             id: self.store.register_topic(&meta)?,
-            form: found.form,
+            conversion: found.conversion,
             key,
             writer,
             known,

@@ -1,4 +1,4 @@
-//! Values that a file would put in the place of others.
+//! Detects values that an import would overwrite.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::{ControlFlow, RangeInclusive};
@@ -7,15 +7,16 @@ use tidewire_store::{Kind, Piece, Rows, TableView, Value, Want};
 
 /// Rows of a file that a recording has with other values.
 #[derive(Debug, Default)]
-pub struct Clash {
+pub struct Conflicts {
     /// How many.
     pub rows: u64,
-    /// What is different in the first one.
+    /// The difference in the first one.
     pub first: Option<String>,
 }
 
-impl Clash {
-    /// Looks for some rows in what a recording had of their table, and says how many were there, and how many of these with all their values.
+impl Conflicts {
+    /// Looks up rows in the table's earlier contents. Returns how many existed, and how many of these with all their
+    /// values.
     pub fn look(
         &mut self,
         rows: &Rows,
@@ -30,7 +31,7 @@ impl Clash {
         if series.is_empty() {
             return (0, 0);
         }
-        // Of rows that share both the last one counts.
+        // Of rows with equal series and time, the last one wins.
         let places: HashMap<(u32, i64), usize> =
             rows.places().enumerate().map(|(row, place)| (place, row)).collect();
         let fields = before.fields();
@@ -76,7 +77,7 @@ impl Clash {
     }
 }
 
-/// Whether two values are the same. A field may have become one of floating point numbers.
+/// Whether two values are equal. A field may have been converted to floats.
 fn is_same(one: &Value<'_>, other: &Value<'_>) -> bool {
     let number = |value: &Value<'_>| match value {
         Value::Float(number) => Some(*number),
