@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
 use tidewire_points::{Heads, Lines, Target};
-use tidewire_rules::{Keeper, Rules};
+use tidewire_rules::{RuleEngine, Rules};
 use tidewire_store::{Store, StoreOptions};
 
 const BATCH: usize = 5000;
@@ -55,7 +55,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         let store = Store::open(dir.path(), StoreOptions::default())?;
         let keeper = rules.map(|text| Rules::parse("rules.yaml", text, dir.path())).transpose()?;
         if let Some(rules) = &keeper {
-            store.guard(Arc::new(Keeper::new(rules)));
+            store.guard(Arc::new(RuleEngine::new(rules)));
         }
         let (heads, mut reading, mut writing) = (Heads::default(), Duration::ZERO, Duration::ZERO);
         for text in texts.iter().cycle().take(BATCHES) {

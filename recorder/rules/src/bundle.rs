@@ -1,4 +1,4 @@
-//! A file of rules together with the files that it names, so that another machine can run the same rules.
+//! A rules file together with the files that it references, so that another host can run the same rules.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 
 use crate::{Rules, RulesError};
 
-/// Where the files are that rules name.
+/// Resolves the files that rules reference.
 pub(crate) enum Folder<'a> {
-    /// Relative to a folder. It remembers the names.
+    /// Relative to a folder. Collects the names that were resolved.
     Beside(&'a Path, RefCell<BTreeSet<String>>),
     /// Unpacked from a bundle.
     Unpacked(BTreeMap<&'a str, PathBuf>),
@@ -32,11 +32,12 @@ impl<'a> Folder<'a> {
     }
 }
 
-/// The contents of a file of rules under the empty name, and of its scripts and lookup tables under the names that it gives them.
+/// The contents of a rules file under the empty name, and of its scripts and lookup tables under the names that it uses
+/// for them.
 pub type Bundle = BTreeMap<String, Vec<u8>>;
 
 impl Rules {
-    /// Reads and checks a file of rules, and returns all that it consists of.
+    /// Reads and validates a rules file, and returns it with the files that it references.
     ///
     /// # Errors
     /// As [`Rules::load`].

@@ -1,10 +1,10 @@
-//! Why a file gives no rules.
+//! Errors in loading rules.
 
 use std::path::PathBuf;
 
 use tidewire_yaml::Problem;
 
-/// What [`crate::Rules::load`] and [`crate::Rules::parse`] refuse.
+/// The error of [`crate::Rules::load`] and [`crate::Rules::parse`].
 #[derive(Debug, thiserror::Error)]
 pub enum RulesError {
     /// The file cannot be read.
@@ -12,13 +12,13 @@ pub enum RulesError {
     Read {
         /// As given.
         path: PathBuf,
-        /// What the system says.
+        /// The underlying error.
         source: std::io::Error,
     },
     /// Every problem found in the file.
     #[error("{}", problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n\n"))]
     Invalid {
-        /// Each with its place and what to do.
+        /// Each with its position and a remedy.
         problems: Vec<Problem>,
     },
 }

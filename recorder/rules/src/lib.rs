@@ -1,22 +1,25 @@
-//! Rules that rows are checked and put right by before they are recorded.
+//! Ingest rules: validate and transform rows before they are recorded.
 //!
-//! A YAML file says what to do with the rows of which tables ([`Rules`]); a [`Keeper`] does it, column by column, as
-//! the [`Gate`](tidewire_store::Gate) of a store. What fails goes to the table [`QUARANTINE`], with the reason. This crate
-//! knows no bus and no server. `rule` has a file for each kind of rule; `docs/rules.md` is what a user reads.
+//! A YAML file specifies what to do with the rows of which tables ([`Rules`]). A [`RuleEngine`] applies it column by
+//! column, as the [write hook](tidewire_store::Gate) of a store. Rejected rows go to the table [`QUARANTINE`], with the
+//! reason. `rule` has a file for each kind of rule; the user manual is `docs/rules.md`.
 
-mod books;
 mod bundle;
+mod counters;
+mod deprecated;
+mod engine;
 mod error;
-mod keeper;
-mod read;
+mod parse;
 mod rows;
 mod rule;
 mod rules;
 mod samples;
 mod unit;
 
-pub use books::Count;
 pub use bundle::Bundle;
+pub use counters::Count;
+#[allow(deprecated)]
+pub use deprecated::*;
+pub use engine::{QUARANTINE, RuleEngine, Trial};
 pub use error::RulesError;
-pub use keeper::{Keeper, QUARANTINE, Trial};
 pub use rules::Rules;

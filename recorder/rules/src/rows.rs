@@ -1,27 +1,27 @@
-//! Rows of one table while rules look at them, column by column.
+//! The rows of one table in columnar form, while rules work on them.
 
 use std::sync::Arc;
 
 use tidewire_line::{FieldValue, Line};
 use tidewire_table::{Cells, Column, Columns, Kind, Series, Table, TableName, Value, Values};
 
-use crate::rule::Fails;
+use crate::rule::OnFailure;
 
-/// Rows of one table. What has not changed is shared with the rows as they came.
+/// Rows of one table. Unchanged columns are shared with the input.
 #[derive(Clone, Debug)]
 pub(crate) struct Rows {
     pub name: TableName,
-    /// Series have its numbers.
+    /// The table that the series IDs refer to.
     pub table: Arc<Table>,
     pub series: Arc<Vec<u32>>,
     pub times: Arc<Vec<i64>>,
     pub columns: Vec<(Column, Arc<Cells>)>,
     /// Rows that are not to be stored.
-    pub gone: Vec<bool>,
+    pub removed: Vec<bool>,
     pub failures: Vec<Failure>,
 }
 
-/// Something wrong with a row.
+/// A failure of one row.
 #[derive(Clone, Debug)]
 pub(crate) struct Failure {
     pub row: usize,
@@ -33,25 +33,25 @@ pub(crate) struct Failure {
     pub kept: bool,
 }
 
-/// The rule that looks at the rows.
+/// The rule that is being applied.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct At {
+pub(crate) struct RuleRef {
     pub rule: usize,
-    pub fails: Fails,
+    pub on_failure: OnFailure,
 }
 
 /// The tags of a series.
 pub(crate) type Tags = Vec<(String, String)>;
 
-/// What a rule makes of each series, by number. It is worked out once.
-pub(crate) type Known = Vec<Option<Result<u32, String>>>;
+/// Caches a rule's result for each series, by ID.
+pub(crate) type SeriesCache = Vec<Option<Result<u32, String>>>;
 
 impl Rows {
     pub fn new(rows: Columns) -> Self {
         let Columns { table, series, times, columns } = rows;
         Self {
             name: table.name.clone(),
-            gone: vec![false; times.len()],
+            removed: vec![false; times.len()],
             table,
             series: Arc::new(series),
             times: Arc::new(times),
@@ -64,32 +64,31 @@ impl Rows {
         self.times.len()
     }
 
-    /// Says that a row does not do, because of a value in a column if one is named.
-    pub fn fail(&mut self, at: At, row: usize, column: Option<usize>, reason: String) {
-        if self.gone[row] || at.fails == Fails::Keep {
+    /// Fails a row; `column` is that of the offending value, if any.
+    pub fn fail(&mut self, at: RuleRef, row: usize, column: Option<usize>, reason: String) {
+        if self.removed[row] || at.on_failure == OnFailure::Keep {
             return;
         }
-        match (at.fails, column) {
-            (Fails::Clear, Some(column)) => self.clear(column, row),
-            (Fails::Flag, _) => {}
-            _ => self.gone[row] = true,
+        match (at.on_failure, column) {
+            (OnFailure::Clear, Some(column)) => self.clear(column, row),
+            (OnFailure::Flag, _) => {}
+            _ => self.removed[row] = true,
         }
-        let (dropped, kept) = (at.fails == Fails::Drop, !self.gone[row]);
+        let (dropped, kept) = (at.on_failure == OnFailure::Drop, !self.removed[row]);
         self.failures.push(Failure { row, rule: at.rule, reason, dropped, kept });
     }
 
-    /// Takes a value out.
+    /// Sets a value to null.
     fn clear(&mut self, column: usize, row: usize) {
         let cells = Arc::make_mut(&mut self.columns[column].1);
         let rows = cells.len();
         cells.valid.get_or_insert_with(|| vec![true; rows])[row] = false;
         if self.columns.iter().all(|(_, cells)| !cells.has(row)) {
-            self.gone[row] = true;
+            self.removed[row] = true;
         }
     }
 
-    /// Adds a column. Where there is one of the same name and kind, each keeps the values that it has alone, and the new
-    /// one counts where both have some.
+    /// Adds a column. If one of the same name and type exists, they are merged, and the new values win.
     pub fn put(&mut self, column: Column, cells: Cells) {
         match self.columns.iter_mut().find(|(known, _)| *known == column) {
             Some((_, old)) => *old = Arc::new(either(&cells, old)),
@@ -97,7 +96,7 @@ impl Rows {
         }
     }
 
-    /// Puts a column in the place of another one, or into the one that has its name and kind already.
+    /// Replaces a column, or merges into the one that already has the new name and type.
     pub fn replace(&mut self, place: usize, column: Column, cells: Arc<Cells>) {
         match self.columns.iter().position(|(known, _)| *known == column) {
             Some(known) if known != place => {
@@ -108,7 +107,7 @@ impl Rows {
         }
     }
 
-    /// Gives a field new values, whatever kinds it had: they count where there are some. The rows `cleared` lose theirs in
+    /// Overwrites a field wherever there are new values, whatever types it had. The rows `cleared` lose their values in
     /// any case.
     pub fn overwrite(&mut self, name: &str, new: Vec<Cells>, cleared: &[usize]) {
         for (_, old) in self.columns.iter_mut().filter(|(column, _)| *column.name == *name) {
@@ -123,18 +122,18 @@ impl Rows {
         }
     }
 
-    /// Where the values of a name are.
-    pub fn named(&self, name: &str) -> Named {
+    /// Resolves a name to its columns or its tag.
+    pub fn named(&self, name: &str) -> ValueLookup {
         let own = self.columns.iter().filter(|(column, _)| *column.name == *name);
         let columns = own.map(|(_, cells)| cells.clone()).collect();
-        Named { columns, tag: self.table.series.read().tag(name) }
+        ValueLookup { columns, tag: self.table.series.read().tag(name) }
     }
 
-    /// Changes tags, series by series. Returns how many rows have other tags now.
+    /// Changes tags, series by series. Returns how many rows have changed.
     pub fn retag(
         &mut self,
-        at: At,
-        known: &mut Known,
+        at: RuleRef,
+        known: &mut SeriesCache,
         change: impl Fn(&mut Tags) -> Result<(), String>,
     ) -> usize {
         let (table, mut changed) = (self.table.clone(), 0);
@@ -167,7 +166,7 @@ impl Rows {
         changed
     }
 
-    /// A row as line protocol. It has no fields if all were taken out.
+    /// A row as line protocol. It has no fields if all were cleared.
     pub fn line(&self, row: usize) -> String {
         let field = |(column, cells): &(Column, Arc<Cells>)| {
             let value = match cells.get(row)? {
@@ -190,14 +189,13 @@ impl Rows {
     }
 }
 
-/// The tags that a series has.
 pub(crate) fn tags(table: &Table, series: u32) -> Tags {
     let all = table.series.read();
     let tags = all.tags().enumerate().map(|(at, name)| (name.to_string(), all.value(series, at)));
     tags.filter(|(_, value)| !value.is_empty()).map(|(name, value)| (name, value.into())).collect()
 }
 
-/// The values of one column, and of the other where that has none.
+/// The values of `first`, and those of `second` where it is null.
 fn either(first: &Cells, second: &Cells) -> Cells {
     let mut cells = Cells::new(first.kind());
     for row in 0..first.len() {
@@ -209,13 +207,13 @@ fn either(first: &Cells, second: &Cells) -> Cells {
     cells
 }
 
-/// Where the values of a name are: in a field, which may be of several kinds, or in a tag.
-pub(crate) struct Named {
+/// The values of a name: a field, which may have a column for each type, or a tag.
+pub(crate) struct ValueLookup {
     columns: Vec<Arc<Cells>>,
     tag: Option<usize>,
 }
 
-impl Named {
+impl ValueLookup {
     /// The value of a row, whose series is `own`.
     pub fn get<'a>(&'a self, series: &'a Series, own: u32, row: usize) -> Option<Value<'a>> {
         let tag = || self.tag.map(|tag| series.value(own, tag)).filter(|value| !value.is_empty());
@@ -228,13 +226,13 @@ impl Named {
     }
 }
 
-/// Values that come row by row and may differ in kind.
+/// Collects values of differing types, row by row.
 #[derive(Debug, Default)]
-pub(crate) struct Mixed(Vec<Cells>);
+pub(crate) struct MixedColumn(Vec<Cells>);
 
-impl Mixed {
+impl MixedColumn {
     pub fn put(&mut self, row: usize, value: Value<'_>) {
-        // What is no number can be stored nowhere.
+        // NaN and infinities cannot be stored.
         if matches!(value, Value::Float(number) if !number.is_finite()) {
             return;
         }
@@ -246,14 +244,14 @@ impl Mixed {
         self.0[at].put(row, value);
     }
 
-    /// A column for each kind.
+    /// A column for each type.
     pub fn end(mut self, rows: usize) -> Vec<Cells> {
         self.0.iter_mut().for_each(|cells| cells.fill_to(rows));
         self.0
     }
 }
 
-/// A number in any kind.
+/// A value of any numeric type.
 pub(crate) fn number(cells: &Cells, row: usize) -> Option<f64> {
     Some(match cells.get(row)? {
         Value::Float(value) => value,
@@ -279,17 +277,17 @@ pub(crate) fn failing(cells: &Cells, passes: impl Fn(f64) -> bool) -> Vec<(usize
     }
 }
 
-/// Columns of numbers whose names are meant, by place.
+/// The indices of the numeric columns that match `fields`.
 pub(crate) fn numbers<'a>(rows: &'a Rows, fields: &'a crate::rule::Names) -> Vec<usize> {
-    let meant = |(column, _): &(Column, _)| column.kind.is_number() && fields.mean(&column.name);
+    let meant = |(column, _): &(Column, _)| column.kind.is_number() && fields.matches(&column.name);
     (0..rows.columns.len()).filter(|at| meant(&rows.columns[*at])).collect()
 }
 
-/// What a kind is called in messages.
-pub(crate) fn called(kind: Kind) -> &'static str {
+/// The name of a type in messages.
+pub(crate) fn type_name(kind: Kind) -> &'static str {
     match kind {
         Kind::Float | Kind::Integer | Kind::Unsigned => "a number",
         Kind::Boolean => "true or false",
-        Kind::Text => "a text",
+        Kind::Text => "a string",
     }
 }

@@ -1,4 +1,4 @@
-//! Rules as a file has them.
+//! Loading a rules file.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -7,10 +7,10 @@ use tidewire_yaml::{Source, Unreadable};
 
 use crate::bundle::Folder;
 use crate::error::RulesError;
-use crate::read;
+use crate::parse;
 use crate::rule::Rule;
 
-/// Rules of a file, in their order.
+/// The rules of a file, in order.
 ///
 /// ```
 /// use tidewire_rules::Rules;
@@ -22,7 +22,7 @@ use crate::rule::Rule;
 pub struct Rules(pub(crate) Arc<[Rule]>);
 
 impl Rules {
-    /// Reads a file. Files that it names are looked for in its folder.
+    /// Reads a file. The files that it references are resolved in its folder.
     ///
     /// # Errors
     /// [`RulesError::Read`], or [`RulesError::Invalid`] with every problem found.
@@ -38,7 +38,7 @@ impl Rules {
         })
     }
 
-    /// Reads the text of a file; `name` stands for it in errors, and files that it names are looked for in `folder`.
+    /// Parses the text of a file. `name` is used in errors, and referenced files are resolved in `folder`.
     ///
     /// # Errors
     /// [`RulesError::Invalid`] with every problem found.
@@ -46,18 +46,18 @@ impl Rules {
         Self::of(&Source::new(name, text), &Folder::beside(folder))
     }
 
-    /// Whether a file has rules for rows in it, right or wrong, and is no launch file.
+    /// Whether a file is a rules file, valid or not, rather than a launch file.
     pub fn are_in(path: impl AsRef<Path>) -> bool {
-        Source::read(path.as_ref()).is_ok_and(|source| read::has_rules(&source))
+        Source::read(path.as_ref()).is_ok_and(|source| parse::has_rules(&source))
     }
 
-    /// How many there are.
+    /// The number of rules.
     pub fn count(&self) -> usize {
         self.0.len()
     }
 
     pub(crate) fn of(source: &Arc<Source>, folder: &Folder<'_>) -> Result<Self, RulesError> {
-        let rules = read::file(source, folder).map_err(|mut problems| {
+        let rules = parse::file(source, folder).map_err(|mut problems| {
             problems.sort_by_key(|problem| (problem.span.line, problem.span.column));
             RulesError::Invalid { problems }
         })?;

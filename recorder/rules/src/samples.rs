@@ -1,4 +1,4 @@
-//! Rules for the samples of topics. They look at them and change nothing, so that a replay is exact.
+//! Rules for the samples of topics. They only validate, so that a replay stays exact.
 
 use std::collections::HashMap;
 use std::fmt::Write;
@@ -12,28 +12,27 @@ use tidewire_store::{Inspect, TableName, TopicMeta};
 use tidewire_table::{Batch, Value as Cell};
 use tidewire_yaml::suggest;
 
-use crate::books::Books;
-use crate::keeper::Trial;
-use crate::rows::At;
-use crate::rule::{Does, Fails, Look, Names, Rule, Wrong};
+use crate::counters::Counters;
+use crate::engine::Trial;
+use crate::rows::RuleRef;
+use crate::rule::{Action, Names, OnFailure, Rejection, Rule, SampleCheck};
 
 /// The rules for one topic.
 #[derive(Debug)]
-pub(crate) struct Inspector {
+pub(crate) struct TopicChecker {
     name: TableName,
     codec: Codec,
-    rules: Vec<(At, Box<dyn Look>)>,
-    books: Arc<Books>,
+    rules: Vec<(RuleRef, Box<dyn SampleCheck>)>,
+    counters: Arc<Counters>,
 }
 
-/// A sample that rules look at.
-pub(crate) struct Seen<'a> {
+pub(crate) struct DecodedSample<'a> {
     pub topic: &'a str,
     pub info: &'a SampleInfo,
     pub value: &'a Value,
 }
 
-/// Something for each instance and collection point of a topic. There are at most 65,536; past it, all begin anew.
+/// State for each instance and collection point of a topic. Beyond 65,536 entries it is cleared.
 #[derive(Debug)]
 pub(crate) struct Instances<T>(HashMap<(KeyHash, Arc<str>), T>);
 
@@ -44,7 +43,7 @@ impl<T> Default for Instances<T> {
 }
 
 impl<T: Default> Instances<T> {
-    /// That of a sample.
+    /// The state for a sample's instance.
     pub fn of(&mut self, info: &SampleInfo) -> &mut T {
         if self.0.len() >= 1 << 16 {
             self.0.clear();
@@ -53,13 +52,15 @@ impl<T: Default> Instances<T> {
     }
 }
 
-impl Inspector {
-    /// `None` if no rule names the topic, or nothing is known of its type.
-    pub fn new(rules: &[Rule], books: &Arc<Books>, topic: &TopicMeta) -> Option<Self> {
-        let own = rules.iter().enumerate().filter(|(_, rule)| rule.of.means_topic(&topic.name));
-        let look = |(at, rule): (usize, &Rule)| match &rule.does {
-            Does::Samples(look) => Some((At { rule: at, fails: rule.fails }, look.copy())),
-            Does::Rate(_) | Does::Other(_) => None,
+impl TopicChecker {
+    /// `None` if no rule names the topic, or its type is unknown.
+    pub fn new(rules: &[Rule], counters: &Arc<Counters>, topic: &TopicMeta) -> Option<Self> {
+        let own = rules.iter().enumerate().filter(|(_, rule)| rule.of.matches_topic(&topic.name));
+        let look = |(at, rule): (usize, &Rule)| match &rule.action {
+            Action::Samples(look) => {
+                Some((RuleRef { rule: at, on_failure: rule.on_failure }, look.fresh_copy()))
+            }
+            Action::Rate(_) | Action::Other(_) => None,
         };
         let rules: Vec<_> = own.filter_map(look).collect();
         if rules.is_empty() {
@@ -77,17 +78,17 @@ impl Inspector {
         let members: Vec<&str> = columns.columns().iter().map(|it| it.name.as_str()).collect();
         for (at, look) in &rules {
             for wrong in look.unknown(&|name| members.iter().any(|member| is_part(name, member))) {
-                let (rule, remedy) = (books.name(at.rule), suggest::remedy(&wrong, &members));
+                let (rule, remedy) = (counters.name(at.rule), suggest::remedy(&wrong, &members));
                 tracing::warn!(
                     "the rule `{rule}` looks at `{wrong}`, which topic \"{name}\" does not have: {remedy}"
                 );
             }
         }
-        Some(Self { name: TableName::new(name), codec, rules, books: books.clone() })
+        Some(Self { name: TableName::new(name), codec, rules, counters: counters.clone() })
     }
 }
 
-/// Whether one of two names is the other, or has it as a part: `accel`, `accel.x`.
+/// Whether two names are equal, or one is a member of the other: `accel`, `accel.x`.
 fn is_part(name: &str, member: &str) -> bool {
     let is_in = |part: &str, whole: &str| {
         whole.strip_prefix(part).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
@@ -95,7 +96,7 @@ fn is_part(name: &str, member: &str) -> bool {
     is_in(name, member) || is_in(member, name) || fnmatch(name, member)
 }
 
-/// What rules say of a sample.
+/// The result of all rules for a sample.
 struct Verdict {
     value: Value,
     stays: bool,
@@ -103,26 +104,26 @@ struct Verdict {
     failures: Vec<(usize, String)>,
 }
 
-impl Inspector {
-    /// `None` where there is nothing to look at.
-    fn judge(&mut self, sample: &Sample) -> Option<Verdict> {
+impl TopicChecker {
+    /// `None` if the sample has no values to check.
+    fn evaluate(&mut self, sample: &Sample) -> Option<Verdict> {
         let Sample { info, payload } = sample;
-        // The end of an instance has no values. What is no sample of the type is told by those who read it.
+        // Disposes and unregisters have no values. A payload that cannot be decoded is reported by its readers.
         let is_alive = info.state == InstanceState::Alive;
         let value = is_alive.then(|| self.codec.decode(payload).ok()).flatten()?;
-        let seen = Seen { topic: &self.name.name, info, value: &value };
+        let seen = DecodedSample { topic: &self.name.name, info, value: &value };
         let (mut stays, mut failures) = (true, Vec::new());
         for (at, look) in &mut self.rules {
-            match look.look(&seen) {
+            match look.check(&seen) {
                 Ok(()) => {}
-                Err(Wrong::Drop) => {
-                    self.books.changed(at.rule, 1);
+                Err(Rejection::Drop) => {
+                    self.counters.changed(at.rule, 1);
                     stays = false;
                 }
-                Err(Wrong::Fails(_)) if at.fails == Fails::Keep => {}
-                Err(Wrong::Fails(why)) => {
-                    self.books.failed(at.rule);
-                    stays = at.fails == Fails::Flag;
+                Err(Rejection::Invalid(_)) if at.on_failure == OnFailure::Keep => {}
+                Err(Rejection::Invalid(why)) => {
+                    self.counters.failed(at.rule);
+                    stays = at.on_failure == OnFailure::Flag;
                     failures.push((at.rule, why));
                 }
             }
@@ -136,21 +137,22 @@ impl Inspector {
         Some(Verdict { value, stays, failures })
     }
 
-    /// What the rules make of a sample that nobody records.
+    /// Dry-runs the rules on a sample.
     pub fn trial(&mut self, sample: &Sample) -> Option<Trial> {
-        let Verdict { value, stays, failures } = self.judge(sample)?;
+        let Verdict { value, stays, failures } = self.evaluate(sample)?;
         let before = format!("{} {}", self.name.name, value.to_json());
         let after = stays.then(|| before.clone());
-        let told = |(rule, why)| (self.books.name(rule).to_owned(), why);
+        let told = |(rule, why)| (self.counters.name(rule).to_owned(), why);
         Some(Trial { before, after, failures: failures.into_iter().map(told).collect() })
     }
 }
 
-impl Inspect for Inspector {
+impl Inspect for TopicChecker {
     fn passes(&mut self, sample: &Sample, told: &mut Batch) -> bool {
-        let Some(Verdict { value, stays, failures }) = self.judge(sample) else { return true };
+        let Some(Verdict { value, stays, failures }) = self.evaluate(sample) else { return true };
         for (rule, reason) in failures {
-            if self.rules.iter().any(|(at, _)| at.rule == rule && at.fails == Fails::Drop) {
+            if self.rules.iter().any(|(at, _)| at.rule == rule && at.on_failure == OnFailure::Drop)
+            {
                 continue;
             }
             let row = value.to_json().to_string();
@@ -163,16 +165,16 @@ impl Inspect for Inspector {
                 ("sent", Cell::Integer(sample.info.source_time)),
                 ("payload", Cell::Text(&bytes)),
             ];
-            // Those that are recorded have their bytes there.
+            // A sample that is recorded anyway needs no copy of its bytes.
             let about = &about[..about.len() - usize::from(stays)];
-            self.books.quarantine(told, &self.name, rule, about);
+            self.counters.quarantine(told, &self.name, rule, about);
         }
         stays
     }
 }
 
-impl Seen<'_> {
-    /// Gives the numbers that are meant, with their paths.
+impl DecodedSample<'_> {
+    /// Visits the numbers that match `fields`, with their paths.
     pub fn numbers(&self, fields: &Names, take: &mut dyn FnMut(&str, f64)) {
         let members: Option<Vec<_>> = fields.0.iter().map(|name| self.value.get(name)).collect();
         match members.filter(|members| !members.is_empty()) {
@@ -181,9 +183,9 @@ impl Seen<'_> {
                     number(value).into_iter().for_each(|number| take(name, number));
                 }
             }
-            // Some are patterns, or parts that this sample does not have.
+            // The name is a pattern, or a member that this sample does not have.
             None => walk(self.value, &mut String::new(), &mut |path, number| {
-                if fields.mean(path) {
+                if fields.matches(path) {
                     take(path, number);
                 }
             }),

@@ -1,4 +1,4 @@
-//! Physical units, and how numbers go from one to another.
+//! Physical units and conversions between them.
 
 /// `(value + before) * times / over + after`: so that round numbers stay round.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -20,7 +20,7 @@ impl Linear {
     }
 }
 
-/// What it measures, its names, and `(value + shift) * times / over` in the unit that others of its kind are told in.
+/// Its quantity, its names, and the conversion `(value + shift) * times / over` to the base unit of that quantity.
 struct Unit(&'static str, &'static [&'static str], f64, f64, f64);
 
 const fn unit(of: &'static str, names: &'static [&'static str], times: f64) -> Unit {
@@ -126,26 +126,25 @@ fn find(name: &str) -> Option<&'static Unit> {
     UNITS.iter().find(|unit| unit.1.contains(&name))
 }
 
-/// The names of all units, or of those that measure the same as one.
+/// The names of all units, or of those with the same quantity as `like`.
 pub(crate) fn names(like: Option<&str>) -> Vec<&'static str> {
     let of = like.and_then(find).map(|unit| unit.0);
     UNITS.iter().filter(|unit| of.is_none_or(|of| unit.0 == of)).map(|unit| unit.1[0]).collect()
 }
 
-/// Why numbers cannot go from one unit to another.
 #[derive(Debug, PartialEq)]
-pub(crate) enum Unfit {
+pub(crate) enum ConversionError {
     From,
     To,
-    /// They measure these two things.
+    /// They measure these two different quantities.
     Differ(&'static str, &'static str),
 }
 
-pub(crate) fn conversion(from: &str, to: &str) -> Result<Linear, Unfit> {
-    let from = find(from).ok_or(Unfit::From)?;
-    let to = find(to).ok_or(Unfit::To)?;
+pub(crate) fn conversion(from: &str, to: &str) -> Result<Linear, ConversionError> {
+    let from = find(from).ok_or(ConversionError::From)?;
+    let to = find(to).ok_or(ConversionError::To)?;
     if from.0 != to.0 {
-        return Err(Unfit::Differ(from.0, to.0));
+        return Err(ConversionError::Differ(from.0, to.0));
     }
     let (times, over) = (from.3 * to.4, from.4 * to.3);
     let (times, over) = if times % over == 0.0 { (times / over, 1.0) } else { (times, over) };
@@ -173,8 +172,11 @@ mod tests {
             let found = conversion(from, to).unwrap().of(value);
             assert_eq!(found, expected, "{value} {from} in {to}");
         }
-        assert_eq!(conversion("°C", "bar"), Err(Unfit::Differ("temperature", "pressure")));
-        assert_eq!(conversion("C°", "bar"), Err(Unfit::From));
+        assert_eq!(
+            conversion("°C", "bar"),
+            Err(ConversionError::Differ("temperature", "pressure"))
+        );
+        assert_eq!(conversion("C°", "bar"), Err(ConversionError::From));
         let mut all: Vec<_> = UNITS.iter().flat_map(|unit| unit.1).collect();
         let count = all.len();
         all.sort();

@@ -54,7 +54,7 @@ fn units() {
         &[
             ("m t=212,u=1 1", "m t=100,u=1 1"),
             ("m t=32i 2", "m t=0 2"),
-            ("m t=\"warm\" 3", "t is a text here, and a number in its table"),
+            ("m t=\"warm\" 3", "t is a string here, and a number in its table"),
         ],
     );
     check("{field: raw, convert: {factor: 0.5, offset: -40}}", &[("m raw=100i 1", "m raw=10 1")]);
@@ -144,10 +144,10 @@ fn schemas_convert_what_loses_nothing() {
         &keep,
         &[
             ("m,line=3 level=2i,count=5 1", "m,line=3 count=5i,level=2 1"),
-            ("m,line=x level=1 2", "the tag line is `x`, not a whole number"),
+            ("m,line=x level=1 2", "the tag line is `x`, not an integer"),
             ("m level=\"21.5\",on=1i,id=7i 3", "m id=\"7\",level=21.5,on=true 3"),
             ("m level=\"high\" 4", "level is `high`, not a number"),
-            ("m count=1.5 5", "count is 1.5, not a whole number"),
+            ("m count=1.5 5", "count is 1.5, not an integer"),
             ("m on=\"TRUE\",z=1 6", "m on=true,z=1 6"),
             ("m on=2i 7", "on is 2, not true or false"),
         ],
@@ -169,8 +169,8 @@ fn a_field_keeps_its_type() {
         &[
             ("m a=1,b=\"x\" 1", "m a=1,b=\"x\" 1"),
             ("m a=2i 2", "m a=2 2"),
-            ("m a=\"three\" 3", "a is a text here, and a number in its table"),
-            ("m b=true 4", "b is true or false here, and a text in its table"),
+            ("m a=\"three\" 3", "a is a string here, and a number in its table"),
+            ("m b=true 4", "b is true or false here, and a string in its table"),
         ],
     );
 }

@@ -41,7 +41,7 @@ fn mistakes_have_a_place_and_a_remedy() {
             "1:48: a rule has no key `unit`",
             "`convert`",
         ),
-        ("rules: [{topic: a, derive: {p: v * 2}}]", "1:20: `derive` changes rows", "when you ask"),
+        ("rules: [{topic: a, derive: {p: v * 2}}]", "1:20: `derive` changes rows", "in the query"),
         ("rules: [{topic: a, table: b, range: {max: 1}}]", "1:10: the rule has both", "two rules"),
         ("rules: [{topic: a, script: 'v = 1;'}]", "1:29: `v` cannot be changed", "replay is exact"),
         ("rules: [{script: {file: none.rhai}}]", "1:25: ./none.rhai: No such file", "script"),

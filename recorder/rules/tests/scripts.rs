@@ -109,10 +109,10 @@ fn too_much_work_stops_the_row() {
     for (script, why) in [
         ("loop { x += 1; }", "line 3: the script takes more than 10000 steps"),
         ("fn f(n) { f(n + 1) + 1 }\nf(1);", "functions call each other more than 16 deep"),
-        ("let t = \"0123456789\"; loop { t += t; }", "a text above 64 KiB"),
+        ("let t = \"0123456789\"; loop { t += t; }", "a string above 64 KiB"),
         ("let a = [1]; loop { a += a; }", "or more than 1000 values"),
         ("let a = []; a.pad(1_000_000_000, 1);", "or more than 1000 values"),
-        ("let t = \"\"; t.pad(1_000_000_000, \"x\");", "a text above 64 KiB"),
+        ("let t = \"\"; t.pad(1_000_000_000, \"x\");", "a string above 64 KiB"),
         ("memo.all = []; memo.all.pad(900, 1);", "keeps more than 256 values"),
     ] {
         let (stored, reasons) = stored(script, 20);

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use crate::support::{keeper, read, values};
 use tidewire_points::Heads;
-use tidewire_rules::{Keeper, QUARANTINE};
+use tidewire_rules::{QUARANTINE, RuleEngine};
 use tidewire_store::{Store, TableName};
 
-fn open(dir: &Path, rules: &str) -> (Store, Arc<Keeper>) {
+fn open(dir: &Path, rules: &str) -> (Store, Arc<RuleEngine>) {
     let (store, keeper) = (Store::open(dir, Default::default()).unwrap(), keeper(rules, dir));
     store.guard(keeper.clone());
     (store, keeper)

@@ -7,7 +7,7 @@ use crate::support::keeper;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use tidewire_idl::{Codec, Encoding, KeyHash, Sample, SampleInfo, TypeHandle, TypeRegistry};
-use tidewire_rules::{Keeper, QUARANTINE};
+use tidewire_rules::{QUARANTINE, RuleEngine};
 use tidewire_store::{Store, StoreReader, TopicMeta};
 
 const TYPE: &str = "
@@ -19,7 +19,7 @@ struct Pump { @key string name; double level; Point accel; sequence<long> codes;
 struct Site {
     dir: tempfile::TempDir,
     store: Store,
-    keeper: Arc<Keeper>,
+    keeper: Arc<RuleEngine>,
     ty: TypeHandle,
     codec: Codec,
     time: i64,

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use tidewire_table::{Cells, Column, Kind, Values};
 use tidewire_yaml::{Problems, suggest};
 
-use super::{Does, Given, Names, Step, number, other, text};
-use crate::rows::{At, Rows, numbers};
-use crate::unit::{self, Linear, Unfit};
+use super::{Action, Names, RuleSource, Step, number, other, text};
+use crate::rows::{Rows, RuleRef, numbers};
+use crate::unit::{self, ConversionError, Linear};
 
 #[derive(Clone, Debug)]
 struct Convert {
@@ -15,7 +15,7 @@ struct Convert {
     by: Linear,
 }
 
-pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
+pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Action> {
     let known = ["from", "to", "factor", "offset"];
     let fields = problems.fields(given.node, "`convert`", &known)?;
     let by = match (fields.get("from"), fields.get("to")) {
@@ -26,9 +26,9 @@ pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
                 Err(unfit) => {
                     let none = |name| format!("there is no unit `{name}`");
                     let (node, name, what) = match unfit {
-                        Unfit::From => (from, &one, none(&one)),
-                        Unfit::To => (to, &other, none(&other)),
-                        Unfit::Differ(a, b) => {
+                        ConversionError::From => (from, &one, none(&one)),
+                        ConversionError::To => (to, &other, none(&other)),
+                        ConversionError::Differ(a, b) => {
                             (to, &other, format!("`{one}` is of {a}, and `{other}` of {b}"))
                         }
                     };
@@ -56,7 +56,7 @@ pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
 }
 
 impl Step for Convert {
-    fn apply(&mut self, _: At, rows: &mut Rows) -> usize {
+    fn apply(&mut self, _: RuleRef, rows: &mut Rows) -> usize {
         let mut changed = vec![false; rows.len()];
         let mut made = Vec::new();
         for place in numbers(rows, &self.fields) {
@@ -72,7 +72,7 @@ impl Step for Convert {
             let cells = Cells { values: Values::Float(values), valid: cells.valid.clone() };
             made.push((column.kind, place, column.name.clone(), cells));
         }
-        // Whole numbers join a column that is converted already, and theirs goes.
+        // Converted integers merge into the float column, and their own column is removed.
         made.sort_by_key(|(kind, place, ..)| (*kind != Kind::Float, std::cmp::Reverse(*place)));
         for (_, place, name, cells) in made {
             rows.replace(place, Column { name, kind: Kind::Float }, Arc::new(cells));
@@ -80,7 +80,7 @@ impl Step for Convert {
         changed.iter().filter(|it| **it).count()
     }
 
-    fn copy(&self) -> Box<dyn Step> {
+    fn fresh_copy(&self) -> Box<dyn Step> {
         Box::new(self.clone())
     }
 }

@@ -4,13 +4,13 @@ use tidewire_influxql::{Calculation, Value as Cell};
 use tidewire_table::{TIME, Value};
 use tidewire_yaml::Problems;
 
-use super::{Does, Given, Step, other, pairs, text};
-use crate::rows::{At, Mixed, Rows};
+use super::{Action, RuleSource, Step, other, pairs, text};
+use crate::rows::{MixedColumn, Rows, RuleRef};
 
 #[derive(Clone, Debug)]
 struct Derive(Vec<(String, Calculation)>);
 
-pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
+pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Action> {
     let mut fields = Vec::new();
     let named = pairs(given.node, "`derive`", problems);
     if named.is_empty() {
@@ -38,12 +38,12 @@ pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
 }
 
 impl Step for Derive {
-    fn apply(&mut self, _: At, rows: &mut Rows) -> usize {
+    fn apply(&mut self, _: RuleRef, rows: &mut Rows) -> usize {
         let mut changed = vec![false; rows.len()];
         for (name, calculation) in &self.0 {
             let series = rows.table.series.read().clone();
             let named: Vec<_> = calculation.names().iter().map(|name| rows.named(name)).collect();
-            let (mut made, mut values) = (Mixed::default(), vec![Cell::Null; named.len()]);
+            let (mut made, mut values) = (MixedColumn::default(), vec![Cell::Null; named.len()]);
             for (row, changed) in changed.iter_mut().enumerate() {
                 for (value, named) in values.iter_mut().zip(&named) {
                     *value = named.get(&series, rows.series[row], row).map_or(Cell::Null, cell);
@@ -68,7 +68,7 @@ impl Step for Derive {
         changed.iter().filter(|it| **it).count()
     }
 
-    fn copy(&self) -> Box<dyn Step> {
+    fn fresh_copy(&self) -> Box<dyn Step> {
         Box::new(self.clone())
     }
 }

@@ -1,4 +1,4 @@
-//! `lookup: {file: …, tag: …}`: what a table says of a tag's value
+//! `lookup: {file: …, tag: …}`: adds tags and fields from a CSV file, keyed by a tag's value
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -7,20 +7,19 @@ use tidewire_csv::{Options, Sheet};
 use tidewire_table::{TIME, Value};
 use tidewire_yaml::{Node, Problems};
 
-use super::{Does, Given, Step, one_of, other, text};
-use crate::rows::{At, Known, Mixed, Rows, tags};
+use super::{Action, RuleSource, Step, one_of, other, text};
+use crate::rows::{MixedColumn, Rows, RuleRef, SeriesCache, tags};
 
 #[derive(Clone, Debug)]
 struct Lookup {
-    list: Arc<List>,
-    known: Known,
-    /// The line of each series, by number.
+    list: Arc<LookupTable>,
+    known: SeriesCache,
+    /// The line of each series, by ID.
     lines: Vec<Option<Option<usize>>>,
 }
 
-/// What the file says.
 #[derive(Debug)]
-struct List {
+struct LookupTable {
     file: String,
     tag: String,
     sheet: Sheet,
@@ -34,7 +33,7 @@ struct List {
 const KEYS: [&str; 8] =
     ["file", "tag", "column", "tags", "fields", "separator", "decimal", "encoding"];
 
-pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
+pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Action> {
     let keys = problems.fields(given.node, "`lookup`", &KEYS)?;
     let (Some(place), Some(tag)) = (keys.get("file"), keys.get("tag")) else {
         let remedy = "write `{file: pumps.csv, tag: pump}`";
@@ -90,17 +89,18 @@ pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
             problems.add(&place.span, what, "leave one of them");
         }
     }
-    let list = List { tag, lines, tags, fields, sheet, file };
-    other(Lookup { list: Arc::new(list), known: Known::new(), lines: Vec::new() })
+    let list = LookupTable { tag, lines, tags, fields, sheet, file };
+    other(Lookup { list: Arc::new(list), known: SeriesCache::new(), lines: Vec::new() })
 }
 
 impl Step for Lookup {
-    fn apply(&mut self, at: At, rows: &mut Rows) -> usize {
+    fn apply(&mut self, at: RuleRef, rows: &mut Rows) -> usize {
         let Self { list, known, lines } = self;
-        // Fields first: the tag that is looked up is that of the series as they are now.
+        // Fields first: the lookup must use the series before their tags change.
         let (table, series) = (rows.table.clone(), rows.series.clone());
         let mut found = 0;
-        let mut fields: Vec<Mixed> = list.fields.iter().map(|_| Mixed::default()).collect();
+        let mut fields: Vec<MixedColumn> =
+            list.fields.iter().map(|_| MixedColumn::default()).collect();
         for (row, series) in series.iter().enumerate() {
             let place = *series as usize;
             if lines.len() <= place {
@@ -142,12 +142,12 @@ impl Step for Lookup {
         found
     }
 
-    fn copy(&self) -> Box<dyn Step> {
+    fn fresh_copy(&self) -> Box<dyn Step> {
         Box::new(self.clone())
     }
 }
 
-impl List {
+impl LookupTable {
     /// The line for a series.
     fn line(&self, tags: &[(String, String)]) -> Option<usize> {
         let (_, value) = tags.iter().find(|(name, _)| *name == self.tag)?;

@@ -1,4 +1,4 @@
-//! What rules do: one file for each kind, with its keys and its work.
+//! The kinds of rules: one file for each, with its parser and its implementation.
 
 mod convert;
 mod derive;
@@ -16,86 +16,84 @@ use tidewire_store::{DATABASE, TableName};
 use tidewire_yaml::{Node, Problems, suggest};
 
 use crate::bundle::Folder;
-use crate::rows::{At, Rows};
-use crate::samples::Seen;
+use crate::rows::{Rows, RuleRef};
+use crate::samples::DecodedSample;
 
 pub(crate) use rate::{Rate, Rates};
 pub(crate) use schema::{Cast, cast};
 
-/// What becomes of a row that does not do.
+/// What happens to a row that fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fails {
-    /// It goes to the quarantine in place of its table.
+pub(crate) enum OnFailure {
+    /// It goes to the quarantine instead of its table.
     Quarantine,
-    /// The value alone is taken out.
+    /// Only the value is removed.
     Clear,
-    /// It is stored and told of.
+    /// It is stored, and also reported in the quarantine.
     Flag,
-    /// It is counted and forgotten.
+    /// It is counted and discarded.
     Drop,
-    /// Nothing.
+    /// It is stored unchanged.
     Keep,
 }
 
-/// The words for it.
-pub(crate) const FAILS: [(&str, Fails); 5] = [
-    ("quarantine", Fails::Quarantine),
-    ("clear", Fails::Clear),
-    ("flag", Fails::Flag),
-    ("drop", Fails::Drop),
-    ("keep", Fails::Keep),
+pub(crate) const ON_FAILURE_NAMES: [(&str, OnFailure); 5] = [
+    ("quarantine", OnFailure::Quarantine),
+    ("clear", OnFailure::Clear),
+    ("flag", OnFailure::Flag),
+    ("drop", OnFailure::Drop),
+    ("keep", OnFailure::Keep),
 ];
 
 /// One rule of a file.
 #[derive(Clone, Debug)]
 pub(crate) struct Rule {
     pub name: String,
-    pub of: Of,
-    pub fails: Fails,
-    pub does: Does,
+    pub of: Target,
+    pub on_failure: OnFailure,
+    pub action: Action,
 }
 
-/// What it does.
 #[derive(Clone, Debug)]
-pub(crate) enum Does {
-    /// It looks at rows as they are stored, after all others.
+pub(crate) enum Action {
+    /// Checks rows as they will be stored, after all other rules.
     Rate(Rate),
     Other(Box<dyn Step>),
-    /// It looks at samples of topics.
-    Samples(Box<dyn Look>),
+    /// Checks samples of topics.
+    Samples(Box<dyn SampleCheck>),
 }
 
-/// What a rule is for.
+/// What a rule applies to.
 #[derive(Clone, Debug)]
-pub(crate) enum Of {
+pub(crate) enum Target {
     Tables(Names),
     Topics(Names),
 }
 
-impl Of {
-    /// Tables of other databases have theirs in front.
-    pub fn means_table(&self, table: &TableName) -> bool {
+impl Target {
+    /// Tables of other databases are matched with the database as a prefix.
+    pub fn matches_table(&self, table: &TableName) -> bool {
         match self {
             Self::Topics(_) => false,
-            Self::Tables(names) if table.database == DATABASE => names.mean(&table.name),
-            Self::Tables(names) => names.mean(&format!("{}.{}", table.database, table.name)),
+            Self::Tables(names) if table.database == DATABASE => names.matches(&table.name),
+            Self::Tables(names) => names.matches(&format!("{}.{}", table.database, table.name)),
         }
     }
 
-    pub fn means_topic(&self, topic: &str) -> bool {
-        matches!(self, Self::Topics(names) if names.mean(topic))
+    pub fn matches_topic(&self, topic: &str) -> bool {
+        matches!(self, Self::Topics(names) if names.matches(topic))
     }
 }
 
-/// Looks at rows of one table, or changes them. A copy may remember what it has worked out for the table's series.
+/// Checks or changes the rows of one table. Each copy may cache results for its table's series.
 pub(crate) trait Step: std::fmt::Debug + Send + Sync {
     /// Returns how many rows it has changed.
-    fn apply(&mut self, at: At, rows: &mut Rows) -> usize;
+    fn apply(&mut self, at: RuleRef, rows: &mut Rows) -> usize;
 
-    /// Another one that has not met any table.
-    fn copy(&self) -> Box<dyn Step>;
+    /// A copy without per-table state.
+    fn fresh_copy(&self) -> Box<dyn Step>;
 
-    /// What a table is called from here on.
+    /// The table's name for the following rules.
     fn renamed(&self) -> Option<&str> {
         None
     }
@@ -103,74 +101,71 @@ pub(crate) trait Step: std::fmt::Debug + Send + Sync {
 
 impl Clone for Box<dyn Step> {
     fn clone(&self) -> Self {
-        self.copy()
+        self.fresh_copy()
     }
 }
 
-/// Looks at the samples of one topic. A copy may remember something of each instance.
-pub(crate) trait Look: std::fmt::Debug + Send + Sync {
-    /// Whether a sample does.
-    fn look(&mut self, sample: &Seen<'_>) -> Result<(), Wrong>;
+/// Checks the samples of one topic. Each copy may keep state for each instance.
+pub(crate) trait SampleCheck: std::fmt::Debug + Send + Sync {
+    fn check(&mut self, sample: &DecodedSample<'_>) -> Result<(), Rejection>;
 
-    /// A sample that is recorded.
-    fn take(&mut self, sample: &Seen<'_>) {
+    /// Called for each sample that is recorded.
+    fn take(&mut self, sample: &DecodedSample<'_>) {
         let _ = sample;
     }
 
-    /// Members that it looks at and that no sample can have.
+    /// Members that it refers to and that the type does not have.
     fn unknown(&self, has: &dyn Fn(&str) -> bool) -> Vec<String>;
 
-    /// Another one that has not met any topic.
-    fn copy(&self) -> Box<dyn Look>;
+    /// A copy without per-topic state.
+    fn fresh_copy(&self) -> Box<dyn SampleCheck>;
 }
 
-impl Clone for Box<dyn Look> {
+impl Clone for Box<dyn SampleCheck> {
     fn clone(&self) -> Self {
-        (**self).copy()
+        (**self).fresh_copy()
     }
 }
 
-/// Why a sample does not do.
+/// Why a sample is rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Wrong {
-    /// It has something wrong.
-    Fails(String),
-    /// Nobody wants it.
+pub(crate) enum Rejection {
+    Invalid(String),
+    /// A script has dropped it.
     Drop,
 }
 
-/// Names or patterns; none mean all.
+/// Names or patterns; an empty list matches all.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Names(pub Vec<String>);
 
 impl Names {
-    pub fn mean(&self, name: &str) -> bool {
+    pub fn matches(&self, name: &str) -> bool {
         self.0.is_empty() || self.0.iter().any(|known| matches(known, name))
     }
 
-    /// Those that mean nothing.
+    /// Those that match nothing.
     pub fn unknown(&self, has: &dyn Fn(&str) -> bool) -> Vec<String> {
         self.0.iter().filter(|name| !has(name)).cloned().collect()
     }
 }
 
-/// What a kind of rule is read from.
-pub(crate) struct Given<'a> {
+/// The input of a rule's parser.
+pub(crate) struct RuleSource<'a> {
     /// Its value.
     pub node: &'a Rc<Node>,
     /// Fields that the rule names.
     pub fields: Names,
     /// Whether it is for samples of topics.
     pub of_topic: bool,
-    /// Where files are looked for.
+    /// Resolves referenced files.
     pub folder: &'a Folder<'a>,
 }
 
-/// Reads the value of one key into a kind of rule.
-type Read = fn(&Given<'_>, &mut Problems) -> Option<Does>;
+type Parser = fn(&RuleSource<'_>, &mut Problems) -> Option<Action>;
 
-/// The kinds, by their keys, and whether they look at fields that the rule names.
-pub(crate) const KINDS: [(&str, Read, bool); 8] = [
+/// The kinds by their keys, and whether they use the rule's `field`.
+pub(crate) const KINDS: [(&str, Parser, bool); 8] = [
     ("range", range::read, true),
     ("rate", rate::read, true),
     ("convert", convert::read, true),
@@ -181,14 +176,14 @@ pub(crate) const KINDS: [(&str, Read, bool); 8] = [
     ("script", script::read, false),
 ];
 
-/// The kinds that only look, as topics want it.
-pub(crate) const LOOKS: [&str; 3] = ["range", "rate", "script"];
+/// The kinds that change nothing, and so can apply to topics.
+pub(crate) const READ_ONLY_KINDS: [&str; 3] = ["range", "rate", "script"];
 
-fn other(step: impl Step + 'static) -> Option<Does> {
-    Some(Does::Other(Box::new(step)))
+fn other(step: impl Step + 'static) -> Option<Action> {
+    Some(Action::Other(Box::new(step)))
 }
 
-/// A number as it is written.
+/// Parses a number.
 fn number(node: &Node, what: &str, problems: &mut Problems) -> Option<f64> {
     let text = &problems.scalar(node, what)?.text;
     let number = text.trim().parse().ok().filter(|number: &f64| number.is_finite());
@@ -198,18 +193,18 @@ fn number(node: &Node, what: &str, problems: &mut Problems) -> Option<f64> {
     number
 }
 
-/// A text as it is written.
+/// Parses a string.
 fn text(node: &Node, what: &str, problems: &mut Problems) -> Option<String> {
     problems.scalar(node, what).map(|scalar| scalar.text.clone())
 }
 
-/// Names with something for each.
+/// Parses a map into names and values.
 fn pairs(node: &Node, what: &str, problems: &mut Problems) -> Vec<(String, Rc<Node>)> {
     let fields = problems.map(node, what).map(|fields| fields.entries).unwrap_or_default();
     fields.into_iter().map(|(key, node)| (key.text, node)).collect()
 }
 
-/// One of some names, or what to do.
+/// Parses one of some names, or reports an error with a suggestion.
 fn one_of<'a>(
     node: &Node,
     name: &str,

@@ -2,9 +2,9 @@
 
 use tidewire_yaml::Problems;
 
-use super::{Does, Given, Look, Names, Step, Wrong, number, other};
-use crate::rows::{At, Rows, failing, numbers};
-use crate::samples::Seen;
+use super::{Action, Names, Rejection, RuleSource, SampleCheck, Step, number, other};
+use crate::rows::{Rows, RuleRef, failing, numbers};
+use crate::samples::DecodedSample;
 
 #[derive(Clone, Debug)]
 struct Range {
@@ -13,7 +13,7 @@ struct Range {
     max: f64,
 }
 
-pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
+pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Action> {
     let fields = problems.fields(given.node, "`range`", &["min", "max"])?;
     let mut bound = |name: &str, usual: f64| {
         fields.get(name).map_or(Some(usual), |node| number(node, &format!("`{name}`"), problems))
@@ -31,7 +31,7 @@ pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
         );
     }
     let range = Range { fields: given.fields.clone(), min, max };
-    if given.of_topic { Some(Does::Samples(Box::new(range))) } else { other(range) }
+    if given.of_topic { Some(Action::Samples(Box::new(range))) } else { other(range) }
 }
 
 impl Range {
@@ -39,11 +39,11 @@ impl Range {
         value >= self.min && value <= self.max
     }
 
-    /// What is wrong with a value.
+    /// Why a value is out of range.
     fn reason(&self, name: &str, value: f64) -> String {
         let Self { min, max, .. } = self;
         if value.is_nan() {
-            return format!("{name} is no number");
+            return format!("{name} is not a number");
         }
         let (side, bound) = if value < *min { ("below", min) } else { ("above", max) };
         format!("{name} is {value}, {side} {bound}")
@@ -51,7 +51,7 @@ impl Range {
 }
 
 impl Step for Range {
-    fn apply(&mut self, at: At, rows: &mut Rows) -> usize {
+    fn apply(&mut self, at: RuleRef, rows: &mut Rows) -> usize {
         for column in numbers(rows, &self.fields) {
             let (named, cells) = rows.columns[column].clone();
             for (row, value) in failing(&cells, |value| self.allows(value)) {
@@ -61,27 +61,27 @@ impl Step for Range {
         0
     }
 
-    fn copy(&self) -> Box<dyn Step> {
+    fn fresh_copy(&self) -> Box<dyn Step> {
         Box::new(self.clone())
     }
 }
 
-impl Look for Range {
-    fn look(&mut self, sample: &Seen<'_>) -> Result<(), Wrong> {
+impl SampleCheck for Range {
+    fn check(&mut self, sample: &DecodedSample<'_>) -> Result<(), Rejection> {
         let mut wrong = None;
         sample.numbers(&self.fields, &mut |name, value| {
             if wrong.is_none() && !self.allows(value) {
                 wrong = Some(self.reason(name, value));
             }
         });
-        wrong.map_or(Ok(()), |why| Err(Wrong::Fails(why)))
+        wrong.map_or(Ok(()), |why| Err(Rejection::Invalid(why)))
     }
 
     fn unknown(&self, has: &dyn Fn(&str) -> bool) -> Vec<String> {
         self.fields.unknown(has)
     }
 
-    fn copy(&self) -> Box<dyn Look> {
+    fn fresh_copy(&self) -> Box<dyn SampleCheck> {
         Box::new(self.clone())
     }
 }

@@ -10,9 +10,9 @@ use tidewire_store::{Store, StoreError};
 use tidewire_table::{Table, TableName, Want};
 use tidewire_yaml::Problems;
 
-use super::{Does, Given, Look, Names, Wrong, number, text};
-use crate::rows::{At, Rows, number as value, numbers};
-use crate::samples::{Instances, Seen};
+use super::{Action, Names, Rejection, RuleSource, SampleCheck, number, text};
+use crate::rows::{Rows, RuleRef, number as value, numbers};
+use crate::samples::{DecodedSample, Instances};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Rate {
@@ -23,7 +23,7 @@ pub(crate) struct Rate {
     within: Duration,
 }
 
-pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
+pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Action> {
     let keys = problems.fields(given.node, "`rate`", &["max", "per", "within"])?;
     let Some(max) = keys.get("max") else {
         problems.add(&given.node.span, "`rate` has no `max`", "write `{max: 5, per: 1s}`");
@@ -50,31 +50,30 @@ pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
     }
     let rate = Rate { fields: given.fields.clone(), max, per, within };
     Some(match given.of_topic {
-        true => Does::Samples(Box::new(Samples { rate, last: Instances::default() })),
-        false => Does::Rate(rate),
+        true => Action::Samples(Box::new(Samples { rate, last: Instances::default() })),
+        false => Action::Rate(rate),
     })
 }
 
 /// The last stored value of each series, with its time.
-type Last = Vec<Option<(i64, f64)>>;
+type LastValues = Vec<Option<(i64, f64)>>;
 
-/// What is known of one table.
 #[derive(Debug)]
-struct Known {
+struct TableState {
     table: Arc<Table>,
     /// By name.
-    fields: HashMap<String, Last>,
+    fields: HashMap<String, LastValues>,
 }
 
 /// The last values of all tables that have such rules.
 #[derive(Debug, Default)]
-pub(crate) struct Rates(Mutex<HashMap<TableName, Arc<Mutex<Option<Known>>>>>);
+pub(crate) struct Rates(Mutex<HashMap<TableName, Arc<Mutex<Option<TableState>>>>>);
 
 impl Rates {
-    /// Looks at rows that are about to be stored in a table, whose numbers `series` are.
+    /// Checks rows that are about to be stored in a table; `series` are their IDs there.
     pub fn check(
         &self,
-        rules: &[(At, Rate)],
+        rules: &[(RuleRef, Rate)],
         rows: &mut Rows,
         series: &[u32],
         table: &Arc<Table>,
@@ -83,40 +82,40 @@ impl Rates {
         let Some(within) = rules.iter().map(|(_, rule)| rule.within).max() else { return Ok(()) };
         let known = self.0.lock().entry(table.name.clone()).or_default().clone();
         let mut known = known.lock();
-        // Somebody may have dropped the table since.
+        // The table may have been dropped since.
         if known.as_ref().is_none_or(|known| !Arc::ptr_eq(&known.table, table)) {
             let from = rows.times.iter().min().map_or(0, |first| first.saturating_sub(ns(within)));
             let fields = match store {
                 Some(store) => stored(store, table, from, |name| {
-                    rules.iter().any(|(_, rule)| rule.fields.mean(name))
+                    rules.iter().any(|(_, rule)| rule.fields.matches(name))
                 })?,
                 None => HashMap::new(),
             };
-            *known = Some(Known { table: table.clone(), fields });
+            *known = Some(TableState { table: table.clone(), fields });
         }
-        let Some(Known { fields, .. }) = &mut *known else { return Ok(()) };
+        let Some(TableState { fields, .. }) = &mut *known else { return Ok(()) };
         for column in numbers(rows, &Names::default()) {
             let (named, cells) = rows.columns[column].clone();
-            let own: Vec<&(At, Rate)> =
-                rules.iter().filter(|(_, rule)| rule.fields.mean(&named.name)).collect();
+            let own: Vec<&(RuleRef, Rate)> =
+                rules.iter().filter(|(_, rule)| rule.fields.matches(&named.name)).collect();
             if own.is_empty() {
                 continue;
             }
             let last = fields.entry(named.name.to_string()).or_default();
             for (row, series) in series.iter().enumerate() {
-                let Some(now) = value(&cells, row).filter(|_| !rows.gone[row]) else { continue };
+                let Some(now) = value(&cells, row).filter(|_| !rows.removed[row]) else { continue };
                 let (place, time) = (*series as usize, rows.times[row]);
                 if last.len() <= place {
                     last.resize(place + 1, None);
                 }
                 if let Some(before) = last[place] {
                     for (at, rule) in &own {
-                        if let Some(reason) = rule.wrong(&named.name, before, (time, now)) {
+                        if let Some(reason) = rule.violation(&named.name, before, (time, now)) {
                             rows.fail(*at, row, Some(column), reason);
                         }
                     }
                 }
-                let is_stored = !rows.gone[row] && rows.columns[column].1.has(row);
+                let is_stored = !rows.removed[row] && rows.columns[column].1.has(row);
                 if is_stored && last[place].is_none_or(|(then, _)| time >= then) {
                     last[place] = Some((time, now));
                 }
@@ -127,14 +126,14 @@ impl Rates {
 }
 
 impl Rate {
-    /// Why a value cannot come after another one, if so. One of the same time takes its place.
-    fn wrong(&self, name: &str, before: (i64, f64), now: (i64, f64)) -> Option<String> {
+    /// Why a value changes too fast after the previous one, if it does. A value with the same timestamp replaces it.
+    fn violation(&self, name: &str, before: (i64, f64), now: (i64, f64)) -> Option<String> {
         let Self { max, per, within, .. } = self;
         let ((then, before), (time, now)) = (before, now);
         let apart = Duration::from_nanos(time.abs_diff(then));
-        let most = max * apart.as_secs_f64() / per.as_secs_f64();
-        // What is due to rounding is no change.
-        let is_fine = (now - before).abs() <= most * (1.0 + 1e-9);
+        let limit = max * apart.as_secs_f64() / per.as_secs_f64();
+        // Tolerates rounding errors.
+        let is_fine = (now - before).abs() <= limit * (1.0 + 1e-9);
         let why = || {
             format!("{name} went from {before} to {now} in {apart:?}, more than {max} in {per:?}")
         };
@@ -142,7 +141,7 @@ impl Rate {
     }
 }
 
-/// How fast members of a topic's instances may change.
+/// The rate limit for members of a topic's instances.
 #[derive(Debug)]
 struct Samples {
     rate: Rate,
@@ -150,18 +149,18 @@ struct Samples {
     last: Instances<HashMap<String, (i64, f64)>>,
 }
 
-impl Look for Samples {
-    fn look(&mut self, sample: &Seen<'_>) -> Result<(), Wrong> {
+impl SampleCheck for Samples {
+    fn check(&mut self, sample: &DecodedSample<'_>) -> Result<(), Rejection> {
         let (last, mut wrong) = (self.last.of(sample.info), None);
         sample.numbers(&self.rate.fields, &mut |name, value| {
             let now = (sample.info.source_time, value);
-            let why = || self.rate.wrong(name, *last.get(name)?, now);
+            let why = || self.rate.violation(name, *last.get(name)?, now);
             wrong = wrong.take().or_else(why);
         });
-        wrong.map_or(Ok(()), |why| Err(Wrong::Fails(why)))
+        wrong.map_or(Ok(()), |why| Err(Rejection::Invalid(why)))
     }
 
-    fn take(&mut self, sample: &Seen<'_>) {
+    fn take(&mut self, sample: &DecodedSample<'_>) {
         let (own, time) = (self.last.of(sample.info), sample.info.source_time);
         sample.numbers(&self.rate.fields, &mut |name, value| match own.get_mut(name) {
             Some((then, _)) if *then > time => {}
@@ -174,7 +173,7 @@ impl Look for Samples {
         self.rate.fields.unknown(has)
     }
 
-    fn copy(&self) -> Box<dyn Look> {
+    fn fresh_copy(&self) -> Box<dyn SampleCheck> {
         Box::new(Self { rate: self.rate.clone(), last: Instances::default() })
     }
 }
@@ -183,16 +182,17 @@ fn ns(duration: Duration) -> i64 {
     i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)
 }
 
-/// The last value of each series that a store has since a time, by field.
+/// The last stored value of each series since a time, by field.
 fn stored(
     store: &Store,
     table: &Arc<Table>,
     from: i64,
     wanted: impl Fn(&str) -> bool,
-) -> Result<HashMap<String, Last>, StoreError> {
+) -> Result<HashMap<String, LastValues>, StoreError> {
     let mut last = HashMap::new();
     let range = from..=i64::MAX;
-    let mut damaged = |error: StoreError| tracing::warn!(%error, "rates begin anew");
+    let mut damaged =
+        |error: StoreError| tracing::warn!(%error, "rate rules restart without previous values");
     let view = store.tables().own().view_past_damage(&table.name, &range, &mut damaged)?;
     let Some(view) = view else { return Ok(last) };
     let all = view.fields().iter().enumerate();
@@ -202,7 +202,7 @@ fn stored(
         .unzip();
     let series = view.series_in(&range);
     let want = Want { times: range, newest_first: true, ..Want::new(&series, &fields) };
-    let mut found: Vec<Last> = vec![vec![None; view.all_series().len()]; fields.len()];
+    let mut found: Vec<LastValues> = vec![vec![None; view.all_series().len()]; fields.len()];
     let mut take = |series: u32, piece: &tidewire_table::Piece<'_>| {
         let mut is_done = true;
         for (cells, found) in piece.cells.iter().zip(&mut found) {
@@ -217,7 +217,7 @@ fn stored(
         if is_done { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     };
     view.read_past_damage(&want, &mut take, &mut |error| {
-        tracing::warn!(%error, "rates begin anew");
+        tracing::warn!(%error, "rate rules restart without previous values");
     });
     last.extend(names.into_iter().zip(found));
     Ok(last)

@@ -3,8 +3,8 @@
 use tidewire_table::{Column, TIME};
 use tidewire_yaml::Problems;
 
-use super::{Does, Given, Step, other, pairs, text};
-use crate::rows::{At, Known, Rows, Tags};
+use super::{Action, RuleSource, Step, other, pairs, text};
+use crate::rows::{Rows, RuleRef, SeriesCache, Tags};
 
 type Names = Vec<(String, String)>;
 
@@ -13,10 +13,10 @@ struct Rename {
     table: Option<String>,
     tags: Names,
     fields: Names,
-    known: Known,
+    known: SeriesCache,
 }
 
-pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
+pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Action> {
     let parts = problems.fields(given.node, "`rename`", &["table", "tags", "fields"])?;
     if parts.entries.is_empty() {
         let remedy = "write `{fields: {old: new}}`, and the same with `tags`; or `{table: new}`";
@@ -37,11 +37,11 @@ pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
     };
     let (tags, fields) = (names("tags"), names("fields"));
     let table = parts.get("table").and_then(|node| text(node, "`table`", problems));
-    other(Rename { table, tags, fields, known: Known::new() })
+    other(Rename { table, tags, fields, known: SeriesCache::new() })
 }
 
 impl Step for Rename {
-    fn apply(&mut self, at: At, rows: &mut Rows) -> usize {
+    fn apply(&mut self, at: RuleRef, rows: &mut Rows) -> usize {
         let mut changed = if self.table.is_some() { rows.len() } else { 0 };
         if !self.tags.is_empty() {
             let names = &self.tags;
@@ -67,7 +67,7 @@ impl Step for Rename {
         changed
     }
 
-    fn copy(&self) -> Box<dyn Step> {
+    fn fresh_copy(&self) -> Box<dyn Step> {
         Box::new(self.clone())
     }
 

@@ -5,18 +5,18 @@ use std::sync::Arc;
 use tidewire_table::{Cells, Column, Kind, Value};
 use tidewire_yaml::Problems;
 
-use super::{Does, Given, Step, other, pairs, text};
-use crate::rows::{At, Known, Rows, called};
+use super::{Action, RuleSource, Step, other, pairs, text};
+use crate::rows::{Rows, RuleRef, SeriesCache, type_name};
 
 #[derive(Clone, Debug)]
 struct Schema {
     tags: Vec<(String, Kind)>,
     fields: Vec<(String, Kind)>,
     others: Others,
-    known: Known,
+    known: SeriesCache,
 }
 
-/// What becomes of tags and fields that are not declared.
+/// What happens to undeclared tags and fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Others {
     Keep,
@@ -31,7 +31,7 @@ const KINDS: [(&str, Kind); 4] = [
     ("bool", Kind::Boolean),
 ];
 
-/// What other languages call them.
+/// Type names of other languages, for suggestions.
 const SYNONYMS: [(&str, &str); 9] = [
     ("integer", "int"),
     ("long", "int"),
@@ -44,7 +44,7 @@ const SYNONYMS: [(&str, &str); 9] = [
     ("unsigned", "int"),
 ];
 
-pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
+pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Action> {
     let parts = problems.fields(given.node, "`schema`", &["tags", "fields", "others"])?;
     let mut declared = |name: &str| {
         let Some(node) = parts.get(name) else { return Vec::new() };
@@ -70,11 +70,11 @@ pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
         let remedy = "write `{fields: {level: float}}`, with one of int, float, string, bool";
         problems.add(&given.node.span, "`schema` declares nothing", remedy);
     }
-    other(Schema { tags, fields, others: others?, known: Known::new() })
+    other(Schema { tags, fields, others: others?, known: SeriesCache::new() })
 }
 
 impl Step for Schema {
-    fn apply(&mut self, at: At, rows: &mut Rows) -> usize {
+    fn apply(&mut self, at: RuleRef, rows: &mut Rows) -> usize {
         let Self { tags, fields, others, known } = self;
         let mut changed = 0;
         if !tags.is_empty() || *others != Others::Keep {
@@ -83,7 +83,7 @@ impl Step for Schema {
                     let Some((_, kind)) = tags.iter().find(|(declared, _)| declared == name) else {
                         continue;
                     };
-                    // Tags are stored as texts.
+                    // Tags are stored as strings.
                     if cast(Value::Text(value), *kind).is_none() {
                         return Err(format!("the tag {name} is `{value}`, not {}", word(*kind)));
                     }
@@ -124,13 +124,13 @@ impl Step for Schema {
         changed
     }
 
-    fn copy(&self) -> Box<dyn Step> {
+    fn fresh_copy(&self) -> Box<dyn Step> {
         Box::new(self.clone())
     }
 }
 
-/// Gives a column another kind. Values that would lose something fail, and stay in the old column.
-fn convert(at: At, rows: &mut Rows, place: usize, kind: Kind) -> usize {
+/// Converts a column to another type. Values that cannot be converted losslessly fail, and stay in the old column.
+fn convert(at: RuleRef, rows: &mut Rows, place: usize, kind: Kind) -> usize {
     let (column, cells) = rows.columns[place].clone();
     let (mut made, mut left) = (Cells::new(kind), vec![false; rows.len()]);
     let mut changed = 0;
@@ -155,8 +155,8 @@ fn convert(at: At, rows: &mut Rows, place: usize, kind: Kind) -> usize {
         }
         changed += 1;
     }
-    // What is taken out stays out.
-    let is_left = |row: usize| left[row] && !rows.gone[row] && rows.columns[place].1.has(row);
+    // Cleared values stay cleared.
+    let is_left = |row: usize| left[row] && !rows.removed[row] && rows.columns[place].1.has(row);
     let valid: Vec<bool> = (0..rows.len()).map(is_left).collect();
     made.fill_to(rows.len());
     let column = Column { kind, ..column };
@@ -171,23 +171,22 @@ fn convert(at: At, rows: &mut Rows, place: usize, kind: Kind) -> usize {
 
 fn word(kind: Kind) -> &'static str {
     match kind {
-        Kind::Integer | Kind::Unsigned => "a whole number",
-        other => called(other),
+        Kind::Integer | Kind::Unsigned => "an integer",
+        other => type_name(other),
     }
 }
 
-/// A value in another kind.
 pub(crate) enum Cast {
     Text(String),
     Other(Value<'static>),
 }
 
-/// Beyond it not every whole number has a floating point number of its own.
-const EXACT: i64 = 1 << 53;
+/// Beyond it, not every integer is exactly representable as a float.
+const MAX_EXACT_INTEGER: i64 = 1 << 53;
 
-/// A value in another kind, if it can go back from there.
+/// Converts a value, if the conversion is reversible.
 pub(crate) fn cast(value: Value<'_>, to: Kind) -> Option<Cast> {
-    let whole = |value: f64| value.fract() == 0.0 && value.abs() <= EXACT as f64;
+    let whole = |value: f64| value.fract() == 0.0 && value.abs() <= MAX_EXACT_INTEGER as f64;
     let float = |value: f64| match to {
         Kind::Float => Some(Value::Float(value)),
         Kind::Integer if whole(value) => Some(Value::Integer(value as i64)),
@@ -198,7 +197,7 @@ pub(crate) fn cast(value: Value<'_>, to: Kind) -> Option<Cast> {
     let integer = |value: i64| match to {
         Kind::Integer => Some(Value::Integer(value)),
         Kind::Unsigned => u64::try_from(value).ok().map(Value::Unsigned),
-        _ if value.unsigned_abs() <= EXACT as u64 => float(value as f64),
+        _ if value.unsigned_abs() <= MAX_EXACT_INTEGER as u64 => float(value as f64),
         _ => None,
     };
     if to == Kind::Text {
@@ -225,7 +224,7 @@ pub(crate) fn cast(value: Value<'_>, to: Kind) -> Option<Cast> {
             } else if let Ok(value) = text.parse::<i64>() {
                 integer(value)
             } else {
-                // `inf` and `nan` are words.
+                // `inf` and `nan` do not count as numbers.
                 text.parse::<f64>().ok().filter(|value| value.is_finite()).and_then(float)
             }
         }

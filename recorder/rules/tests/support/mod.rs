@@ -7,12 +7,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use tidewire_points::{Format, Heads, Reader, Target};
-use tidewire_rules::{Keeper, Rules};
+use tidewire_rules::{RuleEngine, Rules};
 use tidewire_store::{Batch, Store, TableName, Value, Want};
 
-pub fn keeper(rules: &str, folder: &Path) -> Arc<Keeper> {
+pub fn keeper(rules: &str, folder: &Path) -> Arc<RuleEngine> {
     let rules = Rules::parse("rules.yaml", rules, folder).unwrap_or_else(|error| panic!("{error}"));
-    Arc::new(Keeper::new(&rules))
+    Arc::new(RuleEngine::new(&rules))
 }
 
 /// Reads lines into a batch.

@@ -1,4 +1,4 @@
-//! What scripts can do, and how much of it.
+//! The Rhai sandbox: its functions and its limits.
 
 use rhai::packages::{
     ArithmeticPackage, BasicArrayPackage, BasicFnPackage, BasicIteratorPackage, BasicMapPackage,
@@ -7,21 +7,19 @@ use rhai::packages::{
 };
 use rhai::{Dynamic, Engine, EvalAltResult, Position};
 
-/// Steps that a script may take with one row: about a millisecond.
-pub const STEPS: u64 = 10_000;
+/// Per row: about a millisecond.
+pub const MAX_OPERATIONS: u64 = 10_000;
 
-/// Bytes that a text may have which a script makes.
-pub const TEXT: usize = 64 << 10;
+pub const MAX_STRING_BYTES: usize = 64 << 10;
 
-/// Values that a list or a map may have.
-pub const VALUES: usize = 1000;
+/// Of a list or a map.
+pub const MAX_COLLECTION_LEN: usize = 1000;
 
-/// How deep functions may call each other.
-pub const CALLS: usize = 16;
+pub const MAX_CALL_DEPTH: usize = 16;
 
 type Calculate = fn(f64) -> f64;
 
-/// Functions of numbers: Rhai has them for those with a point alone.
+/// Rhai defines these for floats only.
 const MATH: [(&str, Calculate); 10] = [
     ("sqrt", f64::sqrt),
     ("exp", f64::exp),
@@ -35,7 +33,7 @@ const MATH: [(&str, Calculate); 10] = [
     ("round", f64::round),
 ];
 
-/// An engine without anything that waits, or that reaches out of the script.
+/// An engine without any blocking function or access to the outside.
 pub fn engine() -> Engine {
     let mut engine = Engine::new_raw();
     ArithmeticPackage::new().register_into_engine(&mut engine);
@@ -49,15 +47,15 @@ pub fn engine() -> Engine {
     LogicPackage::new().register_into_engine(&mut engine);
     MoreStringPackage::new().register_into_engine(&mut engine);
     engine
-        .set_max_operations(STEPS)
-        .set_max_string_size(TEXT)
-        .set_max_array_size(VALUES)
-        .set_max_map_size(VALUES)
-        .set_max_variables(VALUES)
-        .set_max_call_levels(CALLS)
+        .set_max_operations(MAX_OPERATIONS)
+        .set_max_string_size(MAX_STRING_BYTES)
+        .set_max_array_size(MAX_COLLECTION_LEN)
+        .set_max_map_size(MAX_COLLECTION_LEN)
+        .set_max_variables(MAX_COLLECTION_LEN)
+        .set_max_call_levels(MAX_CALL_DEPTH)
         .set_max_expr_depths(64, 32)
         .disable_symbol("eval")
-        // It would leave out the fraction of whole numbers.
+        // It would truncate the quotient of integers.
         .disable_symbol("/=");
     calculate_as_rules_do(&mut engine);
     engine.register_fn("drop", || ends(Dynamic::UNIT));
@@ -65,7 +63,7 @@ pub fn engine() -> Engine {
     engine
 }
 
-/// Ends a script: without a reason, the row goes.
+/// Aborts a script. Without a reason, the row is dropped.
 fn ends(reason: Dynamic) -> Result<(), Box<EvalAltResult>> {
     Err(EvalAltResult::ErrorTerminated(reason, Position::NONE).into())
 }

@@ -1,20 +1,20 @@
 //! `script: |`, or `script: {file: …}`: a few lines in Rhai for what no other rule does
 
-mod code;
 mod engine;
 mod program;
 mod rows;
 mod samples;
+mod scan;
 
 use std::sync::Arc;
 
 use rhai::{Dynamic, Map};
 use tidewire_yaml::{Node, Problems, Source, Span, Unreadable, Value};
 
-use super::{Does, Given, other, text};
+use super::{Action, RuleSource, other, text};
 use program::{Program, Stop};
 
-/// What a script finds beside the fields and tags of the row.
+/// The variables of a script beside the row's fields and tags.
 const TIME: &str = "time";
 const TABLE: &str = "table";
 const FIELDS: &str = "fields";
@@ -22,20 +22,20 @@ const TAGS: &str = "tags";
 const MEMO: &str = "memo";
 
 /// Values that a script may keep for the next row of a series. A text counts as one for each 16 bytes.
-const KEPT: usize = 256;
+const MAX_MEMO_VALUES: usize = 256;
 
-/// After so many rows in a row that were too much for it, a script rests.
-const PATIENCE: u32 = 10;
+/// After this many consecutive rows that exceed a limit, the script is suspended.
+const BREAKER_THRESHOLD: u32 = 10;
 
-/// One of so many rows is tried while it rests.
-const REST: u32 = 1000;
+/// While it is suspended, it runs for one in this many rows.
+const BREAKER_PROBE_INTERVAL: u32 = 1000;
 
-/// Where a line and column of a script stand in their file.
-type Place<'a> = Box<dyn Fn(usize, usize) -> Span + 'a>;
+/// Maps a line and column of a script to a span in its file.
+type SpanOf<'a> = Box<dyn Fn(usize, usize) -> Span + 'a>;
 
-pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
+pub(super) fn read(given: &RuleSource<'_>, problems: &mut Problems) -> Option<Action> {
     let (source, file);
-    let (script, place): (&str, Place<'_>) = match &given.node.value {
+    let (script, place): (&str, SpanOf<'_>) = match &given.node.value {
         Value::Scalar(scalar) => {
             let node: &Node = given.node;
             (&scalar.text, Box::new(|line, column| node.place(line, column, 1)))
@@ -43,7 +43,7 @@ pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
         _ => {
             let keys = problems.fields(given.node, "`script`", &["file"])?;
             let Some(node) = keys.get("file") else {
-                let remedy = "write the script itself, behind `script: |`, or `{file: clean.rhai}`";
+                let remedy = "write the script itself, after `script: |`, or `{file: clean.rhai}`";
                 problems.add(&given.node.span, "`script` has no file", remedy);
                 return None;
             };
@@ -66,7 +66,7 @@ pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
     let is_fixed = |name: &str| name == TABLE || given.of_topic && name != MEMO;
     match Program::new(script, is_fixed, |line| place(line, 1).line).map(Arc::new) {
         Ok(program) if given.of_topic => {
-            Some(Does::Samples(Box::new(samples::Script::new(program))))
+            Some(Action::Samples(Box::new(samples::Script::new(program))))
         }
         Ok(program) => other(rows::Script::new(program)),
         Err(mistake) => {
@@ -76,47 +76,49 @@ pub(super) fn read(given: &Given<'_>, problems: &mut Problems) -> Option<Does> {
     }
 }
 
-/// Has a script rest that is always stopped by its limits.
+/// Suspends a script that keeps exceeding its limits.
 #[derive(Clone, Debug, Default)]
-struct Rest {
-    /// Rows since it last came to an end.
+struct CircuitBreaker {
+    /// Rows since it last ran to completion.
     rows: u32,
     why: String,
 }
 
-impl Rest {
-    /// Why a row is not tried, if so.
+impl CircuitBreaker {
+    /// Why the script is skipped for this row, if it is.
     fn skips(&mut self) -> Option<String> {
-        if self.rows < PATIENCE {
+        if self.rows < BREAKER_THRESHOLD {
             return None;
         }
-        self.rows = self.rows.wrapping_add(1).max(PATIENCE);
-        (!self.rows.is_multiple_of(REST))
+        self.rows = self.rows.wrapping_add(1).max(BREAKER_THRESHOLD);
+        (!self.rows.is_multiple_of(BREAKER_PROBE_INTERVAL))
             .then(|| format!("not tried, since for the rows before it {}", self.why))
     }
 
-    /// Notes how a row went.
+    /// Records the outcome of a run.
     fn note(&mut self, end: &Result<(), Stop>, table: &str) {
         let Err(Stop::Limit(why)) = end else {
             self.rows = 0;
             return;
         };
         self.rows = self.rows.saturating_add(1);
-        if self.rows == PATIENCE {
+        if self.rows == BREAKER_THRESHOLD {
             tracing::warn!(
                 table,
-                "a script is too much for {PATIENCE} rows one after the other, and looks at one of {REST} from now on: {why}"
+                "a script has exceeded its limits for {BREAKER_THRESHOLD} consecutive rows, and runs for one row in {BREAKER_PROBE_INTERVAL} from now on: {why}"
             );
             self.why.clone_from(why);
         }
     }
 }
 
-/// What a script has noted, or why that is too much.
+/// Checks the size of a script's memo.
 fn kept(memo: Map) -> Result<Map, Stop> {
     match memo.values().map(weight).sum::<usize>() {
-        ..=KEPT => Ok(memo),
-        _ => Err(Stop::Limit(format!("the script keeps more than {KEPT} values in `{MEMO}`"))),
+        ..=MAX_MEMO_VALUES => Ok(memo),
+        _ => Err(Stop::Limit(format!(
+            "the script keeps more than {MAX_MEMO_VALUES} values in `{MEMO}`"
+        ))),
     }
 }
 

@@ -1,53 +1,53 @@
-//! A script that is ready to run: from its text, and its mistakes.
+//! Compiles and runs a script, and translates Rhai's errors.
 
 use rhai::{AST, Engine, EvalAltResult, ParseError, ParseErrorType, Scope};
 
-use super::code::Code;
-use super::engine::{CALLS, STEPS, TEXT, VALUES, engine};
+use super::engine::{MAX_CALL_DEPTH, MAX_COLLECTION_LEN, MAX_OPERATIONS, MAX_STRING_BYTES, engine};
+use super::scan::Code;
 
-/// A script and what it needs.
+/// A compiled script.
 #[derive(Debug)]
 pub(crate) struct Program {
     engine: Engine,
     ast: AST,
-    /// What it looks at and changes: every name that it does not declare itself.
+    /// Its free variables: every name that it does not declare itself.
     pub names: Vec<String>,
-    /// Where its lines stand in their file.
+    /// The line in the file of each of its lines.
     lines: Vec<usize>,
 }
 
-/// Something wrong in the text of a script, at a line and column from 1.
+/// An error in a script, at a line and column counted from 1.
 #[derive(Debug)]
-pub(crate) struct Mistake {
+pub(crate) struct CompileError {
     pub line: usize,
     pub column: usize,
     pub what: String,
     pub remedy: String,
 }
 
-/// Why a script did not come to its end.
+/// Why a script did not run to completion.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Stop {
-    /// It wants the row to go.
+    /// It has called `drop`.
     Drop,
-    /// It has found something wrong with the row.
+    /// It has called `fail`.
     Fail(String),
-    /// It is wrong itself, or the row is not what it expects.
+    /// A run-time error in the script, or a row that it does not expect.
     Broken(String),
-    /// It takes too much time or memory.
+    /// It has exceeded a limit of time or memory.
     Limit(String),
 }
 
 impl Program {
-    /// Reads a script. `is_fixed` tells names that it may only look at; `line_of` the place of each of its lines in the file.
+    /// Compiles a script. `is_fixed` identifies read-only variables; `line_of` maps its lines to those of the file.
     pub fn new(
         text: &str,
         is_fixed: impl Fn(&str) -> bool,
         line_of: impl Fn(usize) -> usize,
-    ) -> Result<Self, Mistake> {
-        if text.len() > TEXT {
-            let what = format!("the script has more than {} KiB", TEXT >> 10);
-            return Err(Mistake {
+    ) -> Result<Self, CompileError> {
+        if text.len() > MAX_STRING_BYTES {
+            let what = format!("the script has more than {} KiB", MAX_STRING_BYTES >> 10);
+            return Err(CompileError {
                 line: 1,
                 column: 1,
                 what,
@@ -59,9 +59,10 @@ impl Program {
         let code = Code::of(text);
         if let Some((name, line, column, remedy)) = code.unknown() {
             let what = format!("there is no function {name}()");
-            return Err(Mistake { line, column, what, remedy });
+            return Err(CompileError { line, column, what, remedy });
         }
-        let ast = engine.compile(code.exact(text)).map_err(|error| mistake(text, error, 0))?;
+        let ast =
+            engine.compile(code.exact(text)).map_err(|error| compile_error(text, error, 0))?;
         let lines = (1..=text.lines().count()).map(line_of).collect();
         Ok(Self { engine, ast, names, lines })
     }
@@ -83,30 +84,32 @@ impl Program {
                 Stop::Fail(reason.to_string())
             }
             EvalAltResult::ErrorTooManyOperations(_) => {
-                Stop::Limit(at(format!("the script takes more than {STEPS} steps")))
+                Stop::Limit(at(format!("the script takes more than {MAX_OPERATIONS} steps")))
             }
-            EvalAltResult::ErrorStackOverflow(_) => {
-                Stop::Limit(at(format!("functions call each other more than {CALLS} deep")))
-            }
+            EvalAltResult::ErrorStackOverflow(_) => Stop::Limit(at(format!(
+                "functions call each other more than {MAX_CALL_DEPTH} deep"
+            ))),
             EvalAltResult::ErrorDataTooLarge(..) | EvalAltResult::ErrorTooManyVariables(_) => {
                 let what = format!(
-                    "the script makes a text above {} KiB, or more than {VALUES} values",
-                    TEXT >> 10
+                    "the script makes a string above {} KiB, or more than {MAX_COLLECTION_LEN} values",
+                    MAX_STRING_BYTES >> 10
                 );
                 Stop::Limit(at(what))
             }
-            EvalAltResult::ErrorFunctionNotFound(call, _) => Stop::Broken(at(unfit(&call))),
+            EvalAltResult::ErrorFunctionNotFound(call, _) => {
+                Stop::Broken(at(describe_bad_call(&call)))
+            }
             error => Stop::Broken(at(plain(&error.to_string()))),
         }
     }
 }
 
-/// The names that a script does not declare: each is told as a mistake, and given to it before the next try.
+/// Finds the free variables: the compiler reports each as an error, and it is declared before the next attempt.
 fn names(
     engine: &mut Engine,
     text: &str,
     is_fixed: impl Fn(&str) -> bool,
-) -> Result<Vec<String>, Mistake> {
+) -> Result<Vec<String>, CompileError> {
     let (mut names, mut head): (Vec<String>, _) = (Vec::new(), String::new());
     engine.set_strict_variables(true);
     loop {
@@ -118,15 +121,15 @@ fn names(
                 head += &format!("{word} {name} = (); ");
                 names.push(name.clone());
             }
-            _ => return Err(mistake(text, error, 1)),
+            _ => return Err(compile_error(text, error, 1)),
         }
     }
     engine.set_strict_variables(false);
     Ok(names)
 }
 
-/// `above` lines stood in front of the text.
-fn mistake(text: &str, ParseError(kind, position): ParseError, above: usize) -> Mistake {
+/// `above` lines were prepended to the text.
+fn compile_error(text: &str, ParseError(kind, position): ParseError, above: usize) -> CompileError {
     let end = text.lines().count().max(1);
     let line = position.line().map_or(end, |line| line - above);
     let (what, remedy) = match *kind {
@@ -138,7 +141,7 @@ fn mistake(text: &str, ParseError(kind, position): ParseError, above: usize) -> 
             format!("`{name}` cannot be changed here"),
             match &*name {
                 "table" => "`rename: {table: new}` is a rule that does it",
-                _ => "samples of topics are recorded as they were sent, so that a replay is exact: calculate in the question, such as SELECT level * 2 FROM pump",
+                _ => "samples of topics are recorded as they were sent, so that a replay is exact: calculate in the query, such as SELECT level * 2 FROM pump",
             }
             .to_owned(),
         ),
@@ -158,10 +161,15 @@ fn mistake(text: &str, ParseError(kind, position): ParseError, above: usize) -> 
             "write it as `if level > 9 && speed == 0 { fail(\"why\"); }`".to_owned(),
         ),
     };
-    Mistake { line: line.clamp(1, end), column: position.position().unwrap_or(1), what, remedy }
+    CompileError {
+        line: line.clamp(1, end),
+        column: position.position().unwrap_or(1),
+        what,
+        remedy,
+    }
 }
 
-/// What Rhai says in our words.
+/// Simplifies the wording of one of Rhai's messages.
 fn plain(text: &str) -> String {
     let mut text = text.replace("&str | ImmutableString | String", "text");
     for (theirs, ours) in
@@ -173,8 +181,8 @@ fn plain(text: &str) -> String {
     letters.next().map_or(String::new(), |first| first.to_lowercase().chain(letters).collect())
 }
 
-/// `* (&str | ImmutableString | String, i64)`: nothing can be called like this.
-fn unfit(call: &str) -> String {
+/// Explains a signature without a matching function, such as `* (&str | ImmutableString | String, i64)`.
+fn describe_bad_call(call: &str) -> String {
     let (name, given) = call.split_once(" (").unwrap_or((call, ""));
     let given = plain(given.strip_suffix(')').unwrap_or(given));
     match name.starts_with(|first: char| first.is_alphabetic()) {

@@ -1,4 +1,4 @@
-//! A script at work on rows of tables.
+//! Runs a script on the rows of a table.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,26 +7,26 @@ use rhai::{Dynamic, Map, Scope};
 use tidewire_table::{Series, Value};
 
 use super::program::{Program, Stop};
-use super::{FIELDS, MEMO, Rest, TABLE, TAGS, TIME, kept, no_map};
-use crate::rows::{At, Mixed, Named, Rows, tags};
+use super::{CircuitBreaker, FIELDS, MEMO, TABLE, TAGS, TIME, kept, no_map};
+use crate::rows::{MixedColumn, Rows, RuleRef, ValueLookup, tags};
 use crate::rule::Step;
 
 #[derive(Clone, Debug)]
 pub(super) struct Script {
     program: Arc<Program>,
-    /// What it has noted for each series, by number.
+    /// The memo of each series, by ID.
     memos: Vec<Map>,
-    rest: Rest,
+    breaker: CircuitBreaker,
 }
 
-/// What stands for a name.
-enum Given {
+/// What a variable is bound to.
+enum Binding {
     Time,
     Table,
     Fields,
     Tags,
     Memo,
-    Value(Named),
+    Value(ValueLookup),
 }
 
 /// New values of a field, by row.
@@ -43,57 +43,58 @@ struct Changes {
 
 impl Script {
     pub fn new(program: Arc<Program>) -> Self {
-        Self { program, memos: Vec::new(), rest: Rest::default() }
+        Self { program, memos: Vec::new(), breaker: CircuitBreaker::default() }
     }
 }
 
 impl Step for Script {
-    fn apply(&mut self, at: At, rows: &mut Rows) -> usize {
-        let Self { program, memos, rest } = self;
+    fn apply(&mut self, at: RuleRef, rows: &mut Rows) -> usize {
+        let Self { program, memos, breaker } = self;
         let series = rows.table.series.read().clone();
-        let given: Vec<Given> = program.names.iter().map(|name| Given::of(name, rows)).collect();
+        let bindings: Vec<Binding> =
+            program.names.iter().map(|name| Binding::of(name, rows)).collect();
         let (mut scope, mut changes) = (Scope::new(), Changes::default());
         for name in &program.names {
             scope.push_dynamic(name.as_str(), Dynamic::UNIT);
         }
-        let (mut before, mut changed) = (vec![Dynamic::UNIT; given.len()], 0);
+        let (mut before, mut changed) = (vec![Dynamic::UNIT; bindings.len()], 0);
         for row in 0..rows.len() {
-            if rows.gone[row] {
+            if rows.removed[row] {
                 continue;
             }
-            if let Some(why) = rest.skips() {
+            if let Some(why) = breaker.skips() {
                 rows.fail(at, row, None, why);
                 continue;
             }
             let place = rows.series[row] as usize;
-            for ((name, given), before) in program.names.iter().zip(&given).zip(&mut before) {
+            for ((name, bindings), before) in program.names.iter().zip(&bindings).zip(&mut before) {
                 let Some(value) = scope.get_mut(name) else { continue };
-                if let Given::Memo = given {
+                if let Binding::Memo = bindings {
                     memos.resize(memos.len().max(place + 1), Map::new());
                     *value = std::mem::take(&mut memos[place]).into();
                     continue;
                 }
-                *value = given.value(rows, row, &series);
+                *value = bindings.value(rows, row, &series);
                 before.clone_from(value);
             }
             let mut end = program.run(&mut scope);
-            // What it has declared for itself may hide the names.
-            scope.rewind(given.len());
+            // The script's own declarations may shadow the variables.
+            scope.rewind(bindings.len());
             if let Some(memo) = scope.get_mut(MEMO).filter(|_| memos.len() > place) {
                 match std::mem::take(memo).try_cast().map_or_else(no_map, kept) {
                     Ok(memo) => memos[place] = memo,
                     Err(stop) => end = end.and(Err(stop)),
                 }
             }
-            rest.note(&end, &rows.name.name);
-            // What it has found wrong with a row does not undo what it has put right.
+            breaker.note(&end, &rows.name.name);
+            // A call of `fail` does not undo the script's earlier corrections.
             if matches!(end, Ok(()) | Err(Stop::Fail(_))) {
                 let now = program.names.iter().map(|name| scope.get(name));
-                let all = program.names.iter().zip(&given).zip(before.iter().zip(now));
+                let all = program.names.iter().zip(&bindings).zip(before.iter().zip(now));
                 let mut some = false;
-                for ((name, given), (before, now)) in all {
+                for ((name, bindings), (before, now)) in all {
                     let Some(now) = now.filter(|now| !is_same(before, now)) else { continue };
-                    match changes.note(row, name, given, before, now) {
+                    match changes.note(row, name, bindings, before, now) {
                         Ok(is_new) => some |= is_new,
                         Err(why) => end = Err(Stop::Broken(why)),
                     }
@@ -103,7 +104,7 @@ impl Step for Script {
             match end {
                 Ok(()) => {}
                 Err(Stop::Drop) => {
-                    rows.gone[row] = true;
+                    rows.removed[row] = true;
                     changed += 1;
                 }
                 Err(Stop::Fail(why) | Stop::Broken(why) | Stop::Limit(why)) => {
@@ -115,12 +116,12 @@ impl Step for Script {
         changed
     }
 
-    fn copy(&self) -> Box<dyn Step> {
+    fn fresh_copy(&self) -> Box<dyn Step> {
         Box::new(Self::new(self.program.clone()))
     }
 }
 
-impl Given {
+impl Binding {
     fn of(name: &str, rows: &Rows) -> Self {
         match name {
             TIME => Self::Time,
@@ -155,24 +156,26 @@ impl Given {
 }
 
 impl Changes {
-    /// Notes what a script has made of a name. Returns whether the row is another one now.
+    /// Records the value that a script has left in a variable. Returns whether the row has changed.
     fn note(
         &mut self,
         row: usize,
         name: &str,
-        given: &Given,
+        bindings: &Binding,
         before: &Dynamic,
         now: &Dynamic,
     ) -> Result<bool, String> {
-        match given {
-            Given::Memo | Given::Table => return Ok(false),
-            Given::Time => match now.as_int() {
+        match bindings {
+            Binding::Memo | Binding::Table => return Ok(false),
+            Binding::Time => match now.as_int() {
                 Ok(time) => self.times.push((row, time)),
-                Err(_) => return Err("`time` is a whole number of nanoseconds since 1970".into()),
+                Err(_) => {
+                    return Err("`time` is an integer number of nanoseconds since 1970".into());
+                }
             },
-            Given::Value(named) if named.is_tag() => self.tag(row, name, now)?,
-            Given::Value(_) => self.field(row, name, before, now)?,
-            Given::Fields | Given::Tags => {
+            Binding::Value(named) if named.is_tag() => self.tag(row, name, now)?,
+            Binding::Value(_) => self.field(row, name, before, now)?,
+            Binding::Fields | Binding::Tags => {
                 let (Ok(old), Ok(new)) = (before.as_map_ref(), now.as_map_ref()) else {
                     return Err(format!("`{name}` has names in it: write `{name}[\"level\"] = 5`"));
                 };
@@ -187,8 +190,8 @@ impl Changes {
                         return Err(format!("`{name}` can name no tag and no field"));
                     }
                     some = true;
-                    match given {
-                        Given::Tags => self.tag(row, name, &now)?,
+                    match bindings {
+                        Binding::Tags => self.tag(row, name, &now)?,
                         _ => self.field(row, name, &before, &now)?,
                     }
                 }
@@ -206,7 +209,7 @@ impl Changes {
         now: &Dynamic,
     ) -> Result<(), String> {
         scalar(name, now, &mut |_| {})?;
-        // 100 in place of 99.5 is 100.0.
+        // A float field stays a float: 100 becomes 100.0.
         let value = match now.as_int() {
             Ok(now) if before.is_float() => (now as f64).into(),
             _ => now.clone(),
@@ -224,15 +227,15 @@ impl Changes {
         Ok(())
     }
 
-    /// Changes the rows.
-    fn put(self, at: At, rows: &mut Rows) {
+    /// Applies the changes.
+    fn put(self, at: RuleRef, rows: &mut Rows) {
         if !self.times.is_empty() {
             let times = Arc::make_mut(&mut rows.times);
             self.times.into_iter().for_each(|(row, time)| times[row] = time);
         }
         let mut cleared = Vec::new();
         for (name, values) in self.fields {
-            let (mut made, mut taken) = (Mixed::default(), Vec::new());
+            let (mut made, mut taken) = (MixedColumn::default(), Vec::new());
             for (row, value) in values {
                 taken.push(row);
                 let _ = scalar(&name, &value, &mut |value| made.put(row, value));
@@ -241,7 +244,7 @@ impl Changes {
             cleared.extend(taken);
         }
         for row in cleared {
-            rows.gone[row] |= rows.columns.iter().all(|(_, cells)| !cells.has(row));
+            rows.removed[row] |= rows.columns.iter().all(|(_, cells)| !cells.has(row));
         }
         if self.tags.is_empty() {
             return;
@@ -274,7 +277,7 @@ fn dynamic(value: Value<'_>) -> Dynamic {
     match value {
         Value::Float(value) => value.into(),
         Value::Integer(value) => value.into(),
-        // Beyond it there are none in scripts.
+        // Scripts have no integers beyond `i64`.
         Value::Unsigned(value) => {
             i64::try_from(value).map_or_else(|_| (value as f64).into(), Dynamic::from)
         }
@@ -283,7 +286,7 @@ fn dynamic(value: Value<'_>) -> Dynamic {
     }
 }
 
-/// Gives a value as tables have it, unless there is none.
+/// Converts a script's value to a table value, unless it is null.
 fn scalar(name: &str, value: &Dynamic, take: &mut dyn FnMut(Value<'_>)) -> Result<(), String> {
     if let Ok(value) = value.as_float() {
         take(Value::Float(value));
@@ -296,7 +299,7 @@ fn scalar(name: &str, value: &Dynamic, take: &mut dyn FnMut(Value<'_>)) -> Resul
     } else if let Ok(value) = value.as_char() {
         take(Value::Text(value.encode_utf8(&mut [0; 4])));
     } else if !value.is_unit() {
-        return Err(format!("`{name}` can be a number, a text, or true or false"));
+        return Err(format!("`{name}` can be a number, a string, or true or false"));
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! A script that looks at samples of a topic.
+//! Runs a script on the samples of a topic.
 
 use std::sync::Arc;
 
@@ -6,31 +6,31 @@ use rhai::{Array, Dynamic, Map, Scope};
 use tidewire_idl::Value;
 
 use super::program::{Program, Stop};
-use super::{FIELDS, MEMO, Rest, TABLE, TIME, kept, no_map};
-use crate::rule::{Look, Wrong};
-use crate::samples::{Instances, Seen};
+use super::{CircuitBreaker, FIELDS, MEMO, TABLE, TIME, kept, no_map};
+use crate::rule::{Rejection, SampleCheck};
+use crate::samples::{DecodedSample, Instances};
 
-/// Where a sample comes from, also for types that do not say it.
+/// The collection point, also for types without such a member.
 const POINT: &str = "point";
 
 #[derive(Debug)]
 pub(super) struct Script {
     program: Arc<Program>,
     memos: Instances<Map>,
-    rest: Rest,
+    breaker: CircuitBreaker,
 }
 
 impl Script {
     pub fn new(program: Arc<Program>) -> Self {
-        Self { program, memos: Instances::default(), rest: Rest::default() }
+        Self { program, memos: Instances::default(), breaker: CircuitBreaker::default() }
     }
 }
 
-impl Look for Script {
-    fn look(&mut self, sample: &Seen<'_>) -> Result<(), Wrong> {
-        let Self { program, memos, rest } = self;
-        if let Some(why) = rest.skips() {
-            return Err(Wrong::Fails(why));
+impl SampleCheck for Script {
+    fn check(&mut self, sample: &DecodedSample<'_>) -> Result<(), Rejection> {
+        let Self { program, memos, breaker } = self;
+        if let Some(why) = breaker.skips() {
+            return Err(Rejection::Invalid(why));
         }
         let mut scope = Scope::new();
         for name in &program.names {
@@ -58,10 +58,10 @@ impl Look for Script {
                 Err(stop) => end = end.and(Err(stop)),
             }
         }
-        rest.note(&end, sample.topic);
+        breaker.note(&end, sample.topic);
         end.map_err(|stop| match stop {
-            Stop::Drop => Wrong::Drop,
-            Stop::Fail(why) | Stop::Broken(why) | Stop::Limit(why) => Wrong::Fails(why),
+            Stop::Drop => Rejection::Drop,
+            Stop::Fail(why) | Stop::Broken(why) | Stop::Limit(why) => Rejection::Invalid(why),
         })
     }
 
@@ -71,7 +71,7 @@ impl Look for Script {
         names.filter(|name| !has(name)).cloned().collect()
     }
 
-    fn copy(&self) -> Box<dyn Look> {
+    fn fresh_copy(&self) -> Box<dyn SampleCheck> {
         Box::new(Self::new(self.program.clone()))
     }
 }
@@ -96,7 +96,7 @@ fn dynamic(value: &Value) -> Dynamic {
             let member = member.iter().map(|(name, value)| (name.as_str().into(), dynamic(value)));
             member.collect::<Map>().into()
         }
-        // Whole numbers; those beyond the ones that scripts have are rounded.
+        // Integers beyond `i64` are rounded to floats.
         value => match value.as_i64() {
             Some(value) => value.into(),
             None => value.as_f64().map_or(Dynamic::UNIT, Dynamic::from),

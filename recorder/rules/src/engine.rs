@@ -1,4 +1,4 @@
-//! Rules at work.
+//! The rule engine: applies rules on the write path.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,15 +11,15 @@ use tidewire_table::{
 };
 
 use crate::Rules;
-use crate::books::{Books, Count};
-use crate::rows::{At, Rows, called, tags};
-use crate::rule::{Cast, Does, Fails, Rate, Rates, Rule, Step, cast};
-use crate::samples::Inspector;
+use crate::counters::{Count, Counters};
+use crate::rows::{Rows, RuleRef, tags, type_name};
+use crate::rule::{Action, Cast, OnFailure, Rate, Rates, Rule, Step, cast};
+use crate::samples::TopicChecker;
 
-/// The table of rows that do not do, in the database of each.
+/// The table of rejected rows, in each database.
 pub const QUARANTINE: &str = "quarantine";
 
-/// Puts rules to work on rows: before a store takes them in, or to try the rules.
+/// Applies rules to rows and samples: before a store accepts them, or in a dry run.
 ///
 /// ```
 /// use std::sync::Arc;
@@ -44,51 +44,51 @@ pub const QUARANTINE: &str = "quarantine";
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Debug)]
-pub struct Keeper {
+pub struct RuleEngine {
     rules: Arc<[Rule]>,
-    desks: Mutex<HashMap<TableName, Arc<Mutex<Desk>>>>,
+    pipelines: Mutex<HashMap<TableName, Arc<Mutex<Pipeline>>>>,
     rates: Rates,
-    books: Arc<Books>,
+    counters: Arc<Counters>,
 }
 
-/// The rules for the rows of one table, with what they know of its series.
+/// The rules for one table, with their per-series state.
 #[derive(Debug)]
-struct Desk {
-    /// The table whose series the steps know by number.
+struct Pipeline {
+    /// The table whose series IDs the steps have cached.
     of: Option<Arc<Table>>,
-    steps: Vec<(At, Box<dyn Step>)>,
-    rates: Vec<(At, Rate)>,
-    /// Where the rows go, and the numbers of their series there.
+    steps: Vec<(RuleRef, Box<dyn Step>)>,
+    rates: Vec<(RuleRef, Rate)>,
+    /// The destination table, and the series IDs there.
     into: Option<Arc<Table>>,
     series: Vec<Option<u32>>,
 }
 
-/// What became of one row or sample.
+/// The outcome of a dry run for one row or sample.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Trial {
-    /// As it came, as line protocol. Of samples, the topic and the values as JSON.
+    /// The input as line protocol; for a sample, the topic and the values as JSON.
     pub before: String,
-    /// As it is stored, if it is.
+    /// What would be stored, if anything.
     pub after: Option<String>,
-    /// The rules that did not let it pass, each with the reason.
+    /// The rules that it failed, each with the reason.
     pub failures: Vec<(String, String)>,
 }
 
-impl Keeper {
-    /// Rules that have not seen any rows.
+impl RuleEngine {
+    /// Creates an engine without any per-series state.
     pub fn new(rules: &Rules) -> Self {
         let rules = rules.0.clone();
-        let books = Arc::new(Books::new(rules.clone()));
-        let (desks, rates) = Default::default();
-        Self { rules, desks, rates, books }
+        let counters = Arc::new(Counters::new(rules.clone()));
+        let (pipelines, rates) = Default::default();
+        Self { rules, pipelines, rates, counters }
     }
 
-    /// What each rule has done. The last one stands for fields that must keep their type.
+    /// The counters of each rule. The last is the implicit rule that fields keep their type.
     pub fn counts(&self) -> Vec<Count> {
-        self.books.counts()
+        self.counters.counts()
     }
 
-    /// Tables for batches that are only to be tried: nothing is stored.
+    /// A table registry for the batches of a dry run: nothing is stored.
     ///
     /// ```
     /// use std::sync::Arc;
@@ -112,20 +112,24 @@ impl Keeper {
         Arc::new(registry)
     }
 
-    /// Tries the rules on the rows of a batch whose tables they [watch](Gate::watches), and tells each row.
+    /// Dry-runs the rules on the rows of a batch whose tables they [watch](Gate::watches), and reports each row.
     ///
     /// # Errors
-    /// The rows cannot be looked at.
-    pub fn try_on(&self, batch: &mut Batch, tell: &mut dyn FnMut(Trial)) -> Result<(), StoreError> {
+    /// The rows cannot be read.
+    pub fn try_on(
+        &self,
+        batch: &mut Batch,
+        on_trial: &mut dyn FnMut(Trial),
+    ) -> Result<(), StoreError> {
         for rows in batch.release() {
             self.take(rows, None, batch, &mut |before, after| {
                 for row in 0..before.len() {
                     let own = after.failures.iter().filter(|failure| failure.row == row);
                     let own =
-                        own.map(|it| (self.books.name(it.rule).to_owned(), it.reason.clone()));
-                    tell(Trial {
+                        own.map(|it| (self.counters.name(it.rule).to_owned(), it.reason.clone()));
+                    on_trial(Trial {
                         before: before.line(row),
-                        after: (!after.gone[row]).then(|| after.line(row)),
+                        after: (!after.removed[row]).then(|| after.line(row)),
                         failures: own.collect(),
                     });
                 }
@@ -134,36 +138,37 @@ impl Keeper {
         Ok(())
     }
 
-    /// Tries the rules on samples of a topic: nothing is recorded. `None` if no rule looks at it. What comes back tells
-    /// nothing of samples without values.
+    /// Dry-runs the rules on samples of a topic: nothing is recorded. `None` if no rule applies to it. The returned
+    /// function yields nothing for samples without values.
     pub fn try_topic(
         &self,
         topic: &TopicMeta,
     ) -> Option<impl FnMut(&Sample) -> Option<Trial> + use<>> {
-        let mut inspector = Inspector::new(&self.rules, &self.books, topic)?;
+        let mut inspector = TopicChecker::new(&self.rules, &self.counters, topic)?;
         Some(move |sample: &Sample| inspector.trial(sample))
     }
 
-    /// The rules for a table, under the names that it has on the way.
-    fn desk(&self, table: &TableName) -> Desk {
+    /// Collects the rules for a table, following renames.
+    fn pipeline(&self, table: &TableName) -> Pipeline {
         let (of, into) = (None, None);
-        let mut desk = Desk { of, steps: Vec::new(), rates: Vec::new(), into, series: Vec::new() };
+        let mut pipeline =
+            Pipeline { of, steps: Vec::new(), rates: Vec::new(), into, series: Vec::new() };
         let mut name = table.clone();
         for (at, rule) in self.rules.iter().enumerate() {
-            if !rule.of.means_table(&name) {
+            if !rule.of.matches_table(&name) {
                 continue;
             }
-            let at = At { rule: at, fails: rule.fails };
-            match &rule.does {
-                Does::Rate(rate) => desk.rates.push((at, rate.clone())),
-                Does::Other(step) => {
+            let at = RuleRef { rule: at, on_failure: rule.on_failure };
+            match &rule.action {
+                Action::Rate(rate) => pipeline.rates.push((at, rate.clone())),
+                Action::Other(step) => {
                     name.name = step.renamed().map_or(name.name, str::to_owned);
-                    desk.steps.push((at, step.copy()));
+                    pipeline.steps.push((at, step.fresh_copy()));
                 }
-                Does::Samples(_) => {}
+                Action::Samples(_) => {}
             }
         }
-        desk
+        pipeline
     }
 
     fn take(
@@ -171,48 +176,52 @@ impl Keeper {
         coming: Coming,
         store: Option<&Store>,
         batch: &mut Batch,
-        look: &mut dyn FnMut(&Rows, &Rows),
+        inspect: &mut dyn FnMut(&Rows, &Rows),
     ) -> Result<(), StoreError> {
         let mut rows = Rows::new(coming.into_columns());
         if rows.len() == 0 {
             return Ok(());
         }
         let before = rows.clone();
-        let known = self.desks.lock().get(&rows.name).cloned();
-        let desk = known.unwrap_or_else(|| {
-            let new = Arc::new(Mutex::new(self.desk(&rows.name)));
-            self.desks.lock().entry(rows.name.clone()).or_insert(new).clone()
+        let known = self.pipelines.lock().get(&rows.name).cloned();
+        let pipeline = known.unwrap_or_else(|| {
+            let new = Arc::new(Mutex::new(self.pipeline(&rows.name)));
+            self.pipelines.lock().entry(rows.name.clone()).or_insert(new).clone()
         });
-        let mut desk = desk.lock();
-        if desk.of.as_ref().is_none_or(|of| !Arc::ptr_eq(of, &rows.table)) {
-            // A table that was dropped numbers its series anew.
-            *desk = Desk { of: Some(rows.table.clone()), ..self.desk(&rows.name) };
+        let mut pipeline = pipeline.lock();
+        if pipeline.of.as_ref().is_none_or(|of| !Arc::ptr_eq(of, &rows.table)) {
+            // A table that was dropped and recreated has new series IDs.
+            *pipeline = Pipeline { of: Some(rows.table.clone()), ..self.pipeline(&rows.name) };
         }
-        for (at, step) in &mut desk.steps {
+        for (at, step) in &mut pipeline.steps {
             let changed = step.apply(*at, &mut rows);
-            self.books.changed(at.rule, changed);
+            self.counters.changed(at.rule, changed);
             rows.name.name = step.renamed().map_or(rows.name.name, str::to_owned);
         }
         let table = batch.rows(&rows.name).table().clone();
-        keep_types(At { rule: self.rules.len(), fails: Fails::Quarantine }, &mut rows, &table);
-        let series = desk.series(&rows, &table);
-        self.rates.check(&desk.rates, &mut rows, &series, &table, store)?;
-        drop(desk);
-        look(&before, &rows);
-        self.tell(&before, &rows, batch);
-        // Nothing of what came is needed any more, so that most columns are not copied.
+        keep_types(
+            RuleRef { rule: self.rules.len(), on_failure: OnFailure::Quarantine },
+            &mut rows,
+            &table,
+        );
+        let series = pipeline.series(&rows, &table);
+        self.rates.check(&pipeline.rates, &mut rows, &series, &table, store)?;
+        drop(pipeline);
+        inspect(&before, &rows);
+        self.report_failures(&before, &rows, batch);
+        // Dropping the input leaves most columns unshared, so they are not copied.
         drop(before);
         let into = batch.rows(&rows.name);
-        let Rows { times, columns, gone, .. } = rows;
+        let Rows { times, columns, removed, .. } = rows;
         let columns =
             columns.into_iter().map(|(column, cells)| (column, Arc::unwrap_or_clone(cells)));
         let has_some = |(_, cells): &(Column, Cells)| (0..cells.len()).any(|row| cells.has(row));
-        if !gone.contains(&true) {
+        if !removed.contains(&true) {
             into.extend(&series, Arc::unwrap_or_clone(times), columns.filter(has_some).collect());
             return Ok(());
         }
         let stay: Vec<u32> =
-            (0..).zip(&gone).filter(|(_, gone)| !**gone).map(|(row, _)| row).collect();
+            (0..).zip(&removed).filter(|(_, removed)| !**removed).map(|(row, _)| row).collect();
         let of = |row: &u32| *row as usize;
         let columns = columns.map(|(column, cells)| (column, cells.gather(&stay)));
         let series: Vec<u32> = stay.iter().map(|row| series[of(row)]).collect();
@@ -221,10 +230,10 @@ impl Keeper {
         Ok(())
     }
 
-    /// Counts what has failed, and puts it into quarantine.
-    fn tell(&self, before: &Rows, after: &Rows, batch: &mut Batch) {
+    /// Counts the failures, and quarantines their rows.
+    fn report_failures(&self, before: &Rows, after: &Rows, batch: &mut Batch) {
         for failure in &after.failures {
-            self.books.failed(failure.rule);
+            self.counters.failed(failure.rule);
             if !failure.dropped {
                 let line = before.line(failure.row);
                 let about = [
@@ -232,19 +241,19 @@ impl Keeper {
                     ("row", Value::Text(&line)),
                     ("kept", Value::Boolean(failure.kept)),
                 ];
-                self.books.quarantine(batch, &before.name, failure.rule, &about);
+                self.counters.quarantine(batch, &before.name, failure.rule, &about);
             }
         }
     }
 }
 
-impl Gate for Keeper {
+impl Gate for RuleEngine {
     fn watches(&self, table: &TableName) -> bool {
-        // What begins so is the server's own.
+        // Such databases are internal to the server.
         !table.database.starts_with('_')
             && table.name != QUARANTINE
             && !Rollup::is_one(table)
-            && self.rules.iter().any(|rule| rule.of.means_table(table))
+            && self.rules.iter().any(|rule| rule.of.matches_table(table))
     }
 
     fn pass(&self, rows: Vec<Coming>, store: &Store, batch: &mut Batch) -> Result<(), StoreError> {
@@ -252,19 +261,19 @@ impl Gate for Keeper {
     }
 
     fn topic(&self, topic: &TopicMeta) -> Option<Box<dyn Inspect>> {
-        Some(Box::new(Inspector::new(&self.rules, &self.books, topic)?))
+        Some(Box::new(TopicChecker::new(&self.rules, &self.counters, topic)?))
     }
 }
 
-impl Desk {
-    /// The numbers of rows' series in the table that they go to.
+impl Pipeline {
+    /// The series ID of each row in the destination table.
     fn series(&mut self, rows: &Rows, table: &Arc<Table>) -> Vec<u32> {
-        // Somebody may have dropped the one before.
+        // The previous table may have been dropped.
         if self.into.as_ref().is_none_or(|into| !Arc::ptr_eq(into, table)) {
             (self.into, self.series) = (Some(table.clone()), Vec::new());
         }
-        let number = |(series, gone): (&u32, &bool)| {
-            if *gone {
+        let number = |(series, removed): (&u32, &bool)| {
+            if *removed {
                 return 0;
             }
             let place = *series as usize;
@@ -276,14 +285,15 @@ impl Desk {
                 table.number(tags.iter().map(|(name, value)| (&**name, &**value)))
             })
         };
-        rows.series.iter().zip(&rows.gone).map(number).collect()
+        rows.series.iter().zip(&rows.removed).map(number).collect()
     }
 }
 
-/// Fields keep the type that they have in a table: numbers become numbers of that kind where nothing is lost.
-fn keep_types(at: At, rows: &mut Rows, table: &Table) {
+/// Enforces the types that fields have in a table. Numbers are converted where that is lossless.
+fn keep_types(at: RuleRef, rows: &mut Rows, table: &Table) {
     let mut first: HashMap<Arc<str>, Kind> = HashMap::new();
-    let is_stored = |cells: &Cells| (0..cells.len()).any(|row| !rows.gone[row] && cells.has(row));
+    let is_stored =
+        |cells: &Cells| (0..cells.len()).any(|row| !rows.removed[row] && cells.has(row));
     let columns = rows.columns.iter().filter(|(_, cells)| is_stored(cells));
     for column in columns.map(|(column, _)| column.clone()).collect::<Vec<_>>() {
         let known = table.schema.read().kind(&column.name);
@@ -294,7 +304,7 @@ fn keep_types(at: At, rows: &mut Rows, table: &Table) {
         let cells = rows.columns[place].1.clone();
         if !(kind.is_number() && column.kind.is_number()) {
             for row in (0..rows.len()).filter(|row| cells.has(*row)) {
-                let (is, was) = (called(column.kind), called(kind));
+                let (is, was) = (type_name(column.kind), type_name(kind));
                 let reason = format!("{} is {is} here, and {was} in its table", column.name);
                 rows.fail(at, row, Some(place), reason);
             }

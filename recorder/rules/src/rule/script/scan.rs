@@ -1,12 +1,12 @@
-//! The text of a script as far as Rhai does not tell of it: functions that do not exist, and where it divides.
+//! Scans a script for what Rhai does not report: calls of unknown functions, and the positions of divisions.
 
 use std::iter::Peekable;
 use std::str::CharIndices;
 
 use tidewire_yaml::suggest;
 
-/// Functions that scripts have, as Rhai's packages and `engine` give them.
-const KNOWN: &str = "\
+/// The functions that Rhai's packages and `engine` provide.
+const FUNCTIONS: &str = "\
     E PI abs acos acosh all append asin asinh atan atanh bits bytes call ceiling chars chop \
     clear contains cos cosh crop curry dedup drain drop end ends_with exp extract fail fill_with \
     filter find find_map floor for_each fraction get get_bit get_bits hypot index_of insert int \
@@ -18,29 +18,29 @@ const KNOWN: &str = "\
     to_binary to_chars to_debug to_degrees to_float to_int to_json to_lower to_radians to_string \
     to_upper trim truncate type_of values";
 
-/// Words that may stand in front of a bracket and are no functions.
-const WORDS: &str =
+/// Words that may precede a parenthesis without being a function.
+const KEYWORDS: &str =
     "if else while until loop do for in switch return throw try catch let const fn Fn";
 
-/// What a text has outside of comments and texts.
+/// What a script contains outside comments and strings.
 #[derive(Debug, Default)]
 pub struct Code {
     /// Functions that it calls, with line and column.
     calls: Vec<(String, usize, usize)>,
     /// Those that it defines.
-    own: Vec<String>,
-    /// Where it divides, in bytes.
+    defined: Vec<String>,
+    /// Byte offsets of its divisions.
     divisions: Vec<usize>,
 }
 
 impl Code {
     pub fn of(text: &str) -> Self {
         let mut code = Self::default();
-        let mut read = Reader { letters: text.char_indices().peekable(), line: 1, column: 0 };
+        let mut read = Scanner { chars: text.char_indices().peekable(), line: 1, column: 0 };
         let mut before = String::new();
         while let Some((at, letter)) = read.next() {
             let (line, column) = (read.line, read.column);
-            match (letter, read.letters.peek().map(|(_, next)| *next)) {
+            match (letter, read.chars.peek().map(|(_, next)| *next)) {
                 ('"' | '`' | '\'', _) => read.text(letter),
                 ('/', Some('/')) => while read.next().is_some_and(|(_, it)| it != '\n') {},
                 ('/', Some('*')) => read.comment(),
@@ -48,14 +48,14 @@ impl Code {
                 ('a'..='z' | 'A'..='Z' | '_', _) => {
                     let mut name = String::from(letter);
                     let is_more = |(_, it): &(usize, char)| it.is_alphanumeric() || *it == '_';
-                    while let Some((_, more)) = read.letters.next_if(is_more) {
+                    while let Some((_, more)) = read.chars.next_if(is_more) {
                         read.column += 1;
                         name.push(more);
                     }
-                    let next = read.letters.clone().find(|(_, it)| !it.is_whitespace());
+                    let next = read.chars.clone().find(|(_, it)| !it.is_whitespace());
                     if next.is_some_and(|(_, next)| next == '(') {
                         match before == "fn" {
-                            true => code.own.push(name.clone()),
+                            true => code.defined.push(name.clone()),
                             false => code.calls.push((name.clone(), line, column)),
                         }
                     }
@@ -70,23 +70,24 @@ impl Code {
         code
     }
 
-    /// The first function that there is none of, with its line and column, and what to do.
+    /// The first unknown function, with its line and column, and a remedy.
     pub fn unknown(&self) -> Option<(&str, usize, usize, String)> {
         let has = |all: &str, name: &str| all.split(' ').any(|known| known == name);
-        let is_known =
-            |name: &String| has(KNOWN, name) || has(WORDS, name) || self.own.contains(name);
+        let is_known = |name: &String| {
+            has(FUNCTIONS, name) || has(KEYWORDS, name) || self.defined.contains(name)
+        };
         let (name, line, column) = self.calls.iter().find(|(name, ..)| !is_known(name))?;
         let remedy = match &**name {
             "print" | "debug" => {
                 "leave it out: `tidewire rules test` shows each row before and after".into()
             }
             "exit" => "write `return;`, `drop();` or `fail(\"why\");`".into(),
-            _ => suggest::remedy(name, &KNOWN.split(' ').collect::<Vec<_>>()),
+            _ => suggest::remedy(name, &FUNCTIONS.split(' ').collect::<Vec<_>>()),
         };
         Some((name, *line, *column, remedy))
     }
 
-    /// The text with divisions that have fractions: 7 / 2 is 3.5, as in `derive`, and not 3, as in Rhai.
+    /// Rewrites divisions as float divisions: 7 / 2 is 3.5, as in `derive`, and not 3, as in Rhai.
     pub fn exact(&self, text: &str) -> String {
         let (mut out, mut from) = (String::with_capacity(text.len() + 8 * self.divisions.len()), 0);
         for at in &self.divisions {
@@ -98,16 +99,16 @@ impl Code {
     }
 }
 
-/// Letters with their places.
-struct Reader<'t> {
-    letters: Peekable<CharIndices<'t>>,
+/// Characters with their positions.
+struct Scanner<'t> {
+    chars: Peekable<CharIndices<'t>>,
     line: usize,
     column: usize,
 }
 
-impl Reader<'_> {
+impl Scanner<'_> {
     fn next(&mut self) -> Option<(usize, char)> {
-        let (at, letter) = self.letters.next()?;
+        let (at, letter) = self.chars.next()?;
         (self.line, self.column) = match letter {
             '\n' => (self.line + 1, 0),
             _ => (self.line, self.column + 1),
@@ -115,7 +116,7 @@ impl Reader<'_> {
         Some((at, letter))
     }
 
-    /// Goes to the end of a text.
+    /// Skips to the end of a string.
     fn text(&mut self, quote: char) {
         while let Some((_, letter)) = self.next().filter(|(_, it)| *it != quote) {
             if letter == '\\' {

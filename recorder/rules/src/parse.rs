@@ -1,4 +1,4 @@
-//! From YAML to rules, collecting every problem on the way.
+//! Parses a rules file, collecting every error.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -6,12 +6,13 @@ use std::sync::Arc;
 use tidewire_yaml::{Content, Fields, Node, Problem, Problems, Source, read, suggest};
 
 use crate::bundle::Folder;
-use crate::rule::{FAILS, Fails, Given, KINDS, LOOKS, Names, Of, Rule};
+use crate::rule::{
+    KINDS, Names, ON_FAILURE_NAMES, OnFailure, READ_ONLY_KINDS, Rule, RuleSource, Target,
+};
 
-/// Keys that every rule may have.
-const COMMON: [&str; 5] = ["name", "table", "topic", "field", "else"];
+const COMMON_KEYS: [&str; 5] = ["name", "table", "topic", "field", "else"];
 
-/// What other programs call things.
+/// The names that other tools use, for suggestions.
 const SYNONYMS: [(&str, &str); 15] = [
     ("tables", "table"),
     ("measurement", "table"),
@@ -30,7 +31,7 @@ const SYNONYMS: [(&str, &str); 15] = [
     ("rate_of_change", "rate"),
 ];
 
-/// Reads a whole file. Files that it names are looked for in a folder.
+/// Parses a whole file. The files that it references are resolved in `folder`.
 pub(crate) fn file(source: &Arc<Source>, folder: &Folder<'_>) -> Result<Vec<Rule>, Vec<Problem>> {
     let root = read(source, Content::Settings("write at least `rules:` with one rule in it"))?;
     let mut problems = Problems::default();
@@ -38,7 +39,7 @@ pub(crate) fn file(source: &Arc<Source>, folder: &Folder<'_>) -> Result<Vec<Rule
     if problems.is_empty() { Ok(rules) } else { Err(problems.into_vec()) }
 }
 
-/// Whether the top of a file has rules for rows.
+/// Whether the top level of a file has ingest rules.
 pub(crate) fn has_rules(source: &Arc<Source>) -> bool {
     let root = read(source, Content::Value);
     let fields = root.ok().and_then(|root| Problems::default().map(&root, "a file"));
@@ -47,7 +48,7 @@ pub(crate) fn has_rules(source: &Arc<Source>) -> bool {
 
 fn top(root: &Node, folder: &Folder<'_>, problems: &mut Problems) -> Vec<Rule> {
     let Some(mut fields) = problems.map(root, "a file of rules") else { return Vec::new() };
-    // Keys that start with `x-` are free, to hang anchors on.
+    // Keys that start with `x-` are ignored, and can hold YAML anchors.
     fields.entries.retain(|(key, _)| !key.text.starts_with("x-"));
     for (key, _) in fields.entries.iter().filter(|(key, _)| key.text != "rules") {
         let what = format!("a file of rules has no key `{}`", key.text);
@@ -64,7 +65,7 @@ fn top(root: &Node, folder: &Folder<'_>, problems: &mut Problems) -> Vec<Rule> {
         let Some(mut rule) = rule(item, folder, problems) else { continue };
         let same = |name: &str| rules.iter().any(|known| known.name == name);
         if same(&rule.name) {
-            // Those who count want to tell them apart.
+            // Counters need unique rule names.
             let free = (2..).map(|n| format!("{} {n}", rule.name)).find(|name| !same(name));
             rule.name = free.unwrap_or_default();
         }
@@ -76,17 +77,18 @@ fn top(root: &Node, folder: &Folder<'_>, problems: &mut Problems) -> Vec<Rule> {
 fn rule(node: &Rc<Node>, folder: &Folder<'_>, problems: &mut Problems) -> Option<Rule> {
     let fields = problems.map(node, "a rule")?;
     let kinds: Vec<&str> = KINDS.iter().map(|(name, ..)| *name).collect();
-    known(&fields, &kinds, problems);
-    let mut does = KINDS.iter().filter_map(|kind| fields.entry(kind.0).map(|entry| (kind, entry)));
-    let Some(((kind, read, of_fields), (_, value))) = does.next() else {
-        // An unknown key may well be what is missing.
-        if fields.entries.iter().all(|(key, _)| COMMON.contains(&key.text.as_str())) {
+    check_keys(&fields, &kinds, problems);
+    let mut action =
+        KINDS.iter().filter_map(|kind| fields.entry(kind.0).map(|entry| (kind, entry)));
+    let Some(((kind, read, of_fields), (_, value))) = action.next() else {
+        // An unknown key may be a misspelling of the missing one.
+        if fields.entries.iter().all(|(key, _)| COMMON_KEYS.contains(&key.text.as_str())) {
             let remedy = format!("add one of {}", kinds.join(", "));
             problems.add(&node.span, "the rule does nothing", remedy);
         }
         return None;
     };
-    if let Some((_, (second, _))) = does.next() {
+    if let Some((_, (second, _))) = action.next() {
         let what = format!("the rule has both `{kind}` and `{}`", second.text);
         problems.add(
             &second.span,
@@ -104,12 +106,13 @@ fn rule(node: &Rc<Node>, folder: &Folder<'_>, problems: &mut Problems) -> Option
     if let Some((key, _)) = of_topic.filter(|_| fields.get("table").is_some()) {
         problems.add(&key.span, "the rule has both `table` and `topic`", "make two rules of it");
     }
-    if let Some((_, (key, _))) = of_topic.zip(fields.entry(kind)).filter(|_| !LOOKS.contains(kind))
+    if let Some((_, (key, _))) =
+        of_topic.zip(fields.entry(kind)).filter(|_| !READ_ONLY_KINDS.contains(kind))
     {
         let what = format!("`{kind}` changes rows, and samples of topics are recorded as they are");
         let remedy = format!(
-            "so their replay is exact: calculate when you ask, as in SELECT level * 2 FROM pump; {} can look at topics",
-            LOOKS.join(", ")
+            "so their replay is exact: calculate in the query, as in SELECT level * 2 FROM pump; {} can look at topics",
+            READ_ONLY_KINDS.join(", ")
         );
         problems.add(&key.span, what, remedy);
     }
@@ -118,17 +121,18 @@ fn rule(node: &Rc<Node>, folder: &Folder<'_>, problems: &mut Problems) -> Option
         problems.add(&key.span, what, "leave out `field`");
     }
     let usual = match *kind {
-        "lookup" => Fails::Keep,
-        _ => Fails::Quarantine,
+        "lookup" => OnFailure::Keep,
+        _ => OnFailure::Quarantine,
     };
-    let fails = fields.get("else").map_or(Some(usual), |node| {
+    let on_failure = fields.get("else").map_or(Some(usual), |node| {
         let text = problems.scalar(node, "`else`")?.text.clone();
-        let fails = problems.choice(&text, &node.span, "way to treat what fails", &FAILS)?;
-        if of_topic.is_some() && fails == Fails::Clear {
+        let on_failure =
+            problems.choice(&text, &node.span, "way to treat what fails", &ON_FAILURE_NAMES)?;
+        if of_topic.is_some() && on_failure == OnFailure::Clear {
             let what = "no value can be taken out of a sample";
             problems.add(&node.span, what, "write `quarantine`, `flag` or `drop`");
         }
-        Some(fails)
+        Some(on_failure)
     });
     let name = match fields.get("name") {
         Some(node) => problems.scalar(node, "`name`")?.text.clone(),
@@ -136,14 +140,14 @@ fn rule(node: &Rc<Node>, folder: &Folder<'_>, problems: &mut Problems) -> Option
         None => format!("{kind} of {}", named.0.join(", ")),
     };
     let of_topic = of_topic.is_some();
-    let does = read(&Given { node: value, fields: named, of_topic, folder }, problems)?;
-    let of = if of_topic { Of::Topics(topics) } else { Of::Tables(tables) };
-    Some(Rule { name, of, fails: fails?, does })
+    let action = read(&RuleSource { node: value, fields: named, of_topic, folder }, problems)?;
+    let of = if of_topic { Target::Topics(topics) } else { Target::Tables(tables) };
+    Some(Rule { name, of, on_failure: on_failure?, action })
 }
 
-/// Names keys that rules do not have.
-fn known(fields: &Fields, kinds: &[&str], problems: &mut Problems) {
-    let all: Vec<&str> = kinds.iter().chain(&COMMON).copied().collect();
+/// Reports unknown keys.
+fn check_keys(fields: &Fields, kinds: &[&str], problems: &mut Problems) {
+    let all: Vec<&str> = kinds.iter().chain(&COMMON_KEYS).copied().collect();
     for (key, _) in &fields.entries {
         let text = key.text.as_str();
         if all.contains(&text) {

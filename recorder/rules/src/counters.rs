@@ -1,4 +1,4 @@
-//! What rules have done, and the quarantine.
+//! Per-rule counters, and writing to the quarantine table.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -6,42 +6,41 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use tidewire_store::store::now_ns;
 use tidewire_table::{Batch, TableName, Value};
 
-use crate::keeper::QUARANTINE;
+use crate::engine::QUARANTINE;
 use crate::rule::Rule;
 
-/// What stands for the rule that a field keeps its type.
-const TYPES: &str = "type";
+/// The name of the implicit rule that a field keeps its type.
+const TYPE_RULE_NAME: &str = "type";
 
-/// What a rule has done so far.
+/// The counters of one rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Count {
     /// Its name.
     pub rule: String,
     /// Rows that it has changed.
     pub changed: u64,
-    /// Rows and samples that did not do.
+    /// Rows and samples that failed it.
     pub failed: u64,
 }
 
-/// The counts of all rules.
 #[derive(Debug)]
-pub(crate) struct Books {
+pub(crate) struct Counters {
     rules: Arc<[Rule]>,
     /// One for each rule, and one for types.
     counts: Vec<(AtomicU64, AtomicU64)>,
-    /// Each row in quarantine has a time of its own.
+    /// The timestamp of the last quarantine row. Each row needs its own.
     last: AtomicI64,
 }
 
-impl Books {
+impl Counters {
     pub fn new(rules: Arc<[Rule]>) -> Self {
         let counts = (0..=rules.len()).map(|_| Default::default()).collect();
         Self { rules, counts, last: AtomicI64::default() }
     }
 
-    /// What a rule is called, by its place.
+    /// The name of a rule by its index.
     pub fn name(&self, rule: usize) -> &str {
-        self.rules.get(rule).map_or(TYPES, |rule| &rule.name)
+        self.rules.get(rule).map_or(TYPE_RULE_NAME, |rule| &rule.name)
     }
 
     pub fn counts(&self) -> Vec<Count> {
@@ -61,7 +60,7 @@ impl Books {
         self.counts[rule].1.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Puts something into the quarantine of its database, with the rule that it failed.
+    /// Adds a row to the quarantine table of its database, with the rule that it failed.
     pub fn quarantine(
         &self,
         batch: &mut Batch,
