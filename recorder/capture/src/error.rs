@@ -1,4 +1,4 @@
-//! What can stop a recording.
+//! Errors of the recorder.
 
 use tidewire_bus::{BusError, FilterError};
 use tidewire_store::StoreError;
@@ -7,12 +7,12 @@ use tidewire_store::StoreError;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CaptureError {
-    /// A reader could not be made.
+    /// A reader could not be created.
     #[error("cannot read topic \"{topic}\" to record it: {source}")]
     Reader {
         /// The topic.
         topic: String,
-        /// What the bus said.
+        /// The underlying error.
         source: BusError,
     },
     /// A filter that does not fit the topic's type.
@@ -20,7 +20,7 @@ pub enum CaptureError {
     Filter {
         /// The topic.
         topic: String,
-        /// What is wrong with it.
+        /// The underlying error.
         source: FilterError,
     },
     /// A filter on a topic whose type is not known.
@@ -37,7 +37,7 @@ pub enum CaptureError {
     /// The durability service could not start.
     #[error("cannot serve TRANSIENT and PERSISTENT topics: {0}")]
     Durable(BusError),
-    /// The store does not take samples any more.
+    /// The store no longer accepts samples.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The recorder's thread could not start.

@@ -1,7 +1,7 @@
-//! What a recording already holds of durable topics.
+//! Deduplicates the history of durable topics after a restart.
 //!
-//! A recorder that comes back joins as a late reader: TRANSIENT_LOCAL writers send their history
-//! again. Those samples are on disk already, under the same writer and sequence number.
+//! A restarted recorder is a late joiner: TRANSIENT_LOCAL writers send their history again. Those samples are on disk
+//! already, under the same writer and sequence number.
 
 use std::collections::HashSet;
 
@@ -12,16 +12,16 @@ use tidewire_store::{Scan, Store, StoreReader};
 
 use crate::error::CaptureError;
 
-/// Names of samples.
+/// Writer and sequence number of each recorded sample.
 #[derive(Default)]
-pub(crate) struct Recorded(HashSet<(Guid, u64)>);
+pub(crate) struct RecordedIds(HashSet<(Guid, u64)>);
 
-impl Recorded {
-    /// Reads what the store's recording holds of `topic`, if a writer of it offers history. Durable
-    /// topics carry states and events, so the whole of it fits in memory.
+impl RecordedIds {
+    /// Reads the recorded samples of `topic`, if one of its writers offers history. Durable topics carry states and
+    /// events, so all of them fit in memory.
     pub(crate) fn of(topic: &TopicInfo, store: &Store) -> Result<Self, CaptureError> {
         let durable = topic.writers.iter().any(|w| w.qos.durability > Durability::Volatile);
-        // Recorders of a cluster know themselves what comes again.
+        // A cluster deduplicates by itself.
         if !durable || store.others().is_some() {
             return Ok(Self::default());
         }
@@ -37,14 +37,14 @@ impl Recorded {
         Ok(Self(names))
     }
 
-    /// Whether the recording held `sample` when the recorder came to the topic.
-    pub(crate) fn holds(&self, sample: &Sample) -> bool {
+    /// Whether the recording already had `sample` when the recorder discovered the topic.
+    pub(crate) fn contains(&self, sample: &Sample) -> bool {
         !self.0.is_empty() && name(sample).is_some_and(|name| self.0.contains(&name))
     }
 }
 
-/// Its writer and sequence number. An end that came in one message with a value (`dds_writedispose`)
-/// has no number, and so no name: all such ends of a writer would be one.
+/// A sample's writer and sequence number. A dispose that came in one message with a value (`dds_writedispose`) has no
+/// number, and so no identity: all such disposes of a writer would be equal.
 fn name(sample: &Sample) -> Option<(Guid, u64)> {
     let info = &sample.info;
     (info.sequence != 0).then_some((info.writer, info.sequence))
@@ -92,7 +92,7 @@ mod tests {
         }
     }
 
-    /// A value and its end in one message, twice: the value alone has a number.
+    /// A value and its dispose in one message, twice: only the value has a number.
     #[test]
     fn what_came_without_a_number_is_no_repetition_of_another() {
         let dir = tempfile::tempdir().unwrap();
@@ -101,9 +101,9 @@ mod tests {
         store.append(id, &sample(1, 10, InstanceState::Alive)).unwrap();
         store.append(id, &sample(0, 10, InstanceState::Disposed)).unwrap();
         store.sync().unwrap();
-        let recorded = Recorded::of(&topic(), &store).unwrap();
-        assert!(recorded.holds(&sample(1, 10, InstanceState::Alive)));
-        assert!(!recorded.holds(&sample(2, 20, InstanceState::Alive)));
-        assert!(!recorded.holds(&sample(0, 20, InstanceState::Disposed)));
+        let recorded = RecordedIds::of(&topic(), &store).unwrap();
+        assert!(recorded.contains(&sample(1, 10, InstanceState::Alive)));
+        assert!(!recorded.contains(&sample(2, 20, InstanceState::Alive)));
+        assert!(!recorded.contains(&sample(0, 20, InstanceState::Disposed)));
     }
 }

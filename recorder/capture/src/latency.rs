@@ -1,3 +1,3 @@
-//! How long samples were under way.
+//! Latency histograms.
 
 pub use tidewire_bus::latency::{Histogram, Latency};

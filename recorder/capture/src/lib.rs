@@ -1,11 +1,9 @@
-//! From the bus into a recording: any topic, of a known type or not, ours or foreign.
+//! Records the bus into a store: any topic from any DDS vendor, with or without a known type.
 //!
-//! May use the bus and the store and knows neither's insides. One thread drains a raw reader per
-//! topic and class of writers, appends to the store and waits where the store makes it wait.
-//! Samples of line protocol become `rows` of tables, all others are kept byte for byte.
-//! Start at [`Recorder`]; `topic` is one topic under record, `classes` the QoS asked for,
-//! [`latency`] the histogram behind the books, `durable` what late readers are served, `recent` what is kept in memory for
-//! snapshots.
+//! One thread drains a raw reader for each topic and QoS class, and appends to the store, which can apply backpressure.
+//! Samples of line protocol become `rows` of tables; all others are stored byte for byte. Start at [`Recorder`].
+//! `topic` records one topic, `qos_class` chooses the readers' QoS, `durable` is the durability service for late joiners,
+//! `snapshot_buffer` buffers samples for snapshots, and `cluster_feed` replicates them in a cluster.
 //!
 //! ```
 //! use std::time::Duration;
@@ -33,18 +31,18 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-mod classes;
-mod common;
+mod cluster_feed;
 mod durable;
 mod error;
 mod history;
 pub mod latency;
 mod options;
+mod qos_class;
 mod rate;
-mod recent;
 mod recorder;
 mod ros;
 mod rows;
+mod snapshot_buffer;
 mod stats;
 mod topic;
 mod types;

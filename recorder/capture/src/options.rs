@@ -9,10 +9,10 @@ use tidewire_qos::names::matches;
 
 use crate::rate::RateLimit;
 
-/// Topics of the infrastructure itself begin so; they are never recorded.
-const RESERVED: &str = "_tidewire/";
+/// Tidewire's own topics are never recorded.
+const RESERVED_PREFIX: &str = "_tidewire/";
 
-/// Which topics a recorder takes. The parameters of a `record` node in a launch file.
+/// Which topics a recorder records. The parameters of a `record` node in a launch file.
 ///
 /// ```
 /// use tidewire_capture::CaptureOptions;
@@ -37,30 +37,30 @@ pub struct CaptureOptions {
     /// takes every topic, also those that appear later. ROS 2's services are taken only by a
     /// name or pattern that begins with `rq/` or `rr/`.
     pub topics: Vec<String>,
-    /// Names or patterns not to take; wins over `topics`.
+    /// Names or patterns to leave out; overrides `topics`.
     pub exclude: Vec<String>,
-    /// Topics of which only some samples are taken; the first that names a topic counts.
+    /// Content filters. The first that matches a topic applies.
     pub filters: Vec<TopicFilter>,
-    /// Topics of which only so many samples a second are taken; the first that names a topic counts.
+    /// Rate limits. The first that matches a topic applies.
     pub max_hz: Vec<RateLimit>,
     /// Record the simulated time of ROS 2 as reception time. Nothing is recorded before the first message on `/clock`.
     pub use_sim_time: bool,
-    /// Be the durability service of TRANSIENT and PERSISTENT topics, too.
+    /// Also act as the durability service of TRANSIENT and PERSISTENT topics.
     pub durable: Option<DurableOptions>,
-    /// Keep the last samples in memory, and write them when asked: see
+    /// Buffer the latest samples in memory, and write them on request: see
     /// [`Recorder::snapshot`](crate::Recorder::snapshot).
     #[serde(skip)]
     pub snapshot: Option<SnapshotOptions>,
 }
 
-/// What a recorder keeps in memory, and when it writes that.
+/// The size of the snapshot buffer, and what triggers a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotOptions {
-    /// Nothing older than this; `None`: as much as `max_bytes` hold.
+    /// The maximum age of a sample; with `None` only `max_bytes` applies.
     pub duration: Option<Duration>,
-    /// Bytes that samples may take in memory. Beyond them the oldest go, except the state of durable topics.
+    /// The buffer's memory limit. Beyond it the oldest samples are evicted, except the state of durable topics.
     pub max_bytes: u64,
-    /// Names or patterns of topics: a sample of one asks for a snapshot. They are recorded, too.
+    /// Names or patterns of trigger topics: each of their samples starts a snapshot. They are recorded, too.
     pub on: Vec<String>,
 }
 
@@ -71,8 +71,8 @@ impl Default for SnapshotOptions {
 }
 
 impl SnapshotOptions {
-    /// Whether samples of a topic ask for a snapshot.
-    pub(crate) fn is_sign(&self, topic: &str) -> bool {
+    /// Whether samples of a topic trigger a snapshot.
+    pub(crate) fn is_trigger(&self, topic: &str) -> bool {
         self.on.iter().any(|pattern| selects(pattern, topic))
     }
 }
@@ -81,12 +81,12 @@ fn named(patterns: &[String], topic: &str) -> bool {
     patterns.iter().any(|pattern| matches(pattern, topic))
 }
 
-/// How the recorder serves late readers of TRANSIENT and PERSISTENT topics.
+/// How the recorder serves late joiners of TRANSIENT and PERSISTENT topics.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct DurableOptions {
-    /// Samples to keep of each instance where neither the writers announce another
-    /// DURABILITY_SERVICE than the standard's default, which is one sample, nor a QoS profile has one.
+    /// The history depth per instance, where the writers announce the default DURABILITY_SERVICE (one sample) and no
+    /// QoS profile sets one.
     pub depth: Option<u32>,
 }
 
@@ -99,12 +99,14 @@ impl CaptureOptions {
 
     /// Whether a topic is to be recorded.
     pub fn takes(&self, topic: &str) -> bool {
-        let is_sign = self.snapshot.as_ref().is_some_and(|snapshot| snapshot.is_sign(topic));
+        let is_sign = self.snapshot.as_ref().is_some_and(|snapshot| snapshot.is_trigger(topic));
         let is_selected = match &self.topics[..] {
             [] => selects("*", topic),
             patterns => patterns.iter().any(|pattern| selects(pattern, topic)),
         };
-        !topic.starts_with(RESERVED) && (is_selected || is_sign) && !named(&self.exclude, topic)
+        !topic.starts_with(RESERVED_PREFIX)
+            && (is_selected || is_sign)
+            && !named(&self.exclude, topic)
     }
 }
 
@@ -128,7 +130,7 @@ impl std::str::FromStr for TopicFilter {
                 let (topic, expression) = (topic.trim().to_owned(), expression.to_owned());
                 Ok(Self { topic, expression })
             }
-            _ => Err(format!("\"{text}\" is no filter: write topic:=expression")),
+            _ => Err(format!("\"{text}\" is not a filter: write topic:=expression")),
         }
     }
 }

@@ -1,11 +1,11 @@
-//! Recording fewer samples of a topic than it has.
+//! Rate limits: recording only some of a topic's samples.
 
 use std::collections::HashMap;
 
 use serde::Deserialize;
 use tidewire_idl::{Guid, InstanceState, KeyHash, SampleInfo};
 
-/// Pairs of writer and instance that are remembered; past it the table starts anew.
+/// Pairs of writer and instance that are tracked. Beyond it the table is cleared.
 const MAX_STREAMS: usize = 1 << 16;
 
 /// A topic, by name or pattern, and how many samples a second to take of each writer and instance: `topic:=hz`.
@@ -27,7 +27,7 @@ impl std::str::FromStr for RateLimit {
                 Ok(Self { topic: topic.to_owned(), period_ns: (1e9 / hz) as i64 })
             }
             _ => Err(format!(
-                "\"{text}\" is no rate limit: write topic:=hz with a number above 0, such as /camera:=5"
+                "\"{text}\" is not a rate limit: write topic:=hz with a number above 0, such as /camera:=5"
             )),
         }
     }
@@ -54,7 +54,7 @@ impl Throttle {
         Self { period_ns: limit.period_ns, due: HashMap::new(), dropped: 0 }
     }
 
-    /// The end of an instance always passes.
+    /// Disposes and unregisters always pass.
     pub fn passes(&mut self, info: &SampleInfo) -> bool {
         if self.due.len() >= MAX_STREAMS {
             self.due.clear();

@@ -1,4 +1,4 @@
-//! Samples that are rows of line protocol: into tables, many at a time.
+//! Batches samples of line protocol into rows of tables.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -10,52 +10,50 @@ use tidewire_store::{Batch, Kind, TableName, Value};
 use tidewire_table::{MAX_TAGS, TIME};
 use tidewire_types::line::{Field, Row, RowRef, ScalarRef, TagsError, read_tags};
 
-/// How long a row may wait for others.
-const HOLD: Duration = Duration::from_millis(50);
+const MAX_BATCH_DELAY: Duration = Duration::from_millis(50);
 
-/// So many samples, or payload bytes, wait for no others.
-const MOST: usize = 8192;
-const MOST_BYTES: usize = 4 << 20;
+/// A batch is written at once when it reaches either size.
+const MAX_BATCH_SAMPLES: usize = 8192;
+const MAX_BATCH_BYTES: usize = 4 << 20;
 
-/// Cells of one table in a batch: each column has one for each row, so a few lines with a thousand fields
-/// each would take much memory among thousands of others.
-const MOST_CELLS: usize = 1 << 20;
+/// Per table. Each column has a cell for each row, so a few lines with a thousand fields each would take much memory
+/// among thousands of others.
+const MAX_BATCH_CELLS: usize = 1 << 20;
 
 /// The tag of a series' collection point.
-const POINT: &str = "point";
+const POINT_TAG: &str = "point";
 
-/// Samples that wait to be written together, each with the place of its topic.
+/// Samples waiting to be written as one batch, each with the index of its topic.
 #[derive(Default)]
-pub(crate) struct Waiting {
+pub(crate) struct RowBuffer {
     samples: Vec<(usize, Sample)>,
     bytes: usize,
     since: Option<Instant>,
 }
 
-impl Waiting {
+impl RowBuffer {
     pub fn add(&mut self, topic: usize, sample: &Sample) {
         self.since.get_or_insert_with(Instant::now);
         self.bytes += sample.payload.len();
         self.samples.push((topic, sample.clone()));
     }
 
-    /// How long they may still wait; `None` if there are none.
-    pub fn patience(&self) -> Option<Duration> {
-        let full = self.samples.len() >= MOST || self.bytes >= MOST_BYTES;
-        let left = |since: Instant| HOLD.saturating_sub(since.elapsed());
+    /// The time until the batch is due; `None` if it is empty.
+    pub fn time_left(&self) -> Option<Duration> {
+        let full = self.samples.len() >= MAX_BATCH_SAMPLES || self.bytes >= MAX_BATCH_BYTES;
+        let left = |since: Instant| MAX_BATCH_DELAY.saturating_sub(since.elapsed());
         self.since.map(|since| if full { Duration::ZERO } else { left(since) })
     }
 
-    /// Gives all of them.
     pub fn take(&mut self) -> Vec<(usize, Sample)> {
         std::mem::take(self).samples
     }
 }
 
-/// Why a sample is no row of a table.
+/// Why a sample cannot be converted to a row.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum NoRow {
-    #[error("its payload is no `tidewire::line::Row`: {0}")]
+pub(crate) enum RowError {
+    #[error("its payload is not a `tidewire::line::Row`: {0}")]
     Payload(#[from] CdrError),
     #[error("its tags cannot be read: {0}")]
     Tags(#[from] TagsError),
@@ -63,7 +61,7 @@ pub(crate) enum NoRow {
     Name(NameError),
 }
 
-/// Why a tag or field can be no column.
+/// Why a tag or field name is invalid.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 pub(crate) enum NameError {
     #[error("a tag is called `{TIME}`, as the time of each row is")]
@@ -78,34 +76,34 @@ pub(crate) enum NameError {
     Tags,
 }
 
-/// Puts the first samples of some into an empty batch, and says how many; `wrong` is told which are no rows,
-/// by place. `table` tells a topic's table.
+/// Converts a prefix of the samples into an empty batch, and returns its length. `on_error` receives the index of each
+/// that cannot be converted. `table` maps a topic to its table.
 pub(crate) fn fill<'a>(
     batch: &mut Batch,
     samples: &[(usize, Sample)],
     table: impl Fn(usize) -> &'a TableName,
-    wrong: &mut dyn FnMut(usize, NoRow),
+    on_error: &mut dyn FnMut(usize, RowError),
 ) -> usize {
     let mut last = None;
-    // By place in the batch.
+    // Row counts by the table's index in the batch.
     let mut rows: Vec<usize> = Vec::new();
-    let mut columns = Columns::default();
+    let mut columns = ColumnCache::default();
     for (at, (topic, sample)) in samples.iter().enumerate() {
         if last.is_none_or(|(last, _)| last != *topic) {
             last = Some((*topic, batch.place(table(*topic))));
-            columns = Columns::default();
+            columns = ColumnCache::default();
         }
         let place = last.map_or(0, |(_, place)| place);
         rows.resize(rows.len().max(place + 1), 0);
-        // The end of a series is no row.
+        // A dispose or unregister does not become a row.
         if sample.info.state != InstanceState::Alive {
             continue;
         }
         match put(batch, place, &mut columns, sample) {
             Ok(()) => rows[place] += 1,
-            Err(error) => wrong(at, error),
+            Err(error) => on_error(at, error),
         }
-        if rows[place] * batch.at(place).columns().len() >= MOST_CELLS {
+        if rows[place] * batch.at(place).columns().len() >= MAX_BATCH_CELLS {
             return at + 1;
         }
     }
@@ -115,29 +113,29 @@ pub(crate) fn fill<'a>(
 fn put(
     batch: &mut Batch,
     place: usize,
-    columns: &mut Columns,
+    columns: &mut ColumnCache,
     sample: &Sample,
-) -> Result<(), NoRow> {
+) -> Result<(), RowError> {
     let row = RowRef::decode(&sample.payload)?;
     let mut tags = read_tags(&row.tags)?;
     // A line may have a tag of this name that is not its collection point.
-    if let Some(taken) = tags.iter().position(|(name, _)| name == POINT) {
-        let mut free = format!("{POINT}_");
+    if let Some(taken) = tags.iter().position(|(name, _)| name == POINT_TAG) {
+        let mut free = format!("{POINT_TAG}_");
         while tags.iter().any(|(name, _)| *name == free) {
             free.push('_');
         }
         tags[taken].0 = free.into();
     }
-    let tags: Vec<(&str, &str)> = std::iter::once((POINT, &*row.point))
+    let tags: Vec<(&str, &str)> = std::iter::once((POINT_TAG, &*row.point))
         .chain(tags.iter().map(|(name, value)| (&**name, &**value)))
         .collect();
     if tags.iter().any(|(name, _)| *name == TIME) {
-        return Err(NoRow::Name(NameError::TimeTag));
+        return Err(RowError::Name(NameError::TimeTag));
     }
-    columns.check(&row.fields).map_err(NoRow::Name)?;
+    columns.check(&row.fields).map_err(RowError::Name)?;
     let rows = batch.at(place);
     if !rows.table().takes(tags.iter().map(|(name, _)| *name)) {
-        return Err(NoRow::Name(NameError::Tags));
+        return Err(RowError::Name(NameError::Tags));
     }
     let series = rows.series(tags.iter().copied());
     for (at, (name, value)) in row.fields.iter().enumerate() {
@@ -155,12 +153,12 @@ fn put(
     Ok(())
 }
 
-/// The columns of the row before. Most rows have its fields, in its order.
+/// The columns of the previous row. Most rows have the same fields in the same order.
 #[derive(Default)]
-struct Columns(Vec<(String, Kind, usize)>);
+struct ColumnCache(Vec<(String, Kind, usize)>);
 
-impl Columns {
-    /// Looks at the names of a row's fields, unless the row before had them.
+impl ColumnCache {
+    /// Validates a row's field names, unless the previous row had the same.
     fn check(&mut self, fields: &[(Cow<'_, str>, ScalarRef<'_>)]) -> Result<(), NameError> {
         let is_known = fields.len() <= self.0.len()
             && fields.iter().zip(&self.0).all(|((name, _), (known, ..))| name == known);
@@ -176,7 +174,7 @@ impl Columns {
                 _ => {}
             }
         }
-        // What is left of a longer row may have a name of this one.
+        // The remaining entries of a longer row could duplicate a name of this one.
         self.0.truncate(fields.len());
         Ok(())
     }
@@ -202,8 +200,8 @@ impl Columns {
     }
 }
 
-/// Leaves out writers that write the same rows once more as single fields, for other readers.
-pub(crate) fn without_copies(topic: &mut TopicInfo) {
+/// Removes writers that publish the same rows again as single fields, for other readers.
+pub(crate) fn remove_duplicate_writers(topic: &mut TopicInfo) {
     let of_rows = topic.writers.iter().filter(|writer| writer.type_name == Row::TYPE_NAME);
     let copied: HashSet<[u8; 12]> = of_rows.map(|writer| writer.guid.prefix()).collect();
     if copied.is_empty() {
@@ -309,13 +307,13 @@ mod tests {
         let tags = sample(&RowRef { tags: "host".into(), ..RowRef::default() }, 1);
         let mut gone = good();
         gone.1.info.state = InstanceState::Disposed;
-        let (mut batch, mut wrong) = (store.batch(), Vec::new());
+        let (mut batch, mut on_error) = (store.batch(), Vec::new());
         let samples = [cut, good(), tags, gone];
-        let mut note = |_, error: NoRow| wrong.push(error.to_string());
+        let mut note = |_, error: RowError| on_error.push(error.to_string());
         assert_eq!(fill(&mut batch, &samples, |_| &name, &mut note), 4);
         assert_eq!(batch.len(), 1);
-        assert!(wrong[0].contains("no `tidewire::line::Row`"), "{wrong:?}");
-        assert!(wrong[1].contains("`host` is no tag"), "{wrong:?}");
+        assert!(on_error[0].contains("not a `tidewire::line::Row`"), "{on_error:?}");
+        assert!(on_error[1].contains("`host` is no tag"), "{on_error:?}");
     }
 
     #[test]
@@ -332,8 +330,8 @@ mod tests {
             sample(&row(&[], vec![one("b"), one("b")]), 6),
             sample(&row(&[], vec![one("a")]), 7),
         ];
-        let (mut batch, mut wrong) = (store.batch(), Vec::new());
-        let mut note = |at, error: NoRow| wrong.push((at, error.to_string()));
+        let (mut batch, mut on_error) = (store.batch(), Vec::new());
+        let mut note = |at, error: RowError| on_error.push((at, error.to_string()));
         assert_eq!(fill(&mut batch, &samples, |_| &name, &mut note), 7);
         store.write(batch).unwrap();
         let rows = ["1 a=Integer(1) b=Integer(1)", "5 b=Integer(1)", "7 a=Integer(1)"];
@@ -344,8 +342,8 @@ mod tests {
             (3, "no name"),
             (5, "same name"),
         ];
-        assert_eq!(wrong.len(), told.len(), "{wrong:?}");
-        for ((at, error), (place, word)) in wrong.iter().zip(told) {
+        assert_eq!(on_error.len(), told.len(), "{on_error:?}");
+        for ((at, error), (place, word)) in on_error.iter().zip(told) {
             assert!(*at == place && error.contains(word), "{at}: {error}");
         }
     }
@@ -368,6 +366,6 @@ mod tests {
         let mut batch = store.batch();
         let taken = fill(&mut batch, &samples, |_| &name, &mut |_, error| panic!("{error}"));
         assert!((1..400).contains(&taken), "{taken}");
-        assert!(taken * taken * 100 < 2 * MOST_CELLS);
+        assert!(taken * taken * 100 < 2 * MAX_BATCH_CELLS);
     }
 }

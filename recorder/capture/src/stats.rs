@@ -1,4 +1,4 @@
-//! The recorder's books.
+//! The recorder's counters.
 
 use serde::Serialize;
 
@@ -11,14 +11,13 @@ pub struct TopicStats {
     pub topic: String,
     /// Its DDS type name.
     pub type_name: String,
-    /// Whether the type's description was at hand: else samples are recorded as bytes alone.
+    /// Whether the type is known. Otherwise samples are recorded as opaque bytes.
     pub known_type: bool,
     /// Writers present now.
     pub writers: usize,
     /// Samples taken from the bus, disposes included.
     pub received: u64,
-    /// History that writers sent again to a recorder that came back: on disk already, counted
-    /// nowhere else.
+    /// History that writers sent again to a restarted recorder: on disk already, and counted nowhere else.
     pub repeated: u64,
     /// Samples handed to the store.
     pub recorded: u64,
@@ -26,13 +25,12 @@ pub struct TopicStats {
     pub disposes: u64,
     /// Samples that are on disk.
     pub acknowledged: u64,
-    /// Samples that a filter kept back; they are not received. Where writers of a topic offer
-    /// different QoS, one may be counted twice.
+    /// Samples that a filter dropped; they do not count as received. Where writers of a topic offer different QoS, one
+    /// may be counted twice.
     pub filtered: u64,
-    /// Samples that were written but never came, by the gaps in the writers' sequence numbers.
+    /// Samples that were written but never arrived, from the gaps in the writers' sequence numbers.
     pub lost: u64,
-    /// Samples the store refused for good, such as one beyond its size limit, or one that is no row where
-    /// rows are recorded.
+    /// Samples rejected permanently, such as one beyond the size limit, or one that cannot be converted to a row.
     pub rejected: u64,
     /// Samples whose key could not be read; they are recorded under their writer's name.
     pub malformed: u64,
@@ -44,24 +42,24 @@ pub struct TopicStats {
     pub latency: Latency,
 }
 
-/// The whole recorder's books.
+/// The counters of a recorder.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct CaptureStats {
     /// One entry per topic, in order of appearance.
     pub topics: Vec<TopicStats>,
-    /// Why the store takes nothing at the moment (disk full); samples wait meanwhile.
+    /// Why the store currently rejects writes, such as a full disk. Samples wait meanwhile.
     pub refusing: Option<String>,
     /// What the recorder could not do, such as a topic with two types.
     pub problems: Vec<String>,
     /// Bytes the recording takes on disk.
     pub bytes_on_disk: u64,
-    /// What the durability service does, where the recorder is one.
+    /// Present if the recorder is a durability service.
     pub durable: Option<DurableStats>,
-    /// What is kept in memory, and was written of it, where the recorder takes snapshots.
+    /// Present if the recorder takes snapshots.
     pub snapshot: Option<SnapshotStats>,
 }
 
-/// The books of a recorder that takes snapshots.
+/// The counters of the snapshot buffer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct SnapshotStats {
     /// Snapshots begun.
@@ -70,22 +68,22 @@ pub struct SnapshotStats {
     pub samples: u64,
     /// Those of it that are still to be written.
     pub writing: u64,
-    /// How far it went back, s.
+    /// The time span of the last one, in seconds.
     pub seconds: f64,
     /// Samples in memory, without the state of durable topics.
     pub held: u64,
-    /// Bytes that they take.
+    /// Their memory.
     pub bytes: u64,
 }
 
-/// The books of the recorder as durability service.
+/// The counters of the durability service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct DurableStats {
     /// Samples of TRANSIENT and PERSISTENT topics that are kept now.
     pub kept: u64,
-    /// Late readers that were answered.
+    /// Late joiners that were served.
     pub answered: u64,
-    /// Samples they got.
+    /// Samples sent to them.
     pub served: u64,
 }
 

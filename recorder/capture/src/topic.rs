@@ -1,4 +1,4 @@
-//! One topic under record: its readers, its place in the store, its books.
+//! Records one topic: its readers, its registration in the store, and its counters.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -11,27 +11,27 @@ use tidewire_qos::{Durability, Profile};
 use tidewire_store::{Store, TableName, TopicId, TopicMeta};
 use tidewire_types::line::Row;
 
-use crate::classes::Class;
-use crate::durable::{Durable, DurableTopic, Fed};
+use crate::durable::{Durable, DurableSample, DurableTopic};
 use crate::error::CaptureError;
-use crate::history::Recorded;
+use crate::history::RecordedIds;
 use crate::latency::Histogram;
+use crate::qos_class::QosClass;
 use crate::rate::Throttle;
 use crate::ros::{Ros, SimClock};
 use crate::stats::TopicStats;
 
-/// Samples taken from one reader before the next one gets its turn.
-const TURN: usize = 512;
+/// Samples taken from one reader before the next reader is polled.
+const MAX_SAMPLES_PER_POLL: usize = 512;
 
-/// Instances whose point is remembered; past it the table starts anew.
+/// Instances whose collection point is cached. Beyond it the cache is cleared.
 const MAX_INSTANCES: usize = 1 << 16;
 
 /// Bytes of samples that wait for the name of their node, or for their type.
 const MAX_WAITING_BYTES: usize = 64 << 20;
 
-/// A reader and the writers it stands for.
-struct Slot {
-    class: Class,
+/// The reader for one class of writers.
+struct ClassReader {
+    class: QosClass,
     reader: RawReader,
 }
 
@@ -41,45 +41,46 @@ pub(crate) struct TopicRecorder {
     raw: RawTopic,
     /// `None` if its samples become rows.
     id: Option<TopicId>,
-    /// Where they do then.
+    /// The table of those rows.
     pub(crate) table: TableName,
     pub(crate) ty: Option<TypeHandle>,
-    /// Whether a node is being asked for its type.
+    /// Whether its type is being requested from a node.
     pub(crate) lacks_type: bool,
     pub(crate) throttle: Option<Throttle>,
     /// Samples that were taken and are not recorded yet, and their bytes.
     waiting: (VecDeque<Sample>, usize),
-    /// Which samples are taken, if not all.
+    /// The content filter expression.
     filter: Option<String>,
     key: Option<KeyReader>,
-    slots: Vec<Slot>,
+    slots: Vec<ClassReader>,
     /// Class of each writer discovered so far.
-    writers: HashMap<Guid, Class>,
+    writers: HashMap<Guid, QosClass>,
     points: HashMap<KeyHash, Arc<str>>,
     latency: Histogram,
-    /// Journal number after each batch, the count of samples up to it, and when its last one came.
+    /// For each batch: its journal sequence number, the count of samples up to it, and the reception time of its last
+    /// sample.
     unacknowledged: VecDeque<(u64, u64, i64)>,
     to_disk: Option<Stopwatch>,
     batch: Vec<Sample>,
-    before: Recorded,
+    already_recorded: RecordedIds,
     /// Samples that neither this recorder nor another one of its cluster could keep.
     pub(crate) missed: u64,
-    /// As the store has it; `None` if its samples become rows.
+    /// As registered in the store; `None` if its samples become rows.
     meta: Option<TopicMeta>,
-    /// Whether the others of a cluster have heard of it.
+    /// Whether its registration has been passed to the cluster.
     is_announced: bool,
-    /// Whether a writer keeps samples for late readers.
+    /// Whether a writer keeps samples for late joiners.
     pub(crate) is_durable: bool,
     /// Where a writer offers TRANSIENT or PERSISTENT.
     durable: Option<Arc<DurableTopic>>,
 }
 
-/// Takes a sample of a topic into the recording.
+/// Appends a sample of a topic to the recording.
 type Append<'a> = dyn FnMut(Option<TopicId>, &Sample) -> Result<Appended, CaptureError> + 'a;
 
 impl TopicRecorder {
-    /// Registers the topic, of this type if it is known, with the store, unless its samples become rows; the
-    /// readers come with [`TopicRecorder::follow`].
+    /// Registers the topic with the store, with its type if known, unless its samples become rows.
+    /// [`TopicRecorder::follow`] creates the readers.
     pub(crate) fn new(
         info: &TopicInfo,
         known: Option<TypeHandle>,
@@ -90,7 +91,7 @@ impl TopicRecorder {
             check(info, known.as_ref(), expression)?;
         }
         let key = if info.keyed { known.as_ref().and_then(|ty| KeyReader::new(ty)) } else { None };
-        // A row that comes again is the same row.
+        // A repeated row overwrites itself.
         let meta = (info.type_name != Row::TYPE_NAME).then(|| {
             let raw = TopicMeta::raw(&*info.name, &*info.type_name);
             let mut meta = store.with_known_offers(TopicMeta {
@@ -102,7 +103,8 @@ impl TopicRecorder {
             meta
         });
         let id = meta.as_ref().map(|meta| store.register_topic(meta)).transpose()?;
-        let before = if id.is_some() { Recorded::of(info, store)? } else { Recorded::default() };
+        let already_recorded =
+            if id.is_some() { RecordedIds::of(info, store)? } else { RecordedIds::default() };
         Ok(Self {
             stats: TopicStats {
                 topic: info.name.clone(),
@@ -130,7 +132,7 @@ impl TopicRecorder {
             unacknowledged: VecDeque::new(),
             to_disk: Stopwatch::new(Stage::Disk, &info.name),
             batch: Vec::new(),
-            before,
+            already_recorded,
             missed: 0,
             meta,
             is_announced: false,
@@ -144,7 +146,7 @@ impl TopicRecorder {
         self.meta.as_ref().filter(|_| !std::mem::replace(&mut self.is_announced, true)).cloned()
     }
 
-    /// Records further samples as of this type.
+    /// Records further samples with this type.
     pub(crate) fn set_type(&mut self, ty: TypeHandle, store: &Store) -> Result<(), CaptureError> {
         let Some(meta) = &mut self.meta else { return Ok(()) };
         meta.descriptor = Some((*ty).clone());
@@ -154,7 +156,7 @@ impl TopicRecorder {
     }
 
     /// Stores the QoS of writers that are new. Call it before [`Self::follow`].
-    pub(crate) fn note_offers(
+    pub(crate) fn record_offers(
         &mut self,
         writers: &[EndpointInfo],
         store: &Store,
@@ -172,7 +174,10 @@ impl TopicRecorder {
     }
 
     /// The first writer that uses the topic's name for another type.
-    pub(crate) fn stranger<'a>(&self, writers: &'a [EndpointInfo]) -> Option<&'a EndpointInfo> {
+    pub(crate) fn conflicting_writer<'a>(
+        &self,
+        writers: &'a [EndpointInfo],
+    ) -> Option<&'a EndpointInfo> {
         writers.iter().find(|writer| !self.has_type_of(writer))
     }
 
@@ -180,7 +185,7 @@ impl TopicRecorder {
         writer.type_name == self.raw.type_name && writer.guid.is_keyed() == self.raw.keyed
     }
 
-    /// Makes a reader for every class of writers that has none yet.
+    /// Creates a reader for every class of writers that has none yet.
     pub(crate) fn follow(
         &mut self,
         writers: &[EndpointInfo],
@@ -198,11 +203,11 @@ impl TopicRecorder {
                 self.durable = Some(Arc::new(DurableTopic {
                     name: self.raw.name.clone(),
                     type_name: self.raw.type_name.clone(),
-                    told_apart: !self.raw.keyed || self.key.is_some(),
+                    has_instances: !self.raw.keyed || self.key.is_some(),
                     offered: Arc::new(writer.qos.clone()),
                 }));
             }
-            let class = Class::of(wanted.as_ref().unwrap_or(&writer.qos));
+            let class = QosClass::of(wanted.as_ref().unwrap_or(&writer.qos));
             if !self.slots.iter().any(|slot| slot.class == class) {
                 let qos = wanted.clone().unwrap_or_else(|| class.request());
                 let reader = match (&self.ty, &self.filter) {
@@ -216,16 +221,16 @@ impl TopicRecorder {
                     topic: self.raw.name.clone(),
                     source,
                 })?;
-                self.slots.push(Slot { class: class.clone(), reader });
+                self.slots.push(ClassReader { class: class.clone(), reader });
             }
             self.writers.insert(writer.guid, class);
         }
         Ok(())
     }
 
-    /// Takes what has arrived, up to a turn's worth per reader, and hands each sample received by
-    /// `cutoff_ns` to `append`, and what others are to get of it to `durable`. Returns how many were
-    /// taken, without those that came later. Until there is a cutoff, samples of ROS 2 may wait for what `ros` has yet to learn.
+    /// Takes up to [`MAX_SAMPLES_PER_POLL`] samples per reader. Passes each sample received by `cutoff_ns` to `append`, and to
+    /// `durable` if it is kept for late joiners. Returns how many were taken, not counting those after the cutoff.
+    /// Until there is a cutoff, ROS 2 samples may wait for node names and types that `ros` does not know yet.
     pub(crate) fn drain(
         &mut self,
         cutoff_ns: i64,
@@ -238,13 +243,13 @@ impl TopicRecorder {
         let mut last = None;
         let durable = durable.zip(self.durable.clone());
         for index in 0..self.slots.len() {
-            taken += self.slots[index].reader.take_into(&mut batch, TURN);
+            taken += self.slots[index].reader.take_into(&mut batch, MAX_SAMPLES_PER_POLL);
             for sample in batch.drain(..) {
                 if sample.info.reception_time > cutoff_ns {
                     taken -= 1;
                     continue;
                 }
-                if self.is_mine(&sample.info.writer, index)
+                if self.is_class_of(&sample.info.writer, index)
                     && self.throttle.as_mut().is_none_or(|it| it.passes(&sample.info))
                 {
                     self.waiting.1 += sample.payload.len();
@@ -256,21 +261,21 @@ impl TopicRecorder {
             ros.clock.iter_mut().for_each(SimClock::update);
         }
         while let Some(mut sample) = self.next(ros, cutoff_ns == i64::MAX) {
-            if self.before.holds(&sample) {
+            if self.already_recorded.contains(&sample) {
                 self.stats.repeated += 1;
                 if let Some((durable, topic)) = &durable {
                     self.identify(&mut sample);
-                    durable.feed(Fed { topic: topic.clone(), sample, again: true });
+                    durable.feed(DurableSample { topic: topic.clone(), sample, again: true });
                 }
                 continue;
             }
-            // A row says by itself where it belongs.
+            // A row carries its own key.
             if self.id.is_some() || durable.is_some() {
                 self.identify(&mut sample);
             }
             self.stats.received += 1;
             self.stats.disposes += u64::from(sample.info.state != InstanceState::Alive);
-            // The source time is whatever the writer says.
+            // The writer chooses the source time freely.
             let info = &sample.info;
             self.latency.record(info.reception_time.saturating_sub(info.source_time));
             let received = info.reception_time;
@@ -284,7 +289,7 @@ impl TopicRecorder {
                 Appended::Rejected => continue,
             }
             if let Some((durable, topic)) = &durable {
-                durable.feed(Fed { topic: topic.clone(), sample, again: false });
+                durable.feed(DurableSample { topic: topic.clone(), sample, again: false });
             }
         }
         self.batch = batch;
@@ -313,7 +318,7 @@ impl TopicRecorder {
         Some(sample)
     }
 
-    /// Counts a sample by what became of it.
+    /// Counts a sample by the outcome of its append.
     pub(crate) fn count(&mut self, sample: &Sample, appended: Appended) {
         match appended {
             Appended::At(_) => {
@@ -325,24 +330,25 @@ impl TopicRecorder {
         }
     }
 
-    /// All that is recorded by now has a journal number up to `seq`; the last of it came at `reception_time`.
+    /// Notes that all samples recorded so far have a journal sequence number up to `seq`. The last was received at
+    /// `reception_time`.
     pub(crate) fn settle(&mut self, seq: u64, reception_time: i64) {
         self.unacknowledged.push_back((seq, self.stats.recorded, reception_time));
         self.stats.lag_ns = now_ns() - reception_time;
     }
 
-    /// Where a topic has writers of several classes, the more modest reader also gets what the
-    /// other one records; each writer's samples are taken from the reader of its own class.
-    fn is_mine(&self, writer: &Guid, slot: usize) -> bool {
+    /// Where a topic has writers of several classes, the reader that requests less also gets what the other one
+    /// records. Each writer's samples are taken only from the reader of its own class.
+    fn is_class_of(&self, writer: &Guid, slot: usize) -> bool {
         if self.slots.len() == 1 {
             return true;
         }
         match self.writers.get(writer) {
             Some(class) => self.slots[slot].class == *class,
-            // Not discovered yet: every reader it serves may have the sample; the first one that
-            // all the others' writers serve too has it for sure.
+            // The writer is not discovered yet, so any reader that it matches may have the sample. The first reader
+            // that the writers of all other classes match as well is certain to have it.
             None => {
-                let modest = |s: &Slot| self.slots.iter().all(|o| o.class.serves(&s.class));
+                let modest = |s: &ClassReader| self.slots.iter().all(|o| o.class.serves(&s.class));
                 self.slots.iter().position(modest).unwrap_or(0) == slot
             }
         }
@@ -392,7 +398,7 @@ impl TopicRecorder {
         }
     }
 
-    /// The store has all up to this journal number on disk at `now`, ns since the Unix epoch.
+    /// The store has synced everything up to this journal sequence number at `now`, in ns since the Unix epoch.
     pub(crate) fn acknowledge(&mut self, acknowledged: u64, now: i64) {
         while let Some((seq, count, came)) = self.unacknowledged.front().copied() {
             if seq > acknowledged {
@@ -406,13 +412,13 @@ impl TopicRecorder {
         }
     }
 
-    /// Whether the store is yet to say that something is on disk, and somebody wants to know how long that takes.
+    /// Whether an acknowledgement is pending and its latency is being measured.
     pub(crate) fn is_timed(&self) -> bool {
         self.to_disk.is_some() && !self.unacknowledged.is_empty()
     }
 
-    /// Brings the books up to date; `acknowledged` is the store's.
-    pub(crate) fn balance(&mut self, acknowledged: u64) {
+    /// Updates the counters; `acknowledged` is the store's synced sequence number.
+    pub(crate) fn update_stats(&mut self, acknowledged: u64) {
         self.acknowledge(acknowledged, now_ns());
         self.stats.filtered = self.slots.iter().map(|slot| slot.reader.filtered()).sum();
         self.stats.filtered += self.throttle.as_ref().map_or(0, |throttle| throttle.dropped);
@@ -434,13 +440,13 @@ fn check(info: &TopicInfo, ty: Option<&TypeHandle>, expression: &str) -> Result<
     }
 }
 
-/// What became of a sample.
+/// The outcome of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Appended {
-    /// It has this journal number.
+    /// It has this journal sequence number.
     At(u64),
-    /// It is written with others, and counted then.
+    /// It is buffered, and counted when it is written.
     Later,
-    /// The store will never take it.
+    /// The store rejects it permanently.
     Rejected,
 }

@@ -1,4 +1,4 @@
-//! Types of topics: those that are known, and those that writers announce.
+//! Resolves the types of topics, from the registry or from XTypes discovery.
 
 use std::collections::HashMap;
 use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
@@ -9,75 +9,75 @@ use tidewire_idl::{TypeHandle, TypeRegistry};
 
 use crate::ros::Descriptions;
 
-/// How long a topic waits at most for the type that a writer has announced to be described. Its samples are
-/// not recorded meanwhile: a topic's type is settled with its first one.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// How long a topic waits for the description of the type that a writer has announced. Its samples are not recorded
+/// meanwhile: a topic's type is fixed with its first sample.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Knows types, or asks for them where the DDS backend reads them from discovery.
+/// The known types, and lookups of others where the DDS backend reads types from discovery.
 pub(crate) struct Types {
     known: TypeRegistry,
-    asked: HashMap<String, Asked>,
+    lookups: HashMap<String, Lookup>,
 }
 
-enum Asked {
-    Waits(Receiver<Option<TypeHandle>>),
-    Told(Option<TypeHandle>),
+enum Lookup {
+    Pending(Receiver<Option<TypeHandle>>),
+    Done(Option<TypeHandle>),
 }
 
 impl Types {
     pub fn new(known: TypeRegistry) -> Self {
-        Self { known, asked: HashMap::new() }
+        Self { known, lookups: HashMap::new() }
     }
 
-    /// The type of a topic, if it can be known; `None` while that is not settled.
+    /// The type of a topic, if it can be resolved; `None` while the lookup is pending.
     pub fn of(
         &mut self,
         topic: &TopicInfo,
         participant: &Participant,
     ) -> Option<Option<TypeHandle>> {
-        // Its node is asked instead, while it is recorded.
+        // The type is requested from its ROS 2 node instead, while the topic is recorded.
         if !participant.reads_types() || Descriptions::hash_of(topic).is_some() {
             return Some(self.known.get(&topic.type_name));
         }
         let (name, participant) = (topic.name.clone(), participant.clone());
         self.look_up(topic, move || {
             participant
-                .discovered_type(&name, PATIENCE)
+                .discovered_type(&name, LOOKUP_TIMEOUT)
                 .inspect_err(|error| tracing::debug!(topic = name, %error, "its type is unknown"))
                 .ok()
         })
     }
 
-    /// As [`Types::of`], asking with `ask`, which may take its time.
+    /// As [`Types::of`], with a lookup function `fetch` that may block.
     fn look_up(
         &mut self,
         topic: &TopicInfo,
-        ask: impl FnOnce() -> Option<TypeHandle> + Send + 'static,
+        fetch: impl FnOnce() -> Option<TypeHandle> + Send + 'static,
     ) -> Option<Option<TypeHandle>> {
         if let Some(known) = self.known.get(&topic.type_name) {
             return Some(Some(known));
         }
-        let asked = self.asked.entry(topic.name.clone()).or_insert_with(|| {
+        let lookups = self.lookups.entry(topic.name.clone()).or_insert_with(|| {
             let (tell, told) = sync_channel(1);
             let thread = std::thread::Builder::new().name("tidewire-type".into());
-            match thread.spawn(move || tell.send(ask())) {
-                Ok(_) => Asked::Waits(told),
+            match thread.spawn(move || tell.send(fetch())) {
+                Ok(_) => Lookup::Pending(told),
                 Err(error) => {
-                    tracing::warn!(topic = topic.name, %error, "its type cannot be asked for");
-                    Asked::Told(None)
+                    tracing::warn!(topic = topic.name, %error, "cannot start the type lookup");
+                    Lookup::Done(None)
                 }
             }
         });
-        if let Asked::Waits(told) = asked {
+        if let Lookup::Pending(told) = lookups {
             match told.try_recv() {
-                Ok(ty) => *asked = Asked::Told(ty),
+                Ok(ty) => *lookups = Lookup::Done(ty),
                 Err(TryRecvError::Empty) => return None,
-                Err(TryRecvError::Disconnected) => *asked = Asked::Told(None),
+                Err(TryRecvError::Disconnected) => *lookups = Lookup::Done(None),
             }
         }
-        match asked {
-            Asked::Told(ty) => Some(ty.clone()),
-            Asked::Waits(_) => None,
+        match lookups {
+            Lookup::Done(ty) => Some(ty.clone()),
+            Lookup::Pending(_) => None,
         }
     }
 }

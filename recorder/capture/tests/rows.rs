@@ -97,7 +97,7 @@ fn recorded(transports: Transports) {
     assert_eq!((topic.recorded, topic.acknowledged, topic.lost), (1200, 1200, 0), "{stats:#?}");
     assert_eq!((&*topic.type_name, topic.known_type), (Row::TYPE_NAME, true));
     assert_eq!(stats.problems.len(), 1, "{:?}", stats.problems);
-    assert!(stats.problems[0].contains("no `tidewire::line::Row`"), "{:?}", stats.problems);
+    assert!(stats.problems[0].contains("not a `tidewire::line::Row`"), "{:?}", stats.problems);
 
     let found = table(dir.path(), "plant/cpu");
     assert_eq!(found.len(), 600);

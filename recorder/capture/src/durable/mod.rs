@@ -1,11 +1,10 @@
-//! The recorder as durability service (DDS 1.4, 2.2.3.4 and 2.2.3.5): readers that come late get what
-//! writers of TRANSIENT and PERSISTENT topics have left, the latter also after the service itself
-//! was gone.
+//! The recorder as durability service (DDS 1.4, 2.2.3.4 and 2.2.3.5): late joiners get the samples that writers of
+//! TRANSIENT and PERSISTENT topics have left, the latter even after a restart of the service.
 //!
-//! `kept` is what the service keeps of one topic, `restore` reads PERSISTENT topics from the
-//! recording, `serve` is the thread that answers readers.
+//! `cache` holds the samples of one topic, `restore` reads PERSISTENT topics from the recording, and `serve` is the
+//! thread that serves readers.
 
-mod kept;
+mod cache;
 mod restore;
 mod serve;
 
@@ -23,8 +22,8 @@ use crate::error::CaptureError;
 use crate::options::DurableOptions;
 use crate::stats::DurableStats;
 
-/// What the recorder tells the service: a sample of a durable topic.
-pub(crate) struct Fed {
+/// A sample of a durable topic, passed from the recorder to the service.
+pub(crate) struct DurableSample {
     pub topic: Arc<DurableTopic>,
     pub sample: Sample,
     /// Whether a writer has sent it again, and it was in the recording already.
@@ -36,15 +35,15 @@ pub(crate) struct DurableTopic {
     pub name: String,
     pub type_name: String,
     /// Whether the instance of every sample is known.
-    pub told_apart: bool,
+    pub has_instances: bool,
     /// What the first such writer offered: stands in for writers that are gone before the service has
     /// discovered them.
     pub offered: Arc<Qos>,
 }
 
-/// The service at work; it ends when this is dropped.
+/// The running service; it stops when this is dropped.
 pub(crate) struct Durable {
-    feed: Option<Sender<Fed>>,
+    feed: Option<Sender<DurableSample>>,
     thread: Option<JoinHandle<()>>,
     stats: Arc<Mutex<DurableStats>>,
 }
@@ -57,11 +56,12 @@ impl Durable {
         options: DurableOptions,
         profile: Option<Profile>,
     ) -> Result<Self, CaptureError> {
-        // Readers that come while the past is read wait for it.
+        // Readers that join while the recording is read wait for it.
         let service = DurabilityService::new(participant).map_err(CaptureError::Durable)?;
         let (feed, fed) = channel();
         let stats = Arc::new(Mutex::default());
-        let keeper = serve::Keeper::new(participant.clone(), service, options, profile, &stats);
+        let keeper =
+            serve::DurabilityWorker::new(participant.clone(), service, options, profile, &stats);
         let thread = std::thread::Builder::new()
             .name("tidewire-durable".into())
             .spawn(move || keeper.run(&past, &fed))
@@ -69,7 +69,7 @@ impl Durable {
         Ok(Self { feed: Some(feed), thread: Some(thread), stats })
     }
 
-    pub fn feed(&self, fed: Fed) {
+    pub fn feed(&self, fed: DurableSample) {
         // The thread ends only after the sender.
         if let Some(feed) = &self.feed {
             let _ = feed.send(fed);

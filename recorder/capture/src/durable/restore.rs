@@ -1,11 +1,11 @@
-//! PERSISTENT topics from the recording: what the service kept before it was gone.
+//! Restores PERSISTENT topics from the recording after a restart.
 
 use tidewire_idl::Sample;
 use tidewire_qos::Qos;
 use tidewire_qos::policy::Durability;
 use tidewire_store::{StoreError, StoreReader, TopicMeta};
 
-/// Gives each sample of each PERSISTENT topic to `keep`, in order of source time, and says how many.
+/// Passes each sample of each PERSISTENT topic to `keep`, in order of source time, and returns their number.
 pub(super) fn restore(
     past: &StoreReader,
     mut keep: impl FnMut(&TopicMeta, &Qos, Sample),

@@ -1,4 +1,4 @@
-//! The service's thread: keep what is fed, answer who asks.
+//! The service's thread: caches samples and serves late joiners.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -12,30 +12,29 @@ use tidewire_qos::policy::{Durability, DurabilityService, History};
 use tidewire_qos::{Profile, Qos};
 use tidewire_store::StoreReader;
 
-use super::Fed;
-use super::kept::Kept;
+use super::DurableSample;
+use super::cache::DurableCache;
 use super::restore::restore;
 use crate::options::DurableOptions;
 use crate::stats::DurableStats;
 
-/// How often readers are looked for.
-const LOOK: Duration = Duration::from_millis(20);
+/// How often the service checks for new readers.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How often what is over is let go.
-const SWEEP: Duration = Duration::from_millis(500);
+/// How often expired samples are evicted.
+const SWEEP_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Samples fed between two looks.
-const TURN: usize = 1024;
+const MAX_SAMPLES_PER_POLL: usize = 1024;
 
 struct Topic {
     type_name: String,
-    kept: Kept,
+    kept: DurableCache,
     offered: Arc<Qos>,
-    /// Whether the recording had it, with all that writers may send again.
+    /// Whether it was restored from the recording, with all that writers may send again.
     restored: bool,
 }
 
-pub(super) struct Keeper {
+pub(super) struct DurabilityWorker {
     participant: Participant,
     service: Service,
     options: DurableOptions,
@@ -43,12 +42,11 @@ pub(super) struct Keeper {
     topics: HashMap<String, Topic>,
     /// What writers offer.
     offers: HashMap<Guid, Arc<Qos>>,
-    /// When they were last looked for.
-    looked: Option<Instant>,
+    last_discovery: Option<Instant>,
     stats: Arc<Mutex<DurableStats>>,
 }
 
-impl Keeper {
+impl DurabilityWorker {
     pub fn new(
         participant: Participant,
         service: Service,
@@ -57,34 +55,34 @@ impl Keeper {
         stats: &Arc<Mutex<DurableStats>>,
     ) -> Self {
         let (topics, offers) = (HashMap::new(), HashMap::new());
-        let (looked, stats) = (None, stats.clone());
-        Self { participant, service, options, profile, topics, offers, looked, stats }
+        let (last_discovery, stats) = (None, stats.clone());
+        Self { participant, service, options, profile, topics, offers, last_discovery, stats }
     }
 
-    /// Until the recorder stops feeding.
-    pub fn run(mut self, past: &StoreReader, fed: &Receiver<Fed>) {
+    /// Runs until the recorder drops the sender.
+    pub fn run(mut self, past: &StoreReader, fed: &Receiver<DurableSample>) {
         self.restore(past);
         let mut sweep = Instant::now();
         loop {
             let mut turn = 0;
             loop {
-                match fed.recv_timeout(if turn == 0 { LOOK } else { Duration::ZERO }) {
+                match fed.recv_timeout(if turn == 0 { POLL_INTERVAL } else { Duration::ZERO }) {
                     Ok(fed) => self.take(fed),
                     Err(RecvTimeoutError::Timeout) => break,
                     Err(RecvTimeoutError::Disconnected) => return,
                 }
                 turn += 1;
-                if turn == TURN {
+                if turn == MAX_SAMPLES_PER_POLL {
                     break;
                 }
             }
-            if sweep.elapsed() >= SWEEP {
+            if sweep.elapsed() >= SWEEP_INTERVAL {
                 self.sweep();
                 sweep = Instant::now();
             }
-            // A reader is answered with all that was recorded before it was seen.
-            if turn < TURN {
-                self.service.requests().iter().for_each(|request| self.answer(request));
+            // A reader receives everything that was recorded before it was discovered.
+            if turn < MAX_SAMPLES_PER_POLL {
+                self.service.requests().iter().for_each(|request| self.serve_readers(request));
             }
             self.stats.lock().kept = self.topics.values().map(|t| t.kept.len() as u64).sum();
         }
@@ -92,10 +90,13 @@ impl Keeper {
 
     fn restore(&mut self, past: &StoreReader) {
         let restored = restore(past, |meta, qos, sample| {
-            let told_apart = !meta.keyed || meta.descriptor.is_some();
+            let has_instances = !meta.keyed || meta.descriptor.is_some();
             let topic = self.topics.entry(meta.name.clone()).or_insert_with(|| Topic {
                 type_name: meta.type_name.clone(),
-                kept: Kept::new(told_apart, terms(&self.options, &self.profile, &meta.name, qos)),
+                kept: DurableCache::new(
+                    has_instances,
+                    service_qos(&self.options, &self.profile, &meta.name, qos),
+                ),
                 offered: Arc::new(qos.clone()),
                 restored: true,
             });
@@ -112,23 +113,28 @@ impl Keeper {
         }
     }
 
-    fn take(&mut self, fed: Fed) {
-        let Fed { topic: of, sample, again } = fed;
-        // Of writers that are gone already there may be many samples.
+    fn take(&mut self, fed: DurableSample) {
+        let DurableSample { topic: of, sample, again } = fed;
+        // There may be many samples of writers that have already left.
         if !self.offers.contains_key(&sample.info.writer)
-            && self.looked.is_none_or(|looked| looked.elapsed() >= LOOK)
+            && self
+                .last_discovery
+                .is_none_or(|last_discovery| last_discovery.elapsed() >= POLL_INTERVAL)
         {
             self.discover();
         }
         let (options, profile) = (&self.options, &self.profile);
         let topic = self.topics.entry(of.name.clone()).or_insert_with(|| Topic {
             type_name: of.type_name.clone(),
-            kept: Kept::new(of.told_apart, terms(options, profile, &of.name, &of.offered)),
+            kept: DurableCache::new(
+                of.has_instances,
+                service_qos(options, profile, &of.name, &of.offered),
+            ),
             offered: of.offered.clone(),
             restored: false,
         });
         let offered = match self.offers.get(&sample.info.writer) {
-            // Equal offers are one, so that a reader is compared with it once.
+            // Equal offers share one `Arc`, so that a reader is matched against it once.
             Some(offered) if **offered != *topic.offered => offered.clone(),
             _ => topic.offered.clone(),
         };
@@ -137,30 +143,31 @@ impl Keeper {
         }
     }
 
-    /// Notes what writers offer. Says who is there.
+    /// Records the QoS of the present writers, and returns them.
     fn discover(&mut self) -> HashSet<Guid> {
-        self.looked = Some(Instant::now());
+        self.last_discovery = Some(Instant::now());
         let writers = self.participant.topics().into_iter().flat_map(|topic| topic.writers);
-        let mut there = HashSet::new();
+        let mut present = HashSet::new();
         for writer in writers {
-            there.insert(writer.guid);
+            present.insert(writer.guid);
             self.offers.entry(writer.guid).or_insert_with(|| Arc::new(writer.qos));
         }
-        there
+        present
     }
 
     fn sweep(&mut self) {
-        let there = self.discover();
-        let is_there = |writer: &Guid| there.contains(writer) && self.participant.is_there(writer);
+        let present = self.discover();
+        let is_there =
+            |writer: &Guid| present.contains(writer) && self.participant.is_there(writer);
         let now = now_ns();
         for topic in self.topics.values_mut() {
             topic.kept.sweep(now, is_there);
         }
-        // Entries hold what their writers offered: the gone need not be remembered.
-        self.offers.retain(|writer, _| there.contains(writer));
+        // Entries hold their writers' QoS, so departed writers can be forgotten.
+        self.offers.retain(|writer, _| present.contains(writer));
     }
 
-    fn answer(&self, request: &HistoryRequest) {
+    fn serve_readers(&self, request: &HistoryRequest) {
         let topic = self.topics.get(request.topic.as_str());
         let topic = topic.filter(|topic| topic.type_name == request.type_name);
         let history = topic.map(|topic| topic.kept.history(&request.qos, now_ns()));
@@ -168,7 +175,7 @@ impl Keeper {
         let samples = history.len() as u64;
         match self.service.answer(request, history) {
             Ok(()) => {
-                tracing::debug!(topic = request.topic, samples, "a late reader was answered");
+                tracing::debug!(topic = request.topic, samples, "a late reader was served");
                 let mut stats = self.stats.lock();
                 stats.answered += 1;
                 stats.served += samples;
@@ -180,9 +187,9 @@ impl Keeper {
     }
 }
 
-/// What to keep of a topic. RustDDS announces no DURABILITY_SERVICE: what a profile says stands in,
-/// and then the depth the recorder was told.
-fn terms(
+/// The DURABILITY_SERVICE of a topic. RustDDS announces none: a profile's applies instead, and then the configured
+/// depth.
+fn service_qos(
     options: &DurableOptions,
     profile: &Option<Profile>,
     topic: &str,

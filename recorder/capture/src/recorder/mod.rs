@@ -1,4 +1,4 @@
-//! A recording in progress, from outside.
+//! The public handle of a running recorder.
 
 mod worker;
 
@@ -15,19 +15,19 @@ use tidewire_qos::Profile;
 use tidewire_qos::names::ROS_CLOCK;
 use tidewire_store::{Store, StoreReader};
 
-use crate::common::Common;
+use crate::cluster_feed::ClusterFeed;
 use crate::durable::Durable;
 use crate::error::CaptureError;
 use crate::options::CaptureOptions;
-use crate::recent::Recent;
 use crate::ros::{Ros, SimClock};
-use crate::rows::Waiting;
+use crate::rows::RowBuffer;
+use crate::snapshot_buffer::SnapshotBuffer;
 use crate::stats::CaptureStats;
 use crate::types::Types;
 use worker::Worker;
 
-/// How long after the end the recorder may still work on what it received before.
-const BACKLOG: Duration = Duration::from_secs(5);
+/// How long after the cutoff the recorder may still work on samples received before it.
+const BACKLOG_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A recording in progress.
 ///
@@ -35,7 +35,7 @@ const BACKLOG: Duration = Duration::from_secs(5);
 /// or without, whoever writes them. Nothing is dropped here: when the store is slow or the disk is
 /// full the recorder waits, its readers' queues fill and RELIABLE writers wait with it.
 ///
-/// Dropping it ends the recording like [`Recorder::stop`] with a second's patience.
+/// Dropping it ends the recording like [`Recorder::stop`] with a drain time of one second.
 pub struct Recorder {
     shared: Arc<Shared>,
     thread: Option<JoinHandle<Result<(), CaptureError>>>,
@@ -44,46 +44,45 @@ pub struct Recorder {
 #[derive(Default)]
 struct Shared {
     stats: Mutex<CaptureStats>,
-    /// Set once: how to finish.
-    ending: Mutex<Option<Ending>>,
+    /// Set once.
+    stop_request: Mutex<Option<StopRequest>>,
     ended: AtomicBool,
-    /// Somebody wants what is in memory.
+    /// A snapshot is requested.
     snapshot: AtomicBool,
 }
 
 impl Shared {
-    fn ending(&self) -> Option<Ending> {
-        *self.ending.lock()
+    fn stop_request(&self) -> Option<StopRequest> {
+        *self.stop_request.lock()
     }
 }
 
-/// Says that the recorder's thread has ended, also when it panics: a recorder that only looks alive
-/// would record nothing without anyone knowing.
-struct Ended(Arc<Shared>);
+/// Flags that the recorder's thread has ended, also on a panic. Otherwise a dead recorder would look alive and silently
+/// record nothing.
+struct ExitGuard(Arc<Shared>);
 
-impl Drop for Ended {
+impl Drop for ExitGuard {
     fn drop(&mut self) {
         self.0.ended.store(true, Ordering::Release);
     }
 }
 
-/// How a recording ends.
 #[derive(Clone, Copy)]
-struct Ending {
+struct StopRequest {
     /// Nothing received later is recorded, in ns since the Unix epoch.
     cutoff_ns: i64,
-    /// The same instant on the steady clock.
+    /// The same instant on the monotonic clock.
     cutoff: Instant,
 }
 
-impl Ending {
-    /// Whether to give up what is still waiting.
+impl StopRequest {
+    /// Whether to abandon the backlog.
     fn is_overdue(&self, now: Instant) -> bool {
-        now >= self.cutoff + BACKLOG
+        now >= self.cutoff + BACKLOG_TIMEOUT
     }
 }
 
-/// A view of a recorder's books that outlives it.
+/// A handle to a recorder's counters that outlives it.
 #[derive(Clone)]
 pub struct StatsHandle(Arc<Shared>);
 
@@ -93,20 +92,20 @@ impl StatsHandle {
         self.0.snapshot.store(true, Ordering::Release);
     }
 
-    /// The books, at most a tenth of a second old.
+    /// The counters, at most 100 ms old.
     pub fn get(&self) -> CaptureStats {
         self.0.stats.lock().clone()
     }
 }
 
 impl Recorder {
-    /// Starts recording what `options` take into `store`. Types that `types` knows are recorded
-    /// with their description, which later reading needs; a durability service needs it to tell
-    /// instances apart. Others are asked for where the DDS backend reads types from discovery.
+    /// Starts recording the topics that `options` select into `store`. Types that `types` knows are recorded with their
+    /// description, which queries need; a durability service needs it to distinguish instances. Other types are looked
+    /// up where the DDS backend reads types from discovery.
     ///
-    /// Where others have to agree on what the store takes, they may record the same topics: each sample is taken once.
+    /// If the store is replicated, several recorders may record the same topics: each sample is stored once.
     ///
-    /// The recorder closes the store at its end. If others hold it, too, the last one does.
+    /// The recorder closes the store when it ends. If the store is shared, its last owner does.
     pub fn start(
         participant: &Participant,
         store: impl Into<Arc<Store>>,
@@ -129,19 +128,19 @@ impl Recorder {
         let shared = Arc::new(Shared::default());
         let durable = match options.durable.clone() {
             Some(durable) => {
-                // Before anything is recorded: what comes now is fed, not read.
+                // Opened before anything is recorded: new samples reach the service through the feed only.
                 let past = StoreReader::open(store.dir())?;
                 Some(Durable::start(participant, past, durable, profile.clone())?)
             }
             None => None,
         };
-        let recent = options.snapshot.clone().map(Recent::new);
+        let snapshot_buffer = options.snapshot.clone().map(SnapshotBuffer::new);
         let clock = options.use_sim_time.then(|| SimClock::new(participant)).transpose();
         let clock =
             clock.map_err(|source| CaptureError::Reader { topic: ROS_CLOCK.into(), source })?;
         let worker = Worker {
             ros: Ros { clock, graph: Default::default(), descriptions: Default::default() },
-            common: Common::of(&store, participant)?,
+            cluster_feed: ClusterFeed::of(&store, participant)?,
             _follower: follow(participant, &options),
             participant: participant.clone(),
             store,
@@ -153,20 +152,20 @@ impl Recorder {
             durable,
             by_name: HashMap::new(),
             reported: HashSet::new(),
-            rows: Waiting::default(),
-            recent,
+            rows: RowBuffer::default(),
+            snapshot_buffer,
             bytes_on_disk: 0,
             measured: None,
         };
         Self::on_thread(shared, move || worker.run())
     }
 
-    /// Has the recorder's thread do `work`.
+    /// Spawns the recorder's thread to run `work`.
     fn on_thread(
         shared: Arc<Shared>,
         work: impl FnOnce() -> Result<(), CaptureError> + Send + 'static,
     ) -> Result<Self, CaptureError> {
-        let ended = Ended(shared.clone());
+        let ended = ExitGuard(shared.clone());
         let thread = std::thread::Builder::new()
             .name("tidewire-record".into())
             .spawn(move || {
@@ -177,18 +176,18 @@ impl Recorder {
         Ok(Self { shared, thread: Some(thread) })
     }
 
-    /// The books, at most a tenth of a second old.
+    /// The counters, at most 100 ms old.
     pub fn stats(&self) -> CaptureStats {
         self.shared.stats.lock().clone()
     }
 
-    /// Has the samples written that are in memory, if the recorder keeps some there
-    /// ([`CaptureOptions::snapshot`](crate::CaptureOptions)), and goes on. The books say when it is done.
+    /// Requests that the snapshot buffer be written, if there is one
+    /// ([`CaptureOptions::snapshot`](crate::CaptureOptions)), and returns at once. The counters show when it is done.
     pub fn snapshot(&self) {
         self.handle().snapshot();
     }
 
-    /// A view of the books that can be given away.
+    /// A handle to the counters, for other threads.
     pub fn handle(&self) -> StatsHandle {
         StatsHandle(self.shared.clone())
     }
@@ -198,9 +197,8 @@ impl Recorder {
         self.shared.ended.load(Ordering::Acquire)
     }
 
-    /// Takes what is still under way until all topics are quiet, or `drain` has passed, then seals
-    /// and syncs the recording. The books it returns are final: all that was recorded is
-    /// acknowledged.
+    /// Drains the topics until all are quiet or `drain` has passed, then seals and syncs the recording. The returned
+    /// counters are final: every recorded sample is acknowledged.
     pub fn stop(self, drain: Duration) -> Result<CaptureStats, CaptureError> {
         self.stop_by(after(drain))
     }
@@ -218,7 +216,7 @@ impl Recorder {
         };
         let left = u64::try_from(cutoff_ns.saturating_sub(now_ns())).unwrap_or(0);
         let cutoff = Instant::now() + Duration::from_nanos(left);
-        *self.shared.ending.lock() = Some(Ending { cutoff_ns, cutoff });
+        *self.shared.stop_request.lock() = Some(StopRequest { cutoff_ns, cutoff });
         thread.join().map_err(|_| CaptureError::Panicked)?
     }
 }
@@ -231,7 +229,7 @@ impl Drop for Recorder {
     }
 }
 
-/// Has writers of new topics wait for their reader. Without that their first samples may be missed, no more.
+/// Makes writers of new topics wait for the recorder's reader. If that fails, only their first samples may be missed.
 fn follow(participant: &Participant, options: &CaptureOptions) -> Option<TopicFollower> {
     let all = ["*".to_owned()];
     let signs = options.snapshot.iter().flat_map(|snapshot| &snapshot.on);

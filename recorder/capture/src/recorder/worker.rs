@@ -1,4 +1,4 @@
-//! The recorder's thread: watch discovery, drain readers, append, keep books.
+//! The recorder's thread: watches discovery, drains readers, appends to the store and updates the counters.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -11,41 +11,40 @@ use tidewire_qos::names::{matches, ros_topic};
 use tidewire_store::{Store, StoreError};
 
 use super::Shared;
-use crate::common::{Common, Turn};
+use crate::cluster_feed::{ClusterFeed, Turn};
 use crate::durable::Durable;
 use crate::error::CaptureError;
 use crate::options::CaptureOptions;
 use crate::rate::Throttle;
-use crate::recent::{Held, Recent};
 use crate::ros::{Described, Ros};
-use crate::rows::{self, NoRow, Waiting};
+use crate::rows::{self, RowBuffer, RowError};
+use crate::snapshot_buffer::{BufferedSample, SnapshotBuffer};
 use crate::topic::{Appended, TopicRecorder};
 use crate::types::Types;
 
-/// How often discovery is looked at though it has no news: a topic's type may have been described since.
-const DISCOVERY: Duration = Duration::from_millis(50);
+/// How often discovery is checked even without a change: a topic's type may have been resolved meanwhile.
+const DISCOVERY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How often the books are brought up to date.
-const BOOKS: Duration = Duration::from_millis(100);
+const STATS_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How often the size on disk is measured: it walks the recording's files.
-const MEASURE: Duration = Duration::from_secs(1);
+/// Measuring walks the recording's files.
+const DISK_USAGE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// When stopping: silence on all topics for this long means that everything has come.
-const QUIET: Duration = Duration::from_millis(150);
+/// When stopping, this much silence on all topics means that everything has arrived.
+const QUIET_PERIOD: Duration = Duration::from_millis(150);
 
-/// How often it is looked whether the others have taken something, or the disk has.
-const SOON: Duration = Duration::from_millis(2);
+/// How often pending acknowledgements of the cluster or the disk are polled.
+const ACK_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Pause between two tries of an append that the store refuses for now.
-const RETRY: Duration = Duration::from_millis(50);
+/// The pause before retrying an append that the store has rejected temporarily.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// Samples of a snapshot, and their bytes, that are written before the bus has its turn.
-const TURN: usize = 4096;
-const TURN_BYTES: usize = 4 << 20;
+/// How much of a snapshot is written before the bus is polled again.
+const SNAPSHOT_SAMPLES_PER_POLL: usize = 4096;
+const SNAPSHOT_BYTES_PER_POLL: usize = 4 << 20;
 
 pub(super) struct Worker {
-    /// Says that topics are recorded as they appear.
+    /// Announces that topics are recorded as they appear.
     pub _follower: Option<TopicFollower>,
     pub participant: Participant,
     pub store: Arc<Store>,
@@ -57,13 +56,13 @@ pub(super) struct Worker {
     pub topics: Vec<TopicRecorder>,
     pub durable: Option<Durable>,
     pub by_name: HashMap<String, usize>,
-    /// Where others hear the same samples.
-    pub common: Option<Common>,
+    /// Present in a cluster.
+    pub cluster_feed: Option<ClusterFeed>,
     /// Samples that are to become rows.
-    pub rows: Waiting,
-    /// Samples that are written only when somebody wants them.
-    pub recent: Option<Recent>,
-    /// Problems told once.
+    pub rows: RowBuffer,
+    /// Present in snapshot mode.
+    pub snapshot_buffer: Option<SnapshotBuffer>,
+    /// Problems that were already reported.
     pub reported: HashSet<String>,
     pub bytes_on_disk: u64,
     pub measured: Option<Instant>,
@@ -72,10 +71,10 @@ pub(super) struct Worker {
 impl Worker {
     pub fn run(mut self) -> Result<(), CaptureError> {
         let result = self.record();
-        if let Some(left) = self.common.as_ref().map(Common::len).filter(|left| *left > 0) {
-            self.report(format!(
-                "{left} samples came last, and the cluster has not said that it has them"
-            ));
+        if let Some(left) =
+            self.cluster_feed.as_ref().map(ClusterFeed::len).filter(|left| *left > 0)
+        {
+            self.report(format!("the last {left} samples are not confirmed by the cluster"));
         }
         // Even after an error: what was taken must reach the disk.
         let result = result.and_then(|()| {
@@ -99,36 +98,37 @@ impl Worker {
             let now = Instant::now();
             let news = Some(self.participant.changes());
             if now >= discovery || news != changes {
-                // Read before it looks: what comes meanwhile is looked at in the next turn.
+                // Read before discovery runs, so that a change meanwhile is handled in the next iteration.
                 changes = news;
                 self.discover();
-                discovery = now + DISCOVERY;
+                discovery = now + DISCOVERY_INTERVAL;
             }
-            // Read before the samples are: none of them waits once it is set.
-            let ending = self.shared.ending();
+            // Read before the samples are: once it is set, none of them is held back.
+            let stop_request = self.shared.stop_request();
             let moved = self.drain()? | self.write_snapshot()?;
             let (acknowledged, at) = (self.store.acknowledged(), now_ns());
             self.topics.iter_mut().for_each(|topic| topic.acknowledge(acknowledged, at));
             let now = Instant::now();
             if now >= books {
-                self.balance(self.store.acknowledged());
-                books = now + BOOKS;
+                self.update_stats(self.store.acknowledged());
+                books = now + STATS_INTERVAL;
             }
             if moved {
                 busy = now;
             }
-            let is_done = self.common.as_ref().is_none_or(Common::is_done);
-            if let Some(ending) = ending
-                && (ending.is_overdue(now)
-                    || (!moved && is_done && now >= ending.cutoff.min(busy + QUIET)))
+            let is_done = self.cluster_feed.as_ref().is_none_or(ClusterFeed::is_done);
+            if let Some(stop_request) = stop_request
+                && (stop_request.is_overdue(now)
+                    || (!moved && is_done && now >= stop_request.cutoff.min(busy + QUIET_PERIOD)))
             {
                 return Ok(());
             }
             if !moved {
-                let timeout = discovery.min(books).saturating_duration_since(now).min(QUIET / 4);
-                let timeout = self.rows.patience().map_or(timeout, |left| left.min(timeout));
+                let timeout =
+                    discovery.min(books).saturating_duration_since(now).min(QUIET_PERIOD / 4);
+                let timeout = self.rows.time_left().map_or(timeout, |left| left.min(timeout));
                 let is_calm = is_done && !self.topics.iter().any(TopicRecorder::is_timed);
-                let timeout = if is_calm { timeout } else { timeout.min(SOON) };
+                let timeout = if is_calm { timeout } else { timeout.min(ACK_POLL_INTERVAL) };
                 self.participant.wait_since(epoch, timeout);
             }
         }
@@ -149,7 +149,7 @@ impl Worker {
             self.report(format!("the nodes of ROS 2 are not known: {error}"));
         }
         for mut info in all {
-            rows::without_copies(&mut info);
+            rows::remove_duplicate_writers(&mut info);
             if info.writers.is_empty() && !self.by_name.contains_key(&info.name) {
                 continue;
             }
@@ -161,7 +161,7 @@ impl Worker {
                 continue;
             };
             let topic = &mut self.topics[index];
-            let stranger = topic.stranger(&info.writers).map(|writer| {
+            let stranger = topic.conflicting_writer(&info.writers).map(|writer| {
                 format!(
                     "topic \"{}\" is recorded with type {}; {} writes it with {}{}, which is not \
                      recorded: give one of them another name",
@@ -172,14 +172,17 @@ impl Worker {
                     if writer.guid.is_keyed() { " (keyed)" } else { " (unkeyed)" },
                 )
             });
-            let noted = topic.note_offers(&info.writers, &self.store);
+            let noted = topic.record_offers(&info.writers, &self.store);
             let failed = topic
                 .follow(&info.writers, &self.participant, self.profile.as_ref())
                 .and(noted)
                 .err();
             let undescribed = self.describe(index, &info).err();
-            if let Some(common) = &mut self.common {
-                self.topics[index].take_meta().into_iter().for_each(|meta| common.begin(meta));
+            if let Some(cluster_feed) = &mut self.cluster_feed {
+                self.topics[index]
+                    .take_meta()
+                    .into_iter()
+                    .for_each(|meta| cluster_feed.begin(meta));
             }
             for problem in
                 [stranger, failed.map(|error| error.to_string()), undescribed].into_iter().flatten()
@@ -216,7 +219,7 @@ impl Worker {
         }
     }
 
-    /// Begins to record a topic; `None` if it cannot be, or its type is still being asked for.
+    /// Starts recording a topic; `None` if that fails, or its type lookup is pending.
     fn begin(&mut self, info: &TopicInfo) -> Option<usize> {
         let (known, filter) =
             (self.types.of(info, &self.participant)?, self.options.filter(&info.name));
@@ -237,8 +240,8 @@ impl Worker {
                 let limit =
                     self.options.max_hz.iter().find(|limit| matches(&limit.topic, &info.name));
                 topic.throttle = limit.map(Throttle::new);
-                if let Some(recent) = &mut self.recent {
-                    recent.begin(self.topics.len(), &info.name);
+                if let Some(snapshot_buffer) = &mut self.snapshot_buffer {
+                    snapshot_buffer.begin(self.topics.len(), &info.name);
                 }
                 self.topics.push(topic);
                 self.by_name.insert(info.name.clone(), self.topics.len() - 1);
@@ -256,7 +259,7 @@ impl Worker {
         }
     }
 
-    /// Says a problem once, in the log and in the books.
+    /// Reports a problem once, in the log and in the counters.
     fn report(&mut self, problem: String) {
         if self.reported.insert(problem.clone()) {
             tracing::warn!("{problem}");
@@ -264,21 +267,29 @@ impl Worker {
         }
     }
 
-    /// One turn of every topic. Returns whether anything came that is to be recorded.
+    /// Polls every topic once. Returns whether any sample arrived that is to be recorded.
     fn drain(&mut self) -> Result<bool, CaptureError> {
-        let Self { topics, store, shared, durable, rows, common, recent, ros, .. } = self;
-        let cutoff_ns = shared.ending().map_or(i64::MAX, |ending| ending.cutoff_ns);
+        let Self {
+            topics, store, shared, durable, rows, cluster_feed, snapshot_buffer, ros, ..
+        } = self;
+        let cutoff_ns =
+            shared.stop_request().map_or(i64::MAX, |stop_request| stop_request.cutoff_ns);
         let mut moved = 0;
         for (at, topic) in topics.iter_mut().enumerate() {
             let is_durable = topic.is_durable;
             let mut append = |id: Option<_>, sample: &Sample| {
-                if let Some(recent) = &mut *recent {
+                if let Some(snapshot_buffer) = &mut *snapshot_buffer {
                     let durable = is_durable && id.is_some();
-                    recent.add(Held { topic: at, id, sample: sample.clone(), durable });
+                    snapshot_buffer.add(BufferedSample {
+                        topic: at,
+                        id,
+                        sample: sample.clone(),
+                        durable,
+                    });
                     return Ok(Appended::Later);
                 }
-                match (&mut *common, id) {
-                    (Some(common), id) => Ok(common.add(at, id, sample)),
+                match (&mut *cluster_feed, id) {
+                    (Some(cluster_feed), id) => Ok(cluster_feed.add(at, id, sample)),
                     (None, Some(id)) => persist(shared, &mut || store.append(id, sample)),
                     (None, None) => {
                         rows.add(at, sample);
@@ -288,21 +299,24 @@ impl Worker {
             };
             moved += topic.drain(cutoff_ns, ros, durable.as_ref(), &mut append)?;
         }
-        if rows.patience().is_some_and(|left| left.is_zero()) {
+        if rows.time_left().is_some_and(|left| left.is_zero()) {
             self.write_rows()?;
         }
-        Ok(self.bring() || moved > 0)
+        Ok(self.replicate() || moved > 0)
     }
 
-    /// Writes some of the snapshot that is wanted. Returns whether there was something to write.
+    /// Writes part of the requested snapshot. Returns whether there was something to write.
     fn write_snapshot(&mut self) -> Result<bool, CaptureError> {
-        let Self { topics, store, shared, rows, recent: Some(recent), .. } = self else {
+        let Self { topics, store, shared, rows, snapshot_buffer: Some(snapshot_buffer), .. } = self
+        else {
             return Ok(false);
         };
-        recent.start(shared.snapshot.swap(false, Ordering::AcqRel));
+        snapshot_buffer.start(shared.snapshot.swap(false, Ordering::AcqRel));
         let (mut moved, mut bytes) = (0, 0);
-        while moved < TURN && bytes < TURN_BYTES {
-            let Some(Held { topic: at, id, sample, .. }) = recent.next() else { break };
+        while moved < SNAPSHOT_SAMPLES_PER_POLL && bytes < SNAPSHOT_BYTES_PER_POLL {
+            let Some(BufferedSample { topic: at, id, sample, .. }) = snapshot_buffer.next() else {
+                break;
+            };
             moved += 1;
             bytes += sample.payload.len();
             let Some(id) = id else {
@@ -318,19 +332,19 @@ impl Worker {
         Ok(moved > 0)
     }
 
-    /// Has the others take what they lack. Returns whether there was something to do.
-    fn bring(&mut self) -> bool {
-        let Some(common) = &mut self.common else { return false };
-        if self.shared.ending().is_some() {
-            common.hurry();
+    /// Proposes pending samples to the cluster. Returns whether there was something to do.
+    fn replicate(&mut self) -> bool {
+        let Some(cluster_feed) = &mut self.cluster_feed else { return false };
+        if self.shared.stop_request().is_some() {
+            cluster_feed.begin_shutdown();
         }
-        let Turn { moved, refusing, wrong } = common.turn(&mut self.topics);
+        let Turn { moved, refusing, wrong } = cluster_feed.poll(&mut self.topics);
         if let Some(refusing) = refusing {
             let mut stats = self.shared.stats.lock();
             if refusing != stats.refusing {
                 match &refusing {
                     Some(why) => tracing::error!("recording waits: {why}"),
-                    None => tracing::info!("the cluster takes samples again"),
+                    None => tracing::info!("the cluster accepts samples again"),
                 }
                 stats.refusing = refusing;
             }
@@ -338,7 +352,7 @@ impl Worker {
         for (topic, error) in wrong {
             let stats = &self.topics[topic].stats;
             let problem = format!("topic \"{}\": a sample is not recorded: {error}", stats.topic);
-            if stats.rejected == 0 || matches!(error, NoRow::Name(_)) {
+            if stats.rejected == 0 || matches!(error, RowError::Name(_)) {
                 self.report(problem);
             }
         }
@@ -348,7 +362,7 @@ impl Worker {
     /// Writes the samples that are to become rows.
     fn write_rows(&mut self) -> Result<(), CaptureError> {
         let (samples, mut problems) = (self.rows.take(), Vec::new());
-        let Self { topics, store, shared, recent, .. } = self;
+        let Self { topics, store, shared, snapshot_buffer, .. } = self;
         let mut rest = &samples[..];
         while !rest.is_empty() {
             let (mut taken, mut wrong) = (0, Vec::new());
@@ -367,8 +381,8 @@ impl Worker {
                     topic.count(sample, written);
                     continue;
                 };
-                // Whoever hears of broken samples shall hear of wrong names, too.
-                if topic.stats.rejected == 0 || matches!(error, NoRow::Name(_)) {
+                // Invalid names are reported even after an earlier malformed sample.
+                if topic.stats.rejected == 0 || matches!(error, RowError::Name(_)) {
                     let name = &topic.stats.topic;
                     problems.push(format!("topic \"{name}\": a sample is not recorded: {error}"));
                 }
@@ -377,8 +391,9 @@ impl Worker {
             if let Appended::At(seq) = written {
                 for some in done.chunk_by(|(one, _), (other, _)| one == other) {
                     let (topic, last) = &some[some.len() - 1];
-                    // What waited for a snapshot is not late.
-                    let since = if recent.is_some() { now_ns() } else { last.info.reception_time };
+                    // Time in the snapshot buffer does not count as lag.
+                    let since =
+                        if snapshot_buffer.is_some() { now_ns() } else { last.info.reception_time };
                     topics[*topic].settle(seq, since);
                 }
             }
@@ -388,19 +403,19 @@ impl Worker {
         Ok(())
     }
 
-    fn balance(&mut self, acknowledged: u64) {
-        if self.measured.is_none_or(|at| at.elapsed() >= MEASURE) {
+    fn update_stats(&mut self, acknowledged: u64) {
+        if self.measured.is_none_or(|at| at.elapsed() >= DISK_USAGE_INTERVAL) {
             self.bytes_on_disk = self.store.stats().bytes_on_disk;
             self.measured = Some(Instant::now());
         }
-        if let Some(recent) = &mut self.recent {
-            recent.trim(now_ns());
+        if let Some(snapshot_buffer) = &mut self.snapshot_buffer {
+            snapshot_buffer.trim(now_ns());
         }
         let mut stats = self.shared.stats.lock();
-        stats.snapshot = self.recent.as_ref().map(Recent::stats);
+        stats.snapshot = self.snapshot_buffer.as_ref().map(SnapshotBuffer::stats);
         stats.topics.clear();
         for topic in &mut self.topics {
-            topic.balance(acknowledged);
+            topic.update_stats(acknowledged);
             stats.topics.push(topic.stats.clone());
         }
         stats.bytes_on_disk = self.bytes_on_disk;
@@ -410,15 +425,15 @@ impl Worker {
     fn close(mut self) -> Result<(), CaptureError> {
         let acknowledged = self.store.sync();
         self.measured = None;
-        self.balance(*acknowledged.as_ref().unwrap_or(&self.store.acknowledged()));
+        self.update_stats(*acknowledged.as_ref().unwrap_or(&self.store.acknowledged()));
         let closed = Arc::into_inner(self.store).map_or(Ok(()), Store::close);
         acknowledged?;
         Ok(closed?)
     }
 }
 
-/// Hands samples over with `put`, and waits as long as the store takes nothing: a sample is never dropped
-/// for a full disk, unless the recording is being stopped.
+/// Appends with `put`, and retries as long as the store rejects writes: a sample is never dropped for a full disk,
+/// unless the recorder is stopping.
 fn persist(
     shared: &Shared,
     put: &mut dyn FnMut() -> Result<u64, StoreError>,
@@ -428,7 +443,7 @@ fn persist(
         match put() {
             Ok(seq) => {
                 if refused {
-                    tracing::info!("the store takes samples again");
+                    tracing::info!("the store accepts samples again");
                     shared.stats.lock().refusing = None;
                 }
                 return Ok(Appended::At(seq));
@@ -447,10 +462,13 @@ fn persist(
                     shared.stats.lock().refusing = Some(error.to_string());
                     refused = true;
                 }
-                if shared.ending().is_some_and(|ending| ending.is_overdue(Instant::now())) {
+                if shared
+                    .stop_request()
+                    .is_some_and(|stop_request| stop_request.is_overdue(Instant::now()))
+                {
                     return Err(error.into());
                 }
-                std::thread::sleep(RETRY);
+                std::thread::sleep(RETRY_DELAY);
             }
             Err(error) => return Err(error.into()),
         }

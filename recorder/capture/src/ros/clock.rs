@@ -7,7 +7,7 @@ use tidewire_qos::names::ROS_CLOCK;
 use tidewire_qos::{History, Qos};
 use tidewire_types::ros::{CLOCK_TYPE, clock_time};
 
-/// Messages that are remembered: at 1 kHz, those of the time for which samples may wait.
+/// At 1 kHz, this covers the time for which samples may wait.
 const MAX_TICKS: usize = 16_384;
 
 pub(crate) struct SimClock {
@@ -23,7 +23,7 @@ impl SimClock {
         Ok(Self { reader, ticks: VecDeque::new() })
     }
 
-    /// Takes the messages that have come.
+    /// Takes the messages that have arrived.
     pub fn update(&mut self) {
         while let Ok(Some(sample)) = self.reader.take() {
             self.ticks

@@ -1,4 +1,4 @@
-//! Definitions of types that are not known, or are known in another version, from the nodes that publish them.
+//! Requests the definitions of unknown types, or of other versions of known types, from the nodes that publish them.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,19 +11,18 @@ use tidewire_qos::names::is_ros;
 use tidewire_ros::{Graph, describe};
 use tidewire_types::ros::type_hash;
 
-/// How long a node may take. One that does not spin never responds.
-const TIMEOUT: Duration = Duration::from_secs(10);
+/// A node that does not spin never responds.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Nodes that are asked for one type.
+/// How many nodes are asked for one type.
 const MAX_ATTEMPTS: usize = 4;
 
-/// What there is to know of a topic's type beyond the known one.
+/// The state of a type request.
 pub(crate) enum Described {
-    /// The known type is right, or no node can tell.
+    /// The known type is right, or no node can describe it.
     Nothing,
     Pending,
     Type(TypeHandle),
-    /// Why there is none.
     Failed(String),
 }
 
@@ -51,7 +50,7 @@ impl Descriptions {
         writers.find_map(|writer| writer.qos.ros_type_hash())
     }
 
-    /// It never waits.
+    /// Never blocks.
     pub fn of(
         &mut self,
         topic: &TopicInfo,
@@ -87,8 +86,12 @@ impl Descriptions {
                 Arc::downgrade(&self.alive),
             );
             let ask = move || {
-                let ty =
-                    describe(&bus, &node, (&name, &hash), (TIMEOUT, &|| alive.strong_count() == 0));
+                let ty = describe(
+                    &bus,
+                    &node,
+                    (&name, &hash),
+                    (REQUEST_TIMEOUT, &|| alive.strong_count() == 0),
+                );
                 ty.map(Arc::new).map_err(|error| error.to_string())
             };
             request.thread =

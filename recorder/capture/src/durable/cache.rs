@@ -1,4 +1,4 @@
-//! What the service keeps of one topic: the last samples of each instance, as DURABILITY_SERVICE says.
+//! The durability service's cache for one topic: the last samples of each instance, as DURABILITY_SERVICE specifies.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -7,10 +7,10 @@ use tidewire_idl::{Guid, InstanceState, KeyHash, Sample};
 use tidewire_qos::Qos;
 use tidewire_qos::policy::{DestinationOrder, DurabilityService};
 
-/// Samples kept of a topic whose DURABILITY_SERVICE sets no limit: a late joiner gets them in one go.
+/// The limit for a topic whose DURABILITY_SERVICE sets none: a late joiner gets all samples at once.
 const MAX_SAMPLES: usize = 65_536;
 
-/// A sample and under which terms it was written.
+/// A sample and the QoS that its writer offered.
 struct Entry {
     sample: Sample,
     offered: Arc<Qos>,
@@ -27,19 +27,19 @@ struct Instance {
 }
 
 /// Samples of a topic, in the order they were recorded.
-pub(super) struct Kept {
+pub(super) struct DurableCache {
     /// Whether the instance of every sample is known.
-    told_apart: bool,
+    has_instances: bool,
     service: DurabilityService,
     entries: BTreeMap<u64, Entry>,
     instances: HashMap<KeyHash, Instance>,
     next: u64,
 }
 
-impl Kept {
-    pub fn new(told_apart: bool, service: DurabilityService) -> Self {
+impl DurableCache {
+    pub fn new(has_instances: bool, service: DurabilityService) -> Self {
         let (entries, instances) = (BTreeMap::new(), HashMap::new());
-        Self { told_apart, service, entries, instances, next: 0 }
+        Self { has_instances, service, entries, instances, next: 0 }
     }
 
     pub fn len(&self) -> usize {
@@ -54,13 +54,13 @@ impl Kept {
         {
             return;
         }
-        // Where the type is unknown nobody can tell instances apart: all samples look like one's.
-        let told_apart = self.told_apart || key != KeyHash::default();
+        // Without the type, instances cannot be distinguished: all samples have the zero key.
+        let has_instances = self.has_instances || key != KeyHash::default();
         let instance = self.instances.entry(key).or_default();
         let newest = instance.entries.back().and_then(|last| self.entries.get(last));
         let ordered = offered.destination_order == DestinationOrder::BySourceTimestamp;
         if ordered
-            && told_apart
+            && has_instances
             && newest.is_some_and(|e| e.sample.info.source_time > sample.info.source_time)
         {
             return;
@@ -72,7 +72,7 @@ impl Kept {
         self.entries.insert(self.next, Entry { sample, offered: offered.clone(), expires });
         self.next += 1;
         let depth = self.service.history.depth().or(limits.max_samples_per_instance);
-        if let Some(depth) = depth.filter(|_| told_apart)
+        if let Some(depth) = depth.filter(|_| has_instances)
             && instance.entries.len() > depth.max(1) as usize
             && let Some(oldest) = instance.entries.pop_front()
         {
@@ -82,12 +82,12 @@ impl Kept {
         while self.entries.len() > limit
             && let Some((oldest, entry)) = self.entries.pop_first()
         {
-            self.leave(entry.sample.info.key, oldest);
+            self.unlink(entry.sample.info.key, oldest);
         }
     }
 
-    /// Takes an entry that is gone out of its instance.
-    fn leave(&mut self, key: KeyHash, entry: u64) {
+    /// Removes a deleted entry from its instance.
+    fn unlink(&mut self, key: KeyHash, entry: u64) {
         if let Some(instance) = self.instances.get_mut(&key) {
             instance.entries.retain(|kept| *kept != entry);
             if instance.entries.is_empty() {
@@ -96,9 +96,9 @@ impl Kept {
         }
     }
 
-    /// Lets go of expired samples, and of instances that have been disposed and without a writer for
-    /// `service_cleanup_delay` (DDS 1.4, 2.2.3.5).
-    pub fn sweep(&mut self, now: i64, is_there: impl Fn(&Guid) -> bool) {
+    /// Evicts expired samples, and instances that have been disposed and without a writer for `service_cleanup_delay`
+    /// (DDS 1.4, 2.2.3.5).
+    pub fn sweep(&mut self, now: i64, is_present: impl Fn(&Guid) -> bool) {
         let over = |entry: &Entry| entry.expires != 0 && entry.expires < now;
         let expired: Vec<(u64, KeyHash)> = self
             .entries
@@ -108,7 +108,7 @@ impl Kept {
             .collect();
         for (number, key) in expired {
             self.entries.remove(&number);
-            self.leave(key, number);
+            self.unlink(key, number);
         }
         let delay = self.service.service_cleanup_delay.nanos();
         let delay = delay.and_then(|nanos| i64::try_from(nanos).ok());
@@ -117,7 +117,7 @@ impl Kept {
             let of = |number: &u64| self.entries.get(number).map(|entry| &entry.sample.info);
             let disposed = instance.entries.back().and_then(of);
             if !disposed.is_some_and(|last| last.state == InstanceState::Disposed)
-                || instance.entries.iter().filter_map(of).any(|info| is_there(&info.writer))
+                || instance.entries.iter().filter_map(of).any(|info| is_present(&info.writer))
             {
                 instance.ended = None;
                 continue;
@@ -184,26 +184,26 @@ mod tests {
         DurabilityService { history: History::KeepLast(depth), ..Default::default() }
     }
 
-    fn fill(kept: &mut Kept, offered: &Arc<Qos>, samples: &[(u8, i64)]) {
+    fn fill(kept: &mut DurableCache, offered: &Arc<Qos>, samples: &[(u8, i64)]) {
         for (key, time) in samples {
             kept.keep(sample(*key, *time, InstanceState::Alive), offered);
         }
     }
 
-    fn times(kept: &Kept, requested: &Qos, now: i64) -> Vec<i64> {
+    fn times(kept: &DurableCache, requested: &Qos, now: i64) -> Vec<i64> {
         kept.history(requested, now).iter().map(|(s, _)| s.info.source_time).collect()
     }
 
     #[test]
     fn depth_counts_per_instance_and_limits_over_all() {
         let offered = Arc::new(offer());
-        let mut kept = Kept::new(true, service(2));
+        let mut kept = DurableCache::new(true, service(2));
         fill(&mut kept, &offered, &[(1, 1), (2, 2), (1, 3), (1, 4), (2, 5)]);
         assert_eq!(times(&kept, &offered, 9), [2, 3, 4, 5]);
         let mut few = service(2);
         few.resource_limits.max_samples = Some(3);
         few.resource_limits.max_instances = Some(2);
-        let mut kept = Kept::new(true, few);
+        let mut kept = DurableCache::new(true, few);
         fill(&mut kept, &offered, &[(1, 1), (2, 2), (3, 3), (2, 4), (1, 5)]);
         assert_eq!(times(&kept, &offered, 9), [2, 4, 5], "a third instance finds no room");
     }
@@ -211,11 +211,11 @@ mod tests {
     #[test]
     fn without_keys_depth_empties_nothing() {
         let offered = Arc::new(offer());
-        let mut kept = Kept::new(false, service(1));
+        let mut kept = DurableCache::new(false, service(1));
         fill(&mut kept, &offered, &[(0, 1), (0, 2)]);
         assert_eq!(times(&kept, &offered, 9), [1, 2]);
         // A topic without a key, or the instance whose key is zero.
-        let mut kept = Kept::new(true, service(1));
+        let mut kept = DurableCache::new(true, service(1));
         fill(&mut kept, &offered, &[(0, 1), (0, 2)]);
         assert_eq!(times(&kept, &offered, 9), [2]);
     }
@@ -224,7 +224,7 @@ mod tests {
     fn late_samples_are_kept_unless_source_time_orders() {
         let ordered = Qos { destination_order: DestinationOrder::BySourceTimestamp, ..offer() };
         for (offered, expected) in [(offer(), [9, 4]), (ordered, [3, 9])] {
-            let mut kept = Kept::new(true, service(2));
+            let mut kept = DurableCache::new(true, service(2));
             fill(&mut kept, &Arc::new(offered.clone()), &[(1, 3), (1, 9), (1, 4)]);
             assert_eq!(times(&kept, &offered, 9), expected);
         }
@@ -232,7 +232,7 @@ mod tests {
 
     #[test]
     fn a_reader_gets_what_it_would_match_and_has_not_expired() {
-        let mut kept = Kept::new(true, service(9));
+        let mut kept = DurableCache::new(true, service(9));
         let short = Arc::new(Qos { lifespan: Duration::from_nanos(10), ..offer() });
         let best_effort = Arc::new(Qos { reliability: Qos::sensor_data().reliability, ..offer() });
         fill(&mut kept, &short, &[(1, 1), (1, 5)]);
@@ -250,7 +250,7 @@ mod tests {
         let offered = Arc::new(offer());
         let mut service = service(2);
         service.service_cleanup_delay = Duration::from_nanos(10);
-        let mut kept = Kept::new(true, service);
+        let mut kept = DurableCache::new(true, service);
         fill(&mut kept, &offered, &[(1, 1), (2, 2)]);
         kept.keep(sample(1, 3, InstanceState::Disposed), &offered);
         kept.sweep(100, |_| true);

@@ -1,15 +1,15 @@
-//! Which QoS a recorder asks for.
+//! Which QoS a recorder requests.
 //!
-//! A reader is served only by writers that offer at least what it requests (DDS 1.4, 2.2.3), and it
-//! gets no more than it requests. So the writers of a topic are put into classes of equal offers,
-//! and each class gets a reader that asks for exactly that.
+//! A reader matches only writers that offer at least what it requests (DDS 1.4, 2.2.3), and it gets no more than it
+//! requests. So the writers of a topic are grouped into classes of equal offers, and each class gets a reader that
+//! requests exactly that.
 
 use tidewire_qos::Qos;
 use tidewire_qos::policy::{DataRepresentation, Durability, History, Ownership, Reliability};
 
-/// What decides whether and how a writer serves a reader.
+/// The policies that decide whether and how a writer matches a reader.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Class {
+pub(crate) struct QosClass {
     reliable: bool,
     /// The writer keeps history for late joiners.
     history: bool,
@@ -17,8 +17,7 @@ pub(crate) struct Class {
     partition: Vec<String>,
 }
 
-impl Class {
-    /// The class of a writer by what it offers.
+impl QosClass {
     pub(crate) fn of(offered: &Qos) -> Self {
         let mut partition = offered.partition.clone();
         partition.sort();
@@ -31,8 +30,8 @@ impl Class {
         }
     }
 
-    /// The reader that gets all this class offers. It keeps everything: a recorder drops nothing,
-    /// and when it cannot keep up, a RELIABLE writer is to wait.
+    /// The reader QoS that receives all this class offers. History is KEEP_ALL: a recorder drops nothing, and when it
+    /// cannot keep up, a RELIABLE writer blocks.
     pub(crate) fn request(&self) -> Qos {
         let mut qos = Qos::default_reader();
         if self.reliable {
@@ -50,7 +49,7 @@ impl Class {
         qos
     }
 
-    /// Whether the other class's reader is also served by writers of this one.
+    /// Whether writers of this class also match the other class's reader.
     pub(crate) fn serves(&self, reader: &Self) -> bool {
         self.reliable >= reader.reliable
             && self.history >= reader.history
@@ -65,11 +64,11 @@ mod tests {
     #[test]
     fn a_reader_is_matched_by_the_writers_of_its_class() {
         for offered in [Qos::sensor_data(), Qos::reliable(), Qos::event(), Qos::default_writer()] {
-            let request = Class::of(&offered).request();
+            let request = QosClass::of(&offered).request();
             assert!(tidewire_qos::check(&offered, &request).is_empty(), "{offered} for {request}");
         }
-        let volatile = Class::of(&Qos::reliable());
-        let durable = Class::of(&Qos::event());
+        let volatile = QosClass::of(&Qos::reliable());
+        let durable = QosClass::of(&Qos::event());
         assert!(durable.serves(&volatile) && !volatile.serves(&durable));
         assert!(!tidewire_qos::check(&Qos::reliable(), &durable.request()).is_empty());
     }
