@@ -1,4 +1,4 @@
-//! Recorded time for nodes of ROS 2 that run with `use_sim_time`.
+//! Publishes the recorded time for ROS 2 nodes that run with `use_sim_time`.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,11 +11,11 @@ use tidewire_types::ros::{CLOCK_TYPE, type_hash};
 use crate::error::ReplayError;
 use crate::options::ReplayOptions;
 
-/// Writes where the replay is as `rosgraph_msgs/msg/Clock`.
+/// Publishes the replay position as `rosgraph_msgs/msg/Clock`.
 pub(crate) struct Clock {
     writer: Arc<RawWriter>,
     every: Duration,
-    /// `None` in lockstep, where samples bring the time with them.
+    /// `None` in lockstep, where samples drive the clock.
     due: Option<Instant>,
     last: Option<i64>,
 }
@@ -26,7 +26,7 @@ impl Clock {
         options: &ReplayOptions,
         hz: f64,
     ) -> Result<Self, ReplayError> {
-        // A time that is late is worth nothing: nobody waits for a reader.
+        // A late tick is useless, so the writer never blocks.
         let reliability = Reliability::Reliable { max_blocking_time: Span::ZERO };
         let mut qos = Qos { reliability, history: History::KeepLast(1), ..Qos::reliable() };
         let topic = &options.clock_topic;
@@ -48,27 +48,27 @@ impl Clock {
         Ok(Self { writer: Arc::new(writer), every, due, last: None })
     }
 
-    /// When it is to write again.
+    /// When the next tick is due.
     pub(crate) fn due(&self) -> Option<Instant> {
         self.due
     }
 
-    /// Whether it is to write before a sample of `time`, in lockstep.
+    /// Whether a tick must precede a sample of `time`, in lockstep.
     pub(crate) fn wants(&self, time: i64) -> bool {
         let every = i64::try_from(self.every.as_nanos()).unwrap_or(i64::MAX);
         self.last.is_none_or(|last| time < last || time.saturating_sub(last) >= every)
     }
 
-    /// Writes the recorded time `place`, ns since the Unix epoch.
-    pub(crate) fn tell(&mut self, place: i64, now: Instant) {
-        self.last = Some(place);
+    /// Publishes a recorded time, in ns since the Unix epoch.
+    pub(crate) fn publish(&mut self, position: i64, now: Instant) {
+        self.last = Some(position);
         if let Some(due) = &mut self.due {
-            // What was missed is not made up for.
+            // Missed ticks are skipped.
             let next = due.checked_add(self.every).filter(|due| *due > now);
             *due = next.or_else(|| now.checked_add(self.every)).unwrap_or(now);
         }
-        // Who has no room now gets the next one.
-        let _ = self.writer.write(&encoded(place), now_ns(), None);
+        // A reader with a full queue gets the next tick.
+        let _ = self.writer.write(&encoded(position), now_ns(), None);
     }
 
     pub(crate) fn writer(&self) -> Arc<RawWriter> {
@@ -77,9 +77,9 @@ impl Clock {
 }
 
 /// Seconds and nanoseconds, little-endian, as `builtin_interfaces/msg/Time` has them.
-fn encoded(place: i64) -> [u8; 12] {
-    let seconds = place.div_euclid(1_000_000_000).clamp(i32::MIN.into(), i32::MAX.into()) as i32;
-    let nanos = place.rem_euclid(1_000_000_000) as u32;
+fn encoded(position: i64) -> [u8; 12] {
+    let seconds = position.div_euclid(1_000_000_000).clamp(i32::MIN.into(), i32::MAX.into()) as i32;
+    let nanos = position.rem_euclid(1_000_000_000) as u32;
     let mut payload = [0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
     payload[4..8].copy_from_slice(&seconds.to_le_bytes());
     payload[8..].copy_from_slice(&nanos.to_le_bytes());

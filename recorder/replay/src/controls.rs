@@ -1,34 +1,34 @@
-//! What a running replay can be asked to do, from any thread.
+//! Commands to a running replay, from any thread.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-/// A wish to a running replay.
+/// A command to a running replay.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Command {
-    /// Writes nothing more, and the recorded time stands.
+    /// Stops writing, and freezes the recorded time.
     Pause,
-    /// Goes on.
+    /// Continues after a pause.
     Resume,
-    /// One of the two, whichever it is not.
+    /// Pauses or resumes.
     Toggle,
     /// Pauses, and writes this many samples at once.
     Step(u32),
-    /// Goes to a place: seconds from the recording's first sample.
+    /// Seeks to this many seconds after the recording's first sample.
     Seek(f64),
-    /// Goes on or back by so many seconds of recorded time.
+    /// Seeks forward or back by this many seconds of recorded time.
     SeekBy(f64),
-    /// Times faster than recorded.
+    /// Sets the speed relative to the recording.
     Rate(f64),
-    /// Times faster than now.
+    /// Multiplies the current speed.
     RateBy(f64),
-    /// Ends.
+    /// Ends the replay.
     Stop,
 }
 
-/// The way to a running replay: what one of the clones is told, it does.
+/// The command queue of a running replay. Clones share it.
 ///
 /// ```
 /// use tidewire_replay::{Command, Controls, ReplayOptions};
@@ -43,7 +43,7 @@ pub enum Command {
 pub struct Controls(Arc<Mutex<VecDeque<Command>>>);
 
 impl Controls {
-    /// It is done within some 20 ms; commands are done in their order.
+    /// Queues a command. Commands run in order, within about 20 ms.
     pub fn send(&self, command: Command) {
         self.0.lock().push_back(command);
     }

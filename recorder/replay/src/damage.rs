@@ -1,4 +1,4 @@
-//! What of a recording could not be read.
+//! Reports the parts of a recording that could not be read.
 
 use std::collections::HashSet;
 
@@ -12,27 +12,27 @@ use tidewire_store::StoreError;
 ///
 /// let mut damage = Damage::default();
 /// let block = || StoreError::Damaged { file: "run1/parts/1.tws".into(), offset: 64, what: "cut short".into() };
-/// damage.tell(&block());
-/// damage.tell(&block());
+/// damage.report(&block());
+/// damage.report(&block());
 /// assert_eq!(damage.count(), 1);
 /// ```
 #[derive(Clone, Debug, Default)]
 pub struct Damage {
-    told: HashSet<String>,
+    reported: HashSet<String>,
 }
 
 impl Damage {
-    /// Says what is left out, if it is new.
-    pub fn tell(&mut self, error: &StoreError) {
+    /// Logs a damaged part, unless it was reported before.
+    pub fn report(&mut self, error: &StoreError) {
         let text = error.to_string();
-        if !self.told.contains(&text) {
+        if !self.reported.contains(&text) {
             tracing::warn!("left out: {text}");
-            self.told.insert(text);
+            self.reported.insert(text);
         }
     }
 
-    /// How many parts there are.
+    /// The number of damaged parts.
     pub fn count(&self) -> u64 {
-        self.told.len() as u64
+        self.reported.len() as u64
     }
 }

@@ -1,4 +1,4 @@
-//! What can stop a replay.
+//! Errors of a replay.
 
 use std::path::PathBuf;
 
@@ -14,7 +14,7 @@ pub enum ReplayError {
     Store {
         /// Its directory.
         dir: PathBuf,
-        /// What the store said.
+        /// The underlying error.
         source: StoreError,
     },
     /// A name given to `topics` or `remap` is not recorded.
@@ -27,7 +27,7 @@ pub enum ReplayError {
         /// The recorded topics.
         known: String,
     },
-    /// Two recordings have a topic of the same name that is not the same.
+    /// Two recordings have a topic of the same name with different types.
     #[error(
         "\"{topic}\" is {one} in {}, and {other} in {}: leave it out with `exclude`, or play the recordings one by one",
         dir.display(), other_dir.display()
@@ -41,7 +41,7 @@ pub enum ReplayError {
         dir: PathBuf,
         /// Its type in another one.
         other: String,
-        /// That one.
+        /// The other recording.
         other_dir: PathBuf,
     },
     /// Nothing passes the filters.
@@ -55,34 +55,34 @@ pub enum ReplayError {
     Option {
         /// Its name.
         option: &'static str,
-        /// What is wrong and what would do.
+        /// The problem and its remedy.
         what: String,
     },
-    /// The profile to write with cannot be had.
+    /// The QoS profile cannot be loaded.
     #[error("cannot use QoS `{spec}`: {source}")]
     Qos {
         /// As given.
         spec: String,
-        /// What is wrong with it.
+        /// The underlying error.
         source: tidewire_qos::QosError,
     },
-    /// The file of policies by topic cannot be used.
+    /// The QoS overrides file cannot be used.
     #[error("cannot use the QoS overrides: {0}")]
     Overrides(String),
-    /// A reader could not be made.
+    /// A reader could not be created.
     #[error("cannot read topic \"{topic}\": {source}")]
     Reader {
         /// The topic.
         topic: String,
-        /// What the bus said.
+        /// The underlying error.
         source: BusError,
     },
-    /// A writer could not be made.
+    /// A writer could not be created.
     #[error("cannot write topic \"{topic}\": {source}")]
     Writer {
         /// The topic written, after remapping.
         topic: String,
-        /// What the bus said.
+        /// The underlying error.
         source: BusError,
     },
     /// A sample could not be written.
@@ -90,7 +90,7 @@ pub enum ReplayError {
     Write {
         /// The topic written, after remapping.
         topic: String,
-        /// What the bus said.
+        /// The underlying error.
         source: WriteError,
     },
 }

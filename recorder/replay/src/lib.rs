@@ -1,10 +1,9 @@
-//! From a recording back onto the bus, with the recorded timing, bytes, keys and QoS.
+//! Replays a recording onto the bus, with the recorded timing, bytes, keys and QoS.
 //!
-//! May use the store to read and the bus to write; knows no types: samples pass as they are. Only `rows` of
-//! tables are made into samples again.
-//! [`Timeline`] is the recording in order of time, for whoever has other uses for it.
-//! Start at [`run`]; `plan` decides what is played, `pace` when, `play` does it, with the writers of
-//! `voice`. `desk` is where [`Controls`] and programs elsewhere ask for something else.
+//! Payloads are passed through without decoding; only the `rows` of tables are encoded as samples again. Start at
+//! [`run`]: `plan` decides what is played, `pace` when, and `play` writes it through a `publisher` for each topic. `controller`
+//! executes the commands of [`Controls`] and of remote programs. [`Timeline`] offers the recording in time order to
+//! other uses.
 //!
 //! ```
 //! use std::sync::atomic::AtomicBool;
@@ -38,27 +37,28 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-mod ahead;
+mod catalog;
 mod clock;
+mod controller;
 mod controls;
 mod damage;
-mod desk;
+mod deprecated;
 mod error;
-mod held;
+mod latched;
+mod lockstep;
 mod offers;
 mod options;
 mod overrides;
 mod pace;
 mod plan;
 mod play;
-mod recorded;
+mod prefetch;
+mod publisher;
 mod recordings;
 mod remote;
 mod report;
 mod rows;
-mod step;
 mod timeline;
-mod voice;
 
 pub use controls::{Command, Controls};
 pub use damage::Damage;

@@ -1,4 +1,4 @@
-//! What the replay's writers offer: as recorded, unless the options say otherwise.
+//! The QoS that the replay's writers offer: as recorded, unless the options override it.
 
 use tidewire_bus::Participant;
 use tidewire_qos::policy::{Durability, History, Policy, Reliability};
@@ -39,7 +39,7 @@ impl Offers {
         self.profile.is_none()
     }
 
-    /// What is offered in the place of each of [`Track::offers`].
+    /// The QoS offered instead of each of [`Track::offers`].
     pub(crate) fn of(&self, track: &Track, participant: &Participant) -> Vec<Qos> {
         let announced = track.offers.iter().find_map(|qos| qos.ros_type_hash().map(str::to_owned));
         let hash = announced.or_else(|| type_hash(track.ty.as_deref().filter(|_| track.is_ros())?));
@@ -59,7 +59,8 @@ impl Offers {
         track.offers.iter().map(of).collect()
     }
 
-    /// How many samples of an instance its recorded writers still had for late readers, for each of [`Track::offers`]: none if they kept none.
+    /// For each of [`Track::offers`], how many samples per instance the recorded writers kept for late joiners; 0 if
+    /// none.
     pub(crate) fn held(&self, track: &Track) -> Vec<usize> {
         track
             .offers
@@ -77,7 +78,7 @@ impl Offers {
         match (qos.durability, qos.history) {
             (Durability::Volatile, _) => 0,
             (_, History::KeepLast(depth)) => depth.clamp(1, MAX_LATCHED_DEPTH) as usize,
-            // Events rather than a state: the last one tells where things stand.
+            // Events rather than a state: the last one is enough.
             (_, History::KeepAll) => 1,
         }
     }

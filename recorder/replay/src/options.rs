@@ -32,13 +32,13 @@ pub struct ReplayOptions {
     pub dir: PathBuf,
     /// Recordings that are played at the same time: the samples of all in order of their times.
     pub with: Vec<PathBuf>,
-    /// Times faster than recorded; `inf` as fast as the readers take it.
+    /// The speed relative to the recording; `inf` is as fast as the readers accept.
     pub rate: f64,
     /// Begin again at the end, until stopped.
     #[serde(rename = "loop")]
     pub loop_: bool,
-    /// Skip this many seconds from the recording's first sample. What durable topics held then for
-    /// late readers, the last sample of each instance and writer, comes first.
+    /// Skip this many seconds from the recording's first sample. What durable topics then held for late joiners, the
+    /// last sample of each instance and writer, comes first.
     pub start_offset: f64,
     /// Stop this many seconds after the recording's first sample.
     pub end_offset: Option<f64>,
@@ -67,25 +67,25 @@ pub struct ReplayOptions {
     /// Where a topic has samples in both data representations, the readers of the second are waited
     /// for as long when it first comes.
     pub wait: f64,
-    /// A rosbag2 file of policies by topic, which go before the recorded ones and before `qos`.
+    /// A rosbag2 file of policies by topic, which override the recorded ones and `qos`.
     pub qos_profile_overrides_path: Option<PathBuf>,
-    /// Write a sample when all RELIABLE readers are done with the one before: those on this host have taken
-    /// it and looked for more since, those elsewhere have acknowledged it.
+    /// Write a sample when all RELIABLE readers are done with the previous one: those on this host have taken it and
+    /// polled again, those elsewhere have acknowledged it.
     pub lockstep: bool,
-    /// Write the recorded time this often a second, as `rosgraph_msgs/msg/Clock`. In lockstep it comes before
-    /// samples, and at most this often a second of recorded time.
+    /// Publish the recorded time at this frequency in Hz, as `rosgraph_msgs/msg/Clock`. In lockstep a tick precedes
+    /// samples, at most this often per second of recorded time.
     pub clock: Option<f64>,
     /// The topic of `clock`.
     pub clock_topic: String,
-    /// Do what comes as `tidewire::replay::Control` on this topic, and tell `tidewire::replay::Status` on
+    /// Accept `tidewire::replay::Control` commands on this topic, and publish `tidewire::replay::Status` on
     /// `TOPIC/status`.
     pub control: Option<String>,
-    /// Begin in a pause.
+    /// Start paused.
     pub start_paused: bool,
-    /// While it is true, nothing is written and the clock stands.
+    /// While it is true, nothing is written and the clock is frozen.
     #[serde(skip)]
     pub paused: Option<Arc<AtomicBool>>,
-    /// What the replay is asked to do while it runs.
+    /// Commands to the running replay.
     #[serde(skip)]
     pub controls: Controls,
 }
@@ -122,7 +122,7 @@ impl Default for ReplayOptions {
 }
 
 impl ReplayOptions {
-    /// Everything in `dir`, once, as fast as it was recorded.
+    /// Plays everything in `dir` once, at the recorded speed.
     pub fn new(dir: impl Into<PathBuf>) -> Self {
         Self { dir: dir.into(), ..Self::default() }
     }
@@ -146,7 +146,7 @@ impl std::str::FromStr for Remap {
             Some((from, to)) if !from.is_empty() && !to.is_empty() => {
                 Ok(Self { from: from.to_owned(), to: to.to_owned() })
             }
-            _ => Err(format!("\"{text}\" is no remapping: write recorded/name:=new/name")),
+            _ => Err(format!("\"{text}\" is not a remapping: write recorded/name:=new/name")),
         }
     }
 }

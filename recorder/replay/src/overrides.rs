@@ -1,4 +1,4 @@
-//! Policies by topic, in the files that `ros2 bag play --qos-profile-overrides-path` takes.
+//! QoS overrides by topic, in the file format of `ros2 bag play --qos-profile-overrides-path`.
 
 use std::path::Path;
 
@@ -14,7 +14,7 @@ use crate::plan::Track;
 pub(crate) struct Overrides(Vec<(String, Changes)>);
 
 impl Overrides {
-    /// The error says what is wrong, and where.
+    /// The error names the problem and its position.
     pub(crate) fn read(path: &Path) -> Result<Self, String> {
         let all = |problems: Vec<Problem>| {
             problems.iter().map(Problem::to_string).collect::<Vec<_>>().join("\n")

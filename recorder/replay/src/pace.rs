@@ -2,44 +2,43 @@
 
 use std::time::{Duration, Instant};
 
-/// When what is beyond the clock is looked at again.
-const LATER: Duration = Duration::from_secs(1);
+/// The wait that replaces a due time beyond the range of `Instant`.
+const FAR_FUTURE_RECHECK: Duration = Duration::from_secs(1);
 
 /// Maps recorded time to the wall clock.
 pub(crate) struct Pace {
     rate: f64,
-    /// Recorded time that belongs to `zero`, or at which it stands.
+    /// The recorded time at `zero`, or the frozen time while paused.
     origin: i64,
     zero: Instant,
-    stands: bool,
+    is_paused: bool,
     /// The time of the next sample, which recorded time does not pass before it is written.
     next: i64,
 }
 
 impl Pace {
-    pub(crate) fn new(rate: f64, origin: i64, stands: bool) -> Self {
-        Self { rate, origin, zero: Instant::now(), stands, next: origin }
+    pub(crate) fn new(rate: f64, origin: i64, is_paused: bool) -> Self {
+        Self { rate, origin, zero: Instant::now(), is_paused, next: origin }
     }
 
-    /// Goes to a place, now.
-    pub(crate) fn go_to(&mut self, place: i64) {
+    pub(crate) fn seek(&mut self, place: i64) {
         (self.origin, self.next, self.zero) = (place, place, Instant::now());
     }
 
-    /// Something else took `time`: what follows comes later by that.
+    /// Delays everything that follows by `time`.
     pub(crate) fn shift(&mut self, time: Duration) {
         self.zero += time;
     }
 
-    pub(crate) fn stand(&mut self, stands: bool) {
-        if stands != self.stands {
+    pub(crate) fn set_paused(&mut self, is_paused: bool) {
+        if is_paused != self.is_paused {
             (self.origin, self.zero) = (self.place(), Instant::now());
-            self.stands = stands;
+            self.is_paused = is_paused;
         }
     }
 
-    pub(crate) fn stands(&self) -> bool {
-        self.stands
+    pub(crate) fn is_paused(&self) -> bool {
+        self.is_paused
     }
 
     pub(crate) fn rate(&self) -> f64 {
@@ -51,14 +50,14 @@ impl Pace {
         self.rate = rate;
     }
 
-    /// Says when the next sample was recorded.
+    /// Sets the recorded time of the next sample.
     pub(crate) fn expect(&mut self, time: i64) {
         self.next = time;
     }
 
-    /// The recorded time that is played now.
+    /// The current position in recorded time.
     pub(crate) fn place(&self) -> i64 {
-        if self.stands {
+        if self.is_paused {
             return self.origin;
         }
         let last = self.next.max(self.origin);
@@ -78,7 +77,7 @@ impl Pace {
             Err(_) => None,
         }
         // Beyond what an Instant holds is as good as never.
-        .unwrap_or_else(|| Instant::now() + LATER)
+        .unwrap_or_else(|| Instant::now() + FAR_FUTURE_RECHECK)
     }
 }
 
@@ -105,11 +104,11 @@ mod tests {
         pace.set_rate(1e-6);
         assert!((500..600).contains(&pace.place()));
         pace.expect(1_000_000);
-        pace.stand(true);
+        pace.set_paused(true);
         let stood = pace.place();
         std::thread::sleep(Duration::from_millis(1));
         assert_eq!(pace.place(), stood);
-        pace.stand(false);
+        pace.set_paused(false);
         assert!(pace.place() < stood + 1_000 && pace.due(stood) <= Instant::now());
     }
 }

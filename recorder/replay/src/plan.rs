@@ -1,4 +1,4 @@
-//! From options and a recording to what is played.
+//! Plans a replay: the tracks and the time range, from the options and the recordings.
 
 use std::sync::Arc;
 
@@ -13,36 +13,36 @@ use tidewire_store::Offers as RecordedOffers;
 use tidewire_types::line::Row;
 use tidewire_types::ros::clock_time;
 
+use crate::catalog::{Origin, RecordedSource, recorded};
 use crate::damage::Damage;
 use crate::error::ReplayError;
-use crate::held::{held, leading};
+use crate::latched::{latched_at, leading};
 use crate::offers::Offers;
 use crate::options::ReplayOptions;
-use crate::recorded::{Found, Recorded, recorded};
+use crate::publisher::representation;
 use crate::recordings::Recordings;
 use crate::remote::status_topic;
 use crate::timeline::Source;
-use crate::voice::representation;
 
-/// A recorded `/clock` that is further from the recording's own time, in ns, is of a simulation.
-const MAX_CLOCK_SKEW: u64 = 1_000_000_000;
+/// A recorded `/clock` that is further from the recording's own time comes from a simulation.
+const MAX_CLOCK_SKEW_NS: u64 = 1_000_000_000;
 
 /// One topic to play, or a table.
 #[derive(Clone, Debug)]
 pub(crate) struct Track {
     /// The recorded name.
     pub(crate) recorded: String,
-    /// Recordings by their number, and what it is there.
+    /// The index of each recording that has it, and its source there.
     pub(crate) sources: Vec<(usize, Source)>,
     /// The name on the bus.
     pub(crate) topic: String,
     pub(crate) type_name: String,
     pub(crate) keyed: bool,
-    /// What may be announced.
+    /// The type to announce.
     pub(crate) ty: Option<TypeHandle>,
-    /// What its recorded writers offered; never none.
+    /// What its recorded writers offered; never empty.
     pub(crate) offers: Vec<Qos>,
-    /// For each of `sources`: its offers, and the place of each in `offers`.
+    /// For each of `sources`: its offers, and the index of each in `offers`.
     recorded_offers: Vec<(RecordedOffers, Vec<usize>)>,
     /// Of the first sample that is played: writers of both may have been recorded.
     pub(crate) representation: DataRepresentation,
@@ -61,7 +61,7 @@ pub(crate) struct Plan {
     pub(crate) first: i64,
     pub(crate) start: i64,
     pub(crate) end: i64,
-    /// Whether the recorded `/clock` is played, in the place of one that follows the replay.
+    /// Whether the recorded `/clock` is played, instead of a generated one.
     pub(crate) plays_clock: bool,
 }
 
@@ -118,32 +118,32 @@ impl Plan {
             );
         }
         let own = own_topics(options, plays_clock);
-        let is_own = |topic: &Recorded| own.contains(&on_bus(topic, options));
-        let (left_out, played): (Vec<&Recorded>, Vec<&Recorded>) =
+        let is_own = |topic: &RecordedSource| own.contains(&on_bus(topic, options));
+        let (left_out, played): (Vec<&RecordedSource>, Vec<&RecordedSource>) =
             recorded.iter().filter(|topic| selected(&topic.name)).partition(|topic| is_own(topic));
         for topic in left_out {
             tracing::warn!(topic = topic.name, "not played: the replay itself uses its name");
         }
         let mut tracks = Vec::new();
         for topic in &played {
-            topic.agree(recordings)?;
+            topic.check_types(recordings)?;
             tracks.push(track(topic, options));
         }
         if tracks.is_empty() {
             return Err(ReplayError::NothingSelected { known: names(&recorded) });
         }
-        // A broken shard before `first` or after `last` is never read, so no error would tell of it.
+        // A damaged file before `first` or after `last` is never read, so no error would report it.
         for (i, (_, reader)) in recordings.iter().enumerate() {
             let mut topics = tracks.iter().filter(|track| track.is_topic_of(i));
             if let Some(error) = topics.find_map(|t| reader.require_whole(&t.recorded).err()) {
-                damage.tell(&error);
+                damage.report(&error);
             }
         }
         let (lead, leading) = leading(recordings, &tracks).unwrap_or((i64::MIN, Vec::new()));
         let first = recorded.iter().filter_map(|t| t.first).min().unwrap_or(0).max(lead);
         let last = recorded.iter().filter_map(|t| t.last).max().unwrap_or(0);
-        // Offsets count from the recording's start, whatever is played of it. Without them nobody waits for
-        // topics that are not played.
+        // Offsets count from the recording's start, whichever topics are played. Without offsets, the replay does not
+        // wait for topics that are not played.
         let start = match options.start_offset {
             0.0 => played.iter().filter_map(|t| t.first).min().unwrap_or(first).max(lead),
             offset => first.saturating_add(nanoseconds(offset)),
@@ -184,7 +184,7 @@ impl Plan {
         let (start, end) = (start.max(from), to.map_or(end, |to| end.min(to - 1)));
         let offers = Offers::new(options, &tracks)?;
         let held = if is_skipped {
-            held(recordings, &tracks, &offers, start, &mut |error| damage.tell(&error))?
+            latched_at(recordings, &tracks, &offers, start, &mut |error| damage.report(&error))?
         } else {
             leading
         };
@@ -232,7 +232,7 @@ fn own_topics(options: &ReplayOptions, plays_clock: bool) -> Vec<String> {
     clock.into_iter().chain(control).collect()
 }
 
-/// Whether a recorded `/clock` tells another time than that of the recording.
+/// Whether a recorded `/clock` differs from the recording's own time.
 fn is_simulated(recordings: &Recordings, clock: &Track) -> bool {
     let first = recordings
         .timeline(std::iter::once((0, clock)), None, None)
@@ -240,7 +240,7 @@ fn is_simulated(recordings: &Recordings, clock: &Track) -> bool {
         .and_then(|it| it.flatten().next());
     first.is_some_and(|(_, Sample { info, payload })| {
         let time = clock_time(&payload).filter(|_| clock.is_ros());
-        time.is_some_and(|time| time.abs_diff(recordings.order().time(&info)) > MAX_CLOCK_SKEW)
+        time.is_some_and(|time| time.abs_diff(recordings.order().time(&info)) > MAX_CLOCK_SKEW_NS)
     })
 }
 
@@ -249,7 +249,7 @@ fn date(time: i64) -> String {
 }
 
 /// The name to write it under.
-fn on_bus(recorded: &Recorded, options: &ReplayOptions) -> String {
+fn on_bus(recorded: &RecordedSource, options: &ReplayOptions) -> String {
     let remap = options.remap.iter().find(|remap| is_called(&recorded.name, &remap.from));
     match remap {
         // `/scan:=/front` names both as ROS 2 does.
@@ -261,14 +261,14 @@ fn on_bus(recorded: &Recorded, options: &ReplayOptions) -> String {
     }
 }
 
-fn track(recorded: &Recorded, options: &ReplayOptions) -> Track {
+fn track(recorded: &RecordedSource, options: &ReplayOptions) -> Track {
     let topic = on_bus(recorded, options);
-    let source = |(recording, found): &(usize, Found)| match found {
-        Found::Topic(summary) => (*recording, Source::Topic(summary.meta.name.clone())),
-        Found::Table(name) => (*recording, Source::Table(name.clone())),
+    let source = |(recording, found): &(usize, Origin)| match found {
+        Origin::Topic(summary) => (*recording, Source::Topic(summary.meta.name.clone())),
+        Origin::Table(name) => (*recording, Source::Table(name.clone())),
     };
     let sources = recorded.from.iter().map(source).collect();
-    let Found::Topic(summary) = &recorded.from[0].1 else {
+    let Origin::Topic(summary) = &recorded.from[0].1 else {
         return Track {
             recorded: recorded.name.clone(),
             sources,
@@ -297,11 +297,12 @@ fn track(recorded: &Recorded, options: &ReplayOptions) -> Track {
     }
 }
 
-/// What the writers of the recordings offered. The first offers of all recordings become one that serves the readers of each.
-fn offered(from: &[(usize, Found)]) -> (Vec<Qos>, Vec<(RecordedOffers, Vec<usize>)>) {
+/// What the writers of the recordings offered. The first offers of all recordings are merged into one that matches the
+/// readers of each.
+fn offered(from: &[(usize, Origin)]) -> (Vec<Qos>, Vec<(RecordedOffers, Vec<usize>)>) {
     let recorded = from.iter().filter_map(|(_, found)| match found {
-        Found::Topic(topic) => Some(topic.meta.offers()),
-        Found::Table(_) => None,
+        Origin::Topic(topic) => Some(topic.meta.offers()),
+        Origin::Table(_) => None,
     });
     let recorded: Vec<RecordedOffers> = recorded.collect();
     // A recording without QoS, such as an imported one: nothing may get lost.
@@ -318,8 +319,8 @@ fn offered(from: &[(usize, Found)]) -> (Vec<Qos>, Vec<(RecordedOffers, Vec<usize
     (all, recorded)
 }
 
-/// How the first sample to be played is encoded; `None` if there is none, or it does not say. What
-/// cannot be read is told when it is played.
+/// The encoding of the first sample to be played; `None` if there is none, or it is unknown. Read errors are reported
+/// later, during playback.
 fn first_encoding(
     recordings: &Recordings,
     track: &Track,
@@ -350,7 +351,7 @@ fn check(options: &ReplayOptions) -> Result<(), ReplayError> {
         ("wait", Some(options.wait)),
     ] {
         if let Some(value) = value.filter(|v| !v.is_finite() || *v < 0.0) {
-            return bad(option, format!("{value} is no number of seconds from 0 on"));
+            return bad(option, format!("{value} is not a non-negative number of seconds"));
         }
     }
     if let Some(hz) = options.clock.filter(|hz| !hz.is_finite() || *hz <= 0.0) {
@@ -367,21 +368,21 @@ fn names_service(regex: &Regex, topic: &str) -> bool {
         && !regex.is_match(&format!("rt/{rest}"))
 }
 
-fn find(recorded: &[Recorded], option: &'static str, name: &str) -> Result<(), ReplayError> {
+fn find(recorded: &[RecordedSource], option: &'static str, name: &str) -> Result<(), ReplayError> {
     if recorded.iter().any(|t| is_called(&t.name, name)) {
         return Ok(());
     }
     Err(ReplayError::UnknownTopic { option, name: name.to_owned(), known: names(recorded) })
 }
 
-fn names(recorded: &[Recorded]) -> String {
+fn names(recorded: &[RecordedSource]) -> String {
     if recorded.is_empty() {
         return "none".into();
     }
     recorded.iter().map(|t| format!("\"{}\"", t.name)).collect::<Vec<_>>().join(", ")
 }
 
-/// Saturates at the ends of time.
+/// Saturates at the limits of `i64`.
 fn nanoseconds(seconds: f64) -> i64 {
     (seconds * 1e9) as i64
 }

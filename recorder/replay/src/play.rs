@@ -1,4 +1,4 @@
-//! Writing recordings back onto the bus.
+//! The player: writes samples onto the bus when they are due.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
@@ -11,36 +11,35 @@ use tidewire_qos::policy::DataRepresentation;
 use tidewire_ros::Node;
 use tidewire_store::Order;
 
-use crate::ahead::{self, AHEAD, Portion};
+use crate::controller::Controller;
 use crate::damage::Damage;
-use crate::desk::Desk;
 use crate::error::ReplayError;
+use crate::lockstep::Lockstep;
 use crate::options::ReplayOptions;
 use crate::pace::Pace;
 use crate::plan::{Plan, Track};
+use crate::prefetch::{self, Chunk, PREFETCH_CHUNKS};
+use crate::publisher::{Publisher, representation};
 use crate::recordings::Recordings;
 use crate::report::{Progress, Summary};
-use crate::step::Step;
-use crate::voice::{Voice, representation};
 
-/// Between two attempts to write to a reader that has no room, or to have a sample that is not read yet.
-const PAUSE: Duration = Duration::from_millis(1);
+/// Between two attempts to write to a reader with a full queue, or to get a sample that is not prefetched yet.
+const RETRY_DELAY: Duration = Duration::from_millis(1);
 
-/// After every topic has found a reader: time for further readers to be found.
-const SETTLE: Duration = Duration::from_millis(200);
+/// After every topic has matched a reader: time for further readers to be discovered.
+const DISCOVERY_SETTLE_TIME: Duration = Duration::from_millis(200);
 
-/// Longest wait for readers, in seconds: more than anyone has, and less than a clock can hold.
-const FOREVER: f64 = 1e9;
+/// The longest wait for readers: practically unlimited, but within the range of `Instant`.
+const MAX_WAIT_SECONDS: f64 = 1e9;
 
-/// Longest wait at the end for readers to acknowledge.
-const ACKNOWLEDGE: Duration = Duration::from_secs(10);
+/// How long readers may take to acknowledge at the end.
+const ACK_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Plays what `options` say until the end or until `stop` is set; `progress` is called about ten
-/// times a second, and when something was asked of the replay. Returns once the readers have acknowledged what was
-/// written.
+/// Plays what `options` select until the end or until `stop` is set. `progress` is called about ten times a second, and
+/// after each command. Returns once the readers have acknowledged what was written.
 ///
-/// Every sample keeps its bytes, its instance and its place in the [order](ReplayOptions::order) of time. What is damaged is
-/// left out: a warning names it, and the summary counts it.
+/// Every sample keeps its bytes, its instance and its position in the [order](ReplayOptions::order) of time. Damaged
+/// parts are skipped, logged, and counted in the summary.
 pub fn run(
     participant: &Participant,
     options: &ReplayOptions,
@@ -51,23 +50,23 @@ pub fn run(
     let plan = Plan::new(&recordings, options)?;
     let mut player = Player::new(participant, &plan, options, stop, progress)?;
     let _node = player.ros_node(participant);
-    player.await_readers(|voices| {
-        // All of them are asked at once: each gives its followers time of their own.
+    player.await_readers(|publishers| {
+        // All topics are announced at once, since each announcement waits for the topic's followers.
         let unfollowed =
-            voices.iter().flat_map(|v| &v.writers).filter(|w| !w.is_followed()).count();
-        unfollowed == 0 && voices.iter().all(|voice| voice.readers() > 0)
+            publishers.iter().flat_map(|v| &v.writers).filter(|w| !w.is_followed()).count();
+        unfollowed == 0 && publishers.iter().all(|publisher| publisher.readers() > 0)
     });
     let begun = Instant::now();
-    let _precise = Precise::new();
-    player.pace.go_to(plan.start);
+    let _precise = TimerSlackGuard::new();
+    player.pace.seek(plan.start);
     let mut start = plan.start;
-    player.desk.report.now.round = 1;
-    while !player.desk.stopped() {
-        start = match player.leg(&recordings, &plan, start)? {
-            Turn::Elsewhere(place) => place,
-            _ if options.loop_ && !player.desk.stopped() => {
-                player.desk.report.now.round += 1;
-                player.pace.go_to(plan.start);
+    player.controller.report.now.round = 1;
+    while !player.controller.stopped() {
+        start = match player.play_from(&recordings, &plan, start)? {
+            Next::Seek(place) => place,
+            _ if options.loop_ && !player.controller.stopped() => {
+                player.controller.report.now.round += 1;
+                player.pace.seek(plan.start);
                 plan.start
             }
             _ => break,
@@ -76,13 +75,14 @@ pub fn run(
     Ok(player.finish(begun))
 }
 
-/// So long before a sample is due the thread sleeps no more: in a virtual machine one sleep in fifty ends a millisecond late.
-const WAKING: Duration = Duration::from_micros(150);
+/// The thread stops sleeping this long before a sample is due: in a virtual machine one sleep in fifty ends a
+/// millisecond late.
+const SPIN_MARGIN: Duration = Duration::from_micros(150);
 
-/// While it lives, this thread's sleeps end as soon as the kernel can end them, not 50 µs later.
-struct Precise(Option<u64>);
+/// Minimises this thread's timer slack, 50 µs by default, until it is dropped.
+struct TimerSlackGuard(Option<u64>);
 
-impl Precise {
+impl TimerSlackGuard {
     fn new() -> Self {
         let before = rustix::thread::current_timer_slack().ok();
         let _ = rustix::thread::set_current_timer_slack(std::num::NonZeroU64::new(1));
@@ -90,7 +90,7 @@ impl Precise {
     }
 }
 
-impl Drop for Precise {
+impl Drop for TimerSlackGuard {
     fn drop(&mut self) {
         let before = self.0.and_then(std::num::NonZeroU64::new);
         let _ = rustix::thread::set_current_timer_slack(before);
@@ -98,23 +98,22 @@ impl Drop for Precise {
 }
 
 /// What comes next.
-enum Turn {
+enum Next {
     /// The sample that was waited for.
     Sample,
-    /// What was recorded at another time.
-    Elsewhere(i64),
-    /// Nothing.
+    /// A seek to this recorded time.
+    Seek(i64),
+    /// The end of the replay.
     End,
 }
 
 struct Player<'a> {
-    voices: Vec<Voice<'a>>,
+    publishers: Vec<Publisher<'a>>,
     pace: Pace,
-    desk: Desk<'a>,
-    /// How long readers are waited for.
-    patience: Duration,
+    controller: Controller<'a>,
+    reader_timeout: Duration,
     keep_timestamps: bool,
-    lockstep: Option<Step>,
+    lockstep: Option<Lockstep>,
     damage: Damage,
     /// How long after their time samples were written.
     late: Histogram,
@@ -128,14 +127,14 @@ impl<'a> Player<'a> {
         stop: &'a AtomicBool,
         progress: &'a mut dyn FnMut(Progress),
     ) -> Result<Self, ReplayError> {
-        let voice = |track: &'a Track| Voice::new(participant, track, &plan.offers);
+        let publisher = |track: &'a Track| Publisher::new(participant, track, &plan.offers);
         Ok(Self {
-            voices: plan.tracks.iter().map(voice).collect::<Result<_, ReplayError>>()?,
+            publishers: plan.tracks.iter().map(publisher).collect::<Result<_, ReplayError>>()?,
             pace: Pace::new(options.rate, plan.start, options.start_paused),
-            desk: Desk::new(participant, plan, options, stop, progress)?,
-            patience: Duration::from_secs_f64(options.wait.min(FOREVER)),
+            controller: Controller::new(participant, plan, options, stop, progress)?,
+            reader_timeout: Duration::from_secs_f64(options.wait.min(MAX_WAIT_SECONDS)),
             keep_timestamps: options.keep_timestamps,
-            lockstep: options.lockstep.then(Step::default),
+            lockstep: options.lockstep.then(Lockstep::default),
             damage: plan.damage.clone(),
             late: Histogram::default(),
         })
@@ -143,8 +142,9 @@ impl<'a> Player<'a> {
 
     /// Lists the writers of ROS 2 topics as one node, if there are some.
     fn ros_node(&self, participant: &Participant) -> Option<Node> {
-        let writers = self.voices.iter().filter(|it| it.track.is_ros()).flat_map(|it| &it.writers);
-        let clock = self.desk.clock.iter().map(|clock| clock.writer().guid());
+        let writers =
+            self.publishers.iter().filter(|it| it.track.is_ros()).flat_map(|it| &it.writers);
+        let clock = self.controller.clock.iter().map(|clock| clock.writer().guid());
         let writers: Vec<_> = writers.map(|writer| writer.guid()).chain(clock).collect();
         let name = participant.name().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
         let node = (!writers.is_empty())
@@ -153,89 +153,91 @@ impl<'a> Player<'a> {
             .ok()
     }
 
-    /// A reader that was there first must not miss the first samples for want of discovery: waits
-    /// until those are `found` that are known, and then for others.
-    fn await_readers(&mut self, found: impl Fn(&[Voice<'_>]) -> bool) {
-        let deadline = Instant::now() + self.patience;
-        while !self.desk.stopped() && Instant::now() < deadline {
-            if found(&self.voices) {
-                std::thread::sleep(SETTLE.min(deadline.saturating_duration_since(Instant::now())));
+    /// Waits until the known readers are `found`, and then briefly for others, so that a reader that started first does
+    /// not miss samples during discovery.
+    fn await_readers(&mut self, found: impl Fn(&[Publisher<'_>]) -> bool) {
+        let deadline = Instant::now() + self.reader_timeout;
+        while !self.controller.stopped() && Instant::now() < deadline {
+            if found(&self.publishers) {
+                std::thread::sleep(
+                    DISCOVERY_SETTLE_TIME.min(deadline.saturating_duration_since(Instant::now())),
+                );
                 return;
             }
             std::thread::sleep(Duration::from_millis(5));
         }
     }
 
-    /// Another writer of a track, for samples encoded otherwise than those so far. While its readers
-    /// are waited for the recording's time stands.
+    /// Opens another writer of a track, for samples in another encoding. The recorded time is frozen while its readers
+    /// are waited for.
     fn open(
         &mut self,
         (track, offer): (usize, usize),
         representation: DataRepresentation,
     ) -> Result<usize, ReplayError> {
         let begun = Instant::now();
-        let writer = self.voices[track].open(offer, representation)?;
-        if self.voices[track].awaited(writer) > 0 {
-            self.await_readers(|voices| {
-                // Those there now: one may leave meanwhile.
-                let voice = &voices[track];
-                voice.writers[writer].matched_readers() >= voice.awaited(writer)
+        let writer = self.publishers[track].open(offer, representation)?;
+        if self.publishers[track].awaited(writer) > 0 {
+            self.await_readers(|publishers| {
+                // The current readers: one may leave meanwhile.
+                let publisher = &publishers[track];
+                publisher.writers[writer].matched_readers() >= publisher.awaited(writer)
             });
         }
         self.pace.shift(begun.elapsed());
         Ok(writer)
     }
 
-    /// Plays from `start` on, to the end or until it is to go on elsewhere.
-    fn leg(
+    /// Plays from `start` until the end, a stop or a seek.
+    fn play_from(
         &mut self,
         recordings: &Recordings,
         plan: &Plan,
         start: i64,
-    ) -> Result<Turn, ReplayError> {
+    ) -> Result<Next, ReplayError> {
         std::thread::scope(|scope| {
-            let (sender, portions) = sync_channel(AHEAD);
-            scope.spawn(move || ahead::read(recordings, plan, start, &sender));
-            self.play(&portions, start, recordings.order())
-            // Dropping `portions` ends the reading thread if it is not done.
+            let (sender, chunks) = sync_channel(PREFETCH_CHUNKS);
+            scope.spawn(move || prefetch::read(recordings, plan, start, &sender));
+            self.play(&chunks, start, recordings.order())
+            // Dropping `chunks` ends the reading thread if it is not done.
         })
     }
 
     fn play(
         &mut self,
-        portions: &Receiver<Portion>,
+        chunks: &Receiver<Chunk>,
         start: i64,
         order: Order,
-    ) -> Result<Turn, ReplayError> {
+    ) -> Result<Next, ReplayError> {
         let mut has_begun = false;
         loop {
-            let portion = match portions.recv_timeout(PAUSE) {
-                Ok(portion) => portion?,
+            let chunk = match chunks.recv_timeout(RETRY_DELAY) {
+                Ok(chunk) => chunk?,
                 Err(RecvTimeoutError::Disconnected) => {
-                    return Ok(self.interrupted().unwrap_or(Turn::End));
+                    return Ok(self.interrupted().unwrap_or(Next::End));
                 }
                 Err(RecvTimeoutError::Timeout) => match self.interrupted() {
                     Some(turn) => return Ok(turn),
                     None => continue,
                 },
             };
-            for item in portion {
+            for item in chunk {
                 let (track, sample) = match item {
                     Ok(played) => played,
                     Err(error) => {
-                        self.damage.tell(&error);
+                        self.damage.report(&error);
                         continue;
                     }
                 };
-                // What was held at the start belongs to it, also in a pause.
+                // Latched samples belong to the start, also while paused.
                 let time = order.time(&sample.info);
                 if time >= start {
-                    // To find what was held took time that was not recorded.
+                    // The search for latched samples took time that is not part of the recording.
                     if !std::mem::replace(&mut has_begun, true) {
-                        self.pace.go_to(start);
+                        self.pace.seek(start);
                     }
-                    match self.turn_of(time) {
-                        Turn::Sample => self.clock_before(time),
+                    match self.wait_until_due(time) {
+                        Next::Sample => self.clock_before(time),
                         other => return Ok(other),
                     }
                 }
@@ -244,38 +246,38 @@ impl<'a> Player<'a> {
         }
     }
 
-    /// Does what was asked for; says so if it ends this leg.
-    fn interrupted(&mut self) -> Option<Turn> {
-        self.desk.attend(&mut self.pace);
-        match self.desk.stopped() {
-            true => Some(Turn::End),
-            false => self.desk.place.take().map(Turn::Elsewhere),
+    /// Executes commands; returns what comes next if they interrupt playing.
+    fn interrupted(&mut self) -> Option<Next> {
+        self.controller.poll(&mut self.pace);
+        match self.controller.stopped() {
+            true => Some(Next::End),
+            false => self.controller.place.take().map(Next::Seek),
         }
     }
 
-    /// In lockstep readers have the time before what is of it.
+    /// In lockstep, readers get the clock tick before the samples of that time.
     fn clock_before(&mut self, time: i64) {
         if let Some(step) = &mut self.lockstep
-            && let Some(clock) = self.desk.clock.as_mut().filter(|clock| clock.wants(time))
+            && let Some(clock) = self.controller.clock.as_mut().filter(|clock| clock.wants(time))
         {
-            clock.tell(time, Instant::now());
+            clock.publish(time, Instant::now());
             let clock = clock.writer();
-            step.wait(&clock, || self.desk.attend(&mut self.pace));
+            step.wait(&clock, || self.controller.poll(&mut self.pace));
         }
     }
 
-    /// Waits until it is the turn of a sample of `time`.
-    fn turn_of(&mut self, time: i64) -> Turn {
+    /// Waits until a sample of `time` is due.
+    fn wait_until_due(&mut self, time: i64) -> Next {
         self.pace.expect(time);
         loop {
             if let Some(turn) = self.interrupted() {
                 return turn;
             }
-            if self.pace.stands() {
-                if self.desk.step(&mut self.pace, time) {
-                    return Turn::Sample;
+            if self.pace.is_paused() {
+                if self.controller.step(&mut self.pace, time) {
+                    return Next::Sample;
                 }
-                self.desk.rest(Duration::MAX);
+                self.controller.sleep(Duration::MAX);
                 continue;
             }
             let (due, now) = (self.pace.due(time), Instant::now());
@@ -284,10 +286,10 @@ impl<'a> Player<'a> {
                     let late = now.duration_since(due).as_nanos();
                     self.late.record(i64::try_from(late).unwrap_or(i64::MAX));
                 }
-                return Turn::Sample;
+                return Next::Sample;
             }
-            match (due - now).checked_sub(WAKING) {
-                Some(rest) => self.desk.rest(rest),
+            match (due - now).checked_sub(SPIN_MARGIN) {
+                Some(rest) => self.controller.sleep(rest),
                 None => std::hint::spin_loop(),
             }
         }
@@ -295,20 +297,20 @@ impl<'a> Player<'a> {
 
     fn write(&mut self, track: usize, sample: &Sample) -> Result<(), ReplayError> {
         let info = &sample.info;
-        let is_row = self.voices[track].track.is_table();
+        let is_row = self.publishers[track].track.is_table();
         if sample.payload.len() < 4 && (is_row || info.state != InstanceState::Alive) {
-            // The writer had sent the key's hash alone: no one can say which instance it was. Or it is a row
-            // that fits no sample.
-            self.voices[track].done.skipped += 1;
+            // The writer had sent only the key hash, so the instance is unknown. Or it is a row that cannot be encoded
+            // as a sample.
+            self.publishers[track].done.skipped += 1;
             return Ok(());
         }
         let representation = representation(&sample.payload);
-        let offer = self.voices[track].track.offer_of(&info.writer);
-        let writer = match self.voices[track].find(offer, representation) {
+        let offer = self.publishers[track].track.offer_of(&info.writer);
+        let writer = match self.publishers[track].find(offer, representation) {
             Some(writer) => writer,
             None => self.open((track, offer), representation)?,
         };
-        let Voice { writers, done, .. } = &mut self.voices[track];
+        let Publisher { writers, done, .. } = &mut self.publishers[track];
         let writer = &writers[writer];
         let key = (info.key != KeyHash::default()).then_some(info.key);
         loop {
@@ -320,14 +322,14 @@ impl<'a> Player<'a> {
             };
             match written {
                 Ok(()) => break,
-                // A slow RELIABLE reader makes us wait; that is what it asked for.
+                // A slow RELIABLE reader applies backpressure.
                 Err(WriteError::Timeout { .. }) => {
                     writer.take_back();
-                    if self.desk.stopped() {
+                    if self.controller.stopped() {
                         return Ok(());
                     }
-                    self.desk.attend(&mut self.pace);
-                    std::thread::sleep(PAUSE);
+                    self.controller.poll(&mut self.pace);
+                    std::thread::sleep(RETRY_DELAY);
                 }
                 Err(source) => {
                     return Err(ReplayError::Write { topic: done.topic.clone(), source });
@@ -336,32 +338,32 @@ impl<'a> Player<'a> {
         }
         done.samples += 1;
         done.bytes += sample.payload.len() as u64;
-        self.desk.report.now.samples += 1;
+        self.controller.report.now.samples += 1;
         if let Some(step) = &mut self.lockstep {
-            step.wait(writer, || self.desk.attend(&mut self.pace));
+            step.wait(writer, || self.controller.poll(&mut self.pace));
         }
         Ok(())
     }
 
     fn finish(mut self, begun: Instant) -> Summary {
-        let deadline = Instant::now() + ACKNOWLEDGE;
+        let deadline = Instant::now() + ACK_TIMEOUT;
         let mut acknowledged = true;
-        for voice in &mut self.voices {
-            for writer in &voice.writers {
+        for publisher in &mut self.publishers {
+            for writer in &publisher.writers {
                 let left = deadline.saturating_duration_since(Instant::now());
                 acknowledged &= writer.wait_for_acknowledgments(left);
             }
-            voice.done.readers = voice.readers();
+            publisher.done.readers = publisher.readers();
         }
-        self.desk.end(&self.pace);
-        let now = &self.desk.report.now;
+        self.controller.end(&self.pace);
+        let now = &self.controller.report.now;
         let summary = Summary {
             samples: now.samples,
             rounds: now.round,
             elapsed_ns: begun.elapsed().as_nanos() as u64,
             acknowledged,
             damaged: self.damage.count(),
-            topics: self.voices.into_iter().map(|voice| voice.done).collect(),
+            topics: self.publishers.into_iter().map(|publisher| publisher.done).collect(),
             ..Summary::default()
         };
         summary.timed(&self.late)

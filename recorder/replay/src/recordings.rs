@@ -1,4 +1,4 @@
-//! Several recordings as one.
+//! Merges several recordings into one stream.
 
 use std::iter::Peekable;
 use std::path::{Path, PathBuf};
@@ -59,8 +59,7 @@ impl Recordings {
         &self.0[recording].0
     }
 
-    /// The samples of some tracks between two times, the second exclusive, in order; each with
-    /// the place of its track.
+    /// The samples of some tracks in a half-open time range, in order, each with the index of its track.
     pub(crate) fn timeline<'t>(
         &self,
         tracks: impl Iterator<Item = (usize, &'t Track)> + Clone,
@@ -89,7 +88,7 @@ impl Recordings {
     }
 }
 
-/// The next sample of each recording, and which track its sources are of.
+/// For each recording, the track of each of its sources, and its timeline.
 pub(crate) struct Merged(Vec<(Vec<usize>, Peekable<Timeline>)>, Order);
 
 impl Iterator for Merged {
@@ -99,7 +98,7 @@ impl Iterator for Merged {
         let mut first = None;
         for (i, (_, timeline)) in self.0.iter_mut().enumerate() {
             let place = match timeline.peek() {
-                // Errors come at once.
+                // Errors are returned first.
                 Some(Err(_)) => None,
                 Some(Ok((_, sample))) => Some(self.1.position(&sample.info)),
                 None => continue,

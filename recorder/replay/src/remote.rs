@@ -1,4 +1,4 @@
-//! A replay that programs steer over a topic, and watch on another.
+//! Remote control of a replay: a command topic and a status topic.
 
 use std::time::{Duration, Instant};
 
@@ -10,13 +10,12 @@ use tidewire_types::replay::{Action, Control, State, Status};
 use crate::controls::{Command, Controls};
 use crate::error::ReplayError;
 
-/// Least time between two looks for commands.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Most time between two reports.
-const REPORT: Duration = Duration::from_secs(1);
+/// An unchanged status is repeated at this interval.
+const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Where a replay tells how it does, if `topic` steers it.
+/// The status topic that belongs to a command topic.
 pub(crate) fn status_topic(topic: &str) -> String {
     format!("{topic}/status")
 }
@@ -24,8 +23,8 @@ pub(crate) fn status_topic(topic: &str) -> String {
 pub(crate) struct Remote {
     reader: Reader<Control>,
     writer: Writer<Status>,
-    looked: Instant,
-    told: Option<(Instant, Status)>,
+    polled: Instant,
+    reported: Option<(Instant, Status)>,
 }
 
 impl Remote {
@@ -34,21 +33,21 @@ impl Remote {
             .reader(topic, &Qos::reliable())
             .map_err(|source| ReplayError::Reader { topic: topic.to_owned(), source })?;
         let topic = status_topic(topic);
-        // The replay waits for nobody who watches it.
+        // The replay never blocks on a status reader.
         let reliability = Reliability::Reliable { max_blocking_time: Span::ZERO };
         let qos = Qos { reliability, history: History::KeepLast(1), ..Qos::event() };
         let writer = participant.writer(&topic, &qos);
         let writer = writer.map_err(|source| ReplayError::Writer { topic, source })?;
-        Ok(Self { reader, writer, looked: Instant::now(), told: None })
+        Ok(Self { reader, writer, polled: Instant::now(), reported: None })
     }
 
-    /// Hands on what has come.
+    /// Forwards the commands that have arrived.
     pub(crate) fn listen(&mut self, now: Instant, controls: &Controls) {
-        if now < self.looked + LOOK {
+        if now < self.polled + POLL_INTERVAL {
             return;
         }
-        self.looked = now;
-        // After an error the next look goes on.
+        self.polled = now;
+        // After an error the next poll continues.
         loop {
             match self.reader.take() {
                 Ok(Some(sample)) => controls.send(command(&sample.data)),
@@ -58,23 +57,28 @@ impl Remote {
         }
     }
 
-    /// Tells how the replay does, if that is news or was told long ago.
-    pub(crate) fn tell(&mut self, status: Status) {
+    /// Publishes the status if it has changed or is due.
+    pub(crate) fn publish_status(&mut self, status: Status) {
         let now = Instant::now();
-        let same = |told: &Status| (told.state, told.rate) == (status.state, status.rate);
-        if self.told.as_ref().is_some_and(|(then, told)| now < *then + REPORT && same(told)) {
+        let same =
+            |reported: &Status| (reported.state, reported.rate) == (status.state, status.rate);
+        if self
+            .reported
+            .as_ref()
+            .is_some_and(|(then, reported)| now < *then + STATUS_INTERVAL && same(reported))
+        {
             return;
         }
         if let Err(error) = self.writer.write(&status) {
-            tracing::debug!(%error, "a watcher has not heard how the replay does");
+            tracing::debug!(%error, "the replay's status was not delivered");
         }
-        self.told = Some((now, status));
+        self.reported = Some((now, status));
     }
 
-    /// Tells that it is over, and gives watchers elsewhere time to hear it.
+    /// Publishes the final status, and gives remote readers time to receive it.
     pub(crate) fn end(&mut self, status: Status) {
-        self.tell(Status { state: State::Ended, ..status });
-        self.writer.wait_for_acknowledgments(REPORT);
+        self.publish_status(Status { state: State::Ended, ..status });
+        self.writer.wait_for_acknowledgments(STATUS_INTERVAL);
     }
 }
 

@@ -1,25 +1,25 @@
-//! What a replay tells: where it is, and what it did.
+//! The progress and the summary of a replay.
 
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use tidewire_capture::latency::Histogram;
 
-/// Least time between two calls of the progress callback.
-const REPORT: Duration = Duration::from_millis(100);
+/// The minimum time between two calls of the progress callback.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Where a replay is.
+/// The progress of a replay.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Progress {
     /// Recorded time played since the start, in ns.
     pub position_ns: i64,
     /// Recorded time to play, in ns.
     pub duration_ns: i64,
-    /// The same place in the recording: ns since the Unix epoch.
+    /// The same position as a recorded time, in ns since the Unix epoch.
     pub time_ns: i64,
-    /// Times faster than recorded.
+    /// The speed relative to the recording.
     pub rate: f64,
-    /// Whether it pauses.
+    /// Whether it is paused.
     pub paused: bool,
     /// Samples written so far, all rounds.
     pub samples: u64,
@@ -40,14 +40,14 @@ pub struct Summary {
     pub rounds: u64,
     /// Wall time from the first sample to the last acknowledgement, in ns.
     pub elapsed_ns: u64,
-    /// Longest a sample was written after its time, in ns.
+    /// The longest delay of a sample after its due time, in ns.
     pub late_ns: u64,
-    /// Between the time planned for a sample and that of its writing, in µs: the median. `None` if no sample had a
-    /// time, as with an infinite rate.
+    /// The median delay of a sample after its due time, in µs. `None` if no sample had a due time, as with an infinite
+    /// rate.
     pub timing_us_p50: Option<f64>,
-    /// The 99th percentile of it.
+    /// The 99th percentile of that delay.
     pub timing_us_p99: Option<f64>,
-    /// The most of it.
+    /// Its maximum.
     pub timing_us_max: Option<f64>,
     /// Whether every RELIABLE reader has acknowledged everything.
     pub acknowledged: bool,
@@ -56,7 +56,7 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// With what was counted of the samples' times.
+    /// Adds the timing percentiles.
     pub(crate) fn timed(self, late: &Histogram) -> Self {
         let us = |ns: Option<i64>| ns.map(|ns| ns as f64 / 1e3);
         Self {
@@ -80,8 +80,8 @@ pub struct TopicSummary {
     pub samples: u64,
     /// Payload bytes written.
     pub bytes: u64,
-    /// Recorded disposes that could not be written because they came without their key, and rows that fit no
-    /// sample.
+    /// Recorded disposes that could not be written because they came without their key, and rows that cannot be encoded
+    /// as samples.
     pub skipped: u64,
     /// Readers at the end.
     pub readers: usize,
@@ -102,7 +102,7 @@ impl<'a> Report<'a> {
     }
 
     pub(crate) fn is_due(&self, now: Instant) -> bool {
-        now >= self.last + REPORT
+        now >= self.last + PROGRESS_INTERVAL
     }
 
     pub(crate) fn send(&mut self) {

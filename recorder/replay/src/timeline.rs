@@ -45,18 +45,18 @@ pub struct Selection {
     pub points: Option<Vec<String>>,
     /// First source time: ns since the Unix epoch.
     pub start: Option<i64>,
-    /// First source time no longer wanted.
+    /// The exclusive end, as a source time.
     pub end: Option<i64>,
 }
 
-/// A sample with the place of its source in [`Selection::sources`].
+/// A sample with the index of its source in [`Selection::sources`].
 pub(crate) type Item = Result<(usize, Sample), StoreError>;
 
-/// The samples of some topics and tables in the reader's order of time, each with the place of its source in
-/// [`Selection::sources`]. A row that fits no sample has an empty payload.
+/// The samples of some topics and tables in the reader's time order, each with the index of its source in
+/// [`Selection::sources`]. A row that cannot be encoded as a sample has an empty payload.
 ///
-/// An error leaves out the column, block or file that it names, and the stream goes on. It may come
-/// again: [`Damage`](crate::Damage) counts each once.
+/// After an error the stream continues without the column, block or file that it names. An error may repeat:
+/// [`Damage`](crate::Damage) counts each once.
 ///
 /// ```
 /// use tidewire_replay::{Selection, Source, Timeline};
@@ -90,10 +90,10 @@ pub struct Timeline {
 }
 
 impl Timeline {
-    /// Begins to read; what is written to the recording later does not come.
+    /// Reads a snapshot: later writes to the recording are not included.
     ///
     /// # Errors
-    /// [`StoreError::UnknownTopic`] with the names there are.
+    /// [`StoreError::UnknownTopic`], which lists the known names.
     pub fn new(reader: &StoreReader, selection: &Selection) -> Result<Self, StoreError> {
         let Selection { sources, points, start, end } = selection;
         let (mut topics, mut places, mut tables) = (Vec::new(), Vec::new(), Vec::new());
@@ -107,7 +107,7 @@ impl Timeline {
             }
         }
         let samples: Box<dyn Iterator<Item = Item>> = match topics.is_empty() {
-            // It would tell of damaged files all the same.
+            // An empty scan would still report damaged files.
             true => Box::new(empty()),
             false => {
                 let merged = reader.merged_at(&topics, points.as_deref(), *start, *end)?;
@@ -119,7 +119,7 @@ impl Timeline {
             Some(last) if !tables.is_empty() => {
                 let times = start.unwrap_or(i64::MIN)..=last;
                 let windows = Windows::new(reader, tables, points.clone(), times);
-                Box::new(Ahead::new(windows).flat_map(Window::into_items))
+                Box::new(WindowPrefetcher::new(windows).flat_map(Window::into_items))
             }
             _ => Box::new(empty()),
         };
@@ -131,7 +131,7 @@ impl Iterator for Timeline {
     type Item = Result<(usize, Sample), StoreError>;
 
     fn next(&mut self) -> Option<Item> {
-        // Errors come at once.
+        // Errors are returned first.
         let time = |item: &Item| item.as_ref().map_or(i64::MIN, |(_, s)| self.order.time(&s.info));
         match (self.topics.peek(), self.tables.peek()) {
             (Some(one), Some(other)) if time(other) < time(one) => self.tables.next(),
@@ -141,13 +141,13 @@ impl Iterator for Timeline {
     }
 }
 
-/// Reads a window while the one before is in use.
-struct Ahead {
+/// Reads a window while the previous one is in use.
+struct WindowPrefetcher {
     windows: Receiver<Window>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Ahead {
+impl WindowPrefetcher {
     fn new(windows: Windows) -> Self {
         let (send, receive) = sync_channel(0);
         let read = move || {
@@ -161,7 +161,7 @@ impl Ahead {
     }
 }
 
-impl Iterator for Ahead {
+impl Iterator for WindowPrefetcher {
     type Item = Window;
 
     fn next(&mut self) -> Option<Window> {

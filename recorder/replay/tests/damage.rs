@@ -164,7 +164,7 @@ fn the_same_damage_counts_once() {
     let mut damage = Damage::default();
     for _ in 0..2 {
         let timeline = Timeline::new(&reader, &selection).unwrap();
-        timeline.filter_map(Result::err).for_each(|error| damage.tell(&error));
+        timeline.filter_map(Result::err).for_each(|error| damage.report(&error));
     }
     assert_eq!(damage.count(), 1);
 }

@@ -1,7 +1,7 @@
-//! Rows of tables, as the samples they came in.
+//! Converts rows of tables back to samples.
 //!
-//! A table is sorted by series, and a replay goes by time. So rows are read window by window: `window` has all
-//! that lie between two times, sorted. It is as long as its rows are few.
+//! A table is sorted by series, but a replay runs by time. So rows are read window by window: a `window` has all rows
+//! of a time range, sorted by time. Its length adapts to the density of the rows.
 
 mod window;
 
@@ -10,15 +10,14 @@ use std::ops::RangeInclusive;
 use tidewire_store::{StoreError, StoreReader, TableName, TableView, Tables};
 use tidewire_table::{Layer, TableError};
 
-use window::Notes;
+use window::ScanState;
 pub(crate) use window::Window;
 
-/// Rows of a window, at most. Blocks that reach into several windows are decoded for each, so small ones
-/// would take long.
-const ROWS: usize = 1 << 17;
+/// Blocks that span several windows are decoded for each, so small windows would be slow.
+const MAX_WINDOW_ROWS: usize = 1 << 17;
 
-/// The length of the first window, ns: nobody waits long for what is played first.
-const FIRST: i64 = 1_000_000_000;
+/// Short, so that playing starts quickly.
+const FIRST_WINDOW_NS: i64 = 1_000_000_000;
 
 /// Reads the rows of some tables, each with its track, in order of time.
 pub(crate) struct Windows {
@@ -27,7 +26,7 @@ pub(crate) struct Windows {
     /// What is still to be read.
     left: Option<RangeInclusive<i64>>,
     width: i64,
-    notes: Notes,
+    notes: ScanState,
 }
 
 impl Windows {
@@ -39,13 +38,13 @@ impl Windows {
         times: RangeInclusive<i64>,
     ) -> Self {
         let left = Some(times).filter(|times| !times.is_empty() && !tracks.is_empty());
-        let notes = Notes::new(points);
-        Self { tables: reader.tables(), tracks, left, width: FIRST, notes }
+        let notes = ScanState::new(points);
+        Self { tables: reader.tables(), tracks, left, width: FIRST_WINDOW_NS, notes }
     }
 
     fn read(&mut self, left: RangeInclusive<i64>) -> Window {
         let (start, end) = left.into_inner();
-        let (mut last, mut most) = (start.saturating_add(self.width - 1).min(end), ROWS);
+        let (mut last, mut most) = (start.saturating_add(self.width - 1).min(end), MAX_WINDOW_ROWS);
         loop {
             let mut window = Window::new(start..=last, most);
             for (track, name) in &self.tracks {
@@ -54,14 +53,14 @@ impl Windows {
                 }
             }
             if window.is_full() {
-                // Of what was read, about a quarter. Rows of one time cannot be divided.
+                // Retry with about a quarter of what was read. Rows of one timestamp cannot be divided.
                 let (min, max) = window.bounds();
                 let part = i64::try_from(max.abs_diff(min) / 4).unwrap_or(i64::MAX);
-                (last, most) = (min + part, if part == 0 { usize::MAX } else { ROWS });
+                (last, most) = (min + part, if part == 0 { usize::MAX } else { MAX_WINDOW_ROWS });
                 self.width = part.max(1);
                 continue;
             }
-            if window.len() < ROWS / 4 {
+            if window.len() < MAX_WINDOW_ROWS / 4 {
                 self.width = self.width.saturating_mul(2);
             }
             self.left = (last < end).then(|| last + 1..=end);
@@ -91,7 +90,6 @@ pub(crate) fn bounds(view: &TableView) -> Option<(i64, i64)> {
     all.reduce(|(first, last), (min, max)| (first.min(min), last.max(max)))
 }
 
-/// As the store says it.
 fn failed(error: TableError) -> StoreError {
     match error {
         TableError::Io { path, source } => StoreError::Io { path, doing: "read", source },
@@ -141,10 +139,10 @@ mod tests {
     #[test]
     fn many_series_come_in_order_of_time_and_in_parts() {
         let dir = tempfile::tempdir().unwrap();
-        let each = 2 * ROWS / 50;
+        let each = 2 * MAX_WINDOW_ROWS / 50;
         let rows = (0..50)
             .flat_map(|host| (0..each).map(move |i| (format!("h{host}"), i as i64 * 1_000 + host)));
-        // Years of silence before and after, and to both ends of time.
+        // Gaps of years before and after, up to both limits of the time range.
         let ends = [i64::MIN, 0, 40 << 55, i64::MAX].map(|time| ("end".to_owned(), time));
         let reader = store(dir.path(), rows.chain(ends));
         let (windows, all) = samples(&reader, i64::MIN..=i64::MAX);
@@ -163,7 +161,7 @@ mod tests {
     #[test]
     fn more_rows_of_one_time_than_a_window_has_come_together() {
         let dir = tempfile::tempdir().unwrap();
-        let reader = store(dir.path(), (0..=ROWS).map(|host| (format!("h{host}"), 7)));
-        assert_eq!(samples(&reader, 0..=100).1.len(), ROWS + 1);
+        let reader = store(dir.path(), (0..=MAX_WINDOW_ROWS).map(|host| (format!("h{host}"), 7)));
+        assert_eq!(samples(&reader, 0..=100).1.len(), MAX_WINDOW_ROWS + 1);
     }
 }

@@ -13,47 +13,45 @@ use tidewire_types::line::{RowRef, ScalarRef, TagsError, write_tags};
 use super::failed;
 use crate::timeline::Item;
 
-/// Payload bytes of a window, at most.
-const BYTES: usize = 64 << 20;
+const MAX_PAYLOAD_BYTES: usize = 64 << 20;
 
-/// Series that are read in one go: after each the window may be full.
-const TURN: usize = 64;
+/// After each read the window may be full.
+const SERIES_PER_READ: usize = 64;
 
 /// The tag of a series' collection point.
-const POINT: &str = "point";
+const POINT_TAG: &str = "point";
 
 /// Rows with their payloads in one buffer.
 pub(crate) struct Window {
     times: RangeInclusive<i64>,
-    most: usize,
+    max_rows: usize,
     rows: Vec<Row>,
     sources: Vec<Source>,
     bytes: Vec<u8>,
     damaged: Vec<StoreError>,
 }
 
-/// What holds for all windows.
-pub(crate) struct Notes {
+/// State shared by all windows.
+pub(crate) struct ScanState {
     /// Only rows of these collection points.
     points: Option<Vec<String>>,
-    /// Tracks of which some rows cannot be played.
-    told: HashSet<usize>,
+    /// Tracks for which unplayable rows were reported.
+    reported: HashSet<usize>,
     /// What could not be read since the last window.
     pub damaged: Vec<StoreError>,
 }
 
-impl Notes {
-    /// Nothing has been met yet.
+impl ScanState {
     pub fn new(points: Option<Vec<String>>) -> Self {
-        Self { points, told: HashSet::new(), damaged: Vec::new() }
+        Self { points, reported: HashSet::new(), damaged: Vec::new() }
     }
 }
 
 struct Row {
     time: i64,
-    /// Place of its source.
+    /// The index of its source.
     source: usize,
-    /// Where its payload lies.
+    /// The range of its payload in `bytes`.
     start: usize,
     end: usize,
 }
@@ -62,17 +60,17 @@ struct Row {
 struct Source {
     track: usize,
     point: Arc<str>,
-    /// Or why no sample can have them.
+    /// The encoded tags, or why they cannot be encoded.
     tags: Result<String, TagsError>,
     key: KeyHash,
 }
 
 impl Window {
-    /// An empty one that is full with `most` rows.
-    pub fn new(times: RangeInclusive<i64>, most: usize) -> Self {
+    /// An empty window for up to `max_rows` rows.
+    pub fn new(times: RangeInclusive<i64>, max_rows: usize) -> Self {
         Self {
             times,
-            most,
+            max_rows,
             rows: Vec::new(),
             sources: Vec::new(),
             bytes: Vec::new(),
@@ -84,27 +82,28 @@ impl Window {
         self.rows.len()
     }
 
-    /// The first and the last time there is.
+    /// The first and the last timestamp of its rows.
     pub fn bounds(&self) -> (i64, i64) {
         let times = || self.rows.iter().map(|row| row.time);
         (times().min().unwrap_or_default(), times().max().unwrap_or_default())
     }
 
-    /// Whether some rows found no room.
+    /// Whether some rows did not fit.
     pub fn is_full(&self) -> bool {
-        self.rows.len() > self.most || self.most < usize::MAX && self.bytes.len() > BYTES
+        self.rows.len() > self.max_rows
+            || self.max_rows < usize::MAX && self.bytes.len() > MAX_PAYLOAD_BYTES
     }
 
-    /// Adds the rows of a table, but for what is damaged. False if it is full. Says once for each track why
-    /// some fit no sample.
+    /// Adds the undamaged rows of a table. Returns false if the window is full. Logs once per track why rows cannot be
+    /// encoded.
     pub fn add(
         &mut self,
         tables: &Tables,
         track: usize,
         name: &TableName,
-        notes: &mut Notes,
+        notes: &mut ScanState,
     ) -> bool {
-        let Notes { points, told, damaged } = notes;
+        let ScanState { points, reported, damaged } = notes;
         let view = tables.view_past_damage(name, &self.times, &mut |error| damaged.push(error));
         let view = view.unwrap_or_else(|error| {
             damaged.push(error);
@@ -116,12 +115,12 @@ impl Window {
         tags.sort_unstable();
         let mut series = view.series_in(&self.times);
         if let Some(points) = points {
-            let point = all.tag(POINT);
+            let point = all.tag(POINT_TAG);
             let of = |series: u32| point.map_or("", |tag| all.value(series, tag));
             series.retain(|series| points.iter().any(|point| point == of(*series)));
         }
         let fields: Vec<usize> = (0..view.fields().len()).collect();
-        for some in series.chunks(TURN) {
+        for some in series.chunks(SERIES_PER_READ) {
             let want = Want { times: self.times.clone(), ..Want::new(some, &fields) };
             let (mut last, errors) = (None, RefCell::new(Vec::new()));
             let mut take = |series: u32, piece: &Piece<'_>| {
@@ -138,7 +137,7 @@ impl Window {
                         continue;
                     }
                     if let Err(what) = self.put(&view, piece.cells, row, *time)
-                        && told.insert(track)
+                        && reported.insert(track)
                     {
                         tracing::warn!(table = %name, "rows that fit no sample are skipped: {what}");
                     }
@@ -156,7 +155,7 @@ impl Window {
         true
     }
 
-    /// Adds a row of the last source, without a payload if none can be made.
+    /// Adds a row of the last source, without a payload if it cannot be encoded.
     fn put(
         &mut self,
         view: &TableView,
@@ -191,15 +190,14 @@ impl Window {
         fits
     }
 
-    /// The same, by time, with what could not be read.
+    /// Sorts the rows by time, and attaches the read errors.
     pub fn sorted(mut self, damaged: Vec<StoreError>) -> Self {
         self.rows.sort_by_key(|row| row.time);
         self.damaged = damaged;
         self
     }
 
-    /// What could not be read, then the rows as samples, each with its track. Those that fit none have no
-    /// payload.
+    /// The read errors, then the rows as samples, each with its track. Rows that cannot be encoded have no payload.
     pub fn into_items(self) -> impl Iterator<Item = Item> {
         let (sources, bytes) = (self.sources, Bytes::from(self.bytes));
         let samples = self.rows.into_iter().map(move |row| {
@@ -220,11 +218,11 @@ impl Window {
 }
 
 impl Source {
-    /// `tags` are all of the table, ascending, with their places.
+    /// `tags` are all tags of the table in ascending order, with their indices.
     fn new(track: usize, all: &Series, series: u32, tags: &[(&str, usize)]) -> Self {
         let value = |at: usize| all.value(series, at);
-        let point = all.tag(POINT).map_or("", value);
-        let others = tags.iter().filter(|(name, _)| *name != POINT);
+        let point = all.tag(POINT_TAG).map_or("", value);
+        let others = tags.iter().filter(|(name, _)| *name != POINT_TAG);
         let others = others.map(|(name, at)| (*name, value(*at)));
         let others: Vec<(&str, &str)> = others.filter(|(_, value)| !value.is_empty()).collect();
         let tags = write_tags(others);

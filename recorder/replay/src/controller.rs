@@ -1,4 +1,4 @@
-//! Where wishes come in, and news go out, while a replay runs.
+//! Executes commands and publishes status while a replay runs.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -15,34 +15,34 @@ use crate::plan::Plan;
 use crate::remote::Remote;
 use crate::report::{Progress, Report};
 
-/// Longest sleep before looking at wishes again.
-const NAP: Duration = Duration::from_millis(20);
+/// The longest sleep between two polls for commands.
+const MAX_SLEEP: Duration = Duration::from_millis(20);
 
-/// As many as a status has room for.
-const POINT_BYTES: usize = 63;
+/// The bound of the string in a status message.
+const MAX_POINT_BYTES: usize = 63;
 
-pub(crate) struct Desk<'a> {
+pub(crate) struct Controller<'a> {
     pub(crate) report: Report<'a>,
     stop: &'a AtomicBool,
-    /// Asked to stop as others are to pause.
+    /// A stop command has arrived.
     ended: bool,
     controls: &'a Controls,
-    /// The caller's switch, and how it was.
+    /// The caller's pause flag, and its last value.
     paused: Option<(&'a AtomicBool, bool)>,
     remote: Option<Remote>,
     pub(crate) clock: Option<Clock>,
-    /// Where to go on.
+    /// A pending seek target.
     pub(crate) place: Option<i64>,
-    /// Samples that are written though it pauses.
+    /// Samples still to be written during the pause.
     steps: u64,
     name: &'a str,
-    /// Recorded times: of the first sample there is, and those between which is played.
+    /// Recorded times: the recording's first sample, and the range that is played.
     first: i64,
     start: i64,
     end: i64,
 }
 
-impl<'a> Desk<'a> {
+impl<'a> Controller<'a> {
     pub(crate) fn new(
         participant: &'a Participant,
         plan: &Plan,
@@ -76,79 +76,79 @@ impl<'a> Desk<'a> {
         self.ended || self.stop.load(Ordering::Relaxed)
     }
 
-    /// Tells what is due, and does what was asked for. Says whether what is being done is to end: the replay stops, or goes
-    /// to another [place](Self::place).
-    pub(crate) fn attend(&mut self, pace: &mut Pace) -> bool {
-        self.look(pace);
+    /// Publishes what is due, and executes commands. Returns whether playing must be interrupted, for a stop or a
+    /// [seek](Self::place).
+    pub(crate) fn poll(&mut self, pace: &mut Pace) -> bool {
+        self.poll_io(pace);
         if let Some((paused, before)) = &mut self.paused {
             let paused = paused.load(Ordering::Relaxed);
             if std::mem::replace(before, paused) != paused {
-                pace.stand(paused);
+                pace.set_paused(paused);
             }
         }
         let mut any = false;
         while let Some(command) = self.controls.next() {
-            self.obey(command, pace);
+            self.execute(command, pace);
             any = true;
         }
         if any {
-            self.tell(pace);
+            self.publish_status(pace);
         }
         self.stopped() || self.place.is_some()
     }
 
-    fn obey(&mut self, command: Command, pace: &mut Pace) {
+    fn execute(&mut self, command: Command, pace: &mut Pace) {
         if matches!(command, Command::Pause | Command::Resume | Command::Toggle) {
             self.steps = 0;
         }
         match command {
-            Command::Pause => pace.stand(true),
-            Command::Resume => pace.stand(false),
-            Command::Toggle => pace.stand(!pace.stands()),
+            Command::Pause => pace.set_paused(true),
+            Command::Resume => pace.set_paused(false),
+            Command::Toggle => pace.set_paused(!pace.is_paused()),
             Command::Step(samples) => {
-                pace.stand(true);
+                pace.set_paused(true);
                 self.steps += u64::from(samples);
             }
-            Command::Seek(to) if to.is_finite() => self.go_to(self.first, to, pace),
-            Command::SeekBy(by) if by.is_finite() => self.go_to(pace.place(), by, pace),
+            Command::Seek(to) if to.is_finite() => self.seek(self.first, to, pace),
+            Command::SeekBy(by) if by.is_finite() => self.seek(pace.place(), by, pace),
             Command::Rate(rate) if rate > 0.0 => pace.set_rate(rate),
             Command::RateBy(by) if by > 0.0 => pace.set_rate(pace.rate() * by),
             Command::Stop => self.ended = true,
-            other => tracing::warn!("{other:?} makes no sense, and is not done"),
+            other => tracing::warn!("{other:?} is invalid, and is ignored"),
         }
     }
 
-    fn go_to(&mut self, from: i64, seconds: f64, pace: &mut Pace) {
-        // Nothing may be left between the offsets.
+    fn seek(&mut self, from: i64, seconds: f64, pace: &mut Pace) {
+        // The range between the offsets may be empty.
         let end = self.end.max(self.start);
         let place = from.saturating_add((seconds * 1e9) as i64).clamp(self.start, end);
-        pace.go_to(place);
+        pace.seek(place);
         self.place = Some(place);
     }
 
-    /// Whether a sample of `time` is to be written in the pause. Then it is that time.
+    /// Whether a sample of `time` is written as a single step during the pause. If so, the position advances to it.
     pub(crate) fn step(&mut self, pace: &mut Pace, time: i64) -> bool {
         if self.steps == 0 {
             return false;
         }
         self.steps -= 1;
-        pace.go_to(time);
-        // In lockstep it comes before the sample, and its readers are waited for.
+        pace.seek(time);
+        // In lockstep the tick precedes the sample, and its readers are waited for.
         if let Some(clock) = self.clock.as_mut().filter(|clock| clock.due().is_some()) {
-            clock.tell(time, Instant::now());
+            clock.publish(time, Instant::now());
         }
         true
     }
 
-    /// Sleeps, but not longer than until somebody wants something.
-    pub(crate) fn rest(&self, most: Duration) {
+    /// Sleeps, but no longer than until the next poll is due.
+    pub(crate) fn sleep(&self, timeout: Duration) {
         let tick = self.clock.as_ref().and_then(Clock::due);
-        let tick = tick.map_or(NAP, |due| due.saturating_duration_since(Instant::now()));
-        std::thread::sleep(most.min(NAP).min(tick));
+        let tick = tick.map_or(MAX_SLEEP, |due| due.saturating_duration_since(Instant::now()));
+        std::thread::sleep(timeout.min(MAX_SLEEP).min(tick));
     }
 
-    /// Tells and hears what is due.
-    fn look(&mut self, pace: &Pace) {
+    /// Receives remote commands, and publishes clock and status when due.
+    fn poll_io(&mut self, pace: &Pace) {
         let now = Instant::now();
         if let Some(remote) = &mut self.remote {
             remote.listen(now, self.controls);
@@ -156,29 +156,29 @@ impl<'a> Desk<'a> {
         if let Some(clock) =
             self.clock.as_mut().filter(|clock| clock.due().is_some_and(|due| now >= due))
         {
-            clock.tell(pace.place(), now);
+            clock.publish(pace.place(), now);
         }
         if self.report.is_due(now) {
-            self.tell(pace);
+            self.publish_status(pace);
         }
     }
 
-    fn tell(&mut self, pace: &Pace) {
+    fn publish_status(&mut self, pace: &Pace) {
         let place = pace.place();
         let now = &mut self.report.now;
         now.position_ns = place.saturating_sub(self.start).max(0);
         now.time_ns = place;
-        (now.rate, now.paused) = (pace.rate(), pace.stands());
+        (now.rate, now.paused) = (pace.rate(), pace.is_paused());
         self.report.send();
         let status = self.status();
         if let Some(remote) = &mut self.remote {
-            remote.tell(status);
+            remote.publish_status(status);
         }
     }
 
-    /// Tells that it is over.
+    /// Publishes the final status.
     pub(crate) fn end(&mut self, pace: &Pace) {
-        self.tell(pace);
+        self.publish_status(pace);
         let status = self.status();
         if let Some(remote) = &mut self.remote {
             remote.end(status);
@@ -189,7 +189,7 @@ impl<'a> Desk<'a> {
         let now = &self.report.now;
         let seconds = |time: i64| time.saturating_sub(self.first) as f64 / 1e9;
         Status {
-            point: self.name[..self.name.floor_char_boundary(POINT_BYTES)].to_owned(),
+            point: self.name[..self.name.floor_char_boundary(MAX_POINT_BYTES)].to_owned(),
             state: if now.paused { State::Paused } else { State::Playing },
             rate: now.rate,
             time_ns: now.time_ns,

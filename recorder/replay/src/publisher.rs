@@ -1,4 +1,4 @@
-//! What a track is written with.
+//! The writers of one track.
 
 use tidewire_bus::{BusError, EndpointInfo, Participant, RawTopic, RawWriter, representation_of};
 use tidewire_qos::policy::{DataRepresentation, Ownership};
@@ -9,12 +9,12 @@ use crate::offers::{Offers, without};
 use crate::plan::Track;
 use crate::report::TopicSummary;
 
-/// A track's writers and their count. There is one writer for each recorded offer of QoS, and for each data representation that the
-/// samples have: readers are told which one they get, and some take only one of them.
-pub(crate) struct Voice<'a> {
+/// A track's writers and counters. There is one writer for each recorded QoS offer and each data representation of the
+/// samples: a writer announces its representation, and some readers accept only one.
+pub(crate) struct Publisher<'a> {
     participant: &'a Participant,
     pub(crate) track: &'a Track,
-    /// In the place of each recorded offer, but for the representation.
+    /// The QoS for each recorded offer, apart from the representation.
     offers: Vec<Qos>,
     /// Whether a policy that cannot be offered is left out.
     is_lenient: bool,
@@ -24,7 +24,7 @@ pub(crate) struct Voice<'a> {
     pub(crate) done: TopicSummary,
 }
 
-impl<'a> Voice<'a> {
+impl<'a> Publisher<'a> {
     /// With the writers for the representation of the first sample.
     pub(crate) fn new(
         participant: &'a Participant,
@@ -37,7 +37,7 @@ impl<'a> Voice<'a> {
             ..TopicSummary::default()
         };
         let (is_lenient, offers) = (offers.are_recorded(), offers.of(track, participant));
-        let mut voice = Self {
+        let mut publisher = Self {
             participant,
             track,
             offers,
@@ -46,15 +46,15 @@ impl<'a> Voice<'a> {
             writers: Vec::new(),
             done,
         };
-        for offer in 0..voice.offers.len() {
-            if voice.find(offer, track.representation).is_none() {
-                voice.open(offer, track.representation)?;
+        for offer in 0..publisher.offers.len() {
+            if publisher.find(offer, track.representation).is_none() {
+                publisher.open(offer, track.representation)?;
             }
         }
-        Ok(voice)
+        Ok(publisher)
     }
 
-    /// Makes the writer for an offer and a representation, and says which it is.
+    /// Creates the writer for an offer and a representation, and returns its index.
     pub(crate) fn open(
         &mut self,
         offer: usize,
@@ -82,7 +82,7 @@ impl<'a> Voice<'a> {
         {
             tracing::warn!(
                 %topic,
-                "has samples in XCDR1 and XCDR2: of an instance in both, a reader hears the writer of one"
+                "has samples in XCDR1 and XCDR2: of an instance in both, a reader receives only one writer's samples"
             );
         }
         let failed = |source| ReplayError::Writer { topic: topic.clone(), source };
@@ -97,7 +97,7 @@ impl<'a> Voice<'a> {
         self.kinds.iter().position(|(own, kind)| *kind == representation && is_same(*own))
     }
 
-    /// Readers of the writer that has most: many take every representation.
+    /// The most readers that one of its writers has: many readers accept every representation.
     pub(crate) fn readers(&self) -> usize {
         self.writers.iter().map(RawWriter::matched_readers).max().unwrap_or(0)
     }
@@ -116,7 +116,7 @@ impl<'a> Voice<'a> {
     }
 }
 
-/// What the encapsulation says; of one that nobody knows the writer says so.
+/// From the encapsulation header. The writer reports an unknown one.
 pub(crate) fn representation(payload: &[u8]) -> DataRepresentation {
     representation_of(payload).unwrap_or(DataRepresentation::Xcdr1)
 }

@@ -1,4 +1,4 @@
-//! What writers still held for late readers when the replay begins, or goes to another place.
+//! Latched samples: what durable writers still held for late joiners where a replay starts or seeks to.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -12,16 +12,16 @@ use crate::offers::Offers;
 use crate::plan::Track;
 use crate::recordings::Recordings;
 
-/// Samples of one writer, with their places in the order of all.
+/// Samples of one writer, with their positions in the overall order.
 type Last = VecDeque<(usize, Sample)>;
 
 /// The last samples of each instance and writer of the durable tracks before `start`, in time order:
 /// transforms that never change, a map, a state that was announced once.
 ///
-/// Each writer has its own, as several programs may share a topic without keys, such as `/tf_static`. A ROS 2 bag has made
-/// one writer of them, which kept more.
-/// An instance that was disposed has none. What is damaged is told: then some of it may lack.
-pub(crate) fn held(
+/// Each writer has its own, as several programs may share a topic without keys, such as `/tf_static`. A ROS 2 bag has
+/// merged them into one writer with a deeper history. A disposed instance has none. Damage is reported; some samples
+/// may then be missing.
+pub(crate) fn latched_at(
     recordings: &Recordings,
     tracks: &[Track],
     offers: &Offers,
@@ -54,7 +54,7 @@ pub(crate) fn held(
                 own.drain(..own.len().saturating_sub(depth));
             }
             InstanceState::Disposed => _ = last.remove(&instance),
-            // Its writer has left; who had the sample then, has it still.
+            // Its writer has left, but a reader that had the sample still has it.
             InstanceState::Unregistered => {}
         }
     }
@@ -66,10 +66,10 @@ pub(crate) fn held(
     Ok(held.into_iter().map(|(_, track, sample)| (track, sample)).collect())
 }
 
-/// Silence after latched samples that a replay does not wait out, in ns.
-const MAX_LEAD: i64 = 10_000_000_000;
+/// A longer gap after latched samples is skipped.
+const MAX_LEAD_NS: i64 = 10_000_000_000;
 
-/// Latched samples that are looked through for such a silence.
+/// Latched samples that are searched for such a gap.
 const MAX_LEADING: usize = 1024;
 
 /// Where a replay begins if latched samples are far older than everything else, and those samples. They were written long before the
@@ -89,7 +89,7 @@ pub(crate) fn leading(
         let time = order.time(&sample.info);
         if samples
             .last()
-            .is_some_and(|(_, last)| time.saturating_sub(order.time(&last.info)) > MAX_LEAD)
+            .is_some_and(|(_, last)| time.saturating_sub(order.time(&last.info)) > MAX_LEAD_NS)
         {
             start = Some((time, samples.len()));
         }

@@ -1,4 +1,4 @@
-//! What there is to play.
+//! The topics and tables of the recordings, merged by name.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,22 +11,22 @@ use crate::recordings::Recordings;
 use crate::rows::bounds;
 
 /// A topic or table, of one recording or of several.
-pub(crate) struct Recorded {
+pub(crate) struct RecordedSource {
     pub(crate) name: String,
     pub(crate) first: Option<i64>,
     pub(crate) last: Option<i64>,
-    /// Never empty: recordings by their number, and what they have under the name.
-    pub(crate) from: Vec<(usize, Found)>,
+    /// The index of each recording that has it, and what it is there. Never empty.
+    pub(crate) from: Vec<(usize, Origin)>,
 }
 
 #[derive(Clone)]
-pub(crate) enum Found {
+pub(crate) enum Origin {
     Topic(Arc<TopicSummary>),
     Table(TableName),
 }
 
-impl Found {
-    /// As people are told.
+impl Origin {
+    /// A description of its type, for messages.
     fn ty(&self) -> String {
         match self {
             Self::Topic(topic) => {
@@ -39,37 +39,37 @@ impl Found {
 }
 
 /// First topics, then tables, each in the order of its recording.
-pub(crate) fn recorded(recordings: &Recordings, damage: &mut Damage) -> Vec<Recorded> {
+pub(crate) fn recorded(recordings: &Recordings, damage: &mut Damage) -> Vec<RecordedSource> {
     let mut all = Names::default();
     for (i, (_, reader)) in recordings.iter().enumerate() {
         for topic in reader.topics() {
             let (name, times) = (topic.meta.name.clone(), (topic.first, topic.last));
-            all.add(name, times, (i, Found::Topic(Arc::new(topic))));
+            all.add(name, times, (i, Origin::Topic(Arc::new(topic))));
         }
     }
-    // Two types on one topic would lose one of them: a table that is called as a topic has its longer name.
+    // One bus topic cannot carry two types, so a table with the name of a topic gets its qualified name.
     let taken: Vec<String> = all.recorded.iter().map(|topic| topic.name.clone()).collect();
     for (i, (_, reader)) in recordings.iter().enumerate() {
         let tables = reader.tables();
         for named in tables.catalog().named(taken.iter().map(String::as_str)) {
             let times = i64::MIN..=i64::MAX;
-            let view = tables.view_past_damage(&named.name, &times, &mut |e| damage.tell(&e));
+            let view = tables.view_past_damage(&named.name, &times, &mut |e| damage.report(&e));
             let view = view.unwrap_or_else(|error| {
-                damage.tell(&error);
+                damage.report(&error);
                 None
             });
             if let Some((first, last)) = view.as_ref().and_then(bounds) {
-                all.add(named.title, (Some(first), Some(last)), (i, Found::Table(named.name)));
+                all.add(named.title, (Some(first), Some(last)), (i, Origin::Table(named.name)));
             }
         }
     }
     all.recorded
 }
 
-/// What was recorded, and its place by name.
+/// The sources, and their indices by name.
 #[derive(Default)]
 struct Names {
-    recorded: Vec<Recorded>,
+    recorded: Vec<RecordedSource>,
     places: HashMap<String, usize>,
 }
 
@@ -78,11 +78,11 @@ impl Names {
         &mut self,
         name: String,
         (first, last): (Option<i64>, Option<i64>),
-        from: (usize, Found),
+        from: (usize, Origin),
     ) {
         let place = *self.places.entry(name.clone()).or_insert(self.recorded.len());
         let Some(known) = self.recorded.get_mut(place) else {
-            self.recorded.push(Recorded { name, first, last, from: vec![from] });
+            self.recorded.push(RecordedSource { name, first, last, from: vec![from] });
             return;
         };
         known.first = [known.first, first].into_iter().flatten().min();
@@ -91,12 +91,12 @@ impl Names {
     }
 }
 
-impl Recorded {
-    /// Whether all recordings mean the same by the name.
+impl RecordedSource {
+    /// Checks that it has the same type in all recordings.
     ///
     /// # Errors
     /// [`ReplayError::Types`].
-    pub(crate) fn agree(&self, recordings: &Recordings) -> Result<(), ReplayError> {
+    pub(crate) fn check_types(&self, recordings: &Recordings) -> Result<(), ReplayError> {
         let (one, first) = &self.from[0];
         let Some((other, second)) = self.from.iter().find(|(_, found)| found.ty() != first.ty())
         else {
