@@ -1,4 +1,4 @@
-//! Boards: charts that belong together, each a small YAML file that people write or save from the page.
+//! Boards: groups of charts for the dashboard. Each is a small YAML file, written by hand or saved from the dashboard.
 //!
 //! ```yaml
 //! title: Pumps
@@ -18,13 +18,12 @@ use jiff::Timestamp;
 use serde::Serialize;
 use tidewire_yaml::{Content, Fields, Node, Problems, Source, Unreadable, Value, read};
 
-/// Larger files are no boards.
-pub const MOST_BYTES: usize = 256 << 10;
+pub const MAX_BOARD_BYTES: usize = 256 << 10;
 
-/// Files of a folder that are looked at.
-const MOST_FILES: usize = 500;
+/// Further files in the folder are ignored.
+const MAX_BOARD_FILES: usize = 500;
 
-/// What the page shows.
+/// The contents of a board file.
 #[derive(Debug, PartialEq, Serialize)]
 pub struct Board {
     pub title: String,
@@ -33,7 +32,7 @@ pub struct Board {
 }
 
 impl Board {
-    /// Gives the topics that it names as ROS 2 does their names in the recording.
+    /// Maps ROS 2 topic names to their names in the recording.
     pub fn resolve(&mut self, has_topic: impl Fn(&str) -> bool) {
         for pick in self.charts.iter_mut().flatten() {
             if let Some(topic) = tidewire_qos::names::dds_topic(&pick.table)
@@ -45,7 +44,7 @@ impl Board {
         }
     }
 
-    /// Leaves out the tables that a caller may not read. Whether anything is left.
+    /// Removes the tables that a caller may not read. Returns whether any chart is left.
     pub fn narrow(&mut self, may_read: impl Fn(&str) -> bool) -> bool {
         self.charts.iter_mut().for_each(|chart| chart.retain(|pick| may_read(&pick.table)));
         self.charts.retain(|chart| !chart.is_empty());
@@ -58,7 +57,7 @@ impl Board {
 pub enum Time {
     /// Seconds up to now.
     Last(f64),
-    /// Microseconds since 1970.
+    /// Microseconds since the Unix epoch.
     Range { from: i64, to: i64 },
 }
 
@@ -70,25 +69,25 @@ pub struct Pick {
     pub tags: BTreeMap<String, String>,
 }
 
-/// A file of a folder.
+/// One file of the boards folder.
 #[derive(Debug, Serialize)]
 pub struct Entry {
     pub name: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub board: Option<Board>,
-    /// What is wrong with it, for people.
+    /// Why the file is not a valid board.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
 
-/// The boards of a folder by name. They are read anew each time: people change them while the server runs.
+/// Lists the boards of a folder by name. Nothing is cached: users edit the files while the server runs.
 pub fn all(folder: &Path) -> std::io::Result<Vec<Entry>> {
     let mut paths: Vec<PathBuf> = std::fs::read_dir(folder)?
         .filter_map(|entry| Some(entry.ok()?.path()))
         .filter(|path| path.extension().is_some_and(|end| end == "yaml" || end == "yml"))
         .collect();
     paths.sort();
-    Ok(paths.iter().take(MOST_FILES).map(|path| entry(path)).collect())
+    Ok(paths.iter().take(MAX_BOARD_FILES).map(|path| entry(path)).collect())
 }
 
 fn entry(path: &Path) -> Entry {
@@ -97,7 +96,7 @@ fn entry(path: &Path) -> Entry {
         Ok(board) => Entry { name: name.clone(), board: Some(board), error: None },
         Err(error) => Entry { name: name.clone(), board: None, error: Some(error) },
     };
-    if path.metadata().is_ok_and(|file| file.len() > MOST_BYTES as u64) {
+    if path.metadata().is_ok_and(|file| file.len() > MAX_BOARD_BYTES as u64) {
         return of(Err(format!("{} is too large for a board", path.display())));
     }
     match Source::read(path) {
@@ -107,21 +106,21 @@ fn entry(path: &Path) -> Entry {
     }
 }
 
-/// Reads a board.
+/// Parses a board.
 ///
 /// # Errors
-/// All that is wrong with it, each with its place and a remedy.
+/// All errors, each with its position and a remedy.
 pub fn parse(source: &Arc<Source>) -> Result<Board, String> {
-    let told = |problems: Vec<tidewire_yaml::Problem>| {
+    let describe = |problems: Vec<tidewire_yaml::Problem>| {
         problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n\n")
     };
-    let root =
-        read(source, Content::Settings("write `charts:` with one chart in it")).map_err(told)?;
+    let root = read(source, Content::Settings("write `charts:` with one chart in it"))
+        .map_err(describe)?;
     let mut problems = Problems::default();
     let board = board(&root, &mut problems);
     match board {
         Some(board) if problems.is_empty() => Ok(board),
-        _ => Err(told(problems.into_vec())),
+        _ => Err(describe(problems.into_vec())),
     }
 }
 
@@ -167,7 +166,7 @@ fn time(fields: &Fields, problems: &mut Problems) -> Time {
         let time = date.parse::<Timestamp>().ok();
         if time.is_none() {
             let remedy = "write it like 2026-05-01T12:00:00Z";
-            problems.add(&node.span, format!("`{date}` is no date with a zone"), remedy);
+            problems.add(&node.span, format!("`{date}` is not a date with a zone"), remedy);
         }
         Some(time?.as_microsecond())
     };
@@ -216,7 +215,7 @@ fn line(node: &Node, problems: &mut Problems) -> Vec<Pick> {
 }
 
 fn text(node: &Node, what: &str, problems: &mut Problems) -> Option<String> {
-    // A tag may be an empty text.
+    // A tag value may be empty.
     if let Value::Scalar(scalar) = &node.value
         && !scalar.plain
     {
@@ -262,12 +261,12 @@ mod tests {
 
     #[test]
     fn mistakes_are_told_with_their_places() {
-        for (text, told) in [
+        for (text, describe) in [
             ("titel: x\ncharts: []", "pumps.yaml:1:1: a board has no key `titel`"),
             ("title: x", "the board has no charts"),
             ("last: 5\ncharts: [{table: t, fields: f}]", "add the unit: `5s`"),
             ("from: 2026-05-01T12:00:00Z\ncharts: [{table: t, fields: f}]", "write both"),
-            ("from: monday\nto: 1\ncharts: []", "`monday` is no date"),
+            ("from: monday\nto: 1\ncharts: []", "`monday` is not a date"),
             (
                 "last: 5m\nfrom: 2026-05-01T12:00:00Z\ncharts: [{table: t, fields: f}]",
                 "leave out `last`",
@@ -277,7 +276,7 @@ mod tests {
             ("charts: [", "pumps.yaml"),
         ] {
             let error = parse(text).unwrap_err();
-            assert!(error.contains(told), "{text}: {error}");
+            assert!(error.contains(describe), "{text}: {error}");
         }
     }
 }

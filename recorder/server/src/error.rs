@@ -1,4 +1,4 @@
-//! Why a server did not start.
+//! Errors on start-up.
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,19 +11,19 @@ use crate::TlsError;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ServerError {
-    /// Another program listens there.
+    /// The address is in use.
     #[error(
         "cannot listen on {0}: another program does; stop it (`ss -ltnp` lists who listens) or \
          choose another port, such as {ip}:{other}", ip = .0.ip(), other = other(.0)
     )]
     InUse(SocketAddr),
-    /// The system does not let this user listen there.
+    /// The user may not bind this port.
     #[error(
         "cannot listen on {0}: ports below 1024 are for root; choose a higher one, such as \
          {ip}:8080", ip = .0.ip()
     )]
     Denied(SocketAddr),
-    /// The address is no address of this machine.
+    /// The address does not belong to this host.
     #[error(
         "cannot listen on {0}: this machine has no such address; `ip address` lists those it has, \
          127.0.0.1 is for programs on this machine and 0.0.0.0 for all"
@@ -32,15 +32,16 @@ pub enum ServerError {
     /// The certificate or its key cannot be used.
     #[error("{0}")]
     Tls(#[from] TlsError),
-    /// Questions cannot be answered.
+    /// The query engine could not start.
     #[error("{0}")]
+    #[doc(alias = "QueryEngine")]
     Questions(#[source] QueryError),
-    /// The system refused otherwise.
+    /// Any other I/O error.
     #[error("cannot serve {address}: {source}")]
     Io {
-        /// Where it should listen.
+        /// The listen address.
         address: SocketAddr,
-        /// The system's answer.
+        /// The underlying error.
         source: io::Error,
     },
 }

@@ -1,8 +1,9 @@
-//! The recorder's HTTP door: points in, answers out, also for programs made for InfluxDB 1.
+//! The recorder's HTTP server: writes and queries over HTTP, gRPC and Arrow Flight SQL, with the InfluxDB and
+//! Prometheus APIs.
 //!
-//! It may use the crates of the recorder, and knows no bus. [`Server`] serves an open
-//! [`Store`](tidewire_store::Store) until it is stopped. `paths` has a file for each path, `request`
-//! reads what comes, `reply` is what goes. `docs/server.md` is what a user reads.
+//! [`Server`] serves an open [`Store`](tidewire_store::Store) until it is stopped. A request passes `auth`
+//! (authentication and authorization) and `admission` (concurrency and memory limits) on its way to a handler in
+//! `routes`, which has a file for each URL path. The user manual is `docs/server.md`.
 //!
 //! ```
 //! use std::io::{Read, Write};
@@ -19,40 +20,43 @@
 //! let mut connection = TcpStream::connect(server.address())?;
 //! let point = r#"{"measurement": "cpu_usage", "value": 0.75, "tags": {"host": "server1"}}"#;
 //! write!(connection, "POST /ingest HTTP/1.1\r\nHost: here\r\nContent-Length: {}\r\n\r\n{point}", point.len())?;
-//! let mut answer = [0; 12];
-//! connection.read_exact(&mut answer)?;
-//! assert_eq!(&answer, b"HTTP/1.1 204");
+//! let mut response = [0; 12];
+//! connection.read_exact(&mut response)?;
+//! assert_eq!(&response, b"HTTP/1.1 204");
 //! server.stop();
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-mod answered;
-mod asked;
+mod admission;
+mod auth;
 mod boards;
 mod connection;
-mod counts;
+mod connection_limit;
+mod deprecated;
 mod error;
 mod foxglove;
-mod gate;
 mod grpc;
+mod idempotency;
 mod live;
+mod metrics;
 mod options;
-mod others;
-mod paths;
-mod reply;
+mod peers;
 mod request;
-mod run;
-mod slots;
-mod stopping;
+mod response;
+mod routes;
+mod running_queries;
+mod server;
+mod shutdown;
 mod streaming;
 mod tls;
 mod viewer;
-mod who;
 
-pub use counts::{Figure, Figures};
+pub use auth::tokens;
+#[allow(deprecated)]
+pub use deprecated::*;
 pub use error::ServerError;
+pub use metrics::{Metric, MetricSource};
 pub use options::ServerOptions;
-pub use run::{Listener, Server};
+pub use server::{Listener, Server};
 pub use tls::{TlsError, TlsFiles};
 pub use viewer::WebViewer;
-pub use who::tokens;

@@ -1,11 +1,11 @@
-//! Where a server listens, and how much it takes on.
+//! Server configuration: address, limits and TLS.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::{Figures, TlsFiles, WebViewer};
+use crate::{MetricSource, TlsFiles, WebViewer};
 
 /// Settings of [`Server::start`](crate::Server::start).
 ///
@@ -15,41 +15,39 @@ use crate::{Figures, TlsFiles, WebViewer};
 /// ```
 #[derive(Clone, Debug)]
 pub struct ServerOptions {
-    /// Where it listens. Other machines reach it only if this is no loopback address. Port 0 takes a
-    /// free one.
+    /// The listen address. Other hosts cannot reach a loopback address. Port 0 picks a free port.
     pub http: SocketAddr,
-    /// Bytes of a request, packed or unpacked. Larger ones are refused with status 413.
+    /// Maximum size of a request body, both compressed and decompressed. Larger ones get status 413.
     pub max_request_bytes: usize,
-    /// Bytes of all requests in memory. What is beyond is refused with status 503.
+    /// Maximum total size of request bodies in memory. Further requests get status 503.
     pub max_waiting_bytes: usize,
-    /// Requests that are written at the same time. Others wait, and get status 503 if that takes too
-    /// long.
+    /// Maximum concurrent writes. Further ones wait, and get status 503 after a timeout.
     pub max_writes: usize,
-    /// The same for questions.
+    /// Maximum concurrent queries, enforced likewise.
     pub max_queries: usize,
-    /// Connections. For a further one, the one that has been idle longest is closed.
+    /// Maximum connections. At the limit, a new one evicts the one that has been idle longest.
     pub max_connections: usize,
-    /// Rows of an answer, and of what is held in memory for it.
+    /// Maximum rows of a query result, and of its intermediate state in memory.
     pub max_answer_rows: usize,
-    /// The same in bytes.
+    /// The same limit in bytes.
     pub max_answer_bytes: usize,
-    /// Bodies and subscriptions that are open at the same time, and have no end that is known.
+    /// Maximum concurrent streaming writes and subscriptions.
     pub max_streams: usize,
-    /// Rows of a table in a second that subscribers get. The oldest of more are left out, and counted.
+    /// Maximum rows per second and table sent to subscribers. Beyond it, the oldest are dropped and counted.
     pub max_live_rows: usize,
-    /// How long a question may take.
+    /// The query timeout.
     pub max_query_time: Duration,
-    /// Requests of one token or machine in a second; 0 is any number. Further ones are refused with status 429 or 503.
+    /// Maximum requests per second for each token or host; 0 is unlimited. Further ones get status 429 or 503.
     pub max_rate: u32,
-    /// Whether other machines need no token.
+    /// Whether clients on other hosts are admitted without a token.
     pub open: bool,
-    /// HTTPS in place of HTTP.
+    /// Serves HTTPS instead of HTTP.
     pub tls: Option<TlsFiles>,
-    /// What `/metrics` tells beside the server's own figures.
-    pub figures: Figures,
-    /// Folder with boards for the page, which are YAML files.
+    /// Metrics that `/metrics` reports beside the server's own.
+    pub figures: MetricSource,
+    /// The folder with the dashboard's boards, which are YAML files.
     pub boards: Option<PathBuf>,
-    /// What shows a recording where the page does not.
+    /// A browser viewer for data that the dashboard cannot show.
     pub viewer: Option<Arc<dyn WebViewer>>,
 }
 
@@ -70,7 +68,7 @@ impl Default for ServerOptions {
             max_rate: 0,
             open: false,
             tls: None,
-            figures: Figures::default(),
+            figures: MetricSource::default(),
             boards: None,
             viewer: None,
         }

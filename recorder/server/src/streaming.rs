@@ -1,4 +1,4 @@
-//! Response bodies that are written while they go out. They end when the client stops reading, or when its token is revoked.
+//! Streamed response bodies. They end when the client stops reading, or when its token is revoked.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -13,11 +13,11 @@ use hyper::body::{Body as _, Frame};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::time::timeout;
 
-use crate::reply::Problem;
-use crate::slots::Busy;
-use crate::who::Caller;
+use crate::auth::Caller;
+use crate::connection_limit::Busy;
+use crate::response::ApiError;
 
-/// How long a client may take none of a response.
+/// How long a client may read nothing of a response.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 type Item = Result<Frame<Bytes>, axum::Error>;
@@ -45,18 +45,18 @@ pub fn supervise(response: Response, caller: Caller, busy: Busy, is_grpc: bool) 
     })
 }
 
-async fn forward(mut body: Body, sender: &Sender<Item>) -> Option<Problem> {
+async fn forward(mut body: Body, sender: &Sender<Item>) -> Option<ApiError> {
     loop {
         let frame = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await?;
         match timeout(STALL_TIMEOUT, sender.send(frame)).await {
             Ok(sent) => sent.ok()?,
-            Err(_) => return Some(Problem::new(408, "the client has stopped reading")),
+            Err(_) => return Some(ApiError::new(408, "the client has stopped reading")),
         }
     }
 }
 
-/// gRPC has a status behind the body. HTTP can only break it off.
-fn end(problem: &Problem, is_grpc: bool) -> Item {
+/// gRPC reports an error in trailers. Plain HTTP can only abort the body.
+fn end(problem: &ApiError, is_grpc: bool) -> Item {
     let mut trailers = HeaderMap::new();
     match is_grpc && tonic::Status::from(problem).add_header(&mut trailers).is_ok() {
         true => Ok(Frame::trailers(trailers)),

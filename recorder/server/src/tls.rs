@@ -1,4 +1,4 @@
-//! TLS with a certificate from files, which are read again when they change.
+//! TLS with a certificate from files, which are reloaded when they change.
 
 use std::fs;
 use std::io;
@@ -15,8 +15,8 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-/// How often the files are looked at, if there are connections.
-const LOOK: Duration = Duration::from_secs(1);
+/// How often the files are checked while connections arrive.
+const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A certificate and its key, both in PEM files.
 ///
@@ -29,7 +29,7 @@ const LOOK: Duration = Duration::from_secs(1);
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsFiles {
-    /// The server's certificate, and behind it those that vouch for it.
+    /// The server's certificate, followed by its intermediate certificates.
     pub certificate: PathBuf,
     /// The certificate's private key.
     pub key: PathBuf,
@@ -41,7 +41,7 @@ pub struct TlsFiles {
 pub struct TlsError {
     /// The file.
     pub file: PathBuf,
-    /// What is wrong with it.
+    /// The reason.
     pub what: String,
 }
 
@@ -49,7 +49,7 @@ impl TlsFiles {
     /// Reads both files.
     ///
     /// # Errors
-    /// The first that cannot be read, or the key if it is not the certificate's.
+    /// A file cannot be read, or the key does not match the certificate.
     pub fn check(&self) -> Result<(), TlsError> {
         self.read().map(drop)
     }
@@ -59,8 +59,8 @@ impl TlsFiles {
             .map_err(|PemError { file, what }| TlsError { file, what })
     }
 
-    /// What tells another content from this one.
-    fn marks(&self) -> [Option<(u64, i64, i64, u64)>; 2] {
+    /// File metadata that changes with the content.
+    fn file_stamps(&self) -> [Option<(u64, i64, i64, u64)>; 2] {
         [&self.certificate, &self.key].map(|file| {
             let meta = fs::metadata(file).ok()?;
             Some((meta.ino(), meta.mtime(), meta.mtime_nsec(), meta.len()))
@@ -68,18 +68,18 @@ impl TlsFiles {
     }
 }
 
-/// Takes connections over with TLS.
+/// Accepts TLS connections.
 pub struct Tls(TlsAcceptor);
 
 impl Tls {
     pub fn new(files: TlsFiles) -> Result<Self, TlsError> {
-        let marks = files.marks();
+        let file_stamps = files.file_stamps();
         let key = Arc::new(files.read()?);
-        let current = Mutex::new(Current { key, marks, looked: Instant::now() });
+        let current = Mutex::new(Current { key, file_stamps, checked: Instant::now() });
         let mut config = tidewire_tls::server(rustls::DEFAULT_VERSIONS)
             .map_err(|error| TlsError { file: files.certificate.clone(), what: error.to_string() })?
             .with_no_client_auth()
-            .with_cert_resolver(Arc::new(Fresh { files, current }));
+            .with_cert_resolver(Arc::new(ReloadingResolver { files, current }));
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Ok(Self(TlsAcceptor::from(Arc::new(config))))
     }
@@ -89,9 +89,9 @@ impl Tls {
     }
 }
 
-/// The certificate as it is in the files now.
+/// Resolves to the certificate that is currently in the files.
 #[derive(Debug)]
-struct Fresh {
+struct ReloadingResolver {
     files: TlsFiles,
     current: Mutex<Current>,
 }
@@ -99,24 +99,24 @@ struct Fresh {
 #[derive(Debug)]
 struct Current {
     key: Arc<CertifiedKey>,
-    marks: [Option<(u64, i64, i64, u64)>; 2],
-    looked: Instant,
+    file_stamps: [Option<(u64, i64, i64, u64)>; 2],
+    checked: Instant,
 }
 
-impl ResolvesServerCert for Fresh {
+impl ResolvesServerCert for ReloadingResolver {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let mut current = self.current.lock();
-        if current.looked.elapsed() >= LOOK {
-            current.looked = Instant::now();
-            let marks = self.files.marks();
-            if marks != current.marks {
+        if current.checked.elapsed() >= RELOAD_INTERVAL {
+            current.checked = Instant::now();
+            let file_stamps = self.files.file_stamps();
+            if file_stamps != current.file_stamps {
                 match self.files.read() {
                     Ok(key) => {
-                        (current.key, current.marks) = (Arc::new(key), marks);
+                        (current.key, current.file_stamps) = (Arc::new(key), file_stamps);
                         tracing::info!(certificate = %self.files.certificate.display(), "read again");
                     }
-                    // One of the two may be written a little later.
-                    Err(error) => tracing::warn!(%error, "the certificate from before stays"),
+                    // Certificate and key may not be replaced at the same moment.
+                    Err(error) => tracing::warn!(%error, "keeping the previous certificate"),
                 }
             }
         }

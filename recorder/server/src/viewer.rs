@@ -1,21 +1,22 @@
-//! Another program's pictures of a recording, which whoever runs the server brings along.
+//! The interface to an external viewer, supplied by the program that embeds the server.
 
 use std::fmt::Debug;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-/// A viewer that runs in a browser, and what it shows.
+/// A viewer that runs in a browser, and the export of its data.
 ///
 /// The server serves its files at `/rerun/`, and the recording at `/api/v1/recording.rrd`.
 pub trait WebViewer: Debug + Send + Sync {
-    /// A file of the viewer by its name, such as `index.html`: its type and its content.
+    /// The content type and content of one of the viewer's files, such as `index.html`.
     fn file(&self, name: &str) -> Option<(&'static str, &'static [u8])>;
 
-    /// A stretch of the recording in a folder: source times in ns since 1970, and the topics and tables that may be
-    /// seen. `goes_on` is asked now and then with the number of points so far; once it says no, there is `None`.
+    /// Exports a time range (source times in ns since the Unix epoch) of the visible topics and tables of the recording
+    /// in a folder. `goes_on` is called periodically with the number of points so far; if it returns false, the result
+    /// is `None`.
     ///
     /// # Errors
-    /// Why there is none, for people.
+    /// A message for the user.
     fn recording(
         &self,
         folder: &Path,

@@ -1,19 +1,19 @@
-//! Samples as they reach the disk.
+//! Live mode: sends samples as they reach the disk.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tidewire_store::{News, Store};
 
+use super::protocol;
 use super::session::{Change, End, Session, open};
-use super::wire;
 
-/// Between two looks at the client's requests.
-const INTERVAL: Duration = Duration::from_millis(20);
+/// How often the client's requests are polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(super) fn run(store: &Store, session: &mut Session) -> Result<(), End> {
     let feed = store.follow();
-    session.send(wire::server_info(None))?;
+    session.send(protocol::server_info(None))?;
     let mut known = 0;
     loop {
         // A topic is listed before its first sample, with its latest type.
@@ -30,14 +30,15 @@ pub(super) fn run(store: &Store, session: &mut Session) -> Result<(), End> {
                 }
             }
         }
-        for news in feed.next(INTERVAL).iter().flat_map(|news| news.iter()) {
+        for news in feed.next(POLL_INTERVAL).iter().flat_map(|news| news.iter()) {
             if let News::Sample(meta, sample) = news {
                 session.advertise([meta])?;
                 session.deliver(&meta.name, sample.info.reception_time, sample)?;
             }
         }
         if feed.take_lost() > 0 && !session.subscribed().is_empty() {
-            session.send(wire::warning("the connection is too slow: messages were left out"))?;
+            session
+                .send(protocol::warning("the connection is too slow: messages were left out"))?;
         }
     }
 }

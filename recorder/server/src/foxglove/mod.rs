@@ -5,8 +5,8 @@
 
 mod live;
 mod playback;
+mod protocol;
 mod session;
-mod wire;
 
+pub use protocol::{PROTOCOLS, Request};
 pub use session::{Mode, run};
-pub use wire::{PROTOCOLS, Request};

@@ -1,4 +1,4 @@
-//! A recording, at the pace and from the time that the client asks for.
+//! Playback mode: plays a recording at the speed and from the time that the client requests.
 
 use std::iter::Peekable;
 use std::sync::Arc;
@@ -6,23 +6,22 @@ use std::time::{Duration, Instant};
 
 use tidewire_store::{Merged, Store, StoreReader, TopicMeta};
 
+use super::protocol::{self, Control, Status};
 use super::session::{Change, End, Session, open};
-use super::wire::{self, Control, Status};
 
-/// Between two steps of the time.
+/// The interval at which playback time advances.
 const TICK: Duration = Duration::from_millis(20);
 
 /// The longest step. A client that takes longer for the samples of one slows the playback.
 const MAX_STEP: Duration = Duration::from_millis(100);
 
-/// The range of speeds.
-const SPEEDS: (f32, f32) = (0.01, 100.0);
+const SPEED_RANGE: (f32, f32) = (0.01, 100.0);
 
 /// A client without playback control gets the recording this long after its first subscription.
-const AUTOPLAY: Duration = Duration::from_millis(500);
+const AUTOPLAY_DELAY: Duration = Duration::from_millis(500);
 
-/// After a seek, each topic shows its last sample of this time before, in ns.
-const LOOKBACK: i64 = 1_000_000_000;
+/// After a seek, each topic shows its last sample within this time.
+const LOOKBACK_NS: i64 = 1_000_000_000;
 
 struct Player {
     reader: StoreReader,
@@ -57,7 +56,7 @@ pub(super) fn run(store: &Store, session: &mut Session) -> Result<(), End> {
             }
             None => {}
         }
-        if !is_controlled && autoplay.is_some_and(|since| since.elapsed() >= AUTOPLAY) {
+        if !is_controlled && autoplay.is_some_and(|since| since.elapsed() >= AUTOPLAY_DELAY) {
             (is_controlled, player.status) = (true, Status::Playing);
             player.report(None, session)?;
         }
@@ -84,7 +83,7 @@ impl Player {
         };
         let first = first(false).or(first(true)).unwrap_or(0);
         let last = topics.iter().filter_map(|topic| topic.last).max().unwrap_or(0);
-        session.send(wire::server_info(Some((first, last))))?;
+        session.send(protocol::server_info(Some((first, last))))?;
         session.advertise(topics.iter().map(|topic| &topic.meta))?;
         let player = Self {
             reader,
@@ -98,20 +97,20 @@ impl Player {
         player.report(None, session).map(|()| player)
     }
 
-    /// The times whose last samples are the state at this one.
+    /// The time range whose last samples form the state at the current position.
     fn before(&self) -> (i64, i64) {
-        (self.next.saturating_sub(LOOKBACK), self.next)
+        (self.next.saturating_sub(LOOKBACK_NS), self.next)
     }
 
     fn report(&self, request: Option<&Control>, session: &Session) -> Result<(), End> {
         let time = self.next.min(self.last);
-        session.send(wire::state(self.status, time, self.speed, request))?;
-        session.send(wire::time(time))
+        session.send(protocol::state(self.status, time, self.speed, request))?;
+        session.send(protocol::time(time))
     }
 
     fn control(&mut self, control: &Control, session: &Session) -> Result<(), End> {
         if control.speed.is_finite() {
-            self.speed = control.speed.clamp(SPEEDS.0, SPEEDS.1);
+            self.speed = control.speed.clamp(SPEED_RANGE.0, SPEED_RANGE.1);
         }
         if let Some(time) = control.seek {
             (self.next, self.samples) = (time.max(self.first).min(self.last), None);
@@ -153,13 +152,14 @@ impl Player {
                 }
                 Err(error) => {
                     tracing::warn!(%error, "a part of the recording is not played");
-                    session.send(wire::warning("a damaged part of the recording is left out"))?;
+                    session
+                        .send(protocol::warning("a damaged part of the recording is left out"))?;
                 }
             }
         }
         self.next = until;
         if until <= self.last {
-            return session.send(wire::time(until));
+            return session.send(protocol::time(until));
         }
         self.status = Status::Ended;
         self.report(None, session)

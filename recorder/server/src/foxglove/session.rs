@@ -1,4 +1,4 @@
-//! One client: the channels that it knows, and those that it has subscribed to.
+//! One client's session: its advertised channels and its subscriptions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,9 +12,9 @@ use tidewire_qos::names::ROS_GRAPH;
 use tidewire_store::{Store, StoreError, StoreReader, TopicMeta};
 use tokio::sync::mpsc::Sender;
 
-use super::wire::{self, Control, Request};
+use super::protocol::{self, Control, Request};
 use super::{live, playback};
-use crate::who::Caller;
+use crate::auth::Caller;
 
 /// A latched topic with more samples is not searched for its last ones.
 const MAX_LATCHED_SAMPLES: u64 = 100_000;
@@ -48,7 +48,7 @@ pub(super) struct Session {
     caller: Caller,
     requests: Receiver<Request>,
     frames: Sender<Frame>,
-    /// By the name of the topic.
+    /// By topic name.
     channels: BTreeMap<String, Channel>,
     next_id: u32,
 }
@@ -59,7 +59,7 @@ struct Channel {
     subscription: Option<u32>,
 }
 
-/// Serves a client until it has gone.
+/// Serves a client until it disconnects.
 pub fn run(
     store: &Store,
     mode: Mode,
@@ -74,11 +74,12 @@ pub fn run(
     };
     if let Err(End::Store(error)) = ended {
         tracing::warn!(%error, "a client of Foxglove cannot be served");
-        let _ = session.send(wire::warning("the recording cannot be read: see the server's log"));
+        let _ =
+            session.send(protocol::warning("the recording cannot be read: see the server's log"));
     }
 }
 
-/// The recording as it is now.
+/// Opens a snapshot of the recording.
 pub(super) fn open(store: &Store) -> Result<StoreReader, StoreError> {
     StoreReader::open_among(store.dir(), store.others())
 }
@@ -93,7 +94,7 @@ impl Session {
         meta.descriptor.is_some() && meta.name != ROS_GRAPH && self.caller.may_read(&meta.name)
     }
 
-    /// Announces those of some topics that are new, or have another type now.
+    /// Advertises the topics that are new or whose type has changed.
     pub fn advertise<'m>(
         &mut self,
         topics: impl IntoIterator<Item = &'m Arc<TopicMeta>>,
@@ -114,18 +115,19 @@ impl Session {
                 }));
                 let channel = Channel { id, meta: meta.clone(), subscription: None };
                 if let Some(old) = self.channels.insert(meta.name.clone(), channel) {
-                    self.send(wire::text(&json!({"op": "unadvertise", "channelIds": [old.id]})))?;
+                    self.send(protocol::text(
+                        &json!({"op": "unadvertise", "channelIds": [old.id]}),
+                    ))?;
                 }
             }
         }
         if new.is_empty() {
             Ok(())
         } else {
-            self.send(wire::text(&json!({"op": "advertise", "channels": new})))
+            self.send(protocol::text(&json!({"op": "advertise", "channels": new})))
         }
     }
 
-    /// The topics that it has subscribed to.
     pub fn subscribed(&self) -> Vec<Arc<TopicMeta>> {
         self.channels
             .values()
@@ -138,7 +140,7 @@ impl Session {
     pub fn deliver(&self, topic: &str, time: i64, sample: &Sample) -> Result<(), End> {
         match self.channels.get(topic).and_then(|channel| channel.subscription) {
             Some(id) if sample.info.state == InstanceState::Alive => {
-                self.send(wire::message(id, time, &sample.payload))
+                self.send(protocol::message(id, time, &sample.payload))
             }
             _ => Ok(()),
         }
@@ -164,7 +166,7 @@ impl Session {
         Ok(())
     }
 
-    /// Takes the next request, if one comes in time.
+    /// Handles the next request, if one arrives within the timeout.
     pub fn receive(&mut self, timeout: Duration) -> Result<Option<Change>, End> {
         let request = match self.requests.recv_timeout(timeout) {
             Err(RecvTimeoutError::Timeout) => return Ok(None),
@@ -179,7 +181,7 @@ impl Session {
                             channel.subscription = Some(wanted.id);
                             new.push(channel.meta.clone());
                         }
-                        None => self.send(wire::warning(&format!(
+                        None => self.send(protocol::warning(&format!(
                             "there is no channel {}",
                             wanted.channel_id
                         )))?,
@@ -194,7 +196,7 @@ impl Session {
             Request::Control(control) => return Ok(Some(Change::Control(control))),
             Request::Unsupported => {
                 return self
-                    .send(wire::warning(
+                    .send(protocol::warning(
                         "this server takes subscriptions and playback control alone",
                     ))
                     .map(|()| None);

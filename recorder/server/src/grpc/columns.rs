@@ -1,4 +1,4 @@
-//! Arrow's columns as messages.
+//! Converts Arrow columns to Protobuf messages.
 
 use prost::Message;
 use tidewire_query::arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
@@ -10,11 +10,11 @@ use tidewire_query::arrow::util::display::array_value_to_string;
 
 use super::proto::{Table, TableColumn};
 
-/// gRPC clients take messages of 4 MiB unless told otherwise.
+/// By default, gRPC clients accept messages of up to 4 MiB.
 const MAX_MESSAGE_BYTES: usize = 2 << 20;
 
 impl Table {
-    /// As many messages as it takes. One row is never split.
+    /// Splits a batch into messages below the size limit. One row is never split.
     pub fn split(batch: &RecordBatch) -> Vec<Self> {
         let (whole, rows) = (Self::of(batch), batch.num_rows());
         let parts = whole.encoded_len().div_ceil(MAX_MESSAGE_BYTES);
@@ -46,7 +46,7 @@ impl TableColumn {
         let rows = 0..array.len();
         column.nulls =
             rows.clone().filter(|row| array.is_null(*row)).map(|row| row as u32).collect();
-        // Where a number is missing, its place may hold anything.
+        // The value in a null slot is arbitrary.
         macro_rules! numbers {
             ($ty:ty, $array:expr) => {{
                 let array = $array;

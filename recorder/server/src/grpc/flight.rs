@@ -1,4 +1,4 @@
-//! Arrow Flight SQL: for ADBC, JDBC and Grafana. InfluxDB 3's clients ask over Flight, too, with tickets of their own.
+//! Arrow Flight SQL, for ADBC, JDBC and Grafana. InfluxDB 3 clients also query over Flight, with their own tickets.
 
 use std::pin::Pin;
 use std::sync::{Arc, LazyLock};
@@ -29,17 +29,17 @@ use tidewire_query::arrow::ipc::writer::IpcWriteOptions;
 use tidewire_query::influx::DAMAGE;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::asked::{Patience, Rows};
-use crate::paths::Shared;
-use crate::reply::Problem;
+use crate::auth::{Caller, credential};
 use crate::request::Parameters;
-use crate::who::{Caller, credential};
+use crate::response::ApiError;
+use crate::routes::Shared;
+use crate::running_queries::{CancelOnDrop, Rows};
 
-type Answer = Result<Response<<Sql as FlightService>::DoGetStream>, Status>;
-type Info = Result<Response<FlightInfo>, Status>;
+type DataResult = Result<Response<<Sql as FlightService>::DoGetStream>, Status>;
+type InfoResult = Result<Response<FlightInfo>, Status>;
 
-/// Flight SQL, and what InfluxDB 3's clients do in its place.
-pub struct Door(Sql);
+/// Serves Flight SQL and the tickets of InfluxDB 3 clients.
+pub struct FlightHandler(Sql);
 
 pub struct Sql {
     shared: Arc<Shared>,
@@ -47,7 +47,7 @@ pub struct Sql {
 }
 
 impl Sql {
-    /// What somebody sees who asks, from within the database that the request names.
+    /// The caller's read scope within the database that the request names.
     fn sight<T>(&self, request: &Request<T>) -> Result<Sight, Status> {
         let names = ["database", "bucket-name", "iox-namespace-name"];
         let mut named =
@@ -66,7 +66,7 @@ struct InfluxTicket {
     query_type: String,
 }
 
-impl Door {
+impl FlightHandler {
     pub fn new(shared: Arc<Shared>, caller: Caller) -> Self {
         Self(Sql { shared, caller })
     }
@@ -76,11 +76,11 @@ fn failed(error: &dyn std::fmt::Display) -> Status {
     Status::internal(error.to_string())
 }
 
-/// Batches as a client of Flight gets them.
+/// Encodes batches as Flight data.
 fn encoded(
     schema: SchemaRef,
     batches: impl Stream<Item = Result<RecordBatch, FlightError>> + Send + 'static,
-) -> Answer {
+) -> DataResult {
     let encoder = FlightDataEncoderBuilder::new().with_schema(schema).build(batches);
     Ok(Response::new(Box::pin(encoder.map_err(Status::from))))
 }
@@ -90,20 +90,20 @@ impl Sql {
         Ok(self.shared.start(sql, sight).await?)
     }
 
-    async fn answer(&self, sql: &str, sight: &Sight) -> Answer {
+    async fn execute(&self, sql: &str, sight: &Sight) -> DataResult {
         let rows = self.start(sql, sight).await?;
         let schema = rows.schema().clone();
         Self::send(rows, schema)
     }
 
-    /// For InfluxDB 3's clients, which tell tags from fields by the metadata of a column.
-    async fn answer_with_kinds(&self, sql: &str, sight: &Sight) -> Answer {
+    /// For InfluxDB 3 clients, which distinguish tags from fields by column metadata.
+    async fn execute_with_kinds(&self, sql: &str, sight: &Sight) -> DataResult {
         let rows = self.start(sql, sight).await?;
         let schema = with_kinds(rows.schema(), rows.tags());
         Self::send(rows, schema)
     }
 
-    fn send(rows: Rows, schema: SchemaRef) -> Answer {
+    fn send(rows: Rows, schema: SchemaRef) -> DataResult {
         let batches = stream::try_unfold(rows, async |mut rows| {
             let next = rows.next().await.map_err(Status::from)?;
             if next.is_none() {
@@ -114,8 +114,8 @@ impl Sql {
         encoded(schema, batches.boxed())
     }
 
-    /// One text from each row.
-    async fn texts(&self, sql: &str, sight: &Sight) -> Result<Vec<String>, Status> {
+    /// Runs a query and returns one string for each row.
+    async fn query_strings(&self, sql: &str, sight: &Sight) -> Result<Vec<String>, Status> {
         let mut rows = self.start(sql, sight).await?;
         let mut all = Vec::new();
         while let Some(batch) = rows.next().await? {
@@ -125,17 +125,17 @@ impl Sql {
         Ok(all)
     }
 
-    async fn influxql(&self, text: String, sight: Sight) -> Answer {
+    async fn influxql(&self, text: String, sight: Sight) -> DataResult {
         let here = self.shared.clone();
-        let turn = self.shared.queries.turn().await?;
-        let patience = Patience::new(self.shared.options.max_query_time);
-        let wanted = patience.wanted();
+        let turn = self.shared.queries.acquire().await?;
+        let patience = CancelOnDrop::new(self.shared.options.max_query_time);
+        let wanted = patience.cancellation();
         let ask = move || {
             here.store.show()?;
-            let table = here.engine.influxql_until(&text, &sight, &|| wanted.is_over())?;
+            let table = here.engine.influxql_until(&text, &sight, &|| wanted.is_cancelled())?;
             match table.damaged() {
                 [] => Ok(table),
-                damaged => Err(Problem::new(500, format!("{DAMAGE}{}", damaged.join("; ")))),
+                damaged => Err(ApiError::new(500, format!("{DAMAGE}{}", damaged.join("; ")))),
             }
         };
         let table = turn.work(ask).await?;
@@ -169,8 +169,8 @@ fn with_kinds(schema: &Schema, tags: &[String]) -> SchemaRef {
     Arc::new(Schema::new(schema.fields().iter().map(field).collect::<Vec<_>>()))
 }
 
-/// The way to an answer that a client fetches with a second call.
-fn info(schema: &Schema, ticket: Vec<u8>, request: Request<FlightDescriptor>) -> Info {
+/// The `FlightInfo` with the ticket for fetching the result in a second call.
+fn info(schema: &Schema, ticket: Vec<u8>, request: Request<FlightDescriptor>) -> InfoResult {
     let endpoint = FlightEndpoint::new().with_ticket(Ticket::new(ticket));
     let info = FlightInfo::new().try_with_schema(schema).map_err(|error| failed(&error))?;
     Ok(Response::new(info.with_endpoint(endpoint).with_descriptor(request.into_inner())))
@@ -185,23 +185,24 @@ const SCHEMA: &str = "topics";
 const TABLES: &str = "SELECT table_name FROM information_schema.tables \
                       WHERE table_schema = 'topics' ORDER BY table_name";
 
-static FACTS: LazyLock<SqlInfoData> = LazyLock::new(|| {
-    let mut facts = SqlInfoDataBuilder::new();
-    facts.append(SqlInfo::FlightSqlServerName, "Tidewire");
-    facts.append(SqlInfo::FlightSqlServerVersion, env!("CARGO_PKG_VERSION"));
-    facts.append(SqlInfo::FlightSqlServerArrowVersion, "1.3");
-    facts.append(SqlInfo::FlightSqlServerReadOnly, true);
-    facts.append(SqlInfo::FlightSqlServerSql, true);
-    facts.append(SqlInfo::FlightSqlServerSubstrait, false);
-    facts.append(SqlInfo::SqlIdentifierQuoteChar, "\"");
-    facts.build().expect("each fact has the type of its name")
+static SQL_INFO: LazyLock<SqlInfoData> = LazyLock::new(|| {
+    let mut info = SqlInfoDataBuilder::new();
+    info.append(SqlInfo::FlightSqlServerName, "Tidewire");
+    info.append(SqlInfo::FlightSqlServerVersion, env!("CARGO_PKG_VERSION"));
+    info.append(SqlInfo::FlightSqlServerArrowVersion, "1.3");
+    info.append(SqlInfo::FlightSqlServerReadOnly, true);
+    info.append(SqlInfo::FlightSqlServerSql, true);
+    info.append(SqlInfo::FlightSqlServerSubstrait, false);
+    info.append(SqlInfo::SqlIdentifierQuoteChar, "\"");
+    info.build().expect("each value has the type of its name")
 });
 
 #[tonic::async_trait]
 impl FlightSqlService for Sql {
     type FlightService = Self;
 
-    /// Some clients log in first, and send the bearer token that they get with each call. Their password is one already.
+    /// Some clients log in first, and send the returned bearer token with each call. Their password already is that
+    /// token.
     async fn do_handshake(
         &self,
         request: Request<Streaming<HandshakeRequest>>,
@@ -225,7 +226,7 @@ impl FlightSqlService for Sql {
         &self,
         query: CommandStatementQuery,
         request: Request<FlightDescriptor>,
-    ) -> Info {
+    ) -> InfoResult {
         let rows = self.start(&query.query, &self.sight(&request)?).await?;
         let ticket = TicketStatementQuery { statement_handle: query.query.into() };
         info(rows.schema(), ticket.as_any().encode_to_vec(), request)
@@ -235,11 +236,11 @@ impl FlightSqlService for Sql {
         &self,
         ticket: TicketStatementQuery,
         request: Request<Ticket>,
-    ) -> Answer {
-        self.answer(text(&ticket.statement_handle)?, &self.sight(&request)?).await
+    ) -> DataResult {
+        self.execute(text(&ticket.statement_handle)?, &self.sight(&request)?).await
     }
 
-    /// The handle of a prepared statement is its text: the server has nothing to remember.
+    /// The handle of a prepared statement is its SQL text, so the server keeps no state.
     async fn do_action_create_prepared_statement(
         &self,
         query: ActionCreatePreparedStatementRequest,
@@ -269,7 +270,7 @@ impl FlightSqlService for Sql {
         &self,
         query: CommandPreparedStatementQuery,
         request: Request<FlightDescriptor>,
-    ) -> Info {
+    ) -> InfoResult {
         let sql = text(&query.prepared_statement_handle)?.to_owned();
         self.get_flight_info_statement(
             CommandStatementQuery { query: sql, transaction_id: None },
@@ -282,20 +283,20 @@ impl FlightSqlService for Sql {
         &self,
         query: CommandPreparedStatementQuery,
         request: Request<Ticket>,
-    ) -> Answer {
-        self.answer(text(&query.prepared_statement_handle)?, &self.sight(&request)?).await
+    ) -> DataResult {
+        self.execute(text(&query.prepared_statement_handle)?, &self.sight(&request)?).await
     }
 
     async fn get_flight_info_catalogs(
         &self,
         query: CommandGetCatalogs,
         request: Request<FlightDescriptor>,
-    ) -> Info {
+    ) -> InfoResult {
         let ticket = query.as_any().encode_to_vec();
         info(&query.into_builder().schema(), ticket, request)
     }
 
-    async fn do_get_catalogs(&self, query: CommandGetCatalogs, _: Request<Ticket>) -> Answer {
+    async fn do_get_catalogs(&self, query: CommandGetCatalogs, _: Request<Ticket>) -> DataResult {
         let mut builder = query.into_builder();
         builder.append(CATALOG);
         let schema = builder.schema();
@@ -306,12 +307,12 @@ impl FlightSqlService for Sql {
         &self,
         query: CommandGetDbSchemas,
         request: Request<FlightDescriptor>,
-    ) -> Info {
+    ) -> InfoResult {
         let ticket = query.as_any().encode_to_vec();
         info(&query.into_builder().schema(), ticket, request)
     }
 
-    async fn do_get_schemas(&self, query: CommandGetDbSchemas, _: Request<Ticket>) -> Answer {
+    async fn do_get_schemas(&self, query: CommandGetDbSchemas, _: Request<Ticket>) -> DataResult {
         let mut builder = query.into_builder();
         builder.append(CATALOG, SCHEMA);
         let schema = builder.schema();
@@ -322,15 +323,15 @@ impl FlightSqlService for Sql {
         &self,
         query: CommandGetTables,
         request: Request<FlightDescriptor>,
-    ) -> Info {
+    ) -> InfoResult {
         let ticket = query.as_any().encode_to_vec();
         info(&query.into_builder().schema(), ticket, request)
     }
 
-    async fn do_get_tables(&self, query: CommandGetTables, request: Request<Ticket>) -> Answer {
+    async fn do_get_tables(&self, query: CommandGetTables, request: Request<Ticket>) -> DataResult {
         let (sight, with_columns) = (self.sight(&request)?, query.include_schema);
         let mut builder = query.into_builder();
-        for table in self.texts(TABLES, &sight).await? {
+        for table in self.query_strings(TABLES, &sight).await? {
             let schema = if with_columns {
                 let sql = format!("SELECT * FROM \"{}\" LIMIT 0", table.replace('"', "\"\""));
                 self.start(&sql, &sight).await?.schema().as_ref().clone()
@@ -347,12 +348,16 @@ impl FlightSqlService for Sql {
         &self,
         query: CommandGetTableTypes,
         request: Request<FlightDescriptor>,
-    ) -> Info {
+    ) -> InfoResult {
         let ticket = query.as_any().encode_to_vec();
         info(&query.into_builder().schema(), ticket, request)
     }
 
-    async fn do_get_table_types(&self, query: CommandGetTableTypes, _: Request<Ticket>) -> Answer {
+    async fn do_get_table_types(
+        &self,
+        query: CommandGetTableTypes,
+        _: Request<Ticket>,
+    ) -> DataResult {
         let mut builder = query.into_builder();
         builder.append("TABLE");
         let schema = builder.schema();
@@ -363,13 +368,13 @@ impl FlightSqlService for Sql {
         &self,
         query: CommandGetSqlInfo,
         request: Request<FlightDescriptor>,
-    ) -> Info {
+    ) -> InfoResult {
         let ticket = query.as_any().encode_to_vec();
-        info(&query.into_builder(&FACTS).schema(), ticket, request)
+        info(&query.into_builder(&SQL_INFO).schema(), ticket, request)
     }
 
-    async fn do_get_sql_info(&self, query: CommandGetSqlInfo, _: Request<Ticket>) -> Answer {
-        let builder = query.into_builder(&FACTS);
+    async fn do_get_sql_info(&self, query: CommandGetSqlInfo, _: Request<Ticket>) -> DataResult {
+        let builder = query.into_builder(&SQL_INFO);
         let schema = builder.schema();
         encoded(schema, stream::iter([builder.build()]))
     }
@@ -378,7 +383,7 @@ impl FlightSqlService for Sql {
 }
 
 #[tonic::async_trait]
-impl FlightService for Door {
+impl FlightService for FlightHandler {
     type HandshakeStream = <Sql as FlightService>::HandshakeStream;
     type ListFlightsStream = <Sql as FlightService>::ListFlightsStream;
     type DoGetStream = <Sql as FlightService>::DoGetStream;
@@ -387,7 +392,7 @@ impl FlightService for Door {
     type ListActionsStream = <Sql as FlightService>::ListActionsStream;
     type DoExchangeStream = <Sql as FlightService>::DoExchangeStream;
 
-    async fn do_get(&self, request: Request<Ticket>) -> Answer {
+    async fn do_get(&self, request: Request<Ticket>) -> DataResult {
         let ticket = &request.get_ref().ticket;
         if !ticket.starts_with(b"{") {
             return self.0.do_get(request).await;
@@ -397,7 +402,7 @@ impl FlightService for Door {
         let sight = self.0.shared.sight(&self.0.caller, Some(&ticket.database))?;
         match ticket.query_type.as_str() {
             "influxql" => self.0.influxql(ticket.sql_query, sight).await,
-            _ => self.0.answer_with_kinds(&ticket.sql_query, &sight).await,
+            _ => self.0.execute_with_kinds(&ticket.sql_query, &sight).await,
         }
     }
 
@@ -415,7 +420,7 @@ impl FlightService for Door {
         self.0.list_flights(request).await
     }
 
-    async fn get_flight_info(&self, request: Request<FlightDescriptor>) -> Info {
+    async fn get_flight_info(&self, request: Request<FlightDescriptor>) -> InfoResult {
         self.0.get_flight_info(request).await
     }
 

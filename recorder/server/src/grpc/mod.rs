@@ -15,10 +15,10 @@ use hyper::header::CONTENT_TYPE;
 use tonic::{Code, Status};
 use tower::ServiceExt;
 
-use crate::reply::Problem;
-use crate::who::{Authorized, Read};
+use crate::auth::{Authorized, Read};
+use crate::response::ApiError;
 
-/// Paths of all methods.
+/// The routes of all methods.
 pub fn router() -> Router {
     Router::new()
         .route("/tidewire.v1.Tidewire/Write", post(service::write))
@@ -27,26 +27,26 @@ pub fn router() -> Router {
         .route("/arrow.flight.protocol.FlightService/{*method}", any(flight))
 }
 
-/// Flight SQL only reads.
+/// Flight SQL is read-only.
 async fn flight(Authorized { shared, caller, .. }: Authorized<Read>, request: Request) -> Response {
     let max_bytes = shared.options.max_request_bytes;
-    let service = FlightServiceServer::new(flight::Door::new(shared, caller))
+    let service = FlightServiceServer::new(flight::FlightHandler::new(shared, caller))
         .max_decoding_message_size(max_bytes)
         .max_encoding_message_size(usize::MAX);
     service.oneshot(request).await.into_response()
 }
 
-/// Whether a request is a call of gRPC, whose answers have statuses of their own.
+/// Whether a request is a gRPC call, which needs a gRPC status in its response.
 pub fn is_call(headers: &HeaderMap) -> bool {
     headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
 }
 
-pub fn refuse(problem: &Problem) -> Response {
+pub fn refuse(problem: &ApiError) -> Response {
     Status::from(problem).into_http()
 }
 
-impl From<&Problem> for Status {
-    fn from(problem: &Problem) -> Self {
+impl From<&ApiError> for Status {
+    fn from(problem: &ApiError) -> Self {
         let code = match problem.status() {
             401 => Code::Unauthenticated,
             403 => Code::PermissionDenied,
@@ -61,8 +61,8 @@ impl From<&Problem> for Status {
     }
 }
 
-impl From<Problem> for Status {
-    fn from(problem: Problem) -> Self {
+impl From<ApiError> for Status {
+    fn from(problem: ApiError) -> Self {
         Self::from(&problem)
     }
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-/// Points to write, or the answer to some.
+/// Points to write.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct WriteRequest {
     /// A message `Points`.
@@ -62,7 +62,7 @@ pub struct Table {
     pub missed: u64,
 }
 
-/// Values of one kind, one for each row.
+/// Values of one type, one for each row.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct TableColumn {
     #[prost(string, tag = "1")]

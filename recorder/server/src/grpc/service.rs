@@ -19,22 +19,22 @@ use tonic_prost::ProstCodec;
 use tower::service_fn;
 
 use super::proto::{News, QueryRequest, SubscribeRequest, Table, WriteReply, WriteRequest};
-use crate::live::{Changes, Form, Message, check_patterns};
-use crate::paths::Shared;
-use crate::paths::intake::Intake;
-use crate::paths::target::Place;
-use crate::reply::Problem;
-use crate::who::{Authorized, Caller, Read, Write};
+use crate::auth::{Authorized, Caller, Read, Write};
+use crate::live::{LiveQuery, Message, MessageFormat, check_patterns};
+use crate::response::ApiError;
+use crate::routes::Shared;
+use crate::routes::destination::Destination;
+use crate::routes::write_path::WriteContext;
 
 type Replies<T> = BoxStream<'static, Result<T, Status>>;
-type Answer<T> = Result<tonic::Response<Replies<T>>, Status>;
+type StreamResult<T> = Result<tonic::Response<Replies<T>>, Status>;
 
-/// Writes each request, and answers it when its points are on disk. Requests wait in the connection meanwhile.
+/// Writes each request, and responds when its points are on disk. Meanwhile further requests wait in the connection.
 pub async fn write(
     Authorized { shared, caller, .. }: Authorized<Write>,
     request: Request,
 ) -> Response {
-    let most = shared.options.max_request_bytes;
+    let limit = shared.options.max_request_bytes;
     let service = service_fn(move |requests: tonic::Request<Streaming<WriteRequest>>| {
         let (shared, caller) = (shared.clone(), caller.clone());
         async move {
@@ -42,11 +42,11 @@ pub async fn write(
                 let (shared, caller) = (shared.clone(), caller.clone());
                 async move { Ok(store(&shared, caller, request?).await?) }
             });
-            Ok(tonic::Response::new(replies.boxed())) as Answer<WriteReply>
+            Ok(tonic::Response::new(replies.boxed())) as StreamResult<WriteReply>
         }
     });
     let codec = ProstCodec::<WriteReply, WriteRequest>::default();
-    let mut grpc = Grpc::new(codec).apply_max_message_size_config(Some(most), None);
+    let mut grpc = Grpc::new(codec).apply_max_message_size_config(Some(limit), None);
     grpc.streaming(service, request).await.map(Body::new)
 }
 
@@ -54,26 +54,26 @@ async fn store(
     shared: &Arc<Shared>,
     caller: Caller,
     request: WriteRequest,
-) -> Result<WriteReply, Problem> {
+) -> Result<WriteReply, ApiError> {
     let WriteRequest { points, lines, database, key } = request;
-    let intake = Intake::of(caller, (!key.is_empty()).then_some(key));
-    let place = move |store: &Store, caller: &Caller| {
-        Place::bucket(store, caller, Some(database.as_str()).filter(|name| !name.is_empty()))
+    let intake = WriteContext::of(caller, (!key.is_empty()).then_some(key));
+    let slot = move |store: &Store, caller: &Caller| {
+        Destination::bucket(store, caller, Some(database.as_str()).filter(|name| !name.is_empty()))
     };
     if !points.is_empty() && !lines.is_empty() {
-        return Err(Problem::new(400, "give either `points` or `lines`"));
+        return Err(ApiError::new(400, "give either `points` or `lines`"));
     }
     let (bytes, format) = match points.is_empty() {
         true => (lines.into(), Format::Lines),
         false => (points, Format::Protobuf),
     };
-    let outcome = intake.take_batch(shared, bytes, place, format).await?;
+    let outcome = intake.write_batch(shared, bytes, slot, format).await?;
     let (stored, refused) = outcome.counts();
     let error = outcome.reply().err().map(|problem| problem.text().to_owned());
     Ok(WriteReply { stored, refused, error: error.unwrap_or_default() })
 }
 
-/// Answers SQL, some rows in each message.
+/// Runs a SQL query and streams its rows in batches.
 pub async fn query(
     Authorized { shared, caller, .. }: Authorized<Read>,
     request: Request,
@@ -93,14 +93,14 @@ pub async fn query(
                 )
             });
             let tables = tables.try_flatten();
-            Ok(tonic::Response::new(tables.boxed())) as Answer<Table>
+            Ok(tonic::Response::new(tables.boxed())) as StreamResult<Table>
         }
     });
     let codec = ProstCodec::<Table, QueryRequest>::default();
     Grpc::new(codec).server_streaming(service, request).await.map(Body::new)
 }
 
-/// Tells what comes in, until the client goes.
+/// Streams new data until the client disconnects.
 pub async fn subscribe(
     Authorized { shared, caller, .. }: Authorized<Read>,
     request: Request,
@@ -109,13 +109,14 @@ pub async fn subscribe(
         let (shared, caller) = (shared.clone(), caller.clone());
         async move {
             let SubscribeRequest { tables, sql, every_ms } = request.into_inner();
-            let place = shared.watchers.clone().try_acquire_owned();
-            let place = place.map_err(|_| Status::resource_exhausted("too many subscribe"))?;
-            let stopping = shared.stopping.clone();
+            let slot = shared.subscription_slots.clone().try_acquire_owned();
+            let slot = slot.map_err(|_| Status::resource_exhausted("too many subscribers"))?;
+            let shutdown = shared.shutdown.clone();
             let news: Replies<Bytes> = match (tables.is_empty(), sql.is_empty()) {
                 (false, true) => {
                     check_patterns(&tables)?;
-                    let messages = shared.hub.subscribe(tables, caller.sight(), Form::Proto);
+                    let messages =
+                        shared.hub.subscribe(tables, caller.sight(), MessageFormat::Proto);
                     stream::unfold(messages, async |mut messages| {
                         let bytes = match messages.recv().await? {
                             Message::Rows(bytes) => bytes,
@@ -132,33 +133,33 @@ pub async fn subscribe(
                         0 => Duration::from_secs(1),
                         some => Duration::from_millis(some.into()),
                     };
-                    let changes = Changes::new(shared, sql, caller.sight(), every);
-                    answers(changes).boxed()
+                    let changes = LiveQuery::new(shared, sql, caller.sight(), every);
+                    query_results(changes).boxed()
                 }
                 _ => return Err(Status::invalid_argument("give either `tables` or `sql`")),
             };
-            let news = news.take_until(async move { stopping.begun().await });
+            let news = news.take_until(async move { shutdown.begun().await });
             let news = news.inspect(move |_| {
-                // It is somebody else's when the stream ends.
-                let _ = &place;
+                // The stream holds the slot until it ends.
+                let _ = &slot;
             });
-            Ok(tonic::Response::new(news.boxed())) as Answer<Bytes>
+            Ok(tonic::Response::new(news.boxed())) as StreamResult<Bytes>
         }
     });
-    Grpc::new(Ready).server_streaming(service, request).await.map(Body::new)
+    Grpc::new(EncodedCodec).server_streaming(service, request).await.map(Body::new)
 }
 
-fn answers(changes: Changes) -> impl Stream<Item = Result<Bytes, Status>> {
+fn query_results(changes: LiveQuery) -> impl Stream<Item = Result<Bytes, Status>> {
     stream::try_unfold(changes, async |mut changes| {
         let tables = changes.next().await?.iter().map(Table::of).collect();
         Ok(Some((News { tables, missed: 0 }.encode_to_vec().into(), changes)))
     })
 }
 
-/// Messages that are encoded already, once for all who get them.
-struct Ready;
+/// Passes through messages that were encoded once for all subscribers.
+struct EncodedCodec;
 
-impl Codec for Ready {
+impl Codec for EncodedCodec {
     type Encode = Bytes;
     type Decode = SubscribeRequest;
     type Encoder = Self;
@@ -173,7 +174,7 @@ impl Codec for Ready {
     }
 }
 
-impl Encoder for Ready {
+impl Encoder for EncodedCodec {
     type Item = Bytes;
     type Error = Status;
 
@@ -183,7 +184,7 @@ impl Encoder for Ready {
     }
 }
 
-impl Decoder for Ready {
+impl Decoder for EncodedCodec {
     type Item = SubscribeRequest;
     type Error = Status;
 

@@ -1,4 +1,4 @@
-//! Messages for subscribers: each table is encoded once, whoever gets it.
+//! Messages for subscribers. Each table is encoded once, however many subscribers receive it.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,20 +13,19 @@ use tidewire_store::tables::Catalog;
 
 use crate::grpc::proto;
 
-/// How a subscriber wants its messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Form {
+pub enum MessageFormat {
     /// A JSON array with an object for each table.
     Json,
     /// The message `News` of `tidewire.proto`.
     Proto,
 }
 
-/// What came for each table, and ready messages.
+/// The new rows of each table, and the messages encoded from them.
 pub struct Frames {
     tables: Vec<Table>,
-    /// By form, and by which tables are in it.
-    ready: HashMap<(Form, Vec<usize>), Bytes>,
+    /// Encoded messages by format and set of tables.
+    ready: HashMap<(MessageFormat, Vec<usize>), Bytes>,
 }
 
 struct Table {
@@ -36,10 +35,10 @@ struct Table {
     missed: u64,
 }
 
-/// Topics and tables by where their descriptions lie.
+/// Names of topics and tables, keyed by the address of their metadata.
 pub type Names = HashMap<usize, String>;
 
-/// The topics and tables that something came for and somebody wants.
+/// The topics and tables that have both new data and a subscriber.
 pub fn names(news: &[News], catalog: &Catalog, wanted: &dyn Fn(&str) -> bool) -> Names {
     let mut names = Names::new();
     for news in news {
@@ -62,15 +61,19 @@ fn place(news: &News) -> Option<usize> {
     }
 }
 
-/// Leaves out what nobody wants, and the oldest of what comes too fast, which it counts: `most` rows of each table
-/// are enough.
-pub fn thin(news: Vec<News>, names: &Names, most: usize) -> (Vec<News>, HashMap<String, u64>) {
+/// Drops data without subscribers, and keeps the newest `limit` rows of each table. Also returns how many rows of each
+/// were dropped.
+pub fn limit_rows(
+    news: Vec<News>,
+    names: &Names,
+    limit: usize,
+) -> (Vec<News>, HashMap<String, u64>) {
     let mut rows: HashMap<usize, (usize, u64)> = HashMap::new();
     let mut kept = Vec::new();
     for news in news.into_iter().rev() {
         let Some(place) = place(&news).filter(|place| names.contains_key(place)) else { continue };
         let (so_far, missed) = rows.entry(place).or_default();
-        if *so_far >= most {
+        if *so_far >= limit {
             *missed += news.count();
         } else {
             *so_far += news.count() as usize;
@@ -86,24 +89,24 @@ pub fn thin(news: Vec<News>, names: &Names, most: usize) -> (Vec<News>, HashMap<
 }
 
 impl Frames {
-    pub fn new(all: Vec<LiveRows>, thinned: HashMap<String, u64>, most: usize) -> Self {
+    pub fn new(all: Vec<LiveRows>, dropped: HashMap<String, u64>, limit: usize) -> Self {
         let mut tables: Vec<Table> = Vec::new();
         // The newest come last, and are the ones to keep.
         for LiveRows { name, rows, missed } in all.into_iter().rev() {
             let at = match tables.iter().position(|table| table.name == name) {
                 Some(at) => at,
                 None => {
-                    let missed = thinned.get(&name).copied().unwrap_or_default();
+                    let missed = dropped.get(&name).copied().unwrap_or_default();
                     tables.push(Table { name, rows: Vec::new(), count: 0, missed });
                     tables.len() - 1
                 }
             };
             let table = &mut tables[at];
-            let room = most.saturating_sub(table.count as usize).min(rows.num_rows());
-            table.missed += missed + (rows.num_rows() - room) as u64;
-            table.count += room as u64;
-            if room > 0 {
-                table.rows.push(rows.slice(rows.num_rows() - room, room));
+            let memory = limit.saturating_sub(table.count as usize).min(rows.num_rows());
+            table.missed += missed + (rows.num_rows() - memory) as u64;
+            table.count += memory as u64;
+            if memory > 0 {
+                table.rows.push(rows.slice(rows.num_rows() - memory, memory));
             }
         }
         tables.iter_mut().for_each(|table| table.rows.reverse());
@@ -111,19 +114,22 @@ impl Frames {
         Self { tables, ready: HashMap::new() }
     }
 
-    /// How long a row is in the messages that were made.
+    /// The mean size of a row in the encoded messages.
     pub fn row_bytes(&self) -> Option<f64> {
         let bytes: usize = self.ready.values().map(Bytes::len).sum();
-        let of = |(_, tables): &(Form, Vec<usize>)| -> u64 {
+        let of = |(_, tables): &(MessageFormat, Vec<usize>)| -> u64 {
             tables.iter().map(|at| self.tables[*at].count).sum()
         };
         let rows: u64 = self.ready.keys().map(of).sum();
         (rows > 0).then(|| bytes as f64 / rows as f64)
     }
 
-    /// The message for somebody who wants some tables, with the number of its rows; `None` if there is nothing new
-    /// for them.
-    pub fn of(&mut self, form: Form, wants: &dyn Fn(&str) -> bool) -> Option<(Bytes, u64)> {
+    /// The message for a subscriber of some tables, and its number of rows; `None` if those have no new rows.
+    pub fn of(
+        &mut self,
+        form: MessageFormat,
+        wants: &dyn Fn(&str) -> bool,
+    ) -> Option<(Bytes, u64)> {
         let wanted = (0..self.tables.len()).filter(|at| wants(&self.tables[*at].name));
         let wanted: Vec<usize> = wanted.collect();
         if wanted.is_empty() {
@@ -134,8 +140,8 @@ impl Frames {
         let frame = self.ready.entry((form, wanted)).or_insert_with_key(|(form, wanted)| {
             let wanted = wanted.iter().map(|at| &tables[*at]);
             match form {
-                Form::Json => json_of(wanted).into(),
-                Form::Proto => {
+                MessageFormat::Json => json_of(wanted).into(),
+                MessageFormat::Proto => {
                     let tables = wanted.flat_map(Table::proto).collect();
                     proto::News { tables, missed: 0 }.encode_to_vec().into()
                 }
@@ -156,7 +162,7 @@ fn json_of<'t>(tables: impl Iterator<Item = &'t Table>) -> Vec<u8> {
         out.extend_from_slice(b",\"rows\":[");
         let start = out.len();
         for batch in &table.rows {
-            // What has no place in JSON is null there: nothing fails.
+            // Values that JSON cannot represent become null, so encoding does not fail.
             let Ok(mut encoder) = Encoder::new(Encoding::Lines, &batch.schema()) else { continue };
             for line in encoder.put(batch).unwrap_or_default().split(|byte| *byte == b'\n') {
                 if !line.is_empty() {

@@ -1,4 +1,4 @@
-//! One thread follows the store and hands on what it brings.
+//! Fan-out: one thread reads the store's feed and broadcasts to all subscribers.
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -9,35 +9,35 @@ use tidewire_query::{Live, Sight};
 use tidewire_store::{Feed, Store};
 use tokio::sync::mpsc::{Receiver, Sender, channel, error::TrySendError};
 
-use super::frames::{Form, Frames, names, thin};
-use crate::reply::Problem;
+use super::frames::{Frames, MessageFormat, limit_rows, names};
+use crate::response::ApiError;
 
-/// How often subscribers get what has come. Fewer and larger messages leave more time to the recorder.
+/// How often subscribers get new rows. Fewer and larger messages leave more CPU time to the recorder.
 const TICK: Duration = Duration::from_millis(100);
 
-/// Messages a second that all subscribers get together. If there are more of them, each hears less often.
-const MESSAGES: f64 = 500.0;
+/// For all subscribers together. With more subscribers, each gets messages less often.
+const MAX_MESSAGES_PER_SECOND: f64 = 500.0;
 
-/// Bytes a second that all subscribers get together, about. On two cores this takes less than a tenth of the
-/// recorder's rate. If there is more, each gets fewer rows.
-const BYTES: f64 = 10e6;
+/// For all subscribers together, approximately. On two cores this costs less than a tenth of the recorder's write rate.
+/// Beyond it, each gets fewer rows.
+const MAX_BYTES_PER_SECOND: f64 = 10e6;
 
-/// To make a byte takes as long as to send so many.
-const MAKING: f64 = 4.0;
+/// Encoding a byte takes as long as sending this many.
+const ENCODING_COST: f64 = 4.0;
 
-/// Bytes of a row, before there was one.
-const ROW: f64 = 300.0;
+/// The estimate until a row has been encoded.
+const INITIAL_ROW_BYTES: f64 = 300.0;
 
-/// Messages that wait for a subscriber.
-const AHEAD: usize = 32;
+/// The capacity of a subscriber's queue.
+const QUEUE_MESSAGES: usize = 32;
 
 /// Bytes of the names and patterns of one subscription. One thread matches them for all subscribers.
 const MAX_PATTERN_BYTES: usize = 64 << 10;
 
 /// Status 400 if there are too many.
-pub fn check_patterns(patterns: &[String]) -> Result<(), Problem> {
+pub fn check_patterns(patterns: &[String]) -> Result<(), ApiError> {
     match patterns.iter().map(|pattern| pattern.len() + 1).sum::<usize>() > MAX_PATTERN_BYTES {
-        true => Err(Problem::new(
+        true => Err(ApiError::new(
             400,
             format!("the names of tables may have {MAX_PATTERN_BYTES} bytes together: use `*`"),
         )),
@@ -45,12 +45,12 @@ pub fn check_patterns(patterns: &[String]) -> Result<(), Problem> {
     }
 }
 
-/// Hands news to subscribers. Its thread runs while there are some.
+/// Broadcasts new rows. Its thread runs only while there are subscribers.
 #[derive(Debug)]
 pub struct Hub {
     store: Weak<Store>,
-    /// Rows of a table in a second.
-    most: usize,
+    /// Rows per second and table.
+    limit: usize,
     groups: Arc<Mutex<Vec<Group>>>,
 }
 
@@ -59,17 +59,17 @@ pub struct Hub {
 pub enum Message {
     /// Rows of tables.
     Rows(Bytes),
-    /// It was too slow, and missed so many rows.
+    /// The subscriber was too slow, and missed this many rows.
     Missed(u64),
 }
 
-/// Subscribers that want the same, and get the same messages.
+/// Subscribers with equal subscriptions, which share messages.
 #[derive(Debug)]
 struct Group {
     tables: Sight,
-    /// What they may see of these.
+    /// What their tokens may read.
     sight: Sight,
-    form: Form,
+    form: MessageFormat,
     subscribers: Vec<Subscriber>,
 }
 
@@ -86,13 +86,18 @@ impl Group {
 }
 
 impl Hub {
-    pub fn new(store: &Arc<Store>, most: usize) -> Self {
-        Self { store: Arc::downgrade(store), most, groups: Arc::default() }
+    pub fn new(store: &Arc<Store>, limit: usize) -> Self {
+        Self { store: Arc::downgrade(store), limit, groups: Arc::default() }
     }
 
-    /// Follows the topics and tables whose names fit one of the patterns.
-    pub fn subscribe(&self, patterns: Vec<String>, sight: Sight, form: Form) -> Receiver<Message> {
-        let (messages, received) = channel(AHEAD);
+    /// Subscribes to the topics and tables that match one of the patterns.
+    pub fn subscribe(
+        &self,
+        patterns: Vec<String>,
+        sight: Sight,
+        form: MessageFormat,
+    ) -> Receiver<Message> {
+        let (messages, received) = channel(QUEUE_MESSAGES);
         let tables = Sight::only(patterns);
         let mut groups = self.groups.lock();
         let is_first = groups.is_empty();
@@ -106,9 +111,9 @@ impl Hub {
         }
         if is_first && let Some(store) = self.store.upgrade() {
             let (feed, all) = (store.follow(), self.groups.clone());
-            let (store, most) = (self.store.clone(), self.most);
+            let (store, limit) = (self.store.clone(), self.limit);
             drop(groups);
-            let run = move || hand_on(&store, &feed, &all, most);
+            let run = move || broadcast(&store, &feed, &all, limit);
             if let Err(error) = std::thread::Builder::new().name("http-live".into()).spawn(run) {
                 tracing::error!(%error, "subscribers get nothing");
                 self.groups.lock().clear();
@@ -117,18 +122,17 @@ impl Hub {
         received
     }
 
-    /// How many there are.
     pub fn subscribers(&self) -> usize {
         self.groups.lock().iter().map(|group| group.subscribers.len()).sum()
     }
 }
 
-/// Runs until nobody subscribes any more, or the store is closed.
-fn hand_on(store: &Weak<Store>, feed: &Feed, all: &Mutex<Vec<Group>>, most: usize) {
-    // The recorder goes first where both want a processor.
+/// Runs until the last subscriber has left or the store is closed.
+fn broadcast(store: &Weak<Store>, feed: &Feed, all: &Mutex<Vec<Group>>, limit: usize) {
+    // The recorder has priority on the CPU.
     let _ = rustix::process::nice(5);
     let (mut live, mut last) = (Live::default(), Instant::now());
-    let (mut row_bytes, mut tick) = (ROW, TICK);
+    let (mut row_bytes, mut tick) = (INITIAL_ROW_BYTES, TICK);
     loop {
         let mut news = Vec::new();
         let until = last + tick;
@@ -154,18 +158,18 @@ fn hand_on(store: &Weak<Store>, feed: &Feed, all: &Mutex<Vec<Group>>, most: usiz
             return;
         }
         let subscribers: usize = groups.iter().map(|group| group.subscribers.len()).sum();
-        tick = TICK.max(Duration::from_secs_f64(subscribers as f64 / MESSAGES));
+        tick = TICK.max(Duration::from_secs_f64(subscribers as f64 / MAX_MESSAGES_PER_SECOND));
         let wanted = |table: &str| groups.iter().any(|group| group.wants(table));
         let names = names(&news, &catalog, &wanted);
         let readers = names.values().map(|name| {
             let groups = groups.iter().filter(|group| group.wants(name));
             groups.map(|group| group.subscribers.len()).sum()
         });
-        let most = (most as f64).min(affordable(readers, row_bytes)) * seconds;
-        let most = most.ceil() as usize;
-        let (news, thinned) = thin(news, &names, most);
-        let tables = live.tables(&news, &catalog, &wanted, most);
-        let mut frames = Frames::new(tables, thinned, most);
+        let limit = (limit as f64).min(affordable_row_rate(readers, row_bytes)) * seconds;
+        let limit = limit.ceil() as usize;
+        let (news, dropped) = limit_rows(news, &names, limit);
+        let tables = live.tables(&news, &catalog, &wanted, limit);
+        let mut frames = Frames::new(tables, dropped, limit);
         for group in &mut *groups {
             let frame = frames.of(group.form, &|table| group.wants(table));
             for subscriber in &mut group.subscribers {
@@ -177,17 +181,17 @@ fn hand_on(store: &Weak<Store>, feed: &Feed, all: &Mutex<Vec<Group>>, most: usiz
     }
 }
 
-/// Rows a second of each table that there is time for, when so many read each.
-fn affordable(readers: impl Iterator<Item = usize>, row_bytes: f64) -> f64 {
-    // A sum of nothing is -0.
-    let times = readers.fold(0.0, |sum, count| sum + MAKING + count as f64);
-    BYTES / (row_bytes * times)
+/// The rows per second and table that fit the byte budget, given the number of subscribers of each table.
+fn affordable_row_rate(readers: impl Iterator<Item = usize>, row_bytes: f64) -> f64 {
+    // The sum of an empty iterator is -0.
+    let times = readers.fold(0.0, |sum, count| sum + ENCODING_COST + count as f64);
+    MAX_BYTES_PER_SECOND / (row_bytes * times)
 }
 
-/// Never waits: a subscriber that does not keep up hears later what it has missed.
+/// Never blocks: a slow subscriber is notified later of the rows that it missed.
 fn send(subscriber: &mut Subscriber, frame: Option<(Bytes, u64)>) {
     if subscriber.missed > 0
-        && subscriber.messages.capacity() > AHEAD / 2
+        && subscriber.messages.capacity() > QUEUE_MESSAGES / 2
         && subscriber.messages.try_send(Message::Missed(subscriber.missed)).is_ok()
     {
         subscriber.missed = 0;
@@ -209,7 +213,8 @@ mod tests {
 
     #[test]
     fn many_readers_get_fewer_rows() {
-        let rows = |tables, readers| affordable(std::iter::repeat_n(readers, tables), 100.0);
+        let rows =
+            |tables, readers| affordable_row_rate(std::iter::repeat_n(readers, tables), 100.0);
         assert!(rows(1, 1) > 10_000.0);
         let (some, many) = (rows(1, 200), rows(20, 200));
         assert!(some > 100.0 && (19.9..20.1).contains(&(some / many)), "{some}, {many}");

@@ -1,9 +1,9 @@
-//! Subscriptions: what comes in, for everybody who watches, at the price of one.
+//! Live subscriptions to tables, topics and query results.
 
-mod changes;
 mod frames;
 mod hub;
+mod query;
 
-pub use changes::Changes;
-pub use frames::Form;
+pub use frames::MessageFormat;
 pub use hub::{Hub, Message, check_patterns};
+pub use query::LiveQuery;

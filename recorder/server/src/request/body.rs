@@ -1,4 +1,4 @@
-//! Bodies: taken in as they arrive, and read without being copied together.
+//! Request bodies: received in chunks, decompressed, and parsed without being concatenated.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -16,106 +16,107 @@ use hyper::header::{CONTENT_ENCODING, EXPECT};
 use tokio::sync::mpsc::{Receiver, channel};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::gate::Share;
-use crate::reply::Problem;
+use crate::admission::Reservation;
+use crate::response::ApiError;
 
-/// How long the next bytes of a body may take.
-const PAUSE: Duration = Duration::from_secs(30);
+/// How long the next bytes of a body may take to arrive.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The same of a stream, whose sender may have nothing to say for a while.
-const SILENCE: Duration = Duration::from_secs(300);
+/// The same for a streaming write, whose sender may be idle for a while.
+const STREAM_IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Pieces of a stream that wait to be read.
-const AHEAD: usize = 8;
+/// Chunks of a streaming write that wait to be parsed.
+const QUEUE_CHUNKS: usize = 8;
 
-/// A body packed with zstd may refer back by 2 to this many bytes (RFC 9659).
-const WINDOW: u32 = 23;
+/// Base-2 logarithm of the largest zstd window (RFC 9659).
+const ZSTD_MAX_WINDOW_LOG: u32 = 23;
 
-/// How long the rest of a body that is too large is read and forgotten. Many clients look for an
-/// answer only when they have sent everything.
-const LINGER: Duration = Duration::from_secs(10);
+/// How long the rest of an oversized body is read and discarded. Many clients read the response only after they have
+/// sent everything.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Pieces with fewer bytes are copied together, so that their handles take no more than they do.
-const SMALL: usize = 1024;
+/// Smaller chunks are concatenated, so that their handles take no more memory than their bytes.
+const MIN_CHUNK_BYTES: usize = 1024;
 
-/// Bytes that are unpacked at once: they stay in the processor's cache.
-const PIECE: usize = 256 << 10;
+/// Bytes decompressed at once: few enough to stay in the CPU cache.
+const DECOMPRESS_BYTES: usize = 256 << 10;
 
-/// A body, in the pieces in which it comes.
+/// A body, in the chunks in which it arrives.
 #[derive(Debug)]
-pub struct Received {
-    pieces: Pieces,
-    packed: Packed,
-    /// Bytes that it may have when it is unpacked; of a stream, bytes of one point.
-    most: usize,
+pub struct RequestBody {
+    chunks: Chunks,
+    compressed: Compression,
+    /// The maximum decompressed size; for a stream, the maximum size of one point.
+    limit: usize,
     is_stream: bool,
-    /// Its place in memory.
-    share: Share,
+    reservation: Reservation,
 }
 
-/// How a body is packed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Packed {
+enum Compression {
     No,
     Gzip,
     Zstd,
-    /// All of it at once, as Prometheus does it.
+    /// One block without framing, as Prometheus sends it.
     Snappy,
 }
 
-impl Received {
-    /// Takes in a body of at most `most` bytes.
-    pub async fn read(request: Request, most: usize, mut share: Share) -> Result<Self, Problem> {
+impl RequestBody {
+    /// Receives a body of at most `limit` bytes.
+    pub async fn read(
+        request: Request,
+        limit: usize,
+        mut reservation: Reservation,
+    ) -> Result<Self, ApiError> {
         let (head, mut body) = request.into_parts();
-        let packed = Packed::of(&head.headers)?;
-        if body.size_hint().lower() > most as u64 {
+        let compressed = Compression::of(&head.headers)?;
+        if body.size_hint().lower() > limit as u64 {
             if !head.headers.contains_key(EXPECT) {
-                forget(&mut body).await;
+                discard_rest(&mut body).await;
             }
-            return Err(Problem::too_large(most));
+            return Err(ApiError::too_large(limit));
         }
-        let (mut pieces, mut small, mut len) = (VecDeque::new(), Vec::new(), 0);
-        let join = |small: &mut Vec<u8>, pieces: &mut VecDeque<Bytes>| {
+        let (mut chunks, mut small, mut len) = (VecDeque::new(), Vec::new(), 0);
+        let join = |small: &mut Vec<u8>, chunks: &mut VecDeque<Bytes>| {
             if !small.is_empty() {
-                pieces.push_back(std::mem::take(small).into());
+                chunks.push_back(std::mem::take(small).into());
             }
         };
         loop {
-            let Some(piece) = next_in_time(&mut body, PAUSE).await? else {
-                join(&mut small, &mut pieces);
-                let pieces = Pieces { here: pieces, coming: None, problem: None };
-                return Ok(Self { pieces, packed, most, is_stream: false, share });
+            let Some(chunk) = next_with_timeout(&mut body, READ_TIMEOUT).await? else {
+                join(&mut small, &mut chunks);
+                let chunks = Chunks { here: chunks, incoming: None, problem: None };
+                return Ok(Self { chunks, compressed, limit, is_stream: false, reservation });
             };
-            len += piece.len();
-            let refused = match len > most {
-                true => Err(Problem::too_large(most)),
-                false => share.grow(piece.len()),
+            len += chunk.len();
+            let refused = match len > limit {
+                true => Err(ApiError::too_large(limit)),
+                false => reservation.grow(chunk.len()),
             };
             if let Err(problem) = refused {
-                drop((pieces, small));
-                forget(&mut body).await;
+                drop((chunks, small));
+                discard_rest(&mut body).await;
                 return Err(problem);
             }
-            if piece.len() < SMALL {
-                small.extend_from_slice(&piece);
+            if chunk.len() < MIN_CHUNK_BYTES {
+                small.extend_from_slice(&chunk);
             } else {
-                join(&mut small, &mut pieces);
-                pieces.push_back(piece);
+                join(&mut small, &mut chunks);
+                chunks.push_back(chunk);
             }
         }
     }
 
-    /// A body without an end that is known: its pieces are read while others come. A slow reader slows the sender
-    /// down. It breaks off when `ended` returns.
+    /// An unbounded body, parsed while it arrives, with backpressure on the sender. It is aborted when `ended` returns.
     pub fn stream(
         request: Request,
-        most: usize,
-        share: Share,
-        ended: impl Future<Output = Problem> + Send + 'static,
-    ) -> Result<Self, Problem> {
+        limit: usize,
+        reservation: Reservation,
+        ended: impl Future<Output = ApiError> + Send + 'static,
+    ) -> Result<Self, ApiError> {
         let (head, mut body) = request.into_parts();
-        let packed = Packed::of(&head.headers)?;
-        let (sender, coming) = channel(AHEAD);
+        let compressed = Compression::of(&head.headers)?;
+        let (sender, incoming) = channel(QUEUE_CHUNKS);
         tokio::spawn(async move {
             let mut ended = std::pin::pin!(ended);
             loop {
@@ -123,7 +124,7 @@ impl Received {
                     biased;
                     problem = &mut ended => Err(problem),
                     () = sender.closed() => return,
-                    next = next_in_time(&mut body, SILENCE) => next,
+                    next = next_with_timeout(&mut body, STREAM_IDLE_TIMEOUT) => next,
                 };
                 let last = !matches!(next, Ok(Some(_)));
                 if sender.send(next.transpose()).await.is_err() || last {
@@ -131,163 +132,170 @@ impl Received {
                 }
             }
         });
-        let pieces = Pieces { here: VecDeque::new(), coming: Some(coming), problem: None };
-        Ok(Self { pieces, packed, most, is_stream: true, share })
+        let chunks = Chunks { here: VecDeque::new(), incoming: Some(incoming), problem: None };
+        Ok(Self { chunks, compressed, limit, is_stream: true, reservation })
     }
 
-    /// Bytes that are here already.
-    pub fn of(bytes: Bytes, share: Share) -> Self {
-        let pieces = Pieces { here: [bytes].into(), coming: None, problem: None };
-        Self { pieces, packed: Packed::No, most: usize::MAX, is_stream: false, share }
+    /// A body that is already in memory.
+    pub fn of(bytes: Bytes, reservation: Reservation) -> Self {
+        let chunks = Chunks { here: [bytes].into(), incoming: None, problem: None };
+        Self {
+            chunks,
+            compressed: Compression::No,
+            limit: usize::MAX,
+            is_stream: false,
+            reservation,
+        }
     }
 
-    /// All of it in one piece, unpacked.
-    pub fn whole(mut self) -> Result<Bytes, Problem> {
-        if self.pieces.here.len() == 1 && self.packed == Packed::No {
-            return Ok(self.pieces.here.pop_front().unwrap_or_default());
+    /// The whole body, decompressed.
+    pub fn whole(mut self) -> Result<Bytes, ApiError> {
+        if self.chunks.here.len() == 1 && self.compressed == Compression::No {
+            return Ok(self.chunks.here.pop_front().unwrap_or_default());
         }
         let mut whole = Vec::new();
-        self.each(|piece, _| {
-            whole.extend_from_slice(piece);
-            Ok(piece.len())
+        self.for_each_chunk(|chunk, _| {
+            whole.extend_from_slice(chunk);
+            Ok(chunk.len())
         })?;
         Ok(whole.into())
     }
 
-    /// Hands over the unpacked body piece by piece. `take` says how many bytes of a piece it has
-    /// used; the others come again, with those that follow them. It is told which is the last piece.
-    pub fn each(
+    /// Passes the decompressed body to `take` chunk by chunk, and flags the last one. `take` returns how many bytes it
+    /// has consumed; the remainder is passed again with the bytes that follow.
+    pub fn for_each_chunk(
         mut self,
-        mut take: impl FnMut(&[u8], bool) -> Result<usize, Problem>,
-    ) -> Result<(), Problem> {
-        let mut rest = Rest::default();
-        if self.packed == Packed::Snappy {
+        mut take: impl FnMut(&[u8], bool) -> Result<usize, ApiError>,
+    ) -> Result<(), ApiError> {
+        let mut rest = Remainder::default();
+        if self.compressed == Compression::Snappy {
             let bytes = self.snappy()?;
             rest.next(&bytes, &mut take)?;
             return rest.last(&mut take);
         }
-        let Self { most, is_stream, .. } = self;
-        // The unfinished point of a stream is all of it that stays in memory.
-        let mut hold = |rest: &Rest| match rest.bytes.len() {
+        let Self { limit, is_stream, .. } = self;
+        // Of a stream, only the incomplete point stays in memory.
+        let mut hold = |rest: &Remainder| match rest.bytes.len() {
             _ if !is_stream => Ok(()),
-            bytes if bytes <= most => self.share.resize(bytes),
-            _ => Err(Problem::new(
+            bytes if bytes <= limit => self.reservation.resize(bytes),
+            _ => Err(ApiError::new(
                 413,
                 format!(
-                    "a point of a stream may have {most} bytes: does each line end with a line feed?"
+                    "a point of a stream may have {limit} bytes: does each line end with a line feed?"
                 ),
             )),
         };
-        // Some clients say it of every request.
-        let empty = self.pieces.fill_buf().map_or(true, <[u8]>::is_empty);
-        let mut unpacked: Box<dyn Read + '_> = match self.packed {
-            Packed::Gzip if !empty => Box::new(MultiGzDecoder::new(&mut self.pieces)),
-            Packed::Zstd if !empty => {
-                let mut unpacked = zstd::stream::read::Decoder::with_buffer(&mut self.pieces)
-                    .map_err(|error| Problem::new(500, error.to_string()))?;
-                let _ = unpacked.window_log_max(WINDOW);
+        // Some clients declare compression even for an empty body.
+        let empty = self.chunks.fill_buf().map_or(true, <[u8]>::is_empty);
+        let mut unpacked: Box<dyn Read + '_> = match self.compressed {
+            Compression::Gzip if !empty => Box::new(MultiGzDecoder::new(&mut self.chunks)),
+            Compression::Zstd if !empty => {
+                let mut unpacked = zstd::stream::read::Decoder::with_buffer(&mut self.chunks)
+                    .map_err(|error| ApiError::new(500, error.to_string()))?;
+                let _ = unpacked.window_log_max(ZSTD_MAX_WINDOW_LOG);
                 Box::new(unpacked)
             }
             _ => {
-                while let Some(piece) = self.pieces.next() {
-                    rest.next(&piece, &mut take).and_then(|()| hold(&rest))?;
+                while let Some(chunk) = self.chunks.next() {
+                    rest.next(&chunk, &mut take).and_then(|()| hold(&rest))?;
                 }
-                self.pieces.problem.map_or(Ok(()), Err)?;
+                self.chunks.problem.map_or(Ok(()), Err)?;
                 return rest.last(&mut take);
             }
         };
-        let (mut piece, mut len) = (vec![0; PIECE], 0);
+        let (mut chunk, mut len) = (vec![0; DECOMPRESS_BYTES], 0);
         let wrong = loop {
-            match unpacked.read(&mut piece) {
+            match unpacked.read(&mut chunk) {
                 Ok(0) => break None,
                 Ok(read) => {
                     len += read;
-                    if len > most && !is_stream {
-                        return Err(Problem::too_large(most));
+                    if len > limit && !is_stream {
+                        return Err(ApiError::too_large(limit));
                     }
-                    rest.next(&piece[..read], &mut take).and_then(|()| hold(&rest))?;
+                    rest.next(&chunk[..read], &mut take).and_then(|()| hold(&rest))?;
                 }
                 Err(error) => break Some(error),
             }
         };
         drop(unpacked);
-        if let Some(problem) = self.pieces.problem {
+        if let Some(problem) = self.chunks.problem {
             return Err(problem);
         }
         match wrong {
             None => rest.last(&mut take),
             Some(error) => {
-                let name = if self.packed == Packed::Gzip { "gzip" } else { "zstd" };
-                let text = format!("the body says it is {name}, but cannot be unpacked: {error}");
-                Err(Problem::new(400, text))
+                let name = if self.compressed == Compression::Gzip { "gzip" } else { "zstd" };
+                let text =
+                    format!("the body is declared as {name}, but cannot be decompressed: {error}");
+                Err(ApiError::new(400, text))
             }
         }
     }
 }
 
-impl Received {
-    fn snappy(&mut self) -> Result<Vec<u8>, Problem> {
-        let mut packed = Vec::new();
-        while let Some(piece) = self.pieces.next() {
-            packed.extend_from_slice(&piece);
-            if packed.len() > self.most {
-                return Err(Problem::too_large(self.most));
+impl RequestBody {
+    fn snappy(&mut self) -> Result<Vec<u8>, ApiError> {
+        let mut compressed = Vec::new();
+        while let Some(chunk) = self.chunks.next() {
+            compressed.extend_from_slice(&chunk);
+            if compressed.len() > self.limit {
+                return Err(ApiError::too_large(self.limit));
             }
             if self.is_stream {
-                self.share.resize(packed.len())?;
+                self.reservation.resize(compressed.len())?;
             }
         }
         let wrong = |error: snap::Error| {
-            Problem::new(400, format!("the body is not packed with snappy: {error}"))
+            ApiError::new(400, format!("the body is not compressed with snappy: {error}"))
         };
-        if snap::raw::decompress_len(&packed).map_err(wrong)? > self.most {
-            return Err(Problem::too_large(self.most));
+        if snap::raw::decompress_len(&compressed).map_err(wrong)? > self.limit {
+            return Err(ApiError::too_large(self.limit));
         }
-        snap::raw::Decoder::new().decompress_vec(&packed).map_err(wrong)
+        snap::raw::Decoder::new().decompress_vec(&compressed).map_err(wrong)
     }
 }
 
-/// What `take` has not used yet.
+/// The bytes that `take` has not consumed yet.
 #[derive(Default)]
-struct Rest {
+struct Remainder {
     bytes: Vec<u8>,
-    /// It is not tried again before there are so many.
-    enough: usize,
+    /// Parsing is not retried before this length is reached.
+    retry_at_len: usize,
 }
 
-impl Rest {
+impl Remainder {
     fn next(
         &mut self,
-        mut piece: &[u8],
-        take: &mut impl FnMut(&[u8], bool) -> Result<usize, Problem>,
-    ) -> Result<(), Problem> {
+        mut chunk: &[u8],
+        take: &mut impl FnMut(&[u8], bool) -> Result<usize, ApiError>,
+    ) -> Result<(), ApiError> {
         if !self.bytes.is_empty() {
-            // Most often it is the beginning of a line: so much belongs to it.
-            let end = memchr::memchr(b'\n', piece).map_or(piece.len(), |end| end + 1);
-            self.bytes.extend_from_slice(&piece[..end]);
-            piece = &piece[end..];
-            if self.bytes.len() >= self.enough && self.bytes.ends_with(b"\n") {
+            // Usually the remainder is the start of a line: complete it.
+            let end = memchr::memchr(b'\n', chunk).map_or(chunk.len(), |end| end + 1);
+            self.bytes.extend_from_slice(&chunk[..end]);
+            chunk = &chunk[end..];
+            if self.bytes.len() >= self.retry_at_len && self.bytes.ends_with(b"\n") {
                 let used = take(&self.bytes, false)?;
                 self.bytes.drain(..used);
-                // A text of many lines is looked at again when it has doubled.
-                self.enough = 2 * self.bytes.len();
+                // A point that spans many lines is retried when its length has doubled.
+                self.retry_at_len = 2 * self.bytes.len();
             }
             if !self.bytes.is_empty() {
-                self.bytes.extend_from_slice(piece);
+                self.bytes.extend_from_slice(chunk);
                 return Ok(());
             }
         }
-        let used = take(piece, false)?;
-        self.bytes.shrink_to(PIECE);
-        self.bytes.extend_from_slice(&piece[used..]);
-        self.enough = 0;
+        let used = take(chunk, false)?;
+        self.bytes.shrink_to(DECOMPRESS_BYTES);
+        self.bytes.extend_from_slice(&chunk[used..]);
+        self.retry_at_len = 0;
         Ok(())
     }
 
     fn last(
         self,
-        take: &mut impl FnMut(&[u8], bool) -> Result<usize, Problem>,
-    ) -> Result<(), Problem> {
+        take: &mut impl FnMut(&[u8], bool) -> Result<usize, ApiError>,
+    ) -> Result<(), ApiError> {
         take(&self.bytes, true).map(drop)
     }
 }
@@ -298,7 +306,7 @@ async fn next(body: &mut Body) -> Result<Option<Bytes>, axum::Error> {
             None => return Ok(None),
             Some(Err(error)) => return Err(error),
             Some(Ok(frame)) => {
-                // Trailers say nothing that is needed here.
+                // Trailers are ignored.
                 if let Ok(data) = frame.into_data() {
                     return Ok(Some(data));
                 }
@@ -307,55 +315,55 @@ async fn next(body: &mut Body) -> Result<Option<Bytes>, axum::Error> {
     }
 }
 
-async fn next_in_time(body: &mut Body, patience: Duration) -> Result<Option<Bytes>, Problem> {
+async fn next_with_timeout(body: &mut Body, patience: Duration) -> Result<Option<Bytes>, ApiError> {
     match timeout(patience, next(body)).await {
-        Ok(Ok(piece)) => Ok(piece),
-        Ok(Err(error)) => Err(Problem::new(400, format!("the body ended early: {error}"))),
-        Err(_) => Err(Problem::new(408, "the rest of the body did not come")),
+        Ok(Ok(chunk)) => Ok(chunk),
+        Ok(Err(error)) => Err(ApiError::new(400, format!("the body ended early: {error}"))),
+        Err(_) => Err(ApiError::new(408, "the rest of the body did not arrive")),
     }
 }
 
-async fn forget(body: &mut Body) {
-    let until = Instant::now() + LINGER;
+async fn discard_rest(body: &mut Body) {
+    let until = Instant::now() + DRAIN_TIMEOUT;
     while let Ok(Ok(Some(_))) = timeout_at(until, next(body)).await {}
 }
 
-impl Packed {
-    fn of(headers: &HeaderMap) -> Result<Self, Problem> {
+impl Compression {
+    fn of(headers: &HeaderMap) -> Result<Self, ApiError> {
         match headers.get(CONTENT_ENCODING).map(|value| value.as_bytes()) {
             None | Some(b"" | b"identity") => Ok(Self::No),
             Some(b"gzip" | b"x-gzip") => Ok(Self::Gzip),
             Some(b"zstd") => Ok(Self::Zstd),
             Some(b"snappy") => Ok(Self::Snappy),
-            Some(_) => Err(Problem::new(
+            Some(_) => Err(ApiError::new(
                 415,
-                "the body is packed in an unknown way: send it plain, or as gzip, zstd or snappy",
+                "the body has an unknown Content-Encoding: send it plain, or as gzip, zstd or snappy",
             )),
         }
     }
 }
 
-/// Pieces as one stream, without a copy.
+/// Reads chunks as one stream, without a copy.
 #[derive(Debug)]
-struct Pieces {
+struct Chunks {
     here: VecDeque<Bytes>,
-    /// Where more come from.
-    coming: Option<Receiver<Option<Result<Bytes, Problem>>>>,
-    /// Why there are no more.
-    problem: Option<Problem>,
+    /// The source of further chunks.
+    incoming: Option<Receiver<Option<Result<Bytes, ApiError>>>>,
+    /// The error that ended the body.
+    problem: Option<ApiError>,
 }
 
-impl Pieces {
-    /// The next one that is not empty.
+impl Chunks {
+    /// The next non-empty chunk.
     fn next(&mut self) -> Option<Bytes> {
         loop {
             match self.here.pop_front() {
-                Some(piece) if piece.is_empty() => {}
-                Some(piece) => return Some(piece),
-                None => match self.coming.as_mut()?.blocking_recv() {
-                    Some(Some(Ok(piece))) => self.here.push_back(piece),
+                Some(chunk) if chunk.is_empty() => {}
+                Some(chunk) => return Some(chunk),
+                None => match self.incoming.as_mut()?.blocking_recv() {
+                    Some(Some(Ok(chunk))) => self.here.push_back(chunk),
                     other => {
-                        self.coming = None;
+                        self.incoming = None;
                         self.problem = other.flatten().and_then(Result::err);
                         return None;
                     }
@@ -365,7 +373,7 @@ impl Pieces {
     }
 }
 
-impl Read for Pieces {
+impl Read for Chunks {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let read = self.fill_buf()?.read(out)?;
         self.consume(read);
@@ -373,19 +381,19 @@ impl Read for Pieces {
     }
 }
 
-impl BufRead for Pieces {
+impl BufRead for Chunks {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
         if self.here.front().is_none_or(Bytes::is_empty)
             && let Some(next) = self.next()
         {
             self.here.push_front(next);
         }
-        Ok(self.here.front().map_or(&[], |piece| &piece[..]))
+        Ok(self.here.front().map_or(&[], |chunk| &chunk[..]))
     }
 
     fn consume(&mut self, used: usize) {
-        if let Some(piece) = self.here.front_mut() {
-            piece.advance(used);
+        if let Some(chunk) = self.here.front_mut() {
+            chunk.advance(used);
         }
     }
 }
@@ -394,21 +402,20 @@ impl BufRead for Pieces {
 mod tests {
     use super::*;
 
-    /// Cuts a text everywhere; what is taken are whole sentences, which end with a stop and a line
-    /// feed.
+    /// Splits a text at every position. The consumer takes whole sentences, which end with a full stop and a line feed.
     #[test]
     fn what_is_not_used_comes_again() {
         let text = b"one.\ntwo\nlines.\nx.\nand\nmany\nmore\nlines.\nlast";
         for size in 1..text.len() {
-            let (mut rest, mut seen) = (Rest::default(), Vec::new());
+            let (mut rest, mut seen) = (Remainder::default(), Vec::new());
             let mut take = |bytes: &[u8], last: bool| {
                 let end = bytes.windows(2).rposition(|pair| pair == b".\n").map_or(0, |at| at + 2);
                 let used = if last { bytes.len() } else { end };
                 seen.extend_from_slice(&bytes[..used]);
                 Ok(used)
             };
-            for piece in text.chunks(size) {
-                rest.next(piece, &mut take).unwrap();
+            for chunk in text.chunks(size) {
+                rest.next(chunk, &mut take).unwrap();
             }
             rest.last(&mut take).unwrap();
             assert_eq!(seen, text, "pieces of {size}");

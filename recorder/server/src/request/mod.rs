@@ -1,7 +1,7 @@
-//! What comes.
+//! Request bodies and parameters.
 
 mod body;
 mod parameters;
 
-pub use body::Received;
+pub use body::RequestBody;
 pub use parameters::Parameters;

@@ -49,7 +49,7 @@ fn a_wrong_point_costs_itself() {
     assert_eq!(answer.status, 400);
     assert_eq!(
         answer.error(),
-        "line 1, column 66, point 1, `value`: expected a number, a text, true or false, found an array"
+        "line 1, column 66, point 1, `value`: expected a number, a string, true or false, found an array"
     );
     let told = answer.json();
     assert_eq!((&told["stored"], &told["refused"]), (&1.into(), &1.into()));

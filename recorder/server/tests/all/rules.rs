@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidewire_rules::{Keeper, Rules};
+use tidewire_rules::{RuleEngine, Rules};
 
 use crate::live::with_generated_code;
 use crate::support::Door;
@@ -29,7 +29,7 @@ fn rows_of_all_formats_are_looked_at() {
     let door = Door::open();
     let rules = "rules: [{table: tank, field: level, range: {max: 9}}]";
     let rules = Rules::parse("rules.yaml", rules, ".".as_ref()).unwrap();
-    door.store.guard(Arc::new(Keeper::new(&rules)));
+    door.store.guard(Arc::new(RuleEngine::new(&rules)));
     let json = |level| {
         format!(
             r#"{{"measurement": "tank", "tags": {{"way": "json"}}, "timestamp": {level}, "fields": {{"level": {level}}}}}"#

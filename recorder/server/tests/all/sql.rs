@@ -67,7 +67,7 @@ fn mistakes_are_told() {
         ("SELECT * FROM cup", 400, "did you mean \"cpu\"?"),
         ("SELEC 1", 400, "SQL syntax error at line 1"),
         ("DROP TABLE cpu", 405, "a recording is only read"),
-        ("", 400, "the question is missing"),
+        ("", 400, "the query is missing"),
     ] {
         let answer = ask(&door, sql, &[]);
         assert_eq!(answer.status, status, "{sql}");

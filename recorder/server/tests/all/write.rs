@@ -72,7 +72,7 @@ fn bodies_come_in_many_ways() {
     assert_eq!(door.values("SELECT v FROM t"), "[[1,1],[2,2],[3,3],[4,4],[5,5]]");
     let broken = curl(&gzip, b"t v=6 6");
     assert_eq!(broken.status, 400);
-    assert!(broken.error().contains("cannot be unpacked"), "{broken:?}");
+    assert!(broken.error().contains("cannot be decompressed"), "{broken:?}");
     let other = curl(&["--header", "Content-Encoding: br", "--data-binary", "x", &url], b"");
     assert_eq!(other.status, 415);
 }

@@ -222,8 +222,8 @@ impl World {
                         .path()
                         .join(format!("tier{}", self.dirs[0].file_name().unwrap().display())),
                 );
-                let place =
-                    tidewire_tiers::Place::open(&folder.display().to_string()).map_err(text)?;
+                let place = tidewire_tiers::ObjectStorage::open(&folder.display().to_string())
+                    .map_err(text)?;
                 // Files are cut at the end of a volume by compaction, which is not in the background here.
                 std::thread::scope(|scope| {
                     let sending = scope.spawn(|| {

@@ -1,0 +1,9 @@
+//! Authentication and authorization: API tokens, credentials and permissions.
+
+mod authentication;
+pub mod authorization;
+pub mod credential;
+pub mod tokens;
+
+pub use authentication::{Authenticator, Caller};
+pub use authorization::{Authorized, ClusterAdmin, PerRequest, Permission, Read, Write};

@@ -1,0 +1,292 @@
+//! API tokens, which authenticate clients on other hosts.
+//!
+//! A recording stores them in its file `tokens.json`, with only a hash of each secret. A server notices changes within
+//! a second.
+//!
+//! ```
+//! use tidewire_server::tokens::{Scope, Tokens};
+//!
+//! let dir = tempfile::tempdir()?;
+//! let tokens = Tokens::of(dir.path());
+//! let scope = Scope { write: vec!["cpu*".into()], ..Scope::default() };
+//! let text = tokens.add("telegraf", scope)?;
+//! assert!(text.starts_with("tw_"));
+//!
+//! let telegraf = &tokens.list()?[0];
+//! assert_eq!(telegraf.name, "telegraf");
+//! assert!(telegraf.scope.may_write("cpu_usage") && !telegraf.scope.may_read("cpu_usage"));
+//! assert!(tokens.revoke("telegraf")?);
+//! assert!(tokens.list()?.is_empty());
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+
+use std::collections::BTreeSet;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
+use std::path::PathBuf;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use rustix::fs::{FlockOperation, flock};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use tidewire_store::json;
+use tidewire_store::manifest::MANIFEST;
+use tidewire_store::tables::fits;
+
+/// The prefix of every token's secret.
+pub const PREFIX: &str = "tw_";
+
+const SECRET_BYTES: usize = 24;
+
+const FILE: &str = "tokens.json";
+
+/// The tokens of a recording.
+#[derive(Clone, Debug)]
+pub struct Tokens {
+    dir: PathBuf,
+}
+
+/// A token, without its secret.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Token {
+    /// Its name, such as the program that uses it.
+    pub name: String,
+    /// Creation time in seconds since the Unix epoch.
+    pub created: u64,
+    /// What it allows.
+    #[serde(flatten)]
+    pub scope: Scope,
+    /// SHA-256 of its secret, in hexadecimal.
+    hash: String,
+}
+
+/// What a token allows. Names of topics and tables are patterns, in which `*` is a wildcard.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Scope {
+    /// What may be queried.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub read: Vec<String>,
+    /// What may be written.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub write: Vec<String>,
+    /// Full access, including create, drop and delete.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub admin: bool,
+}
+
+impl Scope {
+    /// Full access.
+    pub fn all() -> Self {
+        Self { admin: true, ..Self::default() }
+    }
+
+    /// Whether a topic or table may be queried.
+    pub fn may_read(&self, table: &str) -> bool {
+        self.admin || self.read.iter().any(|pattern| fits(pattern, table))
+    }
+
+    /// Whether a table may be written.
+    pub fn may_write(&self, table: &str) -> bool {
+        self.admin || self.write.iter().any(|pattern| fits(pattern, table))
+    }
+}
+
+/// Tokens could not be read or changed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum TokenError {
+    /// The file cannot be read or written.
+    #[error("{}: {source}", file.display())]
+    Io {
+        /// The file or its folder.
+        file: PathBuf,
+        /// The underlying error.
+        source: io::Error,
+    },
+    /// The file is not a valid token list.
+    #[error("{}: {what}; repair the file, or remove it and add all tokens again", file.display())]
+    Damaged {
+        /// The file.
+        file: PathBuf,
+        /// The parse error.
+        what: String,
+    },
+    /// A token of this name exists.
+    #[error("there is a token {0:?} already: choose another name, or revoke that one first")]
+    Taken(String),
+    /// The name is blank or has invisible characters.
+    #[error("{0:?} is not a valid name for a token: write a word such as telegraf")]
+    Name(String),
+    /// The token would allow nothing.
+    #[error("the token {0:?} would allow nothing: say what it may read or write")]
+    Useless(String),
+}
+
+/// The content of the file.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct List {
+    pub tokens: Vec<Token>,
+    /// Hashes of revoked tokens, so that another recorder does not bring them back.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    revoked: BTreeSet<String>,
+}
+
+impl List {
+    /// Looks up a token by its secret. Hashes are compared, so the timing reveals nothing.
+    pub fn find(&self, text: &str) -> Option<&Token> {
+        let hash = hash(text);
+        self.tokens.iter().find(|token| token.hash == hash)
+    }
+
+    pub fn is_revoked(&self, text: &str) -> bool {
+        self.revoked.contains(&hash(text))
+    }
+}
+
+impl Tokens {
+    /// The tokens of the recording in a folder.
+    pub fn of(dir: impl Into<PathBuf>) -> Self {
+        Self { dir: dir.into() }
+    }
+
+    /// The token file. It is created with the first token.
+    pub fn file(&self) -> PathBuf {
+        self.dir.join(FILE)
+    }
+
+    /// All tokens, in order of creation.
+    ///
+    /// # Errors
+    /// The file cannot be read, or is invalid.
+    pub fn list(&self) -> Result<Vec<Token>, TokenError> {
+        Ok(self.read()?.tokens)
+    }
+
+    pub(super) fn read(&self) -> Result<List, TokenError> {
+        match fs::read(self.file()) {
+            Ok(text) => self.parse(&text),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(List::default()),
+            Err(source) => Err(TokenError::Io { file: self.file(), source }),
+        }
+    }
+
+    fn parse(&self, text: &[u8]) -> Result<List, TokenError> {
+        json::decode(text).map_err(|what| TokenError::Damaged { file: self.file(), what })
+    }
+
+    /// All tokens and revocations, for [`Self::merge`] on another recorder. Equal contents give equal bytes.
+    ///
+    /// # Errors
+    /// As [`Self::list`].
+    pub fn export(&self) -> Result<Vec<u8>, TokenError> {
+        let mut list = self.read()?;
+        list.tokens.sort_by(|a, b| a.hash.cmp(&b.hash));
+        Ok(serde_json::to_vec(&list).unwrap_or_default())
+    }
+
+    /// Adds the tokens and revocations of another recorder. A revocation wins.
+    ///
+    /// # Errors
+    /// The file cannot be changed, or the bytes are not an [export](Self::export).
+    pub fn merge(&self, export: &[u8]) -> Result<(), TokenError> {
+        let (other, _lock) = (self.parse(export)?, self.lock()?);
+        let before = match self.read() {
+            Err(TokenError::Damaged { file, what }) => {
+                tracing::warn!(
+                    "{} is damaged ({what}): it is replaced with that of another recorder",
+                    file.display()
+                );
+                return self.replace(&other);
+            }
+            read => read?,
+        };
+        let List { mut tokens, mut revoked } = before.clone();
+        revoked.extend(other.revoked);
+        let known: BTreeSet<String> = tokens.iter().map(|token| token.hash.clone()).collect();
+        tokens.extend(other.tokens.into_iter().filter(|token| !known.contains(&token.hash)));
+        tokens.retain(|token| !revoked.contains(&token.hash));
+        tokens.sort_by_key(|token| token.created);
+        let merged = List { tokens, revoked };
+        if merged == before { Ok(()) } else { self.replace(&merged) }
+    }
+
+    /// Creates a token and returns its secret, which is not stored.
+    ///
+    /// # Errors
+    /// The name is taken or invalid, the scope is empty, or the file cannot be changed.
+    pub fn add(&self, name: &str, scope: Scope) -> Result<String, TokenError> {
+        if name.trim().is_empty() || name.chars().any(char::is_control) {
+            return Err(TokenError::Name(name.to_owned()));
+        }
+        if !scope.admin && scope.read.is_empty() && scope.write.is_empty() {
+            return Err(TokenError::Useless(name.to_owned()));
+        }
+        let _lock = self.lock()?;
+        let mut list = self.read()?;
+        if list.tokens.iter().any(|token| token.name == name) {
+            return Err(TokenError::Taken(name.to_owned()));
+        }
+        let text = format!("{PREFIX}{}", hexadecimal(&rand::random::<[u8; SECRET_BYTES]>()));
+        let created = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        list.tokens.push(Token { name: name.to_owned(), created, scope, hash: hash(&text) });
+        self.replace(&list)?;
+        Ok(text)
+    }
+
+    /// Revokes a token; `false` if there is none of this name.
+    ///
+    /// # Errors
+    /// The file cannot be changed.
+    pub fn revoke(&self, name: &str) -> Result<bool, TokenError> {
+        let _lock = self.lock()?;
+        let mut list = self.read()?;
+        let gone: Vec<Token> = list.tokens.extract_if(.., |token| token.name == name).collect();
+        if gone.is_empty() {
+            return Ok(false);
+        }
+        list.revoked.extend(gone.into_iter().map(|token| token.hash));
+        self.replace(&list)?;
+        Ok(true)
+    }
+
+    /// Serialises changes across processes.
+    fn lock(&self) -> Result<File, TokenError> {
+        let failed = |source| TokenError::Io { file: self.dir.clone(), source };
+        let dir = File::open(&self.dir).map_err(failed)?;
+        flock(&dir, FlockOperation::LockExclusive).map_err(|error| failed(error.into()))?;
+        Ok(dir)
+    }
+
+    fn replace(&self, list: &List) -> Result<(), TokenError> {
+        let (file, new) = (self.file(), self.dir.join(format!("{FILE}.new")));
+        let write = || {
+            let mut out = OpenOptions::new()
+                .write(true)
+                .create(true)
+                .truncate(true)
+                .mode(0o600)
+                .open(&new)?;
+            // The server runs as the owner of its recording, also if root adds the token.
+            let owner =
+                fs::metadata(self.dir.join(MANIFEST)).or_else(|_| fs::metadata(&self.dir))?;
+            if out.metadata()?.uid() != owner.uid() && rustix::process::geteuid().is_root() {
+                fchown(&out, Some(owner.uid()), Some(owner.gid()))?;
+            }
+            out.write_all(&json::encode(list))?;
+            out.sync_all()?;
+            fs::rename(&new, &file)?;
+            File::open(&self.dir)?.sync_all()
+        };
+        write().map_err(|source| TokenError::Io { file: file.clone(), source })
+    }
+}
+
+fn hash(text: &str) -> String {
+    hexadecimal(&Sha256::digest(text))
+}
+
+fn hexadecimal(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}

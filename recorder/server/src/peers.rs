@@ -1,0 +1,78 @@
+//! Connects the query engine to the other recorders of the cluster, for distributed queries.
+
+use std::io;
+use std::net::TcpStream;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tidewire_query::{Engine, Home, Others, QueryError};
+use tidewire_store::Store;
+use tidewire_store::agree::{Agree, Member};
+
+/// How long the list of peers is cached.
+const PEER_CACHE_TTL: Duration = Duration::from_secs(5);
+
+/// A peer that is this many Raft log entries behind takes no part in queries.
+const MAX_LOG_LAG: u64 = 1000;
+
+#[derive(Debug)]
+struct ClusterPeers {
+    /// IMPORTANT: running queries must not keep the store open.
+    store: Weak<Store>,
+    others: Arc<dyn Agree>,
+    places: Mutex<Option<(Instant, Vec<String>)>>,
+}
+
+/// Enables distributed queries if the store is replicated.
+pub fn with_peers(engine: Engine, store: &Arc<Store>) -> Result<Engine, QueryError> {
+    let Some(others) = store.others() else { return Ok(engine) };
+    let places = Mutex::default();
+    let neighbours = ClusterPeers { store: Arc::downgrade(store), others: others.clone(), places };
+    let (engine, guests) = engine.borrow_from(others.clone()).among(Arc::new(neighbours))?;
+    others.welcome(Box::new(move |visit| guests.receive(visit)));
+    Ok(engine)
+}
+
+impl Others for ClusterPeers {
+    fn places(&self) -> Vec<String> {
+        let known = self.places.lock().clone();
+        if let Some((_, known)) = known.filter(|(since, _)| since.elapsed() < PEER_CACHE_TTL) {
+            return known;
+        }
+        // A recorder without an HTTP server has no query engine.
+        let is_eligible =
+            |it: &Member| it.answers && it.behind < MAX_LOG_LAG && !it.http.is_empty();
+        let members = self.others.members().into_iter().filter(is_eligible);
+        let known: Vec<String> = members.map(|member| member.address).collect();
+        *self.places.lock() = Some((Instant::now(), known.clone()));
+        known
+    }
+
+    fn visit(&self, place: &str) -> io::Result<TcpStream> {
+        self.others.visit(place)
+    }
+
+    fn homes(&self) -> Vec<Home> {
+        let volumes = self.others.shares().volumes.into_iter();
+        let full = volumes.filter(|volume| volume.bytes > 0);
+        full.map(|volume| Home { last: volume.last, places: volume.keepers }).collect()
+    }
+
+    fn reached(&self) -> u64 {
+        self.others.reached()
+    }
+
+    fn show(&self, reached: u64) -> bool {
+        let Some(store) = self.store.upgrade() else { return false };
+        self.others.wait_for(reached) && store.show().is_ok()
+    }
+
+    fn catch_up(&self) {
+        self.others.catch_up();
+    }
+
+    fn forget(&self) {
+        *self.places.lock() = None;
+    }
+}

@@ -1,0 +1,25 @@
+//! `/api`: Tidewire's own routes, and those compatible with other databases.
+
+mod v1;
+mod v2;
+mod v3;
+
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+pub use v1::foxglove;
+
+pub fn router() -> OpenApiRouter {
+    OpenApiRouter::new()
+        .routes(routes!(v1::sql::get, v1::sql::post))
+        .routes(routes!(v1::collectd::post))
+        .routes(routes!(v1::prom::write::post))
+        .routes(routes!(v1::prom::read::post))
+        .routes(routes!(v1::subscribe::get))
+        .routes(routes!(v1::foxglove::get))
+        .routes(routes!(v1::boards::get, v1::boards::post))
+        .routes(routes!(v1::recording::get))
+        .routes(routes!(v1::cluster::get, v1::cluster::post, v1::cluster::delete))
+        .routes(routes!(v2::query::post))
+        .routes(routes!(v2::write::post))
+        .routes(routes!(v3::write_lp::post))
+}

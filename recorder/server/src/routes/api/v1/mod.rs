@@ -1,0 +1,10 @@
+//! `/api/v1`: SQL, subscriptions, the cluster, the dashboard's data, and Prometheus.
+
+pub mod boards;
+pub mod cluster;
+pub mod collectd;
+pub mod foxglove;
+pub mod prom;
+pub mod recording;
+pub mod sql;
+pub mod subscribe;

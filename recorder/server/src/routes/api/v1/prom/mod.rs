@@ -1,0 +1,14 @@
+//! Prometheus' remote storage.
+
+pub mod read;
+pub mod write;
+
+use axum::extract::Request;
+use hyper::header::{CONTENT_ENCODING, HeaderValue};
+
+/// Bodies are compressed with snappy, even if the headers do not say so.
+fn compressed(mut request: Request) -> Request {
+    let headers = request.headers_mut();
+    headers.entry(CONTENT_ENCODING).or_insert(HeaderValue::from_static("snappy"));
+    request
+}

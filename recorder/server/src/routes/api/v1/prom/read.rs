@@ -1,0 +1,263 @@
+//! Prometheus remote read.
+
+use axum::extract::Request;
+use axum::response::Response;
+use hyper::header::{CONTENT_ENCODING, HeaderValue, USER_AGENT};
+use regex::{Regex, RegexBuilder};
+use std::collections::HashSet;
+use std::ops::ControlFlow;
+use tidewire_points::prometheus::{
+    Comparison, Matcher, NON_FINITE, Query, ReadResponse, non_finite_value, read_request,
+};
+use tidewire_store::{DATABASE, TableName, TableView, Value, Want};
+
+use super::compressed;
+use crate::auth::{Authorized, Caller, Read};
+use crate::request::Parameters;
+use crate::response::{ApiError, Body, typed};
+use crate::routes::Shared;
+use crate::running_queries::{CancelOnDrop, Cancellation};
+
+const NAME_LABEL: &str = "__name__";
+
+const VALUE_FIELD: &str = "value";
+
+const MILLISECOND: i64 = 1_000_000;
+
+const MAX_REQUEST_BYTES: usize = 1 << 20;
+
+/// Matchers of one query. Each may be a regular expression of [`MAX_PATTERN_BYTES`], compiled.
+const MAX_MATCHERS: usize = 64;
+const MAX_PATTERN_BYTES: usize = 4 << 20;
+
+/// Serves Prometheus remote read. Each table with a field `value` is a metric.
+#[utoipa::path(
+    post, path = "/api/v1/prom/read", tag = "ask", operation_id = "prometheus_read",
+    params(("db" = Option<String>, Query, description = "Database; defaults to `tidewire`.")),
+    request_body(content = String, content_type = "application/x-protobuf", description = "A `ReadRequest`, compressed with snappy."),
+    responses(
+        (status = 200, description = "A `ReadResponse`, compressed with snappy.", content_type = "application/x-protobuf"),
+        (status = "4XX", description = "`error` describes the problem.", content_type = "application/json"),
+        (status = "5XX", description = "Retry later.", content_type = "application/json"),
+    )
+)]
+pub async fn post(
+    Authorized { shared, caller, .. }: Authorized<Read>,
+    parameters: Parameters,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let agent = request.headers().get(USER_AGENT).map_or(&b""[..], HeaderValue::as_bytes);
+    let has_classic_names = agent.starts_with(b"Prometheus/2.");
+    let bytes = shared.receive(compressed(request)).await?.whole()?;
+    if bytes.len() > MAX_REQUEST_BYTES {
+        return Err(ApiError::new(
+            413,
+            format!("a read request may have {MAX_REQUEST_BYTES} bytes"),
+        ));
+    }
+    let queries = read_request(&bytes).map_err(|error| ApiError::new(400, error.to_string()))?;
+    let turn = shared.queries.acquire().await?;
+    let patience = CancelOnDrop::new(shared.options.max_query_time);
+    let (here, cancellation) = (shared.clone(), patience.cancellation());
+    let job = move || {
+        let database = parameters.get("db").unwrap_or(DATABASE);
+        let mut answer = RemoteRead {
+            shared: &here,
+            caller: &caller,
+            cancellation: &cancellation,
+            has_classic_names,
+            response: ReadResponse::default(),
+            left: here.options.max_answer_rows,
+        };
+        queries.iter().try_for_each(|query| answer.add(database, query))?;
+        let bytes = answer.response.into_bytes();
+        snap::raw::Encoder::new()
+            .compress_vec(&bytes)
+            .map_err(|error| ApiError::new(413, format!("the result is too large: {error}")))
+    };
+    let bytes = turn.work(job).await??;
+    drop(patience);
+    let mut reply = typed(Body::Whole(Some(bytes.into())), "application/x-protobuf");
+    reply.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("snappy"));
+    Ok(reply)
+}
+
+struct RemoteRead<'a> {
+    shared: &'a Shared,
+    caller: &'a Caller,
+    cancellation: &'a Cancellation,
+    /// Prometheus 2 refuses a whole response for one name with a dot.
+    has_classic_names: bool,
+    response: ReadResponse,
+    /// The remaining sample budget.
+    left: usize,
+}
+
+struct LabelMatcher<'q> {
+    label: &'q str,
+    value: &'q str,
+    pattern: Option<Regex>,
+    expected: bool,
+}
+
+impl<'q> LabelMatcher<'q> {
+    fn new(matcher: &'q Matcher) -> Result<Self, ApiError> {
+        let pattern = match matcher.how {
+            Comparison::Equal | Comparison::NotEqual => None,
+            Comparison::Matches | Comparison::MatchesNot => {
+                let pattern = RegexBuilder::new(&format!("^(?:{})$", matcher.value))
+                    .size_limit(MAX_PATTERN_BYTES)
+                    .build();
+                Some(pattern.map_err(|error| ApiError::new(400, error.to_string()))?)
+            }
+        };
+        let expected = matches!(matcher.how, Comparison::Equal | Comparison::Matches);
+        Ok(Self { label: &matcher.name, value: &matcher.value, pattern, expected })
+    }
+
+    /// A missing label counts as empty.
+    fn matches(&self, found: &str) -> bool {
+        let same = match &self.pattern {
+            Some(pattern) => pattern.is_match(found),
+            None => found == self.value,
+        };
+        same == self.expected
+    }
+}
+
+impl RemoteRead<'_> {
+    fn add(&mut self, database: &str, query: &Query) -> Result<(), ApiError> {
+        if query.matchers.len() > MAX_MATCHERS {
+            return Err(ApiError::new(400, format!("a query may have {MAX_MATCHERS} matchers")));
+        }
+        if self.cancellation.is_cancelled() {
+            return Err(ApiError::new(408, "the query was stopped since it took too long"));
+        }
+        let tests = query.matchers.iter().map(LabelMatcher::new).collect::<Result<Vec<_>, _>>()?;
+        let (names, labels): (Vec<_>, Vec<_>) =
+            tests.into_iter().partition(|test| test.label == NAME_LABEL);
+        let first = query.start.saturating_mul(MILLISECOND);
+        let last = query.end.saturating_add(1).saturating_mul(MILLISECOND) - 1;
+        let tables = self.shared.store.tables();
+        let catalog = tables.catalog();
+        let policy = catalog.databases.get(database).map(|database| &database.default);
+        let is_classic = self.has_classic_names;
+        let metric = |table: &TableName| {
+            if is_classic { classic(&table.name, ":") } else { table.name.clone() }
+        };
+        let here = |table: &&TableName| {
+            table.database == database
+                && Some(&table.policy) == policy
+                && self.caller.may_read(&catalog.title(table))
+                && names.iter().all(|test| test.matches(&metric(table)))
+        };
+        for table in catalog.tables.iter().filter(here) {
+            if let Some(view) = tables.view(table, &(first..=last))? {
+                self.read(&metric(table), &view, &labels, first, last)?;
+            }
+        }
+        self.response.end();
+        Ok(())
+    }
+
+    fn read(
+        &mut self,
+        name: &str,
+        view: &TableView,
+        labels: &[LabelMatcher<'_>],
+        first: i64,
+        last: i64,
+    ) -> Result<(), ApiError> {
+        let field = |name: &str| view.fields().iter().position(|field| *field.name == *name);
+        let fields: Vec<usize> = [VALUE_FIELD, NON_FINITE].into_iter().filter_map(field).collect();
+        if fields.is_empty() {
+            return Ok(());
+        }
+        let all = view.all_series();
+        let names = label_names(all.tags().map(|tag| &**tag).collect(), self.has_classic_names);
+        let tags: Vec<_> =
+            labels.iter().map(|test| names.iter().position(|it| it == test.label)).collect();
+        let (has_value, has_others) = (field(VALUE_FIELD).is_some(), field(NON_FINITE).is_some());
+        let mut series = view.series_in(&(first..=last));
+        series.retain(|series| {
+            labels
+                .iter()
+                .zip(&tags)
+                .all(|(test, tag)| test.matches(tag.map_or("", |tag| all.value(*series, tag))))
+        });
+        let want = Want { times: first..=last, ..Want::new(&series, &fields) };
+        let (mut latest, mut samples) = (None, Vec::new());
+        let Self { response, left, cancellation, .. } = self;
+        let mut end = |series: Option<u32>, samples: &mut Vec<(i64, f64)>| {
+            if let Some(series) = series.filter(|_| !samples.is_empty()) {
+                let labels =
+                    names.iter().enumerate().map(|(at, tag)| (&**tag, all.value(series, at)));
+                response.add(labels.chain([(NAME_LABEL, name)]), samples.drain(..));
+            }
+        };
+        let mut over = None;
+        view.read(&want, &mut |series, piece| {
+            if over.is_some() {
+                return ControlFlow::Break(());
+            }
+            if latest != Some(series) {
+                end(latest.replace(series), &mut samples);
+            }
+            for (time, row) in piece.times.iter().zip(piece.rows.clone()) {
+                let cell = |at: usize| piece.cells[at].and_then(|cells| cells.get(row));
+                let value = match cell(0).filter(|_| has_value) {
+                    Some(Value::Float(value)) => value,
+                    Some(Value::Integer(value)) => value as f64,
+                    Some(Value::Unsigned(value)) => value as f64,
+                    Some(Value::Boolean(value)) => f64::from(u8::from(value)),
+                    _ => match cell(fields.len() - 1).filter(|_| has_others) {
+                        Some(Value::Text(text)) if let Some(value) = non_finite_value(text) => {
+                            value
+                        }
+                        _ => continue,
+                    },
+                };
+                let time = time.div_euclid(MILLISECOND);
+                match samples.last_mut() {
+                    // Prometheus allows one sample per millisecond.
+                    Some((before, last)) if *before == time => *last = value,
+                    _ => samples.push((time, value)),
+                }
+            }
+            *left = left.saturating_sub(piece.times.len());
+            if *left == 0 {
+                over = Some(ApiError::new(413, "too many samples: select a shorter time range"));
+            } else if cancellation.is_cancelled() {
+                over = Some(ApiError::new(408, "the query was stopped since it took too long"));
+            }
+            ControlFlow::Continue(())
+        })
+        .map_err(|error| ApiError::new(500, error.to_string()))?;
+        end(latest, &mut samples);
+        over.map_or(Ok(()), Err)
+    }
+}
+
+/// The label of each tag. Tags that need no other name keep theirs; the others get underscores until they are unique.
+fn label_names(tags: Vec<&str>, is_classic: bool) -> Vec<String> {
+    let name = |tag: &str| if is_classic { classic(tag, "") } else { tag.to_owned() };
+    let mut taken: HashSet<String> =
+        tags.iter().chain([&NAME_LABEL]).map(|tag| (*tag).to_owned()).collect();
+    let unique = |tag: &str| {
+        let mut own = name(tag);
+        if own != tag || tag == NAME_LABEL {
+            while !taken.insert(own.clone()) {
+                own.push('_');
+            }
+        }
+        own
+    };
+    tags.into_iter().map(unique).collect()
+}
+
+/// Converts to a name of letters, digits, `_` and `also` that does not begin with a digit.
+fn classic(name: &str, also: &str) -> String {
+    let plain =
+        name.chars().map(|c| if c.is_ascii_alphanumeric() || also.contains(c) { c } else { '_' });
+    name.starts_with(|c: char| c.is_ascii_digit()).then_some('_').into_iter().chain(plain).collect()
+}

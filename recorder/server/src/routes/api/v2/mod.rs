@@ -1,0 +1,4 @@
+//! `/api/v2`: routes compatible with InfluxDB 2.
+
+pub mod query;
+pub mod write;

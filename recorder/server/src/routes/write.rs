@@ -1,0 +1,70 @@
+//! `/write`: line protocol, compatible with InfluxDB 1.
+
+use axum::extract::Request;
+use axum::response::Response;
+use tidewire_points::Format;
+use tidewire_store::Store;
+
+use super::destination::Destination;
+use super::write_path::WriteContext;
+use crate::auth::{Authorized, Caller, Write};
+use crate::request::Parameters;
+use crate::response::ApiError;
+
+/// Writes line protocol.
+///
+/// Valid lines are stored. The response lists the errors of the others.
+#[utoipa::path(
+    post, path = "/write", tag = "write", operation_id = "write_lines",
+    params(
+        ("db" = Option<String>, Query, description = "Database; defaults to `tidewire`."),
+        ("rp" = Option<String>, Query, description = "Retention policy; defaults to that of the database."),
+        ("precision" = Option<String>, Query, description = "Unit of timestamps: ns, us, ms, s, m or h."),
+        ("stream" = Option<bool>, Query, description = "Write points while the body arrives. The body may have any length."),
+        ("Idempotency-Key" = Option<String>, Header, description = "A retried request with the same key is written only once."),
+    ),
+    request_body(content = String, content_type = "text/plain", description = "A line for each point."),
+    responses(
+        (status = 204, description = "All points are on disk."),
+        (status = "4XX", description = "`error` describes the problem.", content_type = "application/json"),
+        (status = "5XX", description = "Retry later.", content_type = "application/json"),
+    )
+)]
+pub async fn post(
+    Authorized { shared, caller, .. }: Authorized<Write>,
+    parameters: Parameters,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let unit = unit(parameters.get("precision").unwrap_or("ns"))?;
+    check_consistency(&parameters)?;
+    let intake = WriteContext::new(caller, &parameters, &request)?;
+    let place = move |store: &Store, caller: &Caller| Destination::find(store, caller, &parameters);
+    intake.take(&shared, request, place, Format::Lines, unit).await?.reply()
+}
+
+/// The length of a `precision` unit in nanoseconds.
+pub fn unit(precision: &str) -> Result<i64, ApiError> {
+    Ok(match precision {
+        "n" | "ns" | "nanosecond" => 1,
+        "u" | "us" | "µ" | "µs" | "microsecond" => 1_000,
+        "ms" | "millisecond" => 1_000_000,
+        "s" | "second" => 1_000_000_000,
+        "m" => 60_000_000_000,
+        "h" => 3_600_000_000_000,
+        other => {
+            let text = format!("there is no precision {other:?}: write ns, us, ms, s, m or h");
+            return Err(ApiError::new(400, text));
+        }
+    })
+}
+
+/// The parameter `consistency` is validated, and otherwise ignored.
+fn check_consistency(parameters: &Parameters) -> Result<(), ApiError> {
+    match parameters.get("consistency").unwrap_or("all") {
+        "any" | "one" | "quorum" | "all" => Ok(()),
+        other => {
+            let text = format!("there is no consistency {other:?}: write any, one, quorum or all");
+            Err(ApiError::new(400, text))
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! Running queries: deadlines and cancellation.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use tidewire_query::arrow::array::RecordBatch;
+use tidewire_query::arrow::datatypes::SchemaRef;
+use tidewire_query::{QueryError, Running, Sight};
+use tidewire_store::StoreError;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout_at;
+
+use crate::admission::Permit;
+use crate::response::ApiError;
+use crate::routes::Shared;
+
+/// Cancels a query at its deadline, or when dropped because the client has disconnected.
+#[derive(Debug)]
+pub struct CancelOnDrop {
+    deadline: Instant,
+    cancelled: Arc<AtomicBool>,
+}
+
+/// Lets a running query check whether it was cancelled.
+#[derive(Clone, Debug)]
+pub struct Cancellation {
+    deadline: Instant,
+    cancelled: Arc<AtomicBool>,
+}
+
+impl CancelOnDrop {
+    pub fn new(timeout: Duration) -> Self {
+        Self { deadline: Instant::now() + timeout, cancelled: Arc::default() }
+    }
+
+    pub fn cancellation(&self) -> Cancellation {
+        Cancellation { deadline: self.deadline, cancelled: self.cancelled.clone() }
+    }
+}
+
+impl Drop for CancelOnDrop {
+    fn drop(&mut self) {
+        self.cancelled.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Cancellation {
+    /// Whether the deadline has passed or the client has disconnected.
+    pub fn is_cancelled(&self) -> bool {
+        self.cancelled.load(Ordering::Relaxed) || Instant::now() >= self.deadline
+    }
+}
+
+/// The result stream of a SQL query, with a deadline. Dropping it cancels the query.
+#[derive(Debug)]
+pub struct Rows {
+    running: Running,
+    deadline: Instant,
+    _permit: Permit,
+}
+
+impl Shared {
+    /// Starts a SQL query once it is admitted.
+    pub async fn start(&self, sql: &str, sight: &Sight) -> Result<Rows, ApiError> {
+        let permit = self.queries.acquire().await?;
+        let deadline = Instant::now() + self.options.max_query_time;
+        self.publish_writes().await?;
+        let running = with_deadline(deadline, self.engine.start(sql, sight)).await?;
+        Ok(Rows { running, deadline, _permit: permit })
+    }
+
+    /// SQL reads the recording's files. A cluster acknowledges rows before they are visible there.
+    async fn publish_writes(&self) -> Result<(), ApiError> {
+        if self.store.is_agreed() {
+            let store = self.store.clone();
+            let shown = spawn_blocking(move || store.show()).await;
+            shown.map_err(|error| ApiError::new(500, error.to_string()))??;
+        }
+        Ok(())
+    }
+}
+
+impl Rows {
+    pub fn schema(&self) -> &SchemaRef {
+        self.running.schema()
+    }
+
+    pub fn notes(&self) -> &[String] {
+        self.running.notes()
+    }
+
+    pub fn tags(&self) -> &[String] {
+        self.running.tags()
+    }
+
+    pub async fn next(&mut self) -> Result<Option<RecordBatch>, ApiError> {
+        with_deadline(self.deadline, self.running.next()).await
+    }
+
+    /// Fails if the result misses rows because of damaged files. Call it after the last batch.
+    pub fn check(&self) -> Result<(), ApiError> {
+        match self.running.damaged() {
+            [] => Ok(()),
+            damaged => {
+                let text = format!("the result lacks what is damaged: {}", damaged.join("; "));
+                Err(ApiError::new(500, text))
+            }
+        }
+    }
+}
+
+async fn with_deadline<T>(
+    deadline: Instant,
+    work: impl Future<Output = Result<T, QueryError>>,
+) -> Result<T, ApiError> {
+    match timeout_at(deadline.into(), work).await {
+        Ok(done) => done.map_err(ApiError::from),
+        Err(_) => Err(ApiError::new(
+            408,
+            "the query was stopped since it took too long: select a shorter time range or fewer rows",
+        )),
+    }
+}
+
+impl From<QueryError> for ApiError {
+    fn from(error: QueryError) -> Self {
+        let status = match &error {
+            QueryError::Store { source: StoreError::Unlent { .. }, .. } => 503,
+            QueryError::Store { .. } | QueryError::Runtime(_) | QueryError::Write(_) => 500,
+            QueryError::ReadOnly(_) => 405,
+            _ => 400,
+        };
+        Self::new(status, error.to_string())
+    }
+}

@@ -1,0 +1,169 @@
+//! The listener and its accept loop.
+
+use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use tidewire_store::Store;
+use tokio::runtime::{Builder, Runtime};
+use tokio::time::{sleep, timeout};
+
+use crate::connection_limit::Slots;
+use crate::routes::App;
+use crate::shutdown::{Shutdown, ShutdownTrigger};
+use crate::tls::Tls;
+use crate::{ServerError, ServerOptions, connection};
+
+/// Threads for network I/O. Blocking work has its own threads.
+const IO_THREADS: usize = 2;
+
+/// How long shutdown waits for responses, and for clients that read them slowly.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A bound address for a server that has not started yet.
+///
+/// Binding first lets a port conflict fail before a recording is created. Clients that connect meanwhile wait.
+///
+/// ```
+/// use std::sync::Arc;
+/// use tidewire_server::{Listener, ServerOptions};
+/// use tidewire_store::{Store, StoreOptions};
+///
+/// let listener = Listener::bind("127.0.0.1:0".parse()?)?;
+/// let dir = tempfile::tempdir()?;
+/// let store = Store::open(dir.path(), StoreOptions::default())?;
+/// let server = listener.serve(Arc::new(store), ServerOptions::default())?;
+/// assert_ne!(server.address().port(), 0);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Debug)]
+pub struct Listener {
+    listener: TcpListener,
+    address: SocketAddr,
+}
+
+impl Listener {
+    /// Binds an address.
+    ///
+    /// # Errors
+    /// The address cannot be bound; the error names a remedy.
+    pub fn bind(http: SocketAddr) -> Result<Self, ServerError> {
+        let failed = ServerError::new(http);
+        let listener = TcpListener::bind(http).map_err(&failed)?;
+        listener.set_nonblocking(true).map_err(&failed)?;
+        let address = listener.local_addr().map_err(&failed)?;
+        Ok(Self { listener, address })
+    }
+
+    /// The bound address, with the actual port if port 0 was requested.
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Serves a store on this listener. The address in the options is ignored.
+    ///
+    /// # Errors
+    /// A thread cannot be spawned, or the certificate cannot be used.
+    pub fn serve(self, store: Arc<Store>, options: ServerOptions) -> Result<Server, ServerError> {
+        let Self { listener, address } = self;
+        let failed = ServerError::new(address);
+        let tls = options.tls.clone().map(Tls::new).transpose()?.map(Arc::new);
+        let threads = options.max_writes + options.max_queries + options.max_streams + 1;
+        let runtime = Builder::new_multi_thread()
+            .worker_threads(IO_THREADS)
+            .max_blocking_threads(threads)
+            .thread_name("http")
+            // InfluxQL and Flux recurse over trees of limited depth.
+            .thread_stack_size(16 << 20)
+            .enable_all()
+            .build()
+            .map_err(&failed)?;
+        let (stop, shutdown) = ShutdownTrigger::new();
+        let limit = options.max_connections;
+        let app = Arc::new(App::new(store, options, shutdown.clone())?);
+        // A runtime cannot be dropped on a thread of another runtime.
+        let run = move || serve(runtime, listener, limit, app, tls, shutdown);
+        let thread = std::thread::Builder::new().name("http-main".into()).spawn(run);
+        Ok(Server { address, stop, thread: Some(thread.map_err(&failed)?) })
+    }
+}
+
+/// A running server. It runs on its own threads until it is stopped or dropped.
+#[derive(Debug)]
+pub struct Server {
+    address: SocketAddr,
+    stop: ShutdownTrigger,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Server {
+    /// Serves a store.
+    ///
+    /// # Errors
+    /// The address cannot be bound; the error names a remedy.
+    pub fn start(store: Arc<Store>, options: ServerOptions) -> Result<Self, ServerError> {
+        Listener::bind(options.http)?.serve(store, options)
+    }
+
+    /// The bound address, with the actual port if port 0 was requested.
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Shuts down gracefully: finishes open requests, accepts no new ones, and then returns. Clients in the middle of a
+    /// request have two seconds to send the rest.
+    pub fn stop(self) {
+        drop(self);
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        self.stop.now();
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
+    }
+}
+
+fn serve(
+    runtime: Runtime,
+    listener: TcpListener,
+    limit: usize,
+    app: Arc<App>,
+    tls: Option<Arc<Tls>>,
+    shutdown: Shutdown,
+) {
+    let (slots, tokens) = (Slots::new(limit), app.clone());
+    runtime.spawn(async move { tokens.watch_tokens().await });
+    runtime.block_on(async {
+        let listener = match tokio::net::TcpListener::from_std(listener) {
+            Ok(listener) => listener,
+            Err(error) => return tracing::error!(%error, "http"),
+        };
+        loop {
+            let accepted = tokio::select! {
+                () = shutdown.begun() => break,
+                accepted = async {
+                    let (stream, peer) = listener.accept().await?;
+                    Ok::<_, std::io::Error>((stream, peer, slots.take().await))
+                } => accepted,
+            };
+            match accepted {
+                Ok((stream, peer, slot)) => {
+                    tokio::spawn(connection::serve(stream, peer, slot, app.clone(), tls.clone()));
+                }
+                Err(error) => {
+                    // Usually the limit on open files.
+                    slots.evict();
+                    tracing::warn!(%error, "a connection could not be accepted");
+                    sleep(Duration::from_millis(100)).await;
+                }
+            }
+        }
+        drop(listener);
+        let _ = timeout(SHUTDOWN_TIMEOUT, slots.drained()).await;
+    });
+    runtime.shutdown_timeout(Duration::from_secs(1));
+}
